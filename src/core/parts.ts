@@ -48,7 +48,12 @@ export function connectParts(
   const clock = new ClockWatch(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0
   const completeness = new CompletenessWatch(options, meta, isEmpty, now())
-  const broadcasts = new Broadcasts({ ...shared, settings, hasPeers: () => links.peers.size > 0 })
+  const broadcasts = new Broadcasts({
+    ...shared,
+    settings,
+    hasPeers: () => links.peers.size > 0,
+    untold: (mutations) => trust.untold(mutations),
+  })
   const wasComplete = (): boolean => completeness.ever
   const trust = new Trust({ ...shared, replica, settings, wasComplete })
   const identity = options.keyless === true ? newIdentity() : undefined

@@ -136,7 +136,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'what a large item supersedes goes when the item is announced',
     file: 'map/delta.js',
     find: `    if (delta.announcedBytes > 0)
-        return;
+        return 0;
     const { dot, item } = delta;`,
     replace: `    const { dot, item } = delta;
     if (delta.announcedBytes > 0) {
@@ -144,7 +144,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
             const held = change.held(gone.actor, gone.counter);
             if (held !== undefined) change.remove(held);
         }
-        return;
+        return 0;
     }`,
   },
   {

@@ -18,6 +18,8 @@ export interface BroadcastsHost {
   now(): Now
   /** Whether any peer is linked. */
   hasPeers(): boolean
+  /** This many more mutations are seen without their effect (R13). */
+  untold(mutations: number): void
   submit(work: Work): void
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
@@ -72,7 +74,9 @@ export class Broadcasts {
       bytes,
       durable: false,
       run: (change) => {
-        for (const delta of deltas) applyDelta(change, delta)
+        let untold = 0
+        for (const delta of deltas) untold += applyDelta(change, delta)
+        if (untold !== 0) this.#host.untold(untold)
       },
       done: (committed) => {
         this.#inboxBytes -= bytes

@@ -18,14 +18,22 @@ export interface Delta {
   announcedBytes: number
 }
 
-/** Accepts a mutation that came by gossip. In any order, twice or never, the result is the same. */
-export function applyDelta(change: Change, delta: Delta): void {
+/**
+ * Accepts a mutation that came by gossip. In any order, twice or never, the map is the same.
+ *
+ * Returns how many more mutations are now seen without their effect (R13): a replaced write that never arrived may itself
+ * have replaced an item that is still here. It is one less if this is such a write, and it was only late.
+ */
+export function applyDelta(change: Change, delta: Delta): number {
   // Announced: nothing may change before the item is here. Otherwise the values that it replaces would disappear without a
   // replacement (R5). A pull brings it with everything that belongs to it.
-  if (delta.announcedBytes > 0) return
+  if (delta.announcedBytes > 0) return 0
   const { dot, item } = delta
-  if (item !== undefined && !hasRoomFor(change, item, delta.supersedes)) return
-  if (!change.covers(dot.actor, dot.counter)) {
+  if (item !== undefined && !hasRoomFor(change, item, delta.supersedes)) return 0
+  const wasSeen = change.covers(dot.actor, dot.counter)
+  let removed = 0
+  let missed = 0
+  if (!wasSeen) {
     if (item === undefined) change.see(dot.actor, dot.counter)
     else change.add(item)
   }
@@ -35,9 +43,11 @@ export function applyDelta(change: Change, delta: Delta): void {
     if (held !== undefined) {
       change.remove(held)
       if (item === undefined) change.log(dot, held)
-    }
+      removed++
+    } else if (!change.covers(gone.actor, gone.counter)) missed++
     change.see(gone.actor, gone.counter)
   }
+  return wasSeen && removed + missed > 0 ? missed - 1 : missed
 }
 
 /** If it finds none, it has no effect: what it replaces stays until repair brings both (R5). */

@@ -140,7 +140,8 @@ export class PullStep {
       for (const { from, to } of intervals.rangesOf(told)) {
         const dead = change.unseen(actor, from, to)
         const heard = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        untold += intervals.count(heard)
+        // The delete of a write does not tell what that write had replaced.
+        untold += intervals.count(dead)
         change.hear(actor, heard)
         change.see(actor, from, to)
       }

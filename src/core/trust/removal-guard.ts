@@ -7,9 +7,9 @@
  * proves, and a value if the peer shows a later one of the same key. A daemon that was away finds very many of those, and
  * so does one that hears of only one value of a key in two.
  *
- * A pull may also report a mutation without its effect. Each of these may have removed something, by itself or because it
- * replaced it. So the limit is higher by the number of such mutations that a complete replica has missed in the hour. A
- * peer that lost records reports none.
+ * A pull or a delta may also report a mutation without its effect. Each of these may have removed something, by itself or
+ * because it replaced it. So the limit is higher by the number of such mutations that a complete replica has missed in the
+ * hour. A peer that lost records reports none.
  *
  * Above the limit the items are *held back*. They stay until
  * - two peers vouch for their removal, or
@@ -89,9 +89,9 @@ export class RemovalGuard {
   /** The same items by key. The key that has been held back for longest is first. */
   readonly #byKey = new Map<string, Item[]>()
   /** Keys that were emptied, by minute. The index is the minute modulo the window. */
-  readonly #emptied = new Uint32Array(WINDOW_MINUTES)
+  readonly #emptied = new Int32Array(WINDOW_MINUTES)
   /** The same for mutations that were reported without their effect. */
-  readonly #untold = new Uint32Array(WINDOW_MINUTES)
+  readonly #untold = new Int32Array(WINDOW_MINUTES)
   #minute = 0
   #numbers = 0
   /** The greatest number about which a peer was asked by name. */
@@ -142,7 +142,7 @@ export class RemovalGuard {
     else this.#byKey.set(item.key, rest)
   }
 
-  /** This many mutations were reported without their effect. */
+  /** This many mutations were reported without their effect. Negative when the effect of some has arrived after all. */
   untold(mutations: number, mono: number): void {
     this.#untold[this.#slot(mono)]! += mutations
   }
@@ -215,7 +215,7 @@ export class RemovalGuard {
     const slot = this.#slot(mono)
     const emptied = sum(this.#emptied)
     const part = Math.floor((this.#replica.keys + emptied) * KEYS_PART)
-    const most = Math.max(this.#settings.removalsMax, part) + sum(this.#untold)
+    const most = Math.max(this.#settings.removalsMax, part) + Math.max(0, sum(this.#untold))
     if (emptied >= most) return false
     this.#emptied[slot]!++
     return true
@@ -235,6 +235,6 @@ export class RemovalGuard {
   }
 }
 
-function sum(counts: Uint32Array): number {
+function sum(counts: Int32Array): number {
   return counts.reduce((all, count) => all + count, 0)
 }

@@ -83,7 +83,7 @@ export class Trust {
       mayGo: (items, vouched) => this.#mayGo({ peer, items, vouched }),
       believed: (range, seen) => this.#believed(peer, range, seen),
       dotConflict: (kept, lost) => this.#dotConflict(peer, kept, lost),
-      untold: (mutations) => this.#untold(mutations),
+      untold: (mutations) => this.untold(mutations),
       keysToAsk: () => this.#guard.toAsk(peer),
       itemsHeldBack: () => this.#guard.size,
     }
@@ -114,7 +114,7 @@ export class Trust {
   }
 
   /** A replica that was never complete has missed the effects of the whole past. */
-  #untold(mutations: number): void {
+  untold(mutations: number): void {
     if (this.#host.wasComplete()) this.#guard.untold(mutations, this.#host.now().mono)
   }
 
