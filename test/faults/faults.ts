@@ -61,7 +61,7 @@ async function main(options: Options, scratch: string): Promise<void> {
   console.error(`${faults.length} faults; first, which of ${files.length} test files reach them`)
   const tests: Test[] = []
   await shareOut(runners, files, async (runner, file) => {
-    tests.push(...(await surveyFile(runner, file, { build, ledger })))
+    tests.push(...(await surveyFile(runner, file, ledger)))
   })
   const survey = new Survey(tests, all)
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { PROJECT_ROOT } from '../support/test-daemon.ts'
 import type { Fault } from './plant.ts'
 import { compiledName } from './planted-build.ts'
 import type { Runner } from './runner.ts'
@@ -21,12 +22,8 @@ export interface Test extends TestReach {
 }
 
 /** Runs a file without any fault, unless the ledger has this version of it. */
-export async function surveyFile(
-  runner: Runner,
-  file: string,
-  { build, ledger }: { build: string; ledger: string },
-): Promise<Test[]> {
-  const text = readFileSync(path.join(build, compiledName(file)))
+export async function surveyFile(runner: Runner, file: string, ledger: string): Promise<Test[]> {
+  const text = readFileSync(path.join(PROJECT_ROOT, file))
   const version = createHash('sha256').update(text).digest('hex').slice(0, 12)
   const kept = path.join(ledger, `${path.basename(file)}.${version}.json`)
   if (!existsSync(kept)) {

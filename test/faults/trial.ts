@@ -1,11 +1,12 @@
 /** Tries one fault. A test notices it if it fails with the fault, and then passes without it. */
+import { availableParallelism, loadavg } from 'node:os'
 import type { Fault } from './plant.ts'
 import { compiledName } from './planted-build.ts'
 import type { Result, Runner } from './runner.ts'
 import type { Survey, Test } from './survey.ts'
 
 /** A test hangs if it takes this many times as long as without a fault, and some seconds more. */
-const HANG = { times: 4, plusMs: 3_000 }
+const HANG = { times: 4, plusMs: 2_000 }
 /** To start a worker and load its modules. */
 const START_MS = 1_500
 
@@ -67,8 +68,10 @@ async function run(
 ): Promise<Result> {
   const { file, atLoad } = tests[0]!
   const order = { file: compiledName(file), fault, titles: tests.map(({ title }) => title) }
+  const crowding = Math.max(1, loadavg()[0]! / availableParallelism())
   // The hooks after one test run in the time of the next.
   const patienceMs = (passed: number): number =>
+    crowding *
     tests
       .slice(Math.max(0, passed - 1), passed + 1)
       .reduce((sum, { ms, setupMs }) => sum + HANG.times * (ms + setupMs), HANG.plusMs)
