@@ -25,12 +25,12 @@ import { until } from '../support/daemons.ts'
 import { PowerLoss, traced } from '../support/power-loss.ts'
 import { Seeded } from '../support/seeded.ts'
 import { isBeingWritten, needsStrace } from '../support/strace.ts'
-import { batchOf, randomOf } from '../contract/store-batches.ts'
+import { batchOf, randomOf } from '../store/store-batches.ts'
 import { contentOf, isCode, Model, put, salvageOf, textKey } from '../contract/store-model.ts'
-import { unsyncedAcknowledgements } from '../contract/store-trace.ts'
+import { unsyncedAcknowledgements } from '../store/store-trace.ts'
 
 const run = promisify(execFile)
-const CHILD = fileURLToPath(new URL('../contract/store-child.js', import.meta.url))
+const CHILD = fileURLToPath(new URL('../store/store-child.js', import.meta.url))
 const SEED = Number(process.env['HEARSAY_SEED'] ?? Math.floor(Math.random() * 2 ** 31))
 
 /** How much of a store's tables is in the memory of this process, in KiB. */

@@ -18,7 +18,7 @@ import { encodeFrame, PIECE_BYTES } from '../../src/net/frames.ts'
 import { createNode } from '../../src/net/node.ts'
 import { MESSAGE_BYTES_MAX } from '../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { RawPeer } from '../contract/libp2p-support.ts'
+import { RawPeer } from '../net/libp2p-support.ts'
 import { bytes, converged, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 

@@ -1,8 +1,8 @@
 /** What a peer is told right before it is hung up on: it reads that, whoever of the two leads the link. */
 import assert from 'node:assert/strict'
 import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
-import { until } from './libp2p-world.ts'
-import { isUp } from './transport.ts'
+import { until } from '../contract/libp2p-world.ts'
+import { isUp } from '../contract/transport.ts'
 
 describe('a farewell over libp2p', function () {
   this.timeout(60_000)

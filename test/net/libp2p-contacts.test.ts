@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
-import { until } from './libp2p-world.ts'
-import { isUp } from './transport.ts'
+import { until } from '../contract/libp2p-world.ts'
+import { isUp } from '../contract/transport.ts'
 
 describe('libp2p transport: peers that are not linked', () => {
   const net = useLibp2p()

@@ -6,7 +6,7 @@ import { FrameAssembler, PIECE_BYTES, splitFrames } from '../../src/net/frames.t
 import type { Message } from '../../src/net/frames.ts'
 import { SendQueue } from '../../src/net/send-queue.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.ts'
-import { pattern } from './transport.ts'
+import { pattern } from '../contract/transport.ts'
 
 const lane = fc.constantFrom('control' as const, 'bulk' as const)
 /** Sizes around the limits of pieces, and small ones. */

@@ -7,8 +7,8 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { ConnectionEncrypter } from '@libp2p/interface'
 import { labelOf } from '../../src/net/admission.ts'
 import { encode, linked, refused, useLibp2p } from './libp2p-fixture.ts'
-import { SECRET, until } from './libp2p-world.ts'
-import { isUp } from './transport.ts'
+import { SECRET, until } from '../contract/libp2p-world.ts'
+import { isUp } from '../contract/transport.ts'
 
 const LABEL_PREFIX = '/noise/hearsay/'
 const OLD = SECRET

@@ -5,8 +5,8 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { patientSignal, patientTimeout } from '../../src/net/patience.ts'
 import { Proxy } from './libp2p-support.ts'
-import { libp2pWorld, TEST_TUNING, until } from './libp2p-world.ts'
-import type { Libp2pWorld } from './libp2p-world.ts'
+import { libp2pWorld, TEST_TUNING, until } from '../contract/libp2p-world.ts'
+import type { Libp2pWorld } from '../contract/libp2p-world.ts'
 
 /** Stops the event loop of this thread, as a long computation does. */
 function stall(ms: number): void {

@@ -17,7 +17,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { openDataDirectory } from '../../src/store/data-dir.ts'
 import { openLevelStore } from '../../src/store/level-store.ts'
-import { contentOf, isCode, put } from './store-model.ts'
+import { contentOf, isCode, put } from '../contract/store-model.ts'
 
 const CHILD = fileURLToPath(new URL('./store-child.js', import.meta.url))
 

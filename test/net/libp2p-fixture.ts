@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { FleetTransport } from '../../src/net/fleet-transport.ts'
 import { deafAddress, Proxy, RawPeer } from './libp2p-support.ts'
-import { libp2pWorld, until } from './libp2p-world.ts'
-import type { Libp2pWorld, LogLine } from './libp2p-world.ts'
-import { isUp } from './transport.ts'
-import type { TestPeer } from './transport.ts'
+import { libp2pWorld, until } from '../contract/libp2p-world.ts'
+import type { Libp2pWorld, LogLine } from '../contract/libp2p-world.ts'
+import { isUp } from '../contract/transport.ts'
+import type { TestPeer } from '../contract/transport.ts'
 
 export type FleetPeer = TestPeer & { transport: FleetTransport; log: LogLine[] }
 

@@ -8,7 +8,7 @@ import { Gossip } from '../../src/net/gossip.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import { useLibp2p } from './libp2p-fixture.ts'
 import { RawPeer } from './libp2p-support.ts'
-import { until } from './libp2p-world.ts'
+import { until } from '../contract/libp2p-world.ts'
 
 const TOPIC = 'test'
 /** Six megabytes: more than one message may have. */

@@ -13,7 +13,7 @@ import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { LINK_PROTOCOL } from '../../src/net/link.ts'
 import { createNode } from '../../src/net/node.ts'
 import type { Node, NodeTuning } from '../../src/net/node.ts'
-import { SECRET, until } from './libp2p-world.ts'
+import { SECRET, until } from '../contract/libp2p-world.ts'
 
 /** A key whose peer id sorts before, or after, another one. The order decides which of two peers leads their connection. */
 export async function keyThat(leads: boolean, other: string): Promise<PrivateKey> {

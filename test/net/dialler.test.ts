@@ -7,8 +7,8 @@ import { AddressBook } from '../../src/net/address-book.ts'
 import { Dialler } from '../../src/net/dialler.ts'
 import { ringNeighbours } from '../../src/net/neighbourhood.ts'
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { notingLog, until } from './libp2p-world.ts'
-import type { LogLine } from './libp2p-world.ts'
+import { notingLog, until } from '../contract/libp2p-world.ts'
+import type { LogLine } from '../contract/libp2p-world.ts'
 
 const MIN_MS = 8
 const MAX_MS = 64

@@ -10,8 +10,8 @@ import { GOSSIP_BYTES_MAX, SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.
 import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
 import { keyThat } from './libp2p-support.ts'
-import { notingLog, SECRET, until } from './libp2p-world.ts'
-import { isUp, pattern, startNoting } from './transport.ts'
+import { notingLog, SECRET, until } from '../contract/libp2p-world.ts'
+import { isUp, pattern, startNoting } from '../contract/transport.ts'
 
 function isGossip({ protocol }: Stream): boolean {
   return protocol.startsWith('/meshsub/')

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { decodeLink } from '../../src/core/wire/link.ts'
 import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
-import { until } from './libp2p-world.ts'
-import type { LogLine } from './libp2p-world.ts'
-import type { TestPeer } from './transport.ts'
+import { until } from '../contract/libp2p-world.ts'
+import type { LogLine } from '../contract/libp2p-world.ts'
+import type { TestPeer } from '../contract/transport.ts'
 
 const ANY_PORT = { listen: ['/ip4/127.0.0.1/tcp/0'] }
 

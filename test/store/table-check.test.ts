@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { openLevelStore } from '../../src/store/level-store.ts'
 import { tableFault } from '../../src/store/table-check.ts'
-import { put } from './store-model.ts'
+import { put } from '../contract/store-model.ts'
 
 const FOOTER_BYTES = 48
 const MAGIC_BYTES = 8

@@ -5,8 +5,8 @@ import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { read, send } from '../../src/net/streams.ts'
 import { Proxy, RawPeer } from './libp2p-support.ts'
-import { until } from './libp2p-world.ts'
-import { pattern } from './transport.ts'
+import { until } from '../contract/libp2p-world.ts'
+import { pattern } from '../contract/transport.ts'
 
 const PROTOCOL = '/test/1'
 const CHUNK_BYTES = 64 * 1024

@@ -13,9 +13,9 @@ import { createLibp2pTransport } from '../../src/net/libp2p-transport.ts'
 import { PEERS_PROTOCOL } from '../../src/net/peer-exchange.ts'
 import { encode, linked, refused, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
-import { freePort, notingLog, SECRET, until } from './libp2p-world.ts'
-import type { LogLine } from './libp2p-world.ts'
-import { isUp } from './transport.ts'
+import { freePort, notingLog, SECRET, until } from '../contract/libp2p-world.ts'
+import type { LogLine } from '../contract/libp2p-world.ts'
+import { isUp } from '../contract/transport.ts'
 
 const isDuplicate = (fields: object): boolean =>
   'code' in fields && fields.code === 'DUPLICATE_IDENTITY'

@@ -192,7 +192,7 @@ describe('config/alerts.yaml', () => {
 
   it('alerts in the cases of alerts.rules-test.yaml, and in no others', function () {
     if (spawnSync('promtool', ['--version']).status !== 0) skipBecause(this, 'needs promtool')
-    const rules = path.join(PROJECT_ROOT, 'test/contract/alerts.rules-test.yaml')
+    const rules = path.join(PROJECT_ROOT, 'test/daemon/alerts.rules-test.yaml')
     const ran = spawnSync('promtool', ['test', 'rules', rules], { encoding: 'utf8' })
     assert.equal(ran.status, 0, ran.stdout + ran.stderr)
   })

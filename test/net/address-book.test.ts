@@ -11,8 +11,8 @@ import {
   MET_ADDRESSES_MAX,
   TOLD_ADDRESSES_MAX,
 } from '../../src/net/address-book.ts'
-import { notingLog, until } from './libp2p-world.ts'
-import type { LogLine } from './libp2p-world.ts'
+import { notingLog, until } from '../contract/libp2p-world.ts'
+import type { LogLine } from '../contract/libp2p-world.ts'
 
 const log = notingLog([])
 const at = (port: number): string => `/ip4/10.0.0.1/tcp/${port}`

@@ -12,7 +12,7 @@ import { Seeded } from '../support/seeded.ts'
 import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
 import type { RawPeer } from './libp2p-support.ts'
-import { until } from './libp2p-world.ts'
+import { until } from '../contract/libp2p-world.ts'
 
 const TOPIC = 'test'
 

@@ -6,7 +6,7 @@ import type { Connection, Stream } from '@libp2p/interface'
 import { Links } from '../../src/net/links.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { notingLog, until } from './libp2p-world.ts'
+import { notingLog, until } from '../contract/libp2p-world.ts'
 
 const HOUR_MS = 3600 * 1000
 
