@@ -51,6 +51,8 @@ export async function tryFault(
         passed.push(...tests.map(nameOf))
         break
       }
+      // This fault may have spoilt it, too: a promise that nobody awaits can fail the next test.
+      if (tests !== batch) runner.stop()
       const sound = await run(runner, tests.slice(0, faulty.passed + 1), '')
       if (sound.failures.length === 0) {
         return { noticedBy: `${tests[0]!.file}: ${failure.split('\n')[0]}`, passed: [] }
