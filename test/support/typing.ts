@@ -1,9 +1,11 @@
 /**
  * Commands of `hearsay` in the process of the test. Each takes some milliseconds; a program of its own takes half a second.
- * What only a program has (its input, signals, a real terminal) is tested with `cli.ts`.
+ * What only a program has (signals, a real terminal) is tested with `cli.ts`.
  */
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { run } from '../../src/cli/run.ts'
+import { Swaps } from './swaps.ts'
 
 export interface Shown {
   code: number
@@ -18,38 +20,78 @@ export interface Typing {
   onTerminal: (line: string | readonly string[]) => Promise<Shown>
 }
 
-/** One command at a time: the streams of the process are shared. */
-export function typingAt(socketPath: string): Typing {
-  const type = async (line: string | readonly string[], isTTY: boolean): Promise<Shown> => {
+export interface Streams {
+  /** Which of them are a terminal. */
+  terminals?: readonly ('in' | 'out' | 'err')[]
+  input?: Iterable<Uint8Array>
+  /** The reader of the output is behind after each write. The test fails if the command does not wait for it. */
+  slowReader?: boolean
+}
+
+export function typingAt(socketPath: string, streams: Streams = {}): Typing {
+  const typing = (more: Streams) => (line: string | readonly string[]) => {
     const words = typeof line === 'string' ? line.split(' ') : line
-    const streams = { out: process.stdout, err: process.stderr }
-    const shown = { out: '', err: '' }
-    const before = [streams.out, streams.err].map((stream) => ({
-      stream,
-      write: Object.getOwnPropertyDescriptor(stream, 'write'),
-      isTTY: stream.isTTY,
-    }))
-    for (const to of ['out', 'err'] as const) {
-      streams[to].isTTY = isTTY
-      streams[to].write = (text: string | Uint8Array) => {
-        shown[to] += typeof text === 'string' ? text : Buffer.from(text).toString()
-        return true
-      }
-    }
-    try {
-      return { code: await run(['--socket', socketPath, ...words]), ...shown }
-    } finally {
-      process.exitCode = undefined
-      for (const { stream, write, isTTY: was } of before) {
-        stream.isTTY = was
-        if (write === undefined) Reflect.deleteProperty(stream, 'write')
-        else Object.defineProperty(stream, 'write', write)
-      }
-    }
+    return shownBy(() => run(['--socket', socketPath, ...words]), { ...streams, ...more })
   }
-  return Object.assign((line: string | readonly string[]) => type(line, false), {
-    onTerminal: (line: string | readonly string[]) => type(line, true),
-  })
+  return Object.assign(typing({}), { onTerminal: typing({ terminals: ['out', 'err'] }) })
+}
+
+/** One command at a time: the streams of the process are shared. */
+async function shownBy(command: () => Promise<number>, streams: Streams = {}): Promise<Shown> {
+  const { terminals = [], input, slowReader = false } = streams
+  const swaps = new Swaps()
+  const shown = { out: '', err: '' }
+  const reader = new SlowReader()
+  for (const [to, stream] of [
+    ['out', process.stdout],
+    ['err', process.stderr],
+  ] as const) {
+    swaps.swap(stream, 'isTTY', terminals.includes(to))
+    // A test may give the stream colours. The terminal that runs the tests must not.
+    if (!Object.hasOwn(stream, 'hasColors')) swaps.swap(stream, 'hasColors', () => false)
+    swaps.swap(stream, 'write', (bytes: string | Uint8Array) => {
+      const text = typeof bytes === 'string' ? bytes : Buffer.from(bytes).toString()
+      shown[to] += text
+      reader.note(text)
+      if (!slowReader || to === 'err') return true
+      reader.fallBehind()
+      return false
+    })
+  }
+  if (input !== undefined) {
+    const stdin = Object.assign(Readable.from(input), { isTTY: terminals.includes('in') })
+    swaps.swap(process, 'stdin', stdin as typeof process.stdin)
+  }
+  try {
+    const code = await command()
+    reader.note('its end')
+    assert.ok(
+      reader.early.length === 0,
+      `the command did not wait for its reader before ${reader.early[0]}`,
+    )
+    return { code, ...shown }
+  } finally {
+    process.exitCode = undefined
+    swaps.undo()
+  }
+}
+
+class SlowReader {
+  /** What happened while it was behind. */
+  readonly early: string[] = []
+  #isBehind = false
+
+  note(event: string): void {
+    if (this.#isBehind) this.early.push(event)
+  }
+
+  fallBehind(): void {
+    this.#isBehind = true
+    setImmediate(() => {
+      this.#isBehind = false
+      process.stdout.emit('drain')
+    })
+  }
 }
 
 /** The output of a command that must succeed and say nothing else. */

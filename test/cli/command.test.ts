@@ -1,0 +1,124 @@
+/** What a command says if its daemon is slow, absent, or cannot be understood. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { Server } from 'node:http'
+import { install } from '@sinonjs/fake-timers'
+import type { Clock } from '@sinonjs/fake-timers'
+import { withClient } from '../../src/cli/command.ts'
+import { failure } from '../../src/control/client-http.ts'
+import { VERSION_HEADER } from '../../src/control/headers.ts'
+import { VERSION } from '../../src/version.ts'
+import { prompt, said } from '../support/prompt.ts'
+
+describe('a command', () => {
+  const { file, swap, type, shows, showsPeople } = prompt()
+  let server: Server | undefined
+
+  async function serve(status: number, answer: () => object): Promise<void> {
+    server = createServer((request, response) => {
+      request.resume().on('end', () => {
+        response.writeHead(status, { [VERSION_HEADER]: VERSION, connection: 'close' })
+        response.end(JSON.stringify(answer()))
+      })
+    })
+    await once(server.listen(file('socket')), 'listening')
+  }
+
+  afterEach(async () => {
+    if (server?.listening) await once(server.close(), 'close')
+  })
+
+  describe('with a slow daemon', () => {
+    const REFUSAL = 'not now (BUSY)'
+    let clock: Clock
+    beforeEach(() => {
+      clock = install({ toFake: ['setTimeout', 'clearTimeout'], shouldClearNativeTimers: true })
+    })
+    afterEach(() => clock.uninstall())
+
+    const refusesAfter = (ms: number) =>
+      serve(409, () => {
+        clock.tick(ms)
+        return { code: 'BUSY', message: 'not now' }
+      })
+
+    const cases: [line: string, awaited?: string][] = [
+      ['get k'],
+      // It sends two requests.
+      ['allow off'],
+      ['put k v --wait 1', 'another daemon to save it'],
+      ['del k --wait 2', '2 other daemons to save it'],
+      ['incr k --wait 3', '3 other daemons to save it'],
+      ['get k --after T', 'the write of that token to arrive here'],
+      ['get k --max-staleness 0', 'other daemons, to know how old the data here is'],
+      ['converged', 'the other daemons'],
+    ]
+    for (const [line, awaited] of cases) {
+      it(`says once, after a second, what it waits for: ${line}`, async () => {
+        await refusesAfter(1000)
+        const what = awaited ?? `the daemon at ${file('socket')}; is it paused, or very busy?`
+        await showsPeople(line, { code: 1, err: said(`waiting for ${what}`, REFUSAL) })
+      })
+    }
+
+    it('does not say it if each answer comes within a second', async () => {
+      await refusesAfter(999)
+      await showsPeople('allow off', { code: 1, err: said(REFUSAL) })
+    })
+
+    it('does not say it to programs', async () => {
+      await refusesAfter(1000)
+      for (const line of ['get k', 'converged']) {
+        await shows(line, { code: 1, err: said(REFUSAL) })
+        await showsPeople(`${line} --json`, {
+          code: 1,
+          err: '{"error":{"code":"BUSY","message":"not now"}}\n',
+        })
+      }
+    })
+  })
+
+  describe('that cannot read an answer', () => {
+    it('reports a defect with its stack if the versions are the same', async () => {
+      await serve(200, () => ({ version: VERSION }))
+      const { err, ...rest } = await type('peers')
+      assert.match(err, /^hearsay: a defect of this program: TypeError.*\n +at /)
+      assert.deepEqual(rest, { code: 1, out: '' })
+    })
+  })
+
+  describe('without a daemon', () => {
+    const failing = (code: string) => failure('/s', Object.assign(new Error(), { code }))
+
+    it('ends with code 4, and says how to start one', async () => {
+      const { err, ...rest } = await type('id')
+      assert.match(
+        err,
+        /^hearsay: no daemon: there is no socket \S+\/socket\. Start it with: .*\(NO_DAEMON\)\n$/,
+      )
+      assert.deepEqual(rest, { code: 4, out: '' })
+    })
+
+    it('names the socket of the machine, too, if a user has named none', async () => {
+      swap(process, 'getuid', () => 1000)
+      swap(process, 'env', { XDG_RUNTIME_DIR: file(''), XDG_STATE_HOME: file('') })
+      writeFileSync(file('hearsay.sock'), '')
+      await assert.rejects(
+        withClient({}, () => Promise.reject(failing('ENOENT'))),
+        /, and there is none at \S*\/run\/hearsay\/hearsay\.sock\. /,
+      )
+    })
+
+    for (const code of ['EACCES', 'EPERM']) {
+      it(`does not propose a second daemon after ${code}`, async () => {
+        const error = failing(code)
+        await assert.rejects(
+          withClient({ socket: file('socket') }, () => Promise.reject(error)),
+          { message: error.message },
+        )
+      })
+    }
+  })
+})

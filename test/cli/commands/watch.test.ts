@@ -1,0 +1,76 @@
+/** What `watch` prints for changes, and what it says about itself. */
+import assert from 'node:assert/strict'
+import type { WatchEvent } from '../../../src/daemon-api.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { utf8 } from '../../support/control.ts'
+import { entry, lines, promptAtMap, said, sibling, SYNCING } from '../../support/prompt.ts'
+
+const CAUGHT_UP: WatchEvent = { key: utf8(''), notice: 'caught-up', cursor: 'c1' }
+const ANEW: WatchEvent = { key: utf8(''), notice: 'anew' }
+const GONE: WatchEvent = { key: utf8('gone'), cursor: 'c2' }
+const END = 'the end (WATCH_OVERFLOW)'
+
+describe('watch', () => {
+  const { daemon, swap, type, shows } = promptAtMap()
+
+  /** The daemon restarts between two runs. An error after the last one ends the command. Returns what the command asks for. */
+  function sends(...runs: WatchEvent[][]): string[] {
+    const asked: string[] = []
+    swap(daemon, 'watch', async function* (prefix, _signal, after) {
+      asked.push(`"${Buffer.from(prefix).toString()}" after ${after}`)
+      yield* runs.shift() ?? []
+      throw new HearsayError(runs.length > 0 ? 'STOPPING' : 'WATCH_OVERFLOW', 'the end')
+    })
+    return asked
+  }
+
+  it('says once that it has begun, and prints a line for each change', async () => {
+    const entries = [entry('a', sibling('1')), entry('b', sibling('2'), sibling('3'))]
+    const asked = sends([
+      CAUGHT_UP,
+      ...entries.map((one) => ({ key: one.key, entry: one })),
+      CAUGHT_UP,
+      GONE,
+    ])
+    await shows('watch', {
+      code: 1,
+      out: lines('+ a\t1', '+ b\t2\t(2 concurrent values)', '- gone'),
+      err: said('watching all keys', END),
+    })
+    assert.deepEqual(asked, ['"" after now'])
+  })
+
+  it('says when the daemon is syncing, and when it prints all keys again', async () => {
+    swap(daemon, 'completeness', () => ({ state: 'syncing' }))
+    const asked = sends([CAUGHT_UP, ANEW, CAUGHT_UP])
+    const watching = 'watching keys that begin with g'
+    const anew = 'the daemon does not know where this watch was; printing keys that begin with g'
+    await shows('watch g --after c0', {
+      code: 1,
+      err: said(SYNCING, watching, anew, watching, END),
+    })
+    assert.deepEqual(asked, ['"g" after c0'])
+  })
+
+  it('prints notices as JSON only for a script that gives a cursor', async () => {
+    const change = '{"key":"gone","siblings":[],"cursor":"c2"}'
+    const notice = '{"key":"","siblings":[],"cursor":"c1","notice":"caught-up"}'
+    sends([CAUGHT_UP, GONE])
+    assert.equal((await type('watch --json')).out, lines(change))
+    sends([CAUGHT_UP, GONE])
+    assert.equal((await type('watch --json --after c0')).out, lines(notice, change))
+  })
+
+  it('says that the daemon has ended, and that it is back', async () => {
+    sends([CAUGHT_UP], [CAUGHT_UP])
+    await shows('watch --timeout 5m', {
+      code: 1,
+      err: said(
+        'watching all keys',
+        'the daemon has ended; waiting 5m for it to return',
+        'the daemon is back, and the watch continues; no change is missing',
+        END,
+      ),
+    })
+  })
+})

@@ -1,0 +1,221 @@
+/** What the commands that write do to the map of a real daemon, and what they tell people. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { clockDoubtWords } from '../../../src/control/clock-doubt.ts'
+import { LINE_BYTES_MAX, VALUE_BYTES_MAX } from '../../../src/control/limits.ts'
+import type { Written } from '../../../src/daemon-api.ts'
+import { utf8 } from '../../support/control.ts'
+import { lines, promptAtDaemon, said, SYNCING } from '../../support/prompt.ts'
+import { HOUR_MS } from '../../support/status-fixture.ts'
+
+describe('commands that write', () => {
+  const { daemon, file, swap, type, shows, showsPeople, json } = promptAtDaemon()
+  const tells = (line: string, ...messages: string[]) =>
+    showsPeople(line, { err: said(...messages) })
+  const put = (key: string, value = 'v') => daemon().put(utf8(key), utf8(value))
+  const siblingsOf = (key: string) => daemon().get(utf8(key))?.siblings ?? []
+  const valuesOf = (key: string) =>
+    siblingsOf(key)
+      .map(({ value }) => Buffer.from(value).toString())
+      .sort()
+  const piped = (...chunks: string[]) => ({ input: chunks.map(utf8) })
+
+  describe('put', () => {
+    it('tells people what it wrote, and who else saved it', async () => {
+      await tells('put k hello', 'wrote k, 5 bytes')
+      swap(daemon().waits, 'confirm', async () => ['a', 'b'])
+      await tells(
+        'put k v --ttl 1h --wait 2',
+        'wrote k, 1 byte; it expires in 1h; saved by 2 other daemons, too',
+      )
+    })
+
+    it('reads "-" from standard input: text unchanged, digits without their line feed', async () => {
+      await shows('put k -', {}, piped(' é', 'b\n'))
+      assert.deepEqual(valuesOf('k'), [' éb\n'])
+      await shows('put --hex 6b -', {}, piped('6869\n'))
+      assert.deepEqual(valuesOf('k'), ['hi'])
+    })
+
+    it('says that it waits for the keyboard', () =>
+      shows(
+        'put k -',
+        { err: said('type the value, and end it with Ctrl-D') },
+        { ...piped('v'), terminals: ['in'] },
+      ))
+
+    it('refuses input that is too long for a value in any form', () =>
+      shows(
+        'put k -',
+        {
+          code: 1,
+          err: said(
+            'standard input has more bytes than a value may have (16777216 bytes) (VALUE_TOO_LARGE)',
+          ),
+        },
+        { input: [Buffer.alloc(2 * VALUE_BYTES_MAX), Buffer.alloc(3)] },
+      ))
+
+    it('tells users of curl that @FILE is only text, if there is such a file', async () => {
+      await tells(
+        'put k @/dev/null',
+        'the value is the text @/dev/null; to write the content of the file, type - < /dev/null',
+        'wrote k, 10 bytes',
+      )
+      await tells('put k @anna', 'wrote k, 5 bytes')
+      await tells('put k ./dev/null', 'wrote k, 10 bytes')
+    })
+  })
+
+  describe('--version-token', () => {
+    it('lets put and del keep a value that the token does not name', async () => {
+      const first = await put('k', 'first')
+      const second = await put('k', 'second')
+      await shows(`put k third --version-token ${first.token}`)
+      assert.deepEqual(valuesOf('k'), ['second', 'third'])
+      await tells(`del k --version-token ${second.token}`, 'deleted 1 value of k')
+      assert.deepEqual(valuesOf('k'), ['third'])
+    })
+
+    it('is named when the token is wrong', async () => {
+      assert.match(
+        (await type('del k --version-token Aa')).err,
+        /^hearsay: --version-token: .*\(BAD_TOKEN\)\n$/,
+      )
+      await shows('put k v --version-token a/b', {
+        code: 1,
+        err: said(
+          '--version-token: expected a token, as "put --json" and "get --all" print it, found "a/b" (BAD_TOKEN)',
+        ),
+      })
+    })
+  })
+
+  describe('del', () => {
+    const keys = (length: number) => Array.from({ length }, (_, i) => `k${i}`)
+
+    it('names one key, and counts many', async () => {
+      await Promise.all(['one', ...keys(17)].map((key) => put(key)))
+      await tells('del one', 'deleted one')
+      await tells(`del ${keys(17).join(' ')}`, 'deleted 17 keys')
+      await shows('list')
+    })
+
+    it('deletes the keys that are there, and names ten of the others', async () => {
+      const ten = `nothing to delete: ${keys(10).join(', ')}`
+      await showsPeople(['del', ...keys(10)], { code: 3, err: said(`${ten} (NOT_FOUND)`) })
+      await put('k12')
+      await showsPeople(['del', ...keys(13)], {
+        code: 3,
+        err: said('deleted 1 key', `${ten} and 2 more (NOT_FOUND)`),
+      })
+    })
+  })
+
+  describe('batch', () => {
+    const PUT = '{"op":"put","key":"k","value":"v"}\n'
+    const INCR = '{"op":"incr","key":"n","by":5}\n'
+
+    it('does the writes of a file', async () => {
+      writeFileSync(file('writes'), PUT + INCR)
+      await tells(`batch ${file('writes')}`, 'done: 2 writes')
+      const all = await json<Written[]>(`batch ${file('writes')}`)
+      assert.deepEqual(
+        all.map(({ value }) => value),
+        [undefined, '10'],
+      )
+    })
+
+    it('reads "-" from standard input, and says so if that is the keyboard', async () => {
+      await shows('batch -', {}, piped(PUT, INCR))
+      const err = said('type the writes, one a line, and end with Ctrl-D')
+      await shows('batch -', { err }, { ...piped(INCR), terminals: ['in'] })
+      await shows('list --values', { out: lines('k\tv', 'n\t10') })
+    })
+
+    it('names the input that is wrong, and writes none of it', async () => {
+      assert.match(
+        (await type('batch -', piped(PUT, '{}'))).err,
+        /^hearsay: standard input: line 2: .*\(BAD_REQUEST\)\n$/,
+      )
+      assert.match(
+        (await type(`batch ${file('none')}`)).err,
+        /^hearsay: \S+\/none: .*\(BAD_REQUEST\)\n$/,
+      )
+      await shows('list')
+    })
+
+    it('refuses input that is too long', () =>
+      shows(
+        'batch -',
+        { code: 1, err: said(`a batch has at most ${LINE_BYTES_MAX} bytes (WRITE_TOO_LARGE)`) },
+        { input: [Buffer.alloc(LINE_BYTES_MAX), Buffer.alloc(1)] },
+      ))
+  })
+
+  it('hset and hdel count the fields that they changed', async () => {
+    await tells('hset h a 1 b 2', 'wrote 2 fields of h, 2 new')
+    await tells('hset h b 3 c 4', 'wrote 2 fields of h, 1 new')
+    await tells('hdel h a nothing', 'deleted 1 field of h')
+    await shows('hgetall h', { out: lines('b\t3', 'c\t4') })
+  })
+
+  it('sadd and srem count the members that they changed', async () => {
+    await shows('sadd s a')
+    await tells('sadd s a b c', 'added 2 of 3 to s; the others were there')
+    await tells('srem s a nobody', 'removed 1 member from s')
+    await shows('smembers s', { out: lines('b', 'c') })
+  })
+
+  for (const line of ['put k v --ttl 1h', 'expire k 1h']) {
+    it(`${line} counts from now`, async () => {
+      await put('k')
+      const before = Date.now()
+      await shows(line)
+      const from = (siblingsOf('k')[0]?.expiresAt ?? 0) - HOUR_MS
+      assert.ok(before <= from && from <= Date.now(), `it counts from ${from}, not from ${before}`)
+    })
+  }
+
+  const changes: [first: string, line: string][] = [
+    ['put k v', 'del k'],
+    ['put k v', 'expire k 1h'],
+    ['put k v --ttl 1h', 'persist k'],
+    ['hset k f v', 'hdel k f'],
+    ['sadd k m', 'srem k m'],
+  ]
+  for (const [first, line] of changes) {
+    it(`${line} --json prints only the answer of the daemon`, async () => {
+      await shows(first)
+      const all = [await json<Written | Written[]>(line)].flat()
+      assert.deepEqual(
+        all.map(({ superseded }) => ({ superseded })),
+        [{ superseded: 1 }],
+      )
+    })
+  }
+
+  it('warn that a key that they did not find may still arrive', async () => {
+    swap(daemon(), 'completeness', () => ({ state: 'syncing' }))
+    await shows('srem s a b', {
+      code: 3,
+      err: said(SYNCING, 'nothing to remove from s: a, b (NOT_FOUND)'),
+    })
+  })
+
+  describe('with a clock that may be wrong', () => {
+    const clockDoubt = 'peers are 1h ahead'
+    const warning = { err: said(`warning: ${clockDoubtWords(clockDoubt)}`) }
+
+    beforeEach(async () => {
+      const written = { ...(await put('k')), clockDoubt }
+      swap(daemon(), 'put', async () => written)
+      swap(daemon(), 'write', async (all) => all.map(() => written))
+    })
+
+    it('put and expire warn', async () => {
+      await shows('put k v --ttl 1h', warning)
+      await shows('expire k 1h', warning)
+    })
+  })
+})

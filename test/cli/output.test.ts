@@ -1,0 +1,72 @@
+/** The output streams of a command: gathered lines, closed pipes, colours and tables. */
+import assert from 'node:assert/strict'
+import { PassThrough } from 'node:stream'
+import { styleText } from 'node:util'
+import { endQuietlyWhenNobodyReads, LineWriter, styleFor, table } from '../../src/cli/output.ts'
+import { Swaps } from '../support/swaps.ts'
+
+/** Mocha reports a test before `afterEach`, so it needs its streams back earlier. */
+function withSwaps(test: (swap: Swaps['swap']) => Promise<void> | void): () => Promise<void> {
+  return async () => {
+    const swaps = new Swaps()
+    try {
+      await test(swaps.swap)
+    } finally {
+      swaps.undo()
+    }
+  }
+}
+
+describe('output', () => {
+  it(
+    'gathers lines into writes of 64 KiB',
+    withSwaps(async (swap) => {
+      const sizes: number[] = []
+      swap(process.stdout, 'write', (text: string | Uint8Array) => sizes.push(text.length) > 0)
+      const writer = new LineWriter()
+      for (let i = 0; i < 130; i++) await writer.write('x'.repeat(1023))
+      await writer.flush()
+      await writer.flush()
+      assert.deepEqual(sizes, [65_536, 65_536, 2048])
+    }),
+  )
+
+  it(
+    'ends the program quietly if a pipe is closed, but not if the disk is full',
+    withSwaps((swap) => {
+      const codes: unknown[] = []
+      const error = (code: string) => Object.assign(new Error(code), { code })
+      swap(process, 'exit', (code) => codes.push(code ?? 'unchanged') as never)
+      for (const name of ['stdout', 'stderr'] as const) {
+        swap<Record<typeof name, NodeJS.WritableStream>, typeof name>(
+          process,
+          name,
+          new PassThrough(),
+        )
+      }
+      endQuietlyWhenNobodyReads()
+      process.stdout.emit('error', error('EPIPE'))
+      process.stderr.emit('error', error('EPIPE'))
+      assert.throws(() => process.stdout.emit('error', error('ENOSPC')), /ENOSPC/)
+      assert.deepEqual(codes, [0, 'unchanged'])
+    }),
+  )
+
+  it('has colours only on a terminal that has them', () => {
+    const red = (isTTY: boolean, colours: boolean) =>
+      styleFor({ isTTY, hasColors: () => colours } as NodeJS.WriteStream)('red', 'x')
+    assert.deepEqual(
+      [red(true, true), red(true, false), red(false, true)],
+      [styleText('red', 'x'), 'x', 'x'],
+    )
+  })
+
+  it('aligns columns to their widest cell, without spaces at the end of a line', () => {
+    const rows = [
+      ['a', 'long', 'x'],
+      ['wider', 'b', ''],
+      ['c', 'd', 'last'],
+    ]
+    assert.deepEqual(table(rows, '> '), ['> a      long  x', '> wider  b', '> c      d     last'])
+  })
+})
