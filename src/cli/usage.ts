@@ -27,8 +27,10 @@ const ELSEWHERE = new Map([
 const HINTS: Record<string, (command: Command, message: string) => string | undefined> = {
   'commander.excessArguments': (command) =>
     command.name() === 'put' ? 'a value with spaces needs quotes around it' : undefined,
-  'commander.missingArgument': (_command, message) =>
-    message.includes("'value'") ? '"-" as the value reads it from standard input' : undefined,
+  'commander.missingArgument': (command, message) =>
+    command.name() === 'put' && message.includes("'value'")
+      ? '"-" as the value reads it from standard input'
+      : undefined,
   'commander.unknownOption': (command, message) => {
     if (/'--?(?:prefix|recurse|recursive)'/.test(message)) return '"list" and "watch" take a prefix'
     const mayBeText = takesKeys(command) && /'-[^-]/.test(message)

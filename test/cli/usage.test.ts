@@ -25,6 +25,7 @@ describe('wrong usage', () => {
     ['get two words'],
     ['put k', '"-" as the value reads it from standard input'],
     ['put'],
+    ['hset k field'],
     ['get k --recursive', '"list" and "watch" take a prefix'],
     ['put k -x', 'write text that begins with a dash after --: put -- …'],
     ['status -x'],
