@@ -29,5 +29,6 @@ async function sadd(text: string, members: string[], options: OperationOptions):
   )
   if (options.json === true) return printJson(all)
   const added = all.filter((written) => written.added === true).length
-  tell(`added ${added} of ${all.length} to ${formatKey(key, form)}; the others were there`)
+  const others = added < all.length ? '; the others were there' : ''
+  tell(`added ${added} of ${all.length} to ${formatKey(key, form)}${others}`)
 }

@@ -167,6 +167,9 @@ describe('commands that write', () => {
     await shows('smembers s', { out: lines('b', 'c') })
   })
 
+  it('sadd does not speak of others if all members are new', () =>
+    tells('sadd s a b', 'added 2 of 2 to s'))
+
   for (const line of ['put k v --ttl 1h', 'expire k 1h']) {
     it(`${line} counts from now`, async () => {
       await put('k')
