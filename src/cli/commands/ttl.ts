@@ -5,7 +5,7 @@ import { formOf, parseKey, withFormOptions } from '../bytes.ts'
 import type { FormOptions } from '../bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output.ts'
+import { printJson, printLine, warnIfIncomplete } from '../output.ts'
 import { span } from '../words.ts'
 
 type Options = GlobalOptions & FormOptions
@@ -27,6 +27,7 @@ export function ttlCommand(): Command {
 async function ttl(text: string, options: Options): Promise<void> {
   const key = parseKey(text, formOf(options), 'KEY')
   const found = await withClient(options, (client) => client.kinds.about(key))
+  warnIfIncomplete(found.completeness)
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
   const { expiresAt } = found
   const ms = expiresAt === undefined ? undefined : Math.max(0, expiresAt - Date.now())

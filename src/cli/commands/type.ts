@@ -5,7 +5,7 @@ import { formOf, parseKey, withFormOptions } from '../bytes.ts'
 import type { FormOptions } from '../bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output.ts'
+import { printJson, printLine, warnIfIncomplete } from '../output.ts'
 
 type Options = GlobalOptions & FormOptions
 
@@ -23,6 +23,7 @@ export function typeCommand(): Command {
 async function type(text: string, options: Options): Promise<void> {
   const key = parseKey(text, formOf(options), 'KEY')
   const found = await withClient(options, (client) => client.kinds.about(key))
+  warnIfIncomplete(found.completeness)
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
   const { kind, size } = found
   const name = kind === 'register' ? 'string' : kind

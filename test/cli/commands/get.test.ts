@@ -186,5 +186,11 @@ describe('reading one key', () => {
       swap(daemon.kinds, 'has', () => true)
       await shows('sismember k anna', { out: 'yes\n' })
     })
+
+    it('type and ttl warn that a missing key may still arrive', async () => {
+      const missing = { code: 3, err: said(SYNCING, 'the key is not there (NOT_FOUND)') }
+      await shows('type k', missing)
+      await shows('ttl k', missing)
+    })
   })
 })
