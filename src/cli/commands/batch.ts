@@ -8,7 +8,7 @@ import { HearsayError } from '../../errors.ts'
 import { withExamples } from '../command.ts'
 import { withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, say, tell } from '../output.ts'
+import { printJson, say, tell, warnOfClock } from '../output.ts'
 import { count } from '../words.ts'
 
 export function batchCommand(): Command {
@@ -46,6 +46,7 @@ async function batch(file: string, options: OperationOptions): Promise<void> {
   const all = await naming(name, async () =>
     write(options, mutationsOfLines(file === '-' ? await input() : await readFile(file))),
   )
+  warnOfClock(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
   if (options.json === true) return printJson(all)
   tell(`done: ${count(all.length, 'write')}`)
 }

@@ -220,5 +220,10 @@ describe('commands that write', () => {
       await shows('put k v --ttl 1h', warning)
       await shows('expire k 1h', warning)
     })
+
+    it('batch warns once', async () => {
+      const line = `{"op":"expire","key":"k","expiresAt":${Date.now() + HOUR_MS}}\n`
+      await shows('batch -', warning, piped(line, line))
+    })
   })
 })
