@@ -19,14 +19,17 @@ export function patientClient(client: ControlClient, whenSilent: () => void): Co
     if (!isSaid) whenSilent()
     isSaid = true
   }
-  return new Proxy(client, {
-    get(target, name) {
-      const member: unknown = Reflect.get(target, name)
-      if (typeof member !== 'function') return member
-      return (...args: unknown[]): unknown => {
-        const answer: unknown = member.apply(target, args)
-        return answer instanceof Promise ? patiently(answer, sayOnce) : answer
-      }
-    },
-  })
+  const patient = <T extends object>(asked: T): T =>
+    new Proxy(asked, {
+      get(target, name) {
+        const member: unknown = Reflect.get(target, name)
+        if (member === client.kinds) return patient(client.kinds)
+        if (typeof member !== 'function') return member
+        return (...args: unknown[]): unknown => {
+          const answer: unknown = member.apply(target, args)
+          return answer instanceof Promise ? patiently(answer, sayOnce) : answer
+        }
+      },
+    })
+  return patient(client)
 }

@@ -48,6 +48,8 @@ describe('a command', () => {
       ['get k'],
       // It sends two requests.
       ['allow off'],
+      ['hget k field'],
+      ['smembers k'],
       ['put k v --wait 1', 'another daemon to save it'],
       ['del k --wait 2', '2 other daemons to save it'],
       ['incr k --wait 3', '3 other daemons to save it'],
