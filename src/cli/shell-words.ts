@@ -6,7 +6,9 @@ export function typed(program: string): string {
   const dir = path.dirname(process.argv[1] ?? '')
   if (dir.endsWith(path.join('node_modules', '.bin'))) return `npx ${program}`
   if ((process.env['PATH'] ?? '').split(path.delimiter).includes(dir)) return program
-  return quote(path.relative(process.cwd(), path.join(dir, program)))
+  const file = path.relative(process.cwd(), path.join(dir, program))
+  // A shell looks for a bare name only in PATH.
+  return quote(file === program ? `./${file}` : file)
 }
 
 export function quote(text: string): string {

@@ -10,6 +10,7 @@ describe('the daemon is typed', () => {
     ['/app/node_modules/.bin', 'npx hearsayd'],
     ['/app/bin', 'bin/hearsayd'],
     ["/app/anna's bin", "'anna'\\''s bin/hearsayd'"],
+    ['/app', './hearsayd'],
   ]
   for (const [directory, word] of cases) {
     it(`as ${word} in /app, if the programs are in ${directory}`, () => {
