@@ -24,7 +24,8 @@ export function withExamples(command: Command, examples: readonly string[]): Com
 }
 
 /**
- * Runs `task` with a client for the daemon that the options name.
+ * Runs `task` with a client for the daemon that the options name. Print the answer inside `task`: if that fails, the cause
+ * may be a daemon of another version, and only this function checks that.
  *
  * @param awaited what the answer may have to wait for. The user sees it if the answer takes long. Null if `task` says it
  *   itself.

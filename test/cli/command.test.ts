@@ -83,6 +83,32 @@ describe('a command', () => {
   })
 
   describe('that cannot read an answer', () => {
+    const lines = [
+      'status',
+      'peers',
+      'peers --known',
+      'members',
+      'id --addresses',
+      'allow list',
+      'allow off',
+      'verify',
+      'repair',
+      'removals',
+      'converged',
+      'converged --fleet',
+    ]
+    for (const line of lines) {
+      it(`asks for a restart if the daemon has another version: ${line}`, async () => {
+        await serve(200, () => ({ version: '0.0.1' }))
+        await shows(line, {
+          code: 1,
+          err: said(
+            `the daemon runs version 0.0.1, this command is version ${VERSION}, which cannot read the answer: restart hearsayd to run the installed version (UNKNOWN_VERSION)`,
+          ),
+        })
+      })
+    }
+
     it('reports a defect with its stack if the versions are the same', async () => {
       await serve(200, () => ({ version: VERSION }))
       const { err, ...rest } = await type('peers')

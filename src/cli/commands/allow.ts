@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client.ts'
-import type { AllowChange, AllowView, HungUp } from '../../membership-api.ts'
+import type { AllowChange, AllowView } from '../../membership-api.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
@@ -90,31 +90,32 @@ function offCommand(): Command {
 }
 
 async function list(options: GlobalOptions): Promise<void> {
-  const [view, nameOf] = await withClient(
-    options,
-    async (client) => [await client.allowList(), await fleetNames(client)] as const,
-  )
-  if (options.json === true) return printJson(view)
-  for (const { peer, from } of view.peers) {
-    const name = nameOf(peer) === peer ? '' : `  ${nameOf(peer)}`
-    await printLine(`${peer}${name}${from === 'configuration' ? '  (configuration)' : ''}`)
-  }
-  summary(view)
-  if (view.removed.length > 0) {
-    say(`in the configuration, but removed with "hearsay allow remove": ${view.removed.join(', ')}`)
-  }
+  await withClient(options, async (client) => {
+    const view = await client.allowList()
+    const nameOf = await fleetNames(client)
+    if (options.json === true) return printJson(view)
+    for (const { peer, from } of view.peers) {
+      const name = nameOf(peer) === peer ? '' : `  ${nameOf(peer)}`
+      await printLine(`${peer}${name}${from === 'configuration' ? '  (configuration)' : ''}`)
+    }
+    summary(view)
+    if (view.removed.length > 0) {
+      say(
+        `in the configuration, but removed with "hearsay allow remove": ${view.removed.join(', ')}`,
+      )
+    }
+  })
 }
 
 async function change(options: GlobalOptions, what: AllowChange): Promise<void> {
-  const [changed, nameOf] = await withClient(options, async (client) => {
+  await withClient(options, async (client) => {
     // Before the change, because a removed peer is no member afterwards.
-    const names = await fleetNames(client)
-    const view: AllowView & HungUp = await client.changeAllowList(await withIds(client, what))
-    return [view, names] as const
+    const nameOf = await fleetNames(client)
+    const changed = await client.changeAllowList(await withIds(client, what))
+    if (options.json === true) return printJson(changed)
+    for (const peer of changed.hungUp) await printLine(`disconnected ${nameOf(peer)}`)
+    summary(changed)
   })
-  if (options.json === true) return printJson(changed)
-  for (const peer of changed.hungUp) await printLine(`disconnected ${nameOf(peer)}`)
-  summary(changed)
 }
 
 /** The list has only the ids of peers, not their names. */

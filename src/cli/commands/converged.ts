@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 
+import type { ControlClient } from '../../control/client.ts'
 import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../control/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { askUntil } from '../../control/patient-question.ts'
@@ -50,7 +51,8 @@ long.`,
 
 async function converged(options: Options): Promise<void> {
   const waitMs = options.wait === undefined ? 0 : parseWait(options.wait)
-  const answer = options.fleet === true ? ofFleet(options, waitMs) : ofPeers(options, waitMs)
+  const ask = options.fleet === true ? ofFleet : ofPeers
+  const answer = withClient(options, (client) => ask(client, options, waitMs), null)
   const isYes = await patiently(answer, () => {
     if (options.json !== true) tell('waiting for the other daemons')
   })
@@ -59,32 +61,24 @@ async function converged(options: Options): Promise<void> {
   throw new HearsayError('NOT_CONVERGED', waited)
 }
 
-async function ofPeers(options: Options, withinMs: number): Promise<boolean> {
-  const [answer, nameOf] = await withClient(
-    options,
-    async (client) => {
-      const ask = (timeoutMs: number) => client.converged({ timeoutMs })
-      return [
-        await askUntil({ withinMs, firstMs: CONVERGED_TIMEOUT_MS }, ask),
-        await fleetNames(client),
-      ] as const
-    },
-    null,
-  )
-  return show(options, answer, convergedLines(answer, nameOf))
+async function ofPeers(
+  client: ControlClient,
+  options: Options,
+  withinMs: number,
+): Promise<boolean> {
+  const ask = (timeoutMs: number) => client.converged({ timeoutMs })
+  const answer = await askUntil({ withinMs, firstMs: CONVERGED_TIMEOUT_MS }, ask)
+  return show(options, answer, convergedLines(answer, await fleetNames(client)))
 }
 
-async function ofFleet(options: Options, withinMs: number): Promise<boolean> {
-  const [answer, nameOf] = await withClient(
-    options,
-    async (client) => {
-      const ask = (timeoutMs: number) => client.convergedFleet({ timeoutMs })
-      const told = await askUntil({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
-      return [told, await fleetNames(client)] as const
-    },
-    null,
-  )
-  return show(options, answer, convergedFleetLines(answer, nameOf))
+async function ofFleet(
+  client: ControlClient,
+  options: Options,
+  withinMs: number,
+): Promise<boolean> {
+  const ask = (timeoutMs: number) => client.convergedFleet({ timeoutMs })
+  const answer = await askUntil({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
+  return show(options, answer, convergedFleetLines(answer, await fleetNames(client)))
 }
 
 async function show(

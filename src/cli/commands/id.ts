@@ -21,9 +21,11 @@ export function idCommand(): Command {
 }
 
 async function id(options: Options): Promise<void> {
-  const identity = await withClient(options, (client) => client.id())
-  if (options.json === true) return printJson(identity)
-  for (const line of options.addresses === true ? identity.addresses : [identity.peerId]) {
-    await printLine(line)
-  }
+  await withClient(options, async (client) => {
+    const identity = await client.id()
+    if (options.json === true) return printJson(identity)
+    for (const line of options.addresses === true ? identity.addresses : [identity.peerId]) {
+      await printLine(line)
+    }
+  })
 }

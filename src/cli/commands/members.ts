@@ -39,7 +39,9 @@ reached.`,
 }
 
 async function members(options: GlobalOptions): Promise<void> {
-  const all = await withClient(options, (client) => client.members())
-  if (options.json === true) return printJson(all)
-  for (const line of memberLines(all, Date.now(), styleFor(process.stdout))) await printLine(line)
+  await withClient(options, async (client) => {
+    const all = await client.members()
+    if (options.json === true) return printJson(all)
+    for (const line of memberLines(all, Date.now(), styleFor(process.stdout))) await printLine(line)
+  })
 }

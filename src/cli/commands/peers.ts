@@ -27,23 +27,28 @@ export function peersCommand(): Command {
 }
 
 async function peers(options: GlobalOptions): Promise<void> {
-  const connected = await withClient(options, (client) => client.peers())
-  if (options.json === true) return printJson(connected)
-  if (connected.length === 0) say('no peer is connected; "hearsay members" says who is missing')
-  const lines = peerLines(connected, namesAmong(connected), Date.now(), styleFor(process.stdout))
-  for (const line of lines) await printLine(line)
+  await withClient(options, async (client) => {
+    const connected = await client.peers()
+    if (options.json === true) return printJson(connected)
+    if (connected.length === 0) say('no peer is connected; "hearsay members" says who is missing')
+    const lines = peerLines(connected, namesAmong(connected), Date.now(), styleFor(process.stdout))
+    for (const line of lines) await printLine(line)
+  })
 }
 
 async function known(options: GlobalOptions): Promise<void> {
-  const book = await withClient(options, (client) => client.knownPeers())
-  if (options.json === true) return printJson(book)
-  if (book.length === 0) return say('no daemon is known; "hearsay connect ADDRESS" connects to one')
-  const rows = book
-    .sort((a, b) => b.lastSeen - a.lastSeen)
-    .map(({ peer, addresses, lastSeen, linked }) => [
-      peer,
-      linked ? 'connected' : `seen ${span(Date.now() - lastSeen)} ago`,
-      addresses.join(' '),
-    ])
-  for (const line of table([['PEER', 'STATE', 'ADDRESSES'], ...rows])) await printLine(line)
+  await withClient(options, async (client) => {
+    const book = await client.knownPeers()
+    if (options.json === true) return printJson(book)
+    if (book.length === 0)
+      return say('no daemon is known; "hearsay connect ADDRESS" connects to one')
+    const rows = book
+      .sort((a, b) => b.lastSeen - a.lastSeen)
+      .map(({ peer, addresses, lastSeen, linked }) => [
+        peer,
+        linked ? 'connected' : `seen ${span(Date.now() - lastSeen)} ago`,
+        addresses.join(' '),
+      ])
+    for (const line of table([['PEER', 'STATE', 'ADDRESSES'], ...rows])) await printLine(line)
+  })
 }

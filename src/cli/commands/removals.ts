@@ -51,23 +51,23 @@ look again after a refusal.`,
 }
 
 async function show(options: Options): Promise<void> {
-  const [removals, nameOf] = await withClient(
-    options,
-    async (client) => [await client.removals(), await fleetNames(client)] as const,
-  )
-  if (options.json === true) return printJson(removalsJson(removals))
-  if (removals.held === 0) return printLine('no deletions are held back')
-  const form = formOf(options)
-  const now = Date.now()
-  const rows = removals.keys
-    .slice(0, KEYS_SHOWN)
-    .map(({ key, peer, since }) => [formatKey(key, form), span(now - since), nameOf(peer)])
-  await printLine(`The deletion of ${count(removals.held, 'key')} is held back:`)
-  for (const line of table([['KEY', 'FOR', 'SAID BY'], ...rows], '  ')) await printLine(line)
-  if (removals.held > rows.length) await printLine(`  and ${removals.held - rows.length} more`)
-  await printLine(
-    'If they were deleted: "hearsay removals approve". If not: "hearsay removals refuse".',
-  )
+  await withClient(options, async (client) => {
+    const removals = await client.removals()
+    const nameOf = await fleetNames(client)
+    if (options.json === true) return printJson(removalsJson(removals))
+    if (removals.held === 0) return printLine('no deletions are held back')
+    const form = formOf(options)
+    const now = Date.now()
+    const rows = removals.keys
+      .slice(0, KEYS_SHOWN)
+      .map(({ key, peer, since }) => [formatKey(key, form), span(now - since), nameOf(peer)])
+    await printLine(`The deletion of ${count(removals.held, 'key')} is held back:`)
+    for (const line of table([['KEY', 'FOR', 'SAID BY'], ...rows], '  ')) await printLine(line)
+    if (removals.held > rows.length) await printLine(`  and ${removals.held - rows.length} more`)
+    await printLine(
+      'If they were deleted: "hearsay removals approve". If not: "hearsay removals refuse".',
+    )
+  })
 }
 
 async function decide(decision: RemovalDecision, options: Options): Promise<void> {

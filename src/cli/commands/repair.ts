@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 
+import type { ControlClient } from '../../control/client.ts'
 import type { RepairReceipt } from '../../daemon-api.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -12,9 +13,10 @@ export function repairCommand(): Command {
   const command = new Command('repair')
     .description('compare data with a peer, or with all, and copy what is missing here')
     .argument('[peer]', 'its name or its peer id, as "hearsay peers" shows it')
-    .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      repair(peer, self.optsWithGlobals<GlobalOptions>()),
-    )
+    .action(async (peer: string | undefined, _options: unknown, self: Command) => {
+      const options = self.optsWithGlobals<GlobalOptions>()
+      return withClient(options, (client) => repair(client, peer, options), 'the peers')
+    })
     .addHelpText(
       'after',
       `
@@ -25,15 +27,14 @@ exit code is 1 when a peer was busy or a repair failed.`,
   return withExamples(command, ['hearsay repair', 'hearsay repair edge-7 --json'])
 }
 
-async function repair(text: string | undefined, options: GlobalOptions): Promise<void> {
-  const [receipts, nameOf] = await withClient(
-    options,
-    async (client) => {
-      const peer = text === undefined ? undefined : await peerNamed(client, text)
-      return [await client.repair(peer), await fleetNames(client)] as const
-    },
-    'the peers',
-  )
+async function repair(
+  client: ControlClient,
+  text: string | undefined,
+  options: GlobalOptions,
+): Promise<void> {
+  const peer = text === undefined ? undefined : await peerNamed(client, text)
+  const receipts = await client.repair(peer)
+  const nameOf = await fleetNames(client)
   if (options.json === true) await printJson(receipts)
   else
     for (const receipt of receipts) await printLine(`${nameOf(receipt.peer)}: ${outcome(receipt)}`)

@@ -19,7 +19,9 @@ export function statusCommand(): Command {
 }
 
 async function status(options: GlobalOptions): Promise<void> {
-  const current = await withClient(options, (client) => client.status())
-  if (options.json === true) await printJson(current)
-  else await print(statusText(current, Date.now(), styleFor(process.stdout)))
+  await withClient(options, async (client) => {
+    const current = await client.status()
+    if (options.json === true) await printJson(current)
+    else await print(statusText(current, Date.now(), styleFor(process.stdout)))
+  })
 }

@@ -24,14 +24,16 @@ internal lists of the store are checked only at start.`,
 }
 
 async function verify(options: GlobalOptions): Promise<void> {
-  const check = await withClient(
+  await withClient(
     options,
-    (client) => client.verify(),
+    async (client) => {
+      const check = await client.verify()
+      if (options.json === true) await printJson(check)
+      else await printLine(inWords(check))
+      if (check.damage.length > 0) throw damaged(check)
+    },
     'the daemon to read its whole store',
   )
-  if (options.json === true) await printJson(check)
-  else await printLine(inWords(check))
-  if (check.damage.length > 0) throw damaged(check)
 }
 
 function inWords({ records, bytes, durationMs, damage }: StoreCheck): string {
