@@ -47,6 +47,13 @@ describe('bytes shown as text', () => {
     assert.equal(quoted(Buffer.from([0xff, 0x27])), "$'\\xff\\''")
   })
 
+  it('have escapes only where they are needed', () => {
+    const text = Buffer.from("À'\\\t\x1b\u202e")
+    assert.equal(escaped(text), String.raw`À'\\t\x1b\xe2\x80\xae`)
+    assert.equal(quoted(text), String.raw`$'À\'\\\t\x1b\xe2\x80\xae'`)
+    assert.equal(escaped(Buffer.from("a'\x00\x80\xff", 'latin1')), String.raw`a'\x00\x80\xff`)
+  })
+
   it('are the text itself where that is plain, also with backslashes and quotes', () => {
     for (const text of [
       BACKSLASH_N,
@@ -55,6 +62,8 @@ describe('bytes shown as text', () => {
       '{"a":"b\\n"}',
       "'a'",
       '$x',
+      "$'",
+      "$'open",
       'ключ 🗝',
     ]) {
       assert.equal(quoted(Buffer.from(text)), text)

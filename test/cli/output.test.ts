@@ -1,7 +1,6 @@
 /** The output streams of a command: gathered lines, closed pipes, colours and tables. */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
-import { styleText } from 'node:util'
 import { endQuietlyWhenNobodyReads, LineWriter, styleFor, table } from '../../src/cli/output.ts'
 import { Swaps } from '../support/swaps.ts'
 
@@ -52,14 +51,19 @@ describe('output', () => {
     }),
   )
 
-  it('has colours only on a terminal that has them', () => {
-    const red = (isTTY: boolean, colours: boolean) =>
-      styleFor({ isTTY, hasColors: () => colours } as NodeJS.WriteStream)('red', 'x')
-    assert.deepEqual(
-      [red(true, true), red(true, false), red(false, true)],
-      [styleText('red', 'x'), 'x', 'x'],
-    )
-  })
+  it(
+    'has colours only on a terminal that has them',
+    withSwaps((swap) => {
+      // Node itself gives no colours if the output of the tests is a pipe.
+      swap(process, 'env', { FORCE_COLOR: '1' })
+      const red = (isTTY: boolean, colours: boolean) =>
+        styleFor({ isTTY, hasColors: () => colours } as NodeJS.WriteStream)('red', 'x')
+      assert.deepEqual(
+        [red(true, true), red(true, false), red(false, true)],
+        ['\x1b[31mx\x1b[39m', 'x', 'x'],
+      )
+    }),
+  )
 
   it('aligns columns to their widest cell, without spaces at the end of a line', () => {
     const rows = [

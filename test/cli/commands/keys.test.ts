@@ -1,10 +1,7 @@
 /** What each command for keys prints for a pipe, for people on a terminal, and with `--json`. */
 import assert from 'node:assert/strict'
-import { openControl, until } from '../../support/control.ts'
-import { daemonWorld } from '../../support/control-worlds.ts'
-import type { ControlWorld } from '../../support/control-worlds.ts'
-import { steady, typingAt } from '../../support/typing.ts'
-import type { Typing } from '../../support/typing.ts'
+import { promptAtDaemon } from '../../support/prompt.ts'
+import { steady } from '../../support/typing.ts'
 
 const WROTE = '{"dot":{},"token":"T","superseded":0}'
 const CHANGED = '{"dot":{},"token":"T","superseded":1}'
@@ -39,6 +36,7 @@ const SESSIONS: Record<string, Step[]> = {
     { line: 'put lease mine --ttl 2h', told: 'wrote lease, 4 bytes; it expires in 2h' },
     { line: 'list', out: 'greeting\nlease\n' },
     { line: 'list --values', out: 'greeting\thello\nlease\tmine\n' },
+    { line: 'list --hex --values 6c', out: '6c65617365\t6d696e65\n' },
     { line: 'list --limit 1', out: 'greeting\n' },
     { line: 'list --after greeting', out: 'lease\n' },
     { line: 'list --database 3', out: '' },
@@ -113,15 +111,8 @@ const SESSIONS: Record<string, Step[]> = {
 }
 
 describe('commands for keys', () => {
-  let world: ControlWorld
-  let hearsay: Typing
-
-  before(async () => {
-    world = await daemonWorld()
-    hearsay = typingAt(world.socketPath)
-    await until('the map is complete', () => world.daemon.completeness().state === 'complete')
-  })
-  after(() => world.close())
+  const { daemon, swap, type: hearsay } = promptAtDaemon()
+  const onTerminal = (line: string) => hearsay(line, { terminals: ['out', 'err'] })
 
   for (const [what, steps] of Object.entries(SESSIONS)) {
     it(what, async () => {
@@ -132,7 +123,7 @@ describe('commands for keys', () => {
         if (err === '') assert.equal(shown.err, '', line)
         else assert.ok(shown.err.includes(err), `${line}: ${shown.err}`)
         if (told === undefined) continue
-        const people = await hearsay.onTerminal(line)
+        const people = await onTerminal(line)
         if (told === '') assert.equal(people.err, '', line)
         else assert.ok(people.err.includes(told), `${line}: on a terminal: ${people.err}`)
       }
@@ -141,26 +132,20 @@ describe('commands for keys', () => {
 
   it('show a value that is no text, and say what a terminal cannot show', async () => {
     await hearsay('put --hex 6b 00ff')
-    const binary = await hearsay.onTerminal('get k')
+    const binary = await onTerminal('get k')
     assert.equal(binary.out, "$'\\x00\\xff'\n")
     assert.match(binary.err, /not plain text, so it is shown escaped/)
     await hearsay(['put', 'k', ''])
-    assert.match((await hearsay.onTerminal('get k')).err, /the value is empty/)
+    assert.match((await onTerminal('get k')).err, /the value is empty/)
   })
 
   it('warn that something may be missing', async () => {
-    const control = await openControl()
-    try {
-      const type = typingAt(control.socketPath)
-      await type('put k v')
-      for (const line of ['get k', 'list', 'del nobody']) {
-        control.daemon.completenessNow = { state: 'complete-as-of', asOf: 0 }
-        assert.match((await type(line)).err, /complete as of 1970-01-01T00:00:00.000Z/, line)
-        control.daemon.completenessNow = { state: 'syncing' }
-        assert.match((await type(line)).err, /still syncing/, line)
-      }
-    } finally {
-      await control.close()
+    await hearsay('put k v')
+    for (const line of ['get k', 'list', 'del nobody']) {
+      swap(daemon(), 'completeness', () => ({ state: 'complete-as-of', asOf: 0 }))
+      assert.match((await hearsay(line)).err, /complete as of 1970-01-01T00:00:00.000Z/, line)
+      swap(daemon(), 'completeness', () => ({ state: 'syncing' }))
+      assert.match((await hearsay(line)).err, /still syncing/, line)
     }
   })
 })

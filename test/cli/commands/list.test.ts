@@ -67,8 +67,8 @@ describe('list', () => {
   }
 
   it('gives a pipe whole values', async () => {
-    holds(entry('a', sibling(x(70_000))), entry('b', sibling('v')))
-    await shows('list --values', { out: lines(`a\t${x(70_000)}`, 'b\tv') })
+    holds(entry('a', sibling(x(70_000))), entry('b', sibling(x(70_000))))
+    await shows('list --values', { out: lines(`a\t${x(70_000)}`, `b\t${x(70_000)}`) })
   })
 
   it('prints JSON, with the value only if it is asked for', async () => {

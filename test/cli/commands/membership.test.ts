@@ -133,6 +133,11 @@ describe('commands for members', () => {
     assert.deepEqual(await json('peers'), [peer])
   })
 
+  it('peers shows the end of the id while the name is unknown', async () => {
+    swap(daemon, 'peers', () => [{ ...peer, name: '' }])
+    assert.match(printed(await type('peers')), /^PEER .*\n…BBBBBBBB /)
+  })
+
   it('peers --known begins with the daemon that was seen last', async () => {
     swap(daemon.membership, 'known', () => [
       { peer: 'old', addresses: ['/a', '/b'], lastSeen: NOW - HOUR_MS, linked: false },

@@ -198,6 +198,16 @@ describe('commands that write', () => {
     })
   }
 
+  for (const line of ['put k v', 'del k', 'incr n']) {
+    it(`${line} --wait ends with code 5 if no other daemon confirms it`, async () => {
+      await put('k')
+      swap(daemon().waits, 'confirm', async () => [])
+      const { err, ...rest } = await type(`${line} --wait 2 --timeout 3s`)
+      assert.match(err, /only 0 of 2 peers confirmed it within 3000 ms.*\(TOO_FEW_PEERS\)/)
+      assert.deepEqual(rest, { code: 5, out: '' })
+    })
+  }
+
   it('warn that a key that they did not find may still arrive', async () => {
     swap(daemon(), 'completeness', () => ({ state: 'syncing' }))
     await shows('srem s a b', {
