@@ -23,7 +23,7 @@ export interface CommandWords {
   aliases: readonly string[]
   about: string
   options: OptionWords[]
-  /** In order. A variadic argument also fills the places after it. */
+  /** One for each argument, in order. */
   places: Place[]
   commands: CommandWords[]
 }
