@@ -12,22 +12,16 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 
-import { Home, RunningDaemon, until } from '../support/cli.ts'
+import { homeWithDaemon, until } from '../support/cli.ts'
 import { canMakeTerminals, CTRL_C, Terminal } from '../support/terminal.ts'
 
 describe('export and import, as a shell sees them', function () {
+  const { home, daemon } = homeWithDaemon(this)
   this.timeout(18000)
-  let home: Home
-  let daemon: RunningDaemon
   let terminal: Terminal | undefined
 
-  before(async () => {
-    home = new Home()
-    daemon = await RunningDaemon.start(home)
-    await home.ok('put', 'greeting', 'hello')
-  })
+  before(() => home.ok('put', 'greeting', 'hello'))
   afterEach(() => terminal?.kill())
-  after(() => home.close())
 
   function fifo(name: string): string {
     const file = home.path(name)
@@ -116,9 +110,9 @@ describe('export and import, as a shell sees them', function () {
       await home.ok('import', home.path('many'))
       await home.ok('backup', home.path('backup'))
       // A stopped daemon does not answer, so the command cannot finish before the key is pressed.
-      const pause = () => daemon.child.kill('SIGSTOP')
+      const pause = () => daemon().child.kill('SIGSTOP')
       await interrupted(`restore '${home.path('backup')}' --revive --overwrite`, /reviving/, pause)
-      daemon.child.kill('SIGCONT')
+      daemon().child.kill('SIGCONT')
       assert.match(terminal!.out, /interrupted; imported until then: [\d,]+ keys/)
       const left = readdirSync(home.dir).filter((name) => name.startsWith('hearsay-restore-'))
       assert.deepEqual(left, [])

@@ -6,19 +6,12 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 
-import { Home, RunningDaemon } from '../support/cli.ts'
+import { homeWithDaemon } from '../support/cli.ts'
 
 const line = (key: string, more: object = {}) => `${JSON.stringify({ key, value: key, ...more })}\n`
 
 describe('import', function () {
-  this.timeout(120_000)
-  let home: Home
-
-  before(async () => {
-    home = new Home()
-    await RunningDaemon.start(home)
-  })
-  after(() => home.close())
+  const { home } = homeWithDaemon(this)
 
   function file(name: string, content: string | Uint8Array): string {
     writeFileSync(home.path(name), content)

@@ -4,20 +4,10 @@ import { once } from 'node:events'
 
 import type { Written } from '../../src/daemon-api.ts'
 import type { EntryJson } from '../support/cli.ts'
-import { Home, RunningDaemon, parseLines, until } from '../support/cli.ts'
+import { homeWithDaemon, parseLines, until } from '../support/cli.ts'
 
 describe('commands for keys', function () {
-  // Each case starts several processes, which takes time on a busy machine.
-  this.timeout(120_000)
-
-  let home: Home
-
-  before(async () => {
-    home = new Home()
-    await RunningDaemon.start(home)
-  })
-
-  after(() => home.close())
+  const { home } = homeWithDaemon(this)
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
 

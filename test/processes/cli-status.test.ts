@@ -4,21 +4,10 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 
 import type { PeerStatus, RepairReceipt, Status } from '../../src/daemon-api.ts'
-import { Home, RunningDaemon, until } from '../support/cli.ts'
+import { Home, RunningDaemon, homeWithDaemon, until } from '../support/cli.ts'
 
 describe('commands for a daemon and its peers', function () {
-  // Each case starts several processes, which takes time on a busy machine.
-  this.timeout(120_000)
-
-  let home: Home
-  let daemon: RunningDaemon
-
-  before(async () => {
-    home = new Home()
-    daemon = await RunningDaemon.start(home)
-  })
-
-  after(() => home.close())
+  const { home, daemon } = homeWithDaemon(this)
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
 
@@ -26,13 +15,15 @@ describe('commands for a daemon and its peers', function () {
     it('explain a daemon that is alone', async () => {
       const text = await home.ok('status')
       assert.match(text, /All is well: complete/)
-      assert(text.includes(daemon.ready.peerId) && text.includes(daemon.ready.socket))
-      assert(text.includes(daemon.ready.addresses[0] ?? '?') && text.includes('0 peers connected'))
+      assert(text.includes(daemon().ready.peerId) && text.includes(daemon().ready.socket))
+      assert(
+        text.includes(daemon().ready.addresses[0] ?? '?') && text.includes('0 peers connected'),
+      )
       assert(!text.includes('\u001b'), 'no colours outside of a terminal')
       const status = await json<Status>('status')
-      assert.equal(status.peerId, daemon.ready.peerId)
-      assert.equal(await home.ok('id'), `${daemon.ready.peerId}\n`)
-      assert.equal(await home.ok('id', '--addresses'), `${daemon.ready.addresses.join('\n')}\n`)
+      assert.equal(status.peerId, daemon().ready.peerId)
+      assert.equal(await home.ok('id'), `${daemon().ready.peerId}\n`)
+      assert.equal(await home.ok('id', '--addresses'), `${daemon().ready.addresses.join('\n')}\n`)
       assert.deepEqual(await json<PeerStatus[]>('peers'), [])
       const repair = await home.hearsay('repair')
       assert.match(repair.err, /no peer is connected/)
@@ -44,7 +35,7 @@ describe('commands for a daemon and its peers', function () {
       const connect = await home.hearsay('connect', '/ip4/127.0.0.1/udp/4001')
       assert.match(connect.err, /BAD_ADDRESS/)
       assert.equal(connect.code, 1)
-      const repair = await home.hearsay('repair', daemon.ready.peerId)
+      const repair = await home.hearsay('repair', daemon().ready.peerId)
       assert.match(repair.err, /UNKNOWN_PEER/)
       assert.equal(repair.code, 1)
     })
@@ -75,7 +66,7 @@ describe('commands for a daemon and its peers', function () {
 
         const connected = await other.ok('connect', address)
         assert.ok(connected.startsWith('connected to '), connected)
-        assert.ok(connected.includes(daemon.ready.peerId), connected)
+        assert.ok(connected.includes(daemon().ready.peerId), connected)
       } finally {
         await other.close()
       }

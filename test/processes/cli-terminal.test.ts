@@ -2,27 +2,20 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 
-import { Home, RunningDaemon, until } from '../support/cli.ts'
+import { homeWithDaemon, until } from '../support/cli.ts'
 import { skipBecause } from '../support/daemons.ts'
 import { canMakeTerminals, Terminal } from '../support/terminal.ts'
 
 describe('command line on a terminal', function () {
-  this.timeout(120_000)
-  let home: Home
-  let daemon: RunningDaemon
-
-  before(async function () {
+  before(function () {
     if (!canMakeTerminals()) skipBecause(this, 'needs script')
-    home = new Home()
-    daemon = await RunningDaemon.start(home)
   })
-
-  after(() => home?.close())
+  const { home, daemon } = homeWithDaemon(this)
 
   /** `words` are typed into a shell. */
   function type(words: string): Terminal {
     const program = path.resolve('bin/hearsay')
-    const line = `${process.execPath} ${program} --socket ${daemon.ready.socket} ${words}`
+    const line = `${process.execPath} ${program} --socket ${daemon().ready.socket} ${words}`
     return new Terminal(line, { HOME: home.dir })
   }
 
@@ -76,14 +69,14 @@ describe('command line on a terminal', function () {
 
   it('says what it waits for when the daemon is paused', async () => {
     await home.ok('put', 'k', 'v')
-    daemon.child.kill('SIGSTOP')
+    daemon().child.kill('SIGSTOP')
     const terminal = type('get k')
     try {
       await until('a word', () =>
         Promise.resolve(/waiting for the daemon at .*paused/.test(terminal.out) || undefined),
       )
     } finally {
-      daemon.child.kill('SIGCONT')
+      daemon().child.kill('SIGCONT')
     }
     await until('an end', () => Promise.resolve(terminal.code))
     assert.match(terminal.out, /\nv\r\n$/)

@@ -4,20 +4,10 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 
 import type { EntryJson } from '../support/cli.ts'
-import { Home, RunningDaemon, finished } from '../support/cli.ts'
+import { Home, RunningDaemon, homeWithDaemon, finished } from '../support/cli.ts'
 
 describe('watch on the command line', function () {
-  // Each case starts several processes, which takes time on a busy machine.
-  this.timeout(120_000)
-
-  let home: Home
-
-  before(async () => {
-    home = new Home()
-    await RunningDaemon.start(home)
-  })
-
-  after(() => home.close())
+  const { home } = homeWithDaemon(this)
 
   it('prints changes as they happen', async () => {
     const child = home.spawn('hearsay', ['watch', 'w/'])

@@ -41,8 +41,13 @@ const bin = path.resolve('bin')
 
 /** A directory of a test, short enough for the path of a socket. */
 export class Home {
-  readonly dir = mkdtempSync(path.join(tmpdir(), 'hs-'))
+  #dir: string | undefined
   #running: ChildProcessWithoutNullStreams[] = []
+
+  /** It is made at its first use, so a suite that does not run leaves nothing behind. */
+  get dir(): string {
+    return (this.#dir ??= mkdtempSync(path.join(tmpdir(), 'hs-')))
+  }
 
   path(name: string): string {
     return path.join(this.dir, name)
@@ -137,6 +142,19 @@ export class RunningDaemon {
     this.child.kill(signal)
     return (await closed)[0]
   }
+}
+
+/** One home with a running daemon for all tests of a suite. */
+export function homeWithDaemon(suite: Mocha.Suite): { home: Home; daemon: () => RunningDaemon } {
+  // Each test starts several processes, which takes time on a busy machine.
+  suite.timeout(120_000)
+  const home = new Home()
+  let daemon: RunningDaemon
+  suite.beforeAll(async () => {
+    daemon = await RunningDaemon.start(home)
+  })
+  suite.afterAll(() => home.close())
+  return { home, daemon: () => daemon }
 }
 
 function untilReady(child: ChildProcessWithoutNullStreams): Promise<Ready> {
