@@ -1,0 +1,151 @@
+/**
+ * Makes a configuration from flags, environment and file, and runs one daemon in the foreground.
+ *
+ * SIGTERM and SIGINT stop it cleanly, with exit code 0. A second signal ends it at once, and no acknowledged write is lost.
+ * SIGHUP makes it read its key file again. If it cannot start, it ends with one line and exit code 1. Exit code 2 is wrong
+ * usage, 70 a defect of the program.
+ */
+import { mkdirSync } from 'node:fs'
+import path from 'node:path'
+import { CommanderError } from 'commander'
+import type { Logger } from 'pino'
+
+import type { DaemonConfig } from '../config/config.ts'
+import { environmentWarnings } from '../config/variables.ts'
+import type { Daemon } from '../daemon-api.ts'
+import { HearsayError } from '../errors.ts'
+import { VERSION } from '../version.ts'
+import { configOf, daemonCommand } from './daemon-flags.ts'
+import { ServiceManager } from './service-manager.ts'
+import type { Condition } from './service-manager.ts'
+import { welcome } from './welcome.ts'
+import { count } from './words.ts'
+import { EXIT, exitCodeOf, refusalText } from './exit.ts'
+import { createLogger } from './log.ts'
+
+/** Exit code of a process that was ended by a second signal: the one that shells show for SIGINT. */
+const EXIT_AT_ONCE = 130
+
+async function start(config: DaemonConfig, log: Logger): Promise<Daemon> {
+  makeSocketDirectory(config)
+  // Loaded only now, because --help and errors in settings do not need it.
+  const { createDaemon } = await import('../daemon.ts')
+  return createDaemon(config, { log, onFatal: () => process.exit(EXIT.failed) })
+}
+
+/** The daemon itself creates its data directory, with the right mode. */
+function makeSocketDirectory(config: DaemonConfig): void {
+  const dir = path.dirname(config.socket.path)
+  if (dir === config.data) return
+  try {
+    mkdirSync(dir, { recursive: true, mode: 0o755 })
+  } catch (error) {
+    throw new HearsayError(
+      'SOCKET_UNUSABLE',
+      `cannot make the directory of the socket ${config.socket.path}: ${(error as Error).message}; choose another with --socket`,
+      { cause: error },
+    )
+  }
+}
+
+/** On a terminal, what to type next. For programs, one line with everything they need. */
+async function announce(config: DaemonConfig, daemon: Daemon, log: Logger): Promise<void> {
+  const status = await daemon.status()
+  if (process.stdout.isTTY) process.stdout.write(welcome(config, status))
+  const { peerId, addresses } = status
+  const where = { peerId, addresses, data: config.data, socket: config.socket.path }
+  log.info(process.stdout.isTTY ? {} : { version: VERSION, ...where }, 'hearsayd is ready')
+}
+
+async function serve(
+  daemon: Daemon,
+  log: Logger,
+  stopAsked: Promise<string>,
+  manager: ServiceManager | undefined,
+): Promise<void> {
+  await manager?.ready(() => conditionOf(daemon))
+  const signal = await stopAsked
+  log.info({ signal }, 'stopping; press Ctrl-C again to stop immediately')
+  await manager?.stopping()
+  await daemon.stop()
+  log.info('stopped')
+}
+
+function conditionOf(daemon: Daemon): Condition {
+  const peers = daemon.peers()
+  const agreeing = peers.filter((peer) => peer.lastDigest?.agreed === true).length
+  return {
+    summary: `${daemon.completeness().state}, ${count(peers.length, 'peer')}, ${agreeing} agreed when last compared`,
+    ailment: daemon.ailment(),
+  }
+}
+
+/** Nobody waits for an answer to a signal, so an error in the file can only be logged. */
+function reloadOnHangup(daemon: Daemon, log: Logger): void {
+  process.on('SIGHUP', () => {
+    try {
+      daemon.membership.reloadNetworkKey()
+    } catch (error) {
+      const { code, message } = error as HearsayError
+      log.error({ code }, `the network key was not reloaded: ${message}`)
+    }
+  })
+}
+
+/** Resolves at the first signal, which may come during the start. The second signal ends the process. */
+function stopSignal(): Promise<string> {
+  return new Promise((resolve) => {
+    let asked = false
+    for (const signal of ['SIGTERM', 'SIGINT'] as const) {
+      process.on(signal, () => {
+        if (asked) process.exit(EXIT_AT_ONCE)
+        asked = true
+        resolve(signal)
+      })
+    }
+  })
+}
+
+/** After these errors the state is unknown: report it, and let the supervisor restart the daemon. */
+function exitOnDefects(log: Logger): void {
+  for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
+    process.on(event, (error: unknown) => {
+      log.fatal(
+        { err: error, event },
+        'a defect of this program: it ends now, and should be started again',
+      )
+      process.exit(EXIT.defect)
+    })
+  }
+}
+
+/** @returns the exit code */
+export async function runDaemon(): Promise<number> {
+  let warnings: string[] = []
+  try {
+    const command = daemonCommand().parse()
+    warnings = environmentWarnings(process.env)
+    const config = configOf(command.opts())
+    const log = await createLogger(config.log, config.name)
+    for (const warning of warnings.splice(0)) log.warn(warning)
+    exitOnDefects(log)
+    const stopAsked = stopSignal()
+    const manager = ServiceManager.of(process.env, log)
+    const daemon = await start(config, log)
+    if (!process.stdout.isTTY) reloadOnHangup(daemon, log)
+    await announce(config, daemon, log)
+    await serve(daemon, log, stopAsked, manager)
+    return EXIT.done
+  } catch (error) {
+    // Maybe the reason of the refusal.
+    for (const warning of warnings) process.stderr.write(`hearsayd: warning: ${warning}\n`)
+    if (!(error instanceof CommanderError)) {
+      const text =
+        error instanceof HearsayError ? refusalText(error) : String((error as Error).stack)
+      process.stderr.write(`hearsayd: ${text}\n`)
+    }
+    return error instanceof HearsayError || error instanceof CommanderError
+      ? exitCodeOf(error)
+      : EXIT.defect
+  }
+}
