@@ -1,4 +1,5 @@
 /** A daemon that is well, as its status tells. */
+import type { Style } from '../../src/cli/output.ts'
 import type { PeerStatus, Status } from '../../src/daemon-api.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 
@@ -50,3 +51,12 @@ export const status: Status = {
   counters: {},
   transport: zeroCounters(),
 }
+
+const { lastDigest: _digest, dotsBehind: _dots, clockOffsetMs: _offset, ...notCompared } = peer
+/** Before the first comparison. */
+export const newPeer: PeerStatus = notCompared
+
+export const differingPeer: PeerStatus = { ...peer, lastDigest: { at: NOW, agreed: false } }
+
+/** Shows colours as text: `<green agrees>`. */
+export const tagged: Style = (format, text) => `<${String(format)} ${text}>`
