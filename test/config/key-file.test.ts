@@ -225,4 +225,15 @@ describe('key file', () => {
       assert.equal(refusal(), 'net.key:6: unknown key; did you mean secrets?')
     })
   })
+
+  it('says how long a missing value must be', () => {
+    write(good.filter((line) => !line.startsWith('cluster')).join('\n'))
+    assert.equal(refusal(), 'net.key:1: cluster: expected 32 hexadecimal digits, found none')
+  })
+
+  it('does not suggest a new key if the path is wrong in another way', () => {
+    write('')
+    file = path.join(file, 'inner')
+    assert.equal(refusal(), 'net.key/inner: not a directory')
+  })
 })

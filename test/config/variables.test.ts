@@ -92,4 +92,8 @@ describe('variables', () => {
     assert.equal(resolve({ HEARSAY_SOCKET: '/run/x\r' }).socket.path, '/run/x\r')
     assert.match(environmentWarnings({ HEARSAY_SOCKET: '/run/x\r' }).join(), /SOCKET is "\/run\/x/)
   })
+
+  it('neither a variable without the prefix nor a quoted name is reported', () => {
+    assert.deepEqual(environmentWarnings({ DATA: '/srv/x', HEARSAY_NAME: '"db1"' }), [])
+  })
 })
