@@ -34,4 +34,14 @@ describe('hearsayd takes the flag', () => {
         assert.ok(changed.includes(one), `${one} is not in the configuration`)
     })
   }
+
+  it('--listen more than once', () => {
+    assert.match(config('--listen', '127.0.0.1:7', '--listen', '127.0.0.1:8'), /tcp\/7",".*tcp\/8"/)
+  })
+
+  it('--config', () => {
+    assert.throws(() => config('--config', 'absent.yaml'), {
+      message: /^absent\.yaml: no such file/,
+    })
+  })
 })

@@ -8,8 +8,10 @@ import { startHint } from '../../src/cli/start-hint.ts'
 import { findSocket } from '../../src/config/find-socket.ts'
 import { systemSocket } from '../../src/config/config.ts'
 import type { Surroundings } from '../../src/config/config.ts'
+import { pretendFiles, useReplacements } from '../support/replacements.ts'
 
 describe('the hint when no daemon answers', () => {
+  const replace = useReplacements()
   let home: string
 
   beforeEach(() => {
@@ -112,5 +114,26 @@ describe('the hint when no daemon answers', () => {
       `There is no map in ${home}/dta. Did you mean --socket ${data}/hearsay.sock?`,
     )
     assert.match(hint(path.join(home, 'x.sock')), /hearsayd --data DIR --socket .*x\.sock, where/)
+  })
+
+  it('is systemctl if only the machine has a map, and only on Linux', () => {
+    const data = path.join(home, '.local/state/hearsay')
+    const socket = path.join(data, 'hearsay.sock')
+    const linux = { ...at(), platform: 'linux' }
+    const anew = `Start one, with a new map in ${data}: hearsayd`
+    pretendFiles(replace, { '/var/lib/hearsay': false })
+    assert.equal(hint(socket, linux), anew)
+    pretendFiles(replace, { '/var/lib/hearsay': true })
+    assert.equal(hint(socket, linux), 'Start it with: systemctl start hearsayd')
+    assert.equal(hint(socket), anew)
+    assert.doesNotMatch(hint(systemSocket(at())), /systemctl/)
+  })
+
+  it('prefers the map beside the socket to a new one in the settings', () => {
+    const data = makeMap('a')
+    const socket = path.join(data, 'hearsay.sock')
+    writeFileSync(socket, '')
+    const set = at({ HEARSAY_DATA: path.join(home, 'empty'), HEARSAY_SOCKET: socket })
+    assert.equal(hint(socket, set), `Start it with: hearsayd --data ${data}`)
   })
 })

@@ -1,8 +1,10 @@
 /** What a daemon on a terminal suggests for other machines: the next missing step each time, until the command to type there. */
 import assert from 'node:assert/strict'
+import { stripVTControlCharacters } from 'node:util'
 
 import { welcome } from '../../src/cli/welcome.ts'
 import { defaultConfig } from '../../src/config/config.ts'
+import { pretendFiles, useReplacements } from '../support/replacements.ts'
 import { status } from '../support/status-fixture.ts'
 
 const LOOPBACK = '/ip4/127.0.0.1/tcp/4001/p2p/12D3KooWSelf'
@@ -10,6 +12,8 @@ const LAN = '/ip4/10.0.0.7/tcp/4001/p2p/12D3KooWSelf'
 const local = { ...status, addresses: [LOOPBACK], cluster: { id: status.cluster.id, local: true } }
 
 describe('the welcome of a daemon', () => {
+  const replace = useReplacements()
+
   it('says without a key how to start it again with one and with the same arguments', () => {
     const typed = ['--data', 'my data', '--listen', '/ip4/127.0.0.1/tcp/4001', '--name=a']
     const text = welcome(defaultConfig('/tmp/x'), local, typed)
@@ -33,5 +37,39 @@ describe('the welcome of a daemon', () => {
     assert.match(text, /On another machine, with a copy of \/etc\/hearsay\/fleet\.key:\n/)
     const command = `  hearsayd --network-key fleet.key --listen /ip4/0.0.0.0/tcp/4001 --bootstrap ${LAN}\n`
     assert.ok(text.includes(command), text)
+  })
+
+  it('says where its files are, and what to type in another terminal', () => {
+    replace(process, 'argv', ['node', '/usr/bin/hearsayd'])
+    replace(process, 'env', { PATH: '/usr/bin', HEARSAY_DATA: '/srv/x' })
+    const config = { ...defaultConfig('/srv/x'), networkKey: '/etc/fleet.key' }
+    const text = welcome(config, { ...status, addresses: [LOOPBACK, LAN] })
+    assert.equal(
+      stripVTControlCharacters(text).split('\nOn another machine')[0],
+      `
+hearsayd 1.2.3 runs as edge-7
+
+  data     /srv/x
+  socket   /srv/x/hearsay.sock
+  address  ${LOOPBACK}
+           ${LAN}
+  cluster  ${status.cluster.id}
+
+In another terminal:
+
+  write         hearsay --socket /srv/x/hearsay.sock put greeting hello
+  look          hearsay --socket /srv/x/hearsay.sock status
+  a second one  hearsayd --data /srv/x-2 --network-key /etc/fleet.key --bootstrap ${LOOPBACK}
+  stop          Ctrl-C
+`,
+    )
+  })
+
+  it('needs no --socket with the default settings', () => {
+    const config = defaultConfig()
+    pretendFiles(replace, { [config.socket.path]: true })
+    const text = welcome(config, local, [])
+    assert.match(text, /hearsay'? put greeting hello\n/)
+    assert.match(text, /cluster {2}local: no network key/)
   })
 })

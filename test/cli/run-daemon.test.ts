@@ -1,0 +1,140 @@
+/** What `hearsayd` prints, what signals do to it, and its exit codes. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+
+import { runDaemon } from '../../src/cli/run-daemon.ts'
+// Its modules must see the real process while they are loaded.
+import '../../src/daemon.ts'
+import { VERSION } from '../../src/version.ts'
+import { parseLines } from '../support/cli.ts'
+import { until } from '../support/control.ts'
+import { NotifyShell } from '../support/notify-shell.ts'
+import { PretendedProcess } from '../support/pretended-process.ts'
+import { useReplacements } from '../support/replacements.ts'
+
+describe('a run of hearsayd', () => {
+  const replace = useReplacements()
+  let dir: string
+  let data: string
+  let own: PretendedProcess
+
+  beforeEach(() => {
+    dir = mkdtempSync(path.join(tmpdir(), 'hs-'))
+    data = path.join(dir, 'data')
+    own = new PretendedProcess('pipes')
+    replace(process, 'env', { HEARSAY_DATA: data })
+    replace(process, 'argv', ['node', 'hearsayd'])
+  })
+  afterEach(() => rmSync(dir, { recursive: true }))
+
+  /** Starts the daemon, does `meanwhile`, and stops it. Returns the exit code. */
+  function serve(meanwhile: () => unknown = () => undefined): Promise<number> {
+    return own.during(async ({ stdout, stderr }) => {
+      const ended = runDaemon()
+      try {
+        await until('it is ready', () => stdout.text.includes('is ready') || stderr.text !== '')
+        assert.equal(stderr.text, '')
+        meanwhile()
+      } finally {
+        own.emit('SIGTERM')
+        await ended
+      }
+      return ended
+    })
+  }
+
+  function line(message: string): Record<string, unknown> {
+    const found = parseLines<{ msg: string }>(own.stdout.text).find(({ msg }) =>
+      msg.startsWith(message),
+    )
+    return found ?? assert.fail(`the log does not say "${message}":\n${own.stdout.text}`)
+  }
+
+  it('makes the directory of its socket, logs where it is, and stops cleanly', async () => {
+    const socket = path.join(dir, 'run/h/socket')
+    process.argv.push('--socket', socket)
+    assert.equal(await serve(), 0)
+    const ready = line('hearsayd is ready')
+    assert.deepEqual([ready['version'], ready['data'], ready['socket']], [VERSION, data, socket])
+    assert.equal(line('stopping; press Ctrl-C again')['signal'], 'SIGTERM')
+    assert.match(own.stdout.text, /"msg":"stopped"\}\n$/)
+    assert.ok(!existsSync(socket), 'the socket is still there')
+    assert.equal(own.exitCode, undefined)
+  })
+
+  it('keeps its data private, and warns of a misspelt variable', async () => {
+    process.env['HEARSAY_NAMEE'] = 'a'
+    await serve()
+    assert.equal((statSync(data).mode & 0o777).toString(8), '700')
+    assert.equal(line('the variable HEARSAY_NAMEE is not a setting')['level'], 40)
+  })
+
+  it('welcomes a person on a terminal, and does not outlive the terminal', async () => {
+    own = new PretendedProcess('terminal')
+    await serve()
+    assert.match(own.stdout.text, /In another terminal:[^]*INFO: hearsayd is ready\n/)
+    assert.deepEqual(own.listeners('SIGHUP'), [])
+  })
+
+  it('logs why SIGHUP could not reload the key, and continues', async () => {
+    assert.equal(await serve(() => own.emit('SIGHUP')), 0)
+    assert.equal(line('the network key was not reloaded')['code'], 'BAD_KEY_FILE')
+  })
+
+  it('ends at once with 130 at the second signal', async () => {
+    await serve(() => own.emit('SIGINT'))
+    assert.equal(own.exitCode, 130)
+  })
+
+  for (const event of ['uncaughtException', 'unhandledRejection']) {
+    it(`logs an ${event}, and ends with 70`, async () => {
+      await serve(() => own.emit(event, new Error('oops')))
+      assert.equal(line('a defect of this program')['event'], event)
+      assert.equal(own.exitCode, 70)
+    })
+  }
+
+  it('tells systemd that it is ready, and that it stops', async () => {
+    const shell = new NotifyShell(replace)
+    process.env['NOTIFY_SOCKET'] = path.join(dir, 'notify')
+    await serve()
+    assert.deepEqual(shell.take(), [
+      'complete, 0 peers, 0 agreed when last compared | READY=1',
+      'stopping | STOPPING=1',
+    ])
+  })
+
+  it('finishes its start before it obeys an early signal', async () => {
+    own.on('newListener', (event) => {
+      if (event === 'SIGTERM') process.nextTick(() => own.emit(event))
+    })
+    assert.equal(await own.during(runDaemon), 0)
+    assert.match(own.stdout.text, /hearsayd is ready[^]*stopping; press[^]*"stopped"/)
+  })
+
+  it('ends with 2 at wrong usage', async () => {
+    process.argv.push('--colour')
+    assert.equal(await own.during(runDaemon), 2)
+    assert.equal(
+      own.stderr.text,
+      "hearsayd: unknown option '--colour'\n(--help explains, with examples)\n",
+    )
+  })
+
+  it('ends with 1 at a wrong setting, after the warnings that may explain it', async () => {
+    Object.assign(process.env, { HEARSAY_NAMEE: 'a', HEARSAY_FIRST: 'maybe' })
+    assert.equal(await own.during(runDaemon), 1)
+    assert.match(
+      own.stderr.text,
+      /^hearsayd: warning: the variable HEARSAY_NAMEE .*\nhearsayd: HEARSAY_FIRST: .* \(BAD_CONFIG\)\n$/,
+    )
+  })
+
+  it('blames the data directory, not the socket in it, if it cannot be made', async () => {
+    writeFileSync(data, '')
+    assert.equal(await own.during(runDaemon), 1)
+    assert.match(own.stderr.text, /\(DATA_DIR_UNUSABLE\)\n$/)
+  })
+})
