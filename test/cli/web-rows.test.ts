@@ -8,24 +8,28 @@ import { percentDecode, percentEncode } from '../../src/control/percent.ts'
 import { Seeded } from '../support/seeded.ts'
 
 /** Lists keys as a daemon does. */
-function mapOf(names: Iterable<string>) {
+function mapOf(names: Iterable<string>, ofEach: Partial<ListedKey> = {}) {
   const keys = [...new Set(names)]
     .map((name) => Buffer.from(name, 'latin1'))
     .sort((a, b) => Buffer.compare(a, b))
   let listed = 0
+  const limits: number[] = []
   return {
+    limits,
     get listed() {
       return listed
     },
-    list({ prefix = new Uint8Array(), after, limit = Infinity }: ListOptions) {
+    list({ prefix = new Uint8Array(), after, limit = Infinity, values }: ListOptions) {
       const some = keys
         .filter((key) => Buffer.compare(key.subarray(0, prefix.length), prefix) === 0)
         .filter((key) => after === undefined || Buffer.compare(key, after) > 0)
         .slice(0, limit)
         .map((key): ListedKey => {
           const about = { siblingCount: 1, token: '', writer: '', time: { ms: 1, tick: 0 } }
-          return { key, value: key, dot: { actor: '', counter: 1 }, ...about }
+          const value = values === true ? { value: key } : {}
+          return { key, dot: { actor: '', counter: 1 }, ...about, ...value, ...ofEach }
         })
+      limits.push(limit)
       listed += some.length
       return Promise.resolve({
         completeness: { state: 'complete' } as const,
@@ -85,5 +89,33 @@ describe('the folders of the page', () => {
     assert.ok(row !== undefined && 'preview' in row)
     assert.match(row.preview, /^ é{79}$/)
     assert.equal(row.bytes, 401)
+  })
+
+  it('are named without the prefix, unless nothing would be left', async () => {
+    const rows = await allRows(
+      mapOf(['a/', 'a//x', 'a/b', 'a/c:', 'a/d:1', 'a/d:2', 'a/e', 'z']),
+      'a/',
+    )
+    assert.deepEqual(
+      rows.map((row) => `${'folder' in row ? 'folder' : 'key'} ${row.name}`),
+      ['key a/', 'folder /', 'key b', 'key c:', 'folder d:', 'key e'],
+    )
+  })
+
+  it('have all that the list shows of a key', async () => {
+    const about = { kind: 'hash', size: 3, expiresAt: 9 } as const
+    assert.deepEqual(await allRows(mapOf(['k'], { ...about, value: Buffer.from([0xff, 0x41]) })), [
+      { key: 'k', name: 'k', siblings: 1, preview: '\\xffA', bytes: 2, time: 1, ...about },
+    ])
+  })
+
+  it('come 200 at a time, in steps that grow again after a large folder', async () => {
+    const numbered = (start: string) => Array.from({ length: 300 }, (_, i) => `${start}${101 + i}`)
+    const map = mapOf([...numbered('a/'), ...numbered('k')])
+    const { rows, next } = await rowsOf(map, new Uint8Array(), undefined)
+    assert.deepEqual(
+      { rows: rows.length, next, limits: map.limits },
+      { rows: 200, next: 'k299', limits: [200, 8, 16, 32, 64, 79] },
+    )
   })
 })

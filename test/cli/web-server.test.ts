@@ -1,0 +1,225 @@
+/** Which requests the server of `hearsay web` answers, and what it asks the daemon for them. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { ClientRequest, request } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { text } from 'node:stream/consumers'
+
+import { startWeb } from '../../src/cli/web/server.ts'
+import type { Web } from '../../src/cli/web/server.ts'
+import { LINE_BYTES_MAX } from '../../src/control/limits.ts'
+import { useCannedDaemon } from '../support/canned-daemon.ts'
+import { useReplacements } from '../support/replacements.ts'
+import { status } from '../support/status-fixture.ts'
+
+type Headers = Record<string, string | undefined>
+
+const NO_LINK = '403 open the link that "hearsay web" has printed\n'
+
+describe('the server of the page', () => {
+  const daemon = useCannedDaemon()
+  const replace = useReplacements()
+  let web: Web
+  let link: URL
+  let cookie: string
+
+  beforeEach(async () => {
+    web = await startWeb(daemon.socket, 0)
+    link = new URL(web.link)
+    cookie = `hearsay-${link.port}=${link.searchParams.get('token')}`
+    daemon.answers['/v1/members'] = {}
+    daemon.answers['/v1/batch'] = {}
+  })
+  afterEach(() => web.close())
+
+  /** A request as the page sends it. `changed` replaces or removes headers. */
+  function send(line: string, changed: Headers = {}, body?: string | Buffer): ClientRequest {
+    const [method, path] = line.split(' ')
+    const all: Headers = { cookie: `other=1; ${cookie}`, origin: link.origin, ...changed }
+    const headers = Object.fromEntries(
+      Object.entries(all).filter(([, value]) => value !== undefined),
+    )
+    const sent = request({
+      host: link.hostname,
+      port: link.port,
+      method,
+      path,
+      headers,
+      agent: false,
+    })
+    return sent.on('error', () => undefined).end(body)
+  }
+
+  async function open(...args: Parameters<typeof send>): Promise<IncomingMessage> {
+    const [message] = (await once(send(...args), 'response')) as [IncomingMessage]
+    return message
+  }
+
+  async function ask(...args: Parameters<typeof send>): Promise<string> {
+    const message = await open(...args)
+    return `${message.statusCode} ${await text(message)}`
+  }
+
+  /** Resolves when the daemon has the request. The test answers it. */
+  const arrival = (path: string) =>
+    new Promise<ServerResponse>((resolve) => (daemon.answers[path] = resolve))
+
+  it('gives the cookie for its link, and leads to the address without the token', async () => {
+    const message = await open(`GET /${link.search}`, { cookie: undefined, origin: undefined })
+    assert.deepEqual(message.headers['set-cookie'], [
+      `${cookie}; Path=/; HttpOnly; SameSite=Strict`,
+    ])
+    assert.match(await text(message), /http-equiv="refresh" content="0;url=\/"/)
+  })
+
+  it('accepts the link for a browser only once', async () => {
+    const line = `GET /${new URL(web.singleLink()).search}`
+    assert.match(await ask(line, { cookie: undefined }), /^200 /)
+    assert.equal(await ask(line, { cookie: undefined }), NO_LINK)
+  })
+
+  it('refuses a wrong token or cookie', async () => {
+    for (const target of [
+      '/',
+      '/?token=short',
+      `/?token=${'x'.repeat(32)}`,
+      `/rows${link.search}`,
+    ]) {
+      assert.equal(await ask(`GET ${target}`, { cookie: undefined }), NO_LINK, target)
+    }
+    for (const wrong of [`${cookie}x`, cookie.replace('hearsay', 'another')]) {
+      assert.equal(await ask('GET /', { cookie: wrong }), NO_LINK, wrong)
+    }
+  })
+
+  const cases: [what: string, line: string, Headers, answer: string][] = [
+    [
+      'answers through a tunnel',
+      'GET /v1/members',
+      { host: 'localhost:8642', origin: 'http://localhost:8642' },
+      '200 {}',
+    ],
+    [
+      'refuses another name of the server',
+      'GET /',
+      { host: 'other.example' },
+      '403 this page is only at 127.0.0.1 and localhost\n',
+    ],
+    [
+      'refuses another page',
+      'GET /',
+      { origin: 'http://other.example' },
+      '403 another page may not use this server\n',
+    ],
+    [
+      'refuses a change without an origin',
+      'POST /v1/batch',
+      { origin: undefined },
+      '403 a change must come from the page itself: Origin is missing\n',
+    ],
+    ['refuses a target that is no path', 'GET *', {}, '403 no such address\n'],
+    ['refuses a path that cannot be read', 'GET //', {}, '403 no such address\n'],
+    ['needs no origin for HEAD', 'HEAD /nothing', { origin: undefined }, '404 '],
+    ['has its files only for GET', 'POST /', {}, '404 '],
+    ['passes on only what the page needs', 'GET /v1/id', {}, '404 '],
+    [
+      'passes on an error of the daemon',
+      'GET /key?key=k',
+      {},
+      '404 {"code":"NOT_FOUND","message":"not there"}',
+    ],
+  ]
+  for (const [what, line, headers, answer] of cases) {
+    it(what, async () => assert.equal(await ask(line, headers), answer))
+  }
+
+  it('gives each answer its type, and forbids frames', async () => {
+    const types = {
+      '/': 'text/html; charset=utf-8',
+      '/icon.svg': 'image/svg+xml',
+      '/v1/members': 'application/json',
+    }
+    for (const [path, type] of Object.entries(types)) {
+      const { headers } = (await open(`GET ${path}`)).resume()
+      assert.equal(headers['content-type'], type)
+      assert.match(String(headers['content-security-policy']), /frame-ancestors 'none'/)
+    }
+  })
+
+  it('asks the daemon for keys and rows, and sends it writes', async () => {
+    daemon.answers['/v1/keys'] = [{ key: 'ac:1' }]
+    assert.match(
+      await ask('GET /rows?prefix=a&after=ab'),
+      /^200 \{"rows":\[\{"folder":"ac.*","name":"c:"\}\]\}$/,
+    )
+    await ask('GET /key?key=a%FF')
+    await ask('GET /key?key=k&parts=20')
+    await ask('POST /v1/batch', {}, '{"key":"k"}')
+    assert.deepEqual(daemon.asked, [
+      'GET /v1/keys?prefix=a&after=ab&limit=200&values=true',
+      'GET /v1/keys/a%FF?all=true',
+      'GET /v1/keys/k?all=true&parts=20',
+      'POST /v1/batch {"key":"k"}',
+    ])
+  })
+
+  it('has the findings of the doctor', async () => {
+    daemon.answers['/v1/status'] = status
+    assert.match(await ask('GET /doctor'), /^200 \[\{"check":"store","level":"ok"/)
+  })
+
+  it('waits 6 seconds for a read, and 30 for a write', async () => {
+    const waits: number[] = []
+    replace(ClientRequest.prototype, 'setTimeout', (ms: number) => waits.push(ms))
+    await ask('GET /v1/members')
+    await ask('POST /v1/batch')
+    assert.deepEqual(waits, [6_000, 30_000])
+  })
+
+  it('refuses a write that is too large', async () => {
+    assert.match(
+      await ask('POST /v1/batch', {}, Buffer.alloc(LINE_BYTES_MAX + 1)),
+      /^413 .*VALUE_TOO_LARGE/,
+    )
+  })
+
+  it('ends its request to the daemon when the page leaves', async () => {
+    const sent = send('GET /v1/status')
+    // Otherwise the timeout would end it, too.
+    replace(ClientRequest.prototype, 'setTimeout', () => undefined)
+    const waiting = await arrival('/v1/status')
+    sent.destroy()
+    await once(waiting, 'close')
+  })
+
+  it('breaks off an answer that the daemon breaks off', async () => {
+    const opened = open('GET /v1/status')
+    const answer = await arrival('/v1/status')
+    answer.write('{')
+    const message = await opened
+    answer.destroy()
+    await assert.rejects(text(message), { code: 'ECONNRESET' })
+  })
+
+  it('streams the changes under a prefix until it is closed', async () => {
+    const opened = open('GET /changes?prefix=a')
+    const watch = await arrival('/v1/watch')
+    watch.write('{"key":"a1","siblings":[]}\n')
+    const message = await opened
+    assert.equal(message.headers['content-type'], 'application/x-ndjson')
+    assert.match(String(await once(message, 'data')), /^\{"keys":\[/)
+    assert.deepEqual(daemon.asked, ['GET /v1/watch?prefix=a&after=now'])
+    await Promise.all([web.close(), once(watch, 'close')])
+  })
+
+  it('breaks off the changes if the daemon refuses the watch', async () => {
+    await assert.rejects(ask('GET /changes'), { code: 'ECONNRESET' })
+  })
+
+  it('says what to do if its port is taken', async () => {
+    await assert.rejects(startWeb(daemon.socket, Number(link.port)), {
+      code: 'LISTEN_FAILED',
+      message: /Choose another --port$/,
+    })
+  })
+})
