@@ -26,6 +26,14 @@ describe('the answer of converged', () => {
       { standing: 'not-asked' },
       ['  b: missing here: removals are held back, see "hearsay removals"; 1 change'],
     ],
+    ['is ahead', { standing: 'behind', lacking: 1 }, all, ['  b: missing here: 1 change']],
+    [
+      'is ahead and behind',
+      { standing: 'behind', lacking: 1 },
+      { standing: 'behind' },
+      ['  b: missing here: 1 change', '  b: missing there: changes are still arriving'],
+    ],
+    ['was not asked', all, { standing: 'not-asked' }, ['  b: has all']],
     ['does not answer', { standing: 'no-answer' }, { standing: 'no-answer' }, ['  b: no answer']],
     [
       'gives a reason that this version does not know',
@@ -50,6 +58,48 @@ describe('the answer of converged', () => {
       'no, as of 1970-01-01T00:00:00.000Z; 3 daemons answered',
       '  far (c): its store has failed; 5 changes',
       'not checked: not reached: d',
+    ])
+  })
+
+  const moment = '1970-01-01T00:00:00.000Z'
+  const yes = { converged: true, asOf: 0, durationMs: 1 }
+  const alone = '  no peer is connected, although some are configured or known'
+  const ofFleet = (answer: Partial<ConvergedFleet>): string[] =>
+    convergedFleetLines(
+      { ...yes, count: 1, members: [], laggards: [], unreached: [], ...answer },
+      (peer) => (peer === 'b' ? 'near' : peer),
+    )
+
+  it('says which peers a yes covers, and why the answer is no', () => {
+    const of = (answer: Partial<Converged>) =>
+      convergedLines({ ...yes, peers: [], unlinked: [], ...answer }, nameOf)
+    assert.deepEqual(of({}), [`yes: no other daemon is known (as of ${moment})`])
+    assert.deepEqual(of({ peers: [{ peer: 'b', here: all, there: all }], unlinked: ['c', 'd'] }), [
+      `yes: everything written before ${moment} is on this daemon and 1 connected peer`,
+      'not checked: not connected: c, d',
+    ])
+    assert.deepEqual(of({ converged: false, reason: 'alone' }), [`no, as of ${moment}`, alone])
+  })
+
+  it('says the same of a whole fleet', () => {
+    assert.deepEqual(ofFleet({}), [`yes: no other daemon is known (as of ${moment})`])
+    assert.deepEqual(ofFleet({ count: 3 }), [
+      `yes: everything written before ${moment} is on all 3 daemons that can be reached`,
+    ])
+    assert.deepEqual(ofFleet({ converged: false, reason: 'alone' }), [
+      `no, as of ${moment}; 1 daemon answered`,
+      alone,
+    ])
+  })
+
+  it('prefers the name that is known here, and shows the id if there is no name', () => {
+    const laggards = [
+      { peer: 'b', name: 'other', why: 'no-answer' },
+      { peer: 'c', name: '', why: 'no-answer' },
+    ]
+    assert.deepEqual(ofFleet({ converged: false, laggards }).slice(1), [
+      '  near: no answer',
+      '  c: no answer',
     ])
   })
 })

@@ -1,12 +1,10 @@
 /** `hearsay doctor` and the checks in `hearsay status`: every sentence, and when it appears. */
 import assert from 'node:assert/strict'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
 
 import { CHECKS } from '../../src/cli/checks.ts'
-import { diagnose, reachAll } from '../../src/cli/doctor.ts'
+import { diagnose } from '../../src/cli/doctor.ts'
 import type { Finding, Surroundings } from '../../src/cli/doctor.ts'
-import type { Member, PeerStatus, Status } from '../../src/daemon-api.ts'
+import type { Member, Status } from '../../src/daemon-api.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import { VERSION } from '../../src/version.ts'
 import { NOW, peer, status } from '../support/status-fixture.ts'
@@ -264,35 +262,18 @@ describe('hearsay doctor', () => {
     assert.match(text, /runs 0\.0\.1, this command is .*restart hearsayd/)
   })
 
-  it('tries the bootstrap addresses by itself', async () => {
-    const server = createServer().listen(0, '127.0.0.1')
-    await new Promise((resolve) => server.once('listening', resolve))
-    const { port } = server.address() as AddressInfo
-    const open = `/ip4/127.0.0.1/tcp/${port}/p2p/12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD`
-    const reach = (...bootstrap: string[]) => reachAll({ ...status, peers: [], bootstrap })
-    assert.deepEqual(await reach(open), [{ address: open, failure: undefined }])
-    await new Promise((resolve) => server.close(resolve))
-    const [closed, name, any] = await reach(
-      open,
-      '/dns4/nowhere.invalid/tcp/1',
-      '/dnsaddr/nowhere.invalid',
-    )
-    assert.equal(closed?.failure, 'nobody listens there')
-    assert.match(name?.failure ?? '', /name/)
-    assert.equal(any?.failure, undefined)
+  it('names all crowded keys if they are few', () => {
+    const text = problem('siblings', {}, { crowded: [{ key: 'k', siblings: 60 }] })
+    assert.match(text, /^1 key near the limit of 64 concurrent values: k \(60\)\. At the limit/)
   })
 
-  it('does not try the addresses of connected peers, which would count a stranger', async () => {
-    const tried = async (bootstrap: string, linked: Partial<PeerStatus>) =>
-      (await reachAll({ ...status, bootstrap: [bootstrap], peers: [{ ...peer, ...linked }] }))
-        .length
-    const at = '/ip4/127.0.0.1/tcp/9'
-    const inbound = { direction: 'inbound', address: '/ip4/10.0.0.8/tcp/50123' } as const
-    assert.equal(await tried(`${at}/p2p/${peer.peer}`, {}), 0, 'known by its id')
-    assert.equal(await tried(at, { address: at }), 0, 'dialled at that address')
-    assert.equal(await tried('/ip4/10.0.0.8/tcp/4001', inbound), 0, 'dialled from that machine')
-    assert.equal(await tried(at, { ...inbound, address: '/ip4/127.0.0.1/tcp/50123' }), 1)
-    assert.equal(await tried('/ip6/::1/tcp/9', { ...inbound, address: '/ip6/::1/tcp/50123' }), 1)
-    assert.equal(await tried(at, {}), 1)
+  it('says how many bootstrap addresses work, and one is enough for a daemon that is alone', () => {
+    const bootstrap = ['/ip4/10.0.0.1/tcp/4001', '/ip4/10.0.0.2/tcp/4001']
+    const textOf = (findings: Finding[]) =>
+      findings.find(({ check }) => check === 'bootstrap')?.text
+    assert.equal(textOf(examine()), 'no address is configured')
+    assert.equal(textOf(examine({ bootstrap })), '2 addresses, all connected or reachable')
+    const reach = [{ address: bootstrap[0]!, failure: 'no answer' }]
+    assert.equal(only('note', examine({ bootstrap, peers: [] }, { reach })).check, 'bootstrap')
   })
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { memberLines } from '../../src/cli/member-lines.ts'
 import { findPeer } from '../../src/cli/peer-argument.ts'
 import type { Member } from '../../src/membership-api.ts'
-import { NOW } from '../support/status-fixture.ts'
+import { NOW, tagged } from '../support/status-fixture.ts'
 
 const id = (name: string): string => `12D3KooW${'A'.repeat(36)}${name.padStart(8, 'B')}`
 const X = id('x')
@@ -47,6 +47,27 @@ describe('members for people', () => {
         '  c: no answer',
       ],
     )
+  })
+
+  it('are yellow while they are missing, and are not counted once they are replaced', () => {
+    const all: Member[] = [
+      { peer: id('a'), name: 'a', state: 'refused', cause: 'network-key', addresses: [] },
+      { peer: id('b'), name: 'b', state: 'refused', cause: 'refused', addresses: [] },
+      { state: 'unreached', addresses: ['/dns/c'] },
+      { peer: X, name: 'old', state: 'replaced', replacedBy: Y, addresses: [] },
+      { peer: Y, name: 'new', state: 'linked', release: '0.2.0', addresses: [] },
+    ]
+    assert.deepEqual(memberLines(all, NOW, tagged), [
+      '<dim NAME    STATE              BEHIND  VERSION  ADDRESS>',
+      '<yellow a       other network key  ?       ?        ?>',
+      '<yellow b       refused            ?       ?        ?>',
+      '<yellow /dns/c  never reached      ?       ?        /dns/c>',
+      'old     replaced by new    ?       ?        ?',
+      'new     connected          ?       0.2.0    ?',
+      '',
+      '4 daemons, 3 missing',
+    ])
+    assert.equal(memberLines(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
   it('can be named on the command line if that is unambiguous', () => {

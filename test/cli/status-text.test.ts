@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict'
 
-import { stateOf } from '../../src/cli/peer-lines.ts'
 import { statusText } from '../../src/cli/status-text.ts'
 import { bytesInWords, span } from '../../src/cli/words.ts'
 import type { PeerStatus, Status } from '../../src/daemon-api.ts'
 import type { Member } from '../../src/membership-api.ts'
-import { HOUR_MS, NOW, peer, status } from '../support/status-fixture.ts'
+import { differingPeer, HOUR_MS, newPeer, NOW, peer, status } from '../support/status-fixture.ts'
 
 const plain = (changes: Partial<Status> = {}) =>
   statusText({ ...status, ...changes }, NOW, (_format, text) => text)
@@ -242,6 +241,51 @@ All is well: complete, and the connected peer agrees.
     assert.match(plain({ peers: [{ ...peer, name: 'a\u001b[2J' }] }), /a\\x1b\[2J  agrees/)
   })
 
+  it('counts the peers that agree, differ, or were not compared yet', () => {
+    const of = (...peers: PeerStatus[]) => verdict({ peers })
+    assert.equal(of(peer, peer), 'All is well: complete, and all 2 connected peers agree.')
+    assert.match(of(peer, newPeer, newPeer), /1 of 3 peers agreed .*; 2 will be compared soon\.$/)
+    assert.match(of(peer, differingPeer, differingPeer), /; the other 2 had different data/)
+  })
+
+  it('does not say that all is well if there is a note', () => {
+    assert.match(
+      verdict({ peers: [], counters: { itemsLeftOut: 1 } }),
+      /^Complete, and no peer is connected\.\nSince its start/,
+    )
+  })
+
+  const hidden = 'expired keys are hidden and will be deleted later'
+  const facts: [Partial<Status>, line: string][] = [
+    [{ completeness: { state: 'syncing' } }, 'answers  syncing: missing keys may arrive soon'],
+    [
+      { completeness: { state: 'complete-as-of', asOf: NOW - HOUR_MS } },
+      'answers  complete as of 2026-01-02T02:00:00.000Z (1h ago)',
+    ],
+    [{ itemsExpired: 0 }, 'keys     2,503'],
+    [{ clock: { doubt: true } }, `clock    not trusted yet; ${hidden}`],
+    [
+      { clock: { doubt: true, reason: 'it jumped' } },
+      `clock    not trusted yet: it jumped; ${hidden}`,
+    ],
+    [
+      { store: { ...status.store, failing: 'full' } },
+      'data     /var/lib/hearsay, 11.8 MiB, FAILED',
+    ],
+    [
+      { memory: { ...status.memory, mapBytes: 1024, mapBytesMax: 4096 } },
+      'memory   88.0 MiB; the map has 1.0 KiB, and room for 4.0 KiB',
+    ],
+    [{ cluster: { id: '', local: true } }, 'cluster  local: no network key, this machine only'],
+    [{ actor: 'ab12' }, 'actor    ab12'],
+    [{ addresses: [] }, 'address  none'],
+  ]
+  for (const [changes, line] of facts) {
+    it(`has the fact "${line}"`, () => {
+      assert.ok(plain(changes).includes(`\n  ${line}\n`), plain(changes))
+    })
+  }
+
   it('is well without peers', () => {
     assert.match(verdict({ peers: [] }), /^All is well: complete, and no other daemon is known/)
   })
@@ -250,31 +294,6 @@ All is well: complete, and the connected peer agrees.
     const marked = statusText(status, NOW, (_format, text) => `<${text}>`)
     assert.match(marked, /<All is well.*>/)
     assert.match(marked, / <agrees> /)
-  })
-})
-
-describe('state of a peer', () => {
-  const cases: [Partial<PeerStatus>, string][] = [
-    [{}, 'agrees'],
-    [{ complete: false }, 'agrees, syncing itself'],
-    [{ repairing: true }, 'repairing'],
-    [{ repairing: true, dotsBehind: 1 }, 'repairing, we lack 1 change'],
-    [{ lastDigest: { at: NOW, agreed: false } }, 'differed, we lack nothing'],
-    [{ lastDigest: { at: NOW, agreed: false }, dotsBehind: 2 }, 'differs, we lack 2 changes'],
-  ]
-  for (const [changes, words] of cases) {
-    it(words, () => assert.equal(stateOf({ ...peer, ...changes }), words))
-  }
-
-  it('without an answer, whatever it was before', () => {
-    const words = (unansweredMs: number) => stateOf({ ...peer, repairing: true, unansweredMs })
-    assert.equal(words(1_500), 'repairing')
-    assert.equal(words(9_400), 'no answer for 9s')
-  })
-
-  it('not compared', () => {
-    const { lastDigest: _, ...fresh } = peer
-    assert.equal(stateOf(fresh), 'not compared')
   })
 })
 

@@ -3,9 +3,10 @@ import assert from 'node:assert/strict'
 
 import { frame } from '../../src/cli/top/frame.ts'
 import type { Look } from '../../src/cli/top/frame.ts'
+import { emptyReceipt } from '../../src/core/repair/receipt.ts'
 import type { PeerStatus, Status } from '../../src/daemon-api.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
-import { NOW, peer, status } from '../support/status-fixture.ts'
+import { differingPeer, newPeer, NOW, peer, status, tagged } from '../support/status-fixture.ts'
 
 const plain = (_format: unknown, text: string) => text
 
@@ -90,4 +91,99 @@ describe('a frame of top', () => {
     assert.match(lines.at(-2)!, /^… and \d+ more peers$/)
     assert.equal(lines.at(-1), 'q ends')
   })
+
+  it('shows at the top what is missing, and how long the daemon has really run', () => {
+    const troubled = look({
+      upMs: 5_000,
+      completeness: { state: 'complete-as-of', asOf: NOW },
+      members: { known: 4, missing: 2, named: [] },
+      context: { ...status.context, gaps: 3 },
+      eventLoop: { stalls: 2, stalledMs: 4_000 },
+    })
+    assert.deepEqual(draw(troubled, undefined, { columns: 100 }).slice(0, 3), [
+      'edge-7  hearsay 1.2.3  up 5s  not complete as of now  1 peer, 2 missing  03:00:00Z',
+      'map     2,503 keys, 2,600 changes of 5 writers, 3 gaps',
+      'host    store 11.8 MiB, 50.0 GiB free; memory 88.0 MiB; stalls 2, 4s',
+    ])
+  })
+
+  it('rounds rates from ten a second, and shows none if no time has passed', () => {
+    const counters = { writes: 99, deltasReceived: 100, commits: 12_346 }
+    const after = (ms: number) => draw(look({ counters }, NOW + ms), look())[3]
+    assert.equal(after(10_000), 'writes  9.9/s here; 10/s changes by gossip; 1,235/s commits')
+    assert.equal(after(0), 'writes  - here; - changes by gossip; - commits')
+  })
+
+  it('shows three problems, and counts the others', () => {
+    const three = { doubts: { removalsHeld: 2, actorsDoubted: 2 }, counters: { itemsLeftOut: 1 } }
+    const shown = (changes: Partial<Status>) =>
+      draw(look(changes)).filter((line) => line.startsWith('!'))
+    assert.deepEqual(
+      shown(three).map((line) => line.slice(0, 11)),
+      ['! Peers say', '! A peer re', '! Since its'],
+    )
+    assert.deepEqual(shown({ ...three, completeness: { state: 'syncing' } }).slice(3), [
+      '! and 1 more: hearsay doctor',
+    ])
+  })
+
+  it('uses the last row and the last column before it cuts', () => {
+    const peers = ['a', 'b', 'c'].map((name) => peerNamed(name))
+    const end = (rows: number) =>
+      draw(look({ peers }), undefined, { rows })
+        .slice(9)
+        .map((line) => line.split('  ')[0])
+    assert.deepEqual(end(13), ['a', 'b', 'c', 'q ends'])
+    assert.deepEqual(end(12), ['a', '… and 2 more peers', 'q ends'])
+    assert.equal(draw(look(), undefined, { columns: 6 }).at(-1), 'q ends')
+    assert.equal(draw(look(), undefined, { columns: 5 }).at(-1), 'q en…')
+  })
+
+  it('sorts peers by how long changes have been missing, then by name', () => {
+    const behind = (name: string, behindMs: number) => peerNamed(name, { dotsBehind: 1, behindMs })
+    const peers = [peerNamed('b'), peerNamed('a'), peerNamed('c'), behind('d', 1), behind('e', 9)]
+    assert.deepEqual(
+      draw(look({ peers }))
+        .slice(9, -1)
+        .map((row) => row[0]),
+      ['e', 'd', 'a', 'b', 'c'],
+    )
+  })
+
+  const receipt = { ...emptyReceipt(), peer: peer.peer, keysChanged: 2, messageBytes: 2048 }
+  const rows: [what: string, PeerStatus, row: string][] = [
+    ['is new', { ...newPeer, gossip: false }, '<yellow edge-8|new|?|-|never|?|none|->'],
+    [
+      'is only being compared',
+      { ...peer, repairing: true },
+      'edge-8|agrees|0|-|3s ago|same|open|-',
+    ],
+    [
+      'sends changes',
+      { ...differingPeer, repairing: true, dotsBehind: 1 },
+      '<yellow edge-8|repairing|1|-|0ms ago|same|open|->',
+    ],
+    [
+      'has a wrong clock',
+      { ...peer, clockOffsetMs: -60_000 },
+      '<yellow edge-8|agrees|0|-|3s ago|1m behind|open|->',
+    ],
+    [
+      'was repaired',
+      { ...peer, lastReceipt: { ...receipt, outcome: 'repaired' } },
+      'edge-8|agrees|0|-|3s ago|same|open|2 keys, 2.0 KiB',
+    ],
+    [
+      'could not be repaired',
+      { ...differingPeer, lastReceipt: { ...receipt, outcome: 'failed', reason: 'timeout' } },
+      '<yellow edge-8|differs|0|-|0ms ago|same|open|failed: timeout>',
+    ],
+  ]
+  for (const [what, one, row] of rows) {
+    it(`shows a peer that ${what}`, () => {
+      const options = { columns: 80, rows: 24, style: tagged, footer: '' }
+      const lines = frame(look({ peers: [one] }), undefined, options)
+      assert.equal(lines.at(-2)?.replaceAll(/ {2,}/g, '|'), row)
+    })
+  }
 })

@@ -1,0 +1,131 @@
+/** When `hearsay top` asks the daemon, and what it shows meanwhile. */
+import assert from 'node:assert/strict'
+import { stripVTControlCharacters } from 'node:util'
+
+import { run } from '../../../src/cli/run.ts'
+import { ControlClient } from '../../../src/control/client.ts'
+import type { Status } from '../../../src/daemon-api.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { VERSION } from '../../../src/version.ts'
+import { PretendedProcess } from '../../support/pretended-process.ts'
+import { useReplacements, useStoppedTime } from '../../support/replacements.ts'
+import { NOW, status } from '../../support/status-fixture.ts'
+
+describe('the command top', () => {
+  const replace = useReplacements()
+  const pass = useStoppedTime(NOW)
+  let own: PretendedProcess
+  let asked: number
+  let answer: () => Promise<Status>
+  let exitCode: number | undefined
+
+  /** The daemon takes four writes between two questions. */
+  const working = () => Promise.resolve({ ...status, counters: { writes: 4 * asked } })
+  const paused = () => new Promise<Status>(() => undefined)
+
+  beforeEach(() => {
+    own = new PretendedProcess('terminal')
+    asked = 0
+    answer = working
+    exitCode = undefined
+    replace(ControlClient.prototype, 'id', () => Promise.resolve({ version: VERSION }))
+    replace(ControlClient.prototype, 'status', () => {
+      asked += 1
+      return answer()
+    })
+  })
+
+  const top = (flags: string[], meanwhile: (ended: Promise<unknown>) => Promise<unknown>) =>
+    own.during(async () => {
+      const ended = run(['--socket', 'unused', 'top', ...flags]).then((code) => (exitCode = code))
+      await pass(0)
+      await meanwhile(ended)
+    })
+
+  const screen = () => stripVTControlCharacters(own.stdout.text.split('\x1b[H').at(-1)!)
+
+  async function press(key: string): Promise<void> {
+    own.stdin.type(key)
+    await pass(0)
+  }
+
+  async function printedOnce(): Promise<string> {
+    own.stdout.isSlow = true
+    await top(['--once'], (ended) => pass(1_000).then(() => ended))
+    assert.deepEqual({ exitCode, err: own.stderr.text }, { exitCode: 0, err: '' })
+    return own.stdout.text
+  }
+
+  it('shows new rates after each interval, and gives the screen back at q', () =>
+    top(['--interval', '2s'], async () => {
+      await pass(1_999)
+      assert.match(
+        screen(),
+        /03:00:00Z[^]*writes {2}- here[^]*\nevery 2s; q ends, space updates now$/,
+      )
+      await pass(1)
+      assert.match(screen(), /03:00:02Z[^]*writes {2}2\.0\/s here/)
+      assert.equal(exitCode, undefined)
+      await press('q')
+      assert.deepEqual(
+        { exitCode, asked, isRaw: own.stdin.isRaw },
+        { exitCode: 0, asked: 2, isRaw: false },
+      )
+    }))
+
+  it('updates once at a space, and not at another key', () =>
+    top([], async () => {
+      await pass(250)
+      await press('x')
+      await pass(250)
+      await press(' ')
+      assert.match(screen(), /writes {2}8\.0\/s here/)
+    }))
+
+  it('keeps the last frame while the daemon is away, and says so', () =>
+    top([], async () => {
+      answer = () => Promise.reject(new HearsayError('NO_DAEMON', 'no daemon'))
+      await pass(1_000)
+      assert.match(screen(), /03:00:00Z[^]*\nno daemon \(NO_DAEMON\); trying on$/)
+      answer = working
+      await pass(1_000)
+      assert.match(screen(), /03:00:02Z[^]*\nevery 1s; q ends/)
+    }))
+
+  it('says after a second that the daemon does not answer, and still ends at q', () =>
+    top([], async () => {
+      answer = paused
+      await pass(2_000)
+      assert.match(screen(), /\nthe daemon does not answer; is it paused, or very busy\?$/)
+      await press('q')
+      assert.equal(exitCode, 0)
+    }))
+
+  it('does not take the screen before the first answer', async () => {
+    answer = paused
+    await top([], () => pass(1_000))
+    assert.equal(own.stdout.text, '')
+    assert.match(own.stderr.text, /^hearsay: waiting: the daemon does not answer.*\n$/)
+  })
+
+  it('refuses a pipe', async () => {
+    own = new PretendedProcess('pipes')
+    await top([], () => pass(0))
+    assert.match(own.stderr.text, /not a terminal; --once prints a single frame/)
+    assert.equal(exitCode, 2)
+  })
+
+  it('--once prints whole lines with rates into a pipe', async () => {
+    own = new PretendedProcess('pipes')
+    own.stdout.columns = 10
+    assert.match(
+      await printedOnce(),
+      /^edge-7 .* 03:00:01Z\n[^]*writes {2}4\.0\/s here[^]*\nedge-8 .* -\n$/,
+    )
+  })
+
+  it('--once cuts lines to the width of a terminal', async () => {
+    own.stdout.columns = 10
+    assert.match(await printedOnce(), /^edge-7 {2}h…\n/)
+  })
+})
