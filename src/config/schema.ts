@@ -207,6 +207,12 @@ function meantMode(found: string): string | undefined {
 const word = (expected: string, pattern: RegExp) =>
   knob(expected, (found) => (typeof found === 'string' && pattern.test(found) ? found : undefined))
 
+const group = () =>
+  knob('the name or number of a group', (found) => {
+    if (typeof found === 'number') return /^\d+$/.exec(String(found))?.[0]
+    return typeof found === 'string' && /^[\w.-]{1,64}$/.test(found) ? found : undefined
+  })
+
 const section = <S extends z.core.$ZodLooseShape>(shape: S) =>
   z
     .strictObject(shape, {
@@ -225,7 +231,7 @@ export function settingsSchema(base: PathBase) {
     socket: section({
       path: file(base, { made: true }),
       mode: permissions(),
-      group: word('the name or number of a group', /^[\w.-]{1,64}$/),
+      group: group(),
     }),
     redis: section({
       socket: fileOrOff(base),

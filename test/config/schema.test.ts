@@ -49,6 +49,13 @@ describe('the setting', () => {
     })
   }
 
+  it('socket.group may be a number, as YAML reads it without quotes', () => {
+    assert.equal(resolve({ 'socket.group': 1000 }).socket.group, '1000')
+    for (const wrong of [-1, 1.5, 'a b']) {
+      assert.throws(() => resolve({ 'socket.group': wrong }), /the name or number of a group/)
+    }
+  })
+
   it('data may be the home directory', () => assert.equal(resolve({ data: '~' }).data, '/home/ann'))
 
   it('redis.socket is any path, or off, which some programs write as false', () => {
