@@ -1,5 +1,5 @@
 /** A small YAML file, with the line of each of its parts, so that an error can name it. */
-import { readFileSync } from 'node:fs'
+import { closeSync, openSync, readSync } from 'node:fs'
 import { LineCounter, isMap, isNode, isScalar, parseDocument } from 'yaml'
 import type { Document, ParsedNode, ScalarTag } from 'yaml'
 
@@ -85,7 +85,7 @@ export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOpt
 
 function readBounded(path: string, file: string, code: ErrorCode): string {
   try {
-    const bytes = readFileSync(path)
+    const bytes = readStart(path, FILE_BYTES_MAX + 1)
     if (bytes.length > FILE_BYTES_MAX) {
       throw new HearsayError(
         code,
@@ -97,6 +97,23 @@ function readBounded(path: string, file: string, code: ErrorCode): string {
     if (error instanceof HearsayError) throw error
     const reason = error instanceof TypeError ? 'not UTF-8 text; save it as UTF-8' : reasonOf(error)
     throw new HearsayError(code, `${file}: ${reason}`, { cause: error })
+  }
+}
+
+/** A device may have no end, and a pipe gives its bytes in several parts. */
+function readStart(path: string, bytesMax: number): Buffer {
+  const bytes = Buffer.alloc(bytesMax)
+  const descriptor = openSync(path, 'r')
+  try {
+    let length = 0
+    let read
+    do {
+      read = readSync(descriptor, bytes, { offset: length })
+      length += read
+    } while (read > 0 && length < bytesMax)
+    return bytes.subarray(0, length)
+  } finally {
+    closeSync(descriptor)
   }
 }
 

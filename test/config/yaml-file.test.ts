@@ -1,6 +1,6 @@
 /** Reading a YAML file: its size and encoding, and what an error shows of it. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
@@ -22,6 +22,13 @@ describe('a YAML file', () => {
     const most = '\na: 1'.padStart(1024 * 1024, '#')
     assert.deepEqual(read(most).content, { a: 1 })
     assert.throws(() => read(`${most}\n`), TOO_LARGE)
+  })
+
+  it('is not read to its end if it is huge', () => {
+    writeFileSync(file, '')
+    // A sparse file needs no room on the disk.
+    truncateSync(file, 3 * 1024 ** 3)
+    assert.throws(() => readYamlFile(file, 'BAD_CONFIG', { shown: 'x' }), TOO_LARGE)
   })
 
   it('may be UTF-16 with the high byte first', () => {
