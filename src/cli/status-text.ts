@@ -11,7 +11,7 @@ import { peerLines } from './peer-lines.ts'
 import { bytesInWords, count, instant, number, span } from './words.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
-  const title = `${status.name}  hearsay ${status.version}, up ${span(now - status.startedAt)}`
+  const title = `${status.name}  hearsay ${status.version}, up ${span(status.upMs ?? now - status.startedAt)}`
   const missing = missingCount(status)
   const lines = [
     style('bold', title),

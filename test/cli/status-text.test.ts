@@ -286,6 +286,10 @@ All is well: complete, and the connected peer agrees.
     })
   }
 
+  it('shows how long the daemon has run, also if the clock was set since', () => {
+    assert.match(plain({ startedAt: 1_000, upMs: 5_000 }), /^edge-7 .*, up 5s\n/)
+  })
+
   it('is well without peers', () => {
     assert.match(verdict({ peers: [] }), /^All is well: complete, and no other daemon is known/)
   })
