@@ -1,5 +1,6 @@
 /** The answer to "has the fleet converged?", for people. */
 import type { Converged, ConvergedFleet, ConvergedPeer, ConvergedSide } from '../daemon-api.ts'
+import { printable } from './bytes.ts'
 import { count, span } from './words.ts'
 
 const REASONS: Record<NonNullable<Converged['reason']>, string> = {
@@ -61,7 +62,8 @@ export function convergedFleetLines(answer: ConvergedFleet, nameOf: NameOf): str
     if (reason !== undefined) lines.push(`  ${REASONS[reason]}`)
     for (const { peer, name, why, ...lag } of laggards) {
       // A daemon that is not known here gives its own name in the answer.
-      const who = nameOf(peer) === peer && name !== '' ? `${name} (${peer})` : nameOf(peer)
+      const who =
+        nameOf(peer) === peer && name !== '' ? `${printable(name)} (${peer})` : nameOf(peer)
       lines.push(`  ${who}: ${inWords({ standing: why, ...lag })}`)
     }
   }

@@ -1,6 +1,7 @@
 /** Checks of the members: is a daemon missing, and do two daemons refuse each other? */
 import type { PeerStatus, Status } from '../daemon-api.ts'
 import type { Member } from '../membership-api.ts'
+import { printable } from './bytes.ts'
 import type { Check } from './check.ts'
 import { awayFor, memberNames } from './member-lines.ts'
 import { missingOf } from './names.ts'
@@ -45,7 +46,7 @@ const members: Check = {
       .filter(({ state }) => state === 'refused')
       .map((one) =>
         sentence(
-          `${nameOf(one)} and this daemon do not accept each other: ${one.reason ?? 'no reason given'}`,
+          `${nameOf(one)} and this daemon do not accept each other: ${printable(one.reason ?? 'no reason given')}`,
         ),
       )
     const away = missing.filter(({ state }) => state === 'away')

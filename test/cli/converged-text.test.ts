@@ -102,4 +102,9 @@ describe('the answer of converged', () => {
       '  c: no answer',
     ])
   })
+
+  it('shows control characters in the name of a far daemon as text', () => {
+    const laggards = [{ peer: 'c', name: 'a\u001b[2J', why: 'no-answer' }]
+    assert.equal(ofFleet({ converged: false, laggards })[1], '  a\\x1b[2J (c): no answer')
+  })
 })

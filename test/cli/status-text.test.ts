@@ -290,6 +290,11 @@ All is well: complete, and the connected peer agrees.
     assert.match(plain({ startedAt: 1_000, upMs: 5_000 }), /^edge-7 .*, up 5s\n/)
   })
 
+  it('cannot be changed by control characters in the reason of a refusal', () => {
+    const named = [{ ...gone, state: 'refused', reason: 'a\u001b[2J' } as const]
+    assert.match(verdict({ members: { known: 3, missing: 1, named } }), /: a\\x1b\[2J\.$/)
+  })
+
   it('is well without peers', () => {
     assert.match(verdict({ peers: [] }), /^All is well: complete, and no other daemon is known/)
   })
