@@ -70,7 +70,8 @@ async function once(client: ControlClient, intervalMs: number): Promise<void> {
   const before = await look(client)
   await pause(intervalMs)
   const now = await look(client)
-  const columns = process.stdout.isTTY ? process.stdout.columns : COLUMNS_ONCE
+  // A terminal that does not know its size reports 0.
+  const columns = (process.stdout.isTTY && process.stdout.columns) || COLUMNS_ONCE
   const lines = frame(now, before, {
     columns,
     rows: ROWS_ONCE,

@@ -128,4 +128,9 @@ describe('the command top', () => {
     own.stdout.columns = 10
     assert.match(await printedOnce(), /^edge-7 {2}h…\n/)
   })
+
+  it('--once cuts nothing on a terminal that does not know its width', async () => {
+    own.stdout.columns = 0
+    assert.match(await printedOnce(), /^edge-7 .* 03:00:01Z\n/)
+  })
 })
