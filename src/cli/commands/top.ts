@@ -81,6 +81,15 @@ async function once(client: ControlClient, intervalMs: number): Promise<void> {
   for (const line of lines.slice(0, -1)) await printLine(line)
 }
 
+/** Each call has its own promise. A race against one that lasts would keep every answer in memory. */
+function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => resolve(undefined)
+    signal.addEventListener('abort', abort)
+    answer.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
+  })
+}
+
 async function live(client: ControlClient, intervalMs: number): Promise<void> {
   // Before the screen is switched: if there is no daemon, the usual error is printed.
   let now = await patiently(look(client), () => say(`waiting: ${NO_ANSWER}`))
@@ -97,9 +106,6 @@ async function live(client: ControlClient, intervalMs: number): Promise<void> {
     trouble = NO_ANSWER
     draw()
   }
-  const quitted = new Promise<undefined>((resolve) => {
-    quit.signal.addEventListener('abort', () => resolve(undefined))
-  })
   const screen = new Screen({
     redraw: draw,
     quit: () => quit.abort(),
@@ -116,7 +122,7 @@ async function live(client: ControlClient, intervalMs: number): Promise<void> {
       if (quit.signal.aborted) return
       awake = new AbortController()
       try {
-        const next = await Promise.race([patiently(look(client), isSilent), quitted])
+        const next = await unlessAborted(patiently(look(client), isSilent), quit.signal)
         if (next === undefined) return
         before = now
         now = next

@@ -1,6 +1,8 @@
 /** When `hearsay top` asks the daemon, and what it shows meanwhile. */
 import assert from 'node:assert/strict'
 import { stripVTControlCharacters } from 'node:util'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 
 import { run } from '../../../src/cli/run.ts'
 import { ControlClient } from '../../../src/control/client.ts'
@@ -99,6 +101,21 @@ describe('the command top', () => {
       assert.match(screen(), /\nthe daemon does not answer; is it paused, or very busy\?$/)
       await press('q')
       assert.equal(exitCode, 0)
+    }))
+
+  it('does not keep old answers in memory', () =>
+    top([], async () => {
+      const answers: WeakRef<Status>[] = []
+      answer = () => {
+        const fresh = { ...status }
+        answers.push(new WeakRef(fresh))
+        return Promise.resolve(fresh)
+      }
+      await pass(20_000)
+      setFlagsFromString('--expose-gc')
+      runInNewContext('gc()')
+      const kept = answers.filter((one) => one.deref() !== undefined).length
+      assert.ok(kept < 10, `${kept} of ${answers.length} answers are kept`)
     }))
 
   it('does not take the screen before the first answer', async () => {
