@@ -43,7 +43,6 @@ describe('the changes for the page', () => {
 
   beforeEach(async () => {
     told = []
-    await pass(60_000)
     void read(told)
     assert.deepEqual(
       await toldIn(0),

@@ -23,7 +23,8 @@ export async function* changesOf(
   })().finally(() => ended.abort())
   // It is thrown below, after the last changes.
   reading.catch(() => undefined)
-  let toldAt = 0
+  // The first line goes out at once: the page then reads what changed before the watch began.
+  let toldAt = -Infinity
   try {
     while (!either.aborted) {
       if (!heap.isEmpty || performance.now() - toldAt > HEARTBEAT_MS) {
