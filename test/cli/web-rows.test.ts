@@ -118,4 +118,10 @@ describe('the folders of the page', () => {
       { rows: 200, next: 'k299', limits: [200, 8, 16, 32, 64, 79] },
     )
   })
+
+  it('show the beginning of a binary value whose bytes look like parts of a character', async () => {
+    const [row] = await allRows(mapOf(['k'], { value: Buffer.alloc(200, 0xaa) }))
+    assert.ok(row !== undefined && 'preview' in row)
+    assert.match(row.preview, /^(\\xaa){157}$/)
+  })
 })

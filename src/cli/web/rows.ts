@@ -93,7 +93,8 @@ function previewOf(value: Buffer): string {
 
 /** The beginning of a text, without a part of a character at its end. */
 function wholeCharacters(text: Buffer, bytes: number): Buffer {
-  let end = Math.min(text.length, bytes)
-  while (end > 0 && end < text.length && (text[end]! & 0xc0) === 0x80) end -= 1
+  let end = bytes
+  // At most three bytes follow the first one of a character.
+  while (end > bytes - 3 && ((text[end] ?? 0) & 0xc0) === 0x80) end -= 1
   return text.subarray(0, end)
 }
