@@ -52,10 +52,11 @@ function bootstrapFinding(status: Status, { reach }: Surroundings): Finding {
   }
   const each = failed.map(({ address, failure }) => `${address}: ${failure}`).join('; ')
   // Several addresses are configured so that one may be down. If none works, the daemon cannot find its fleet again.
-  const none = failed.length === configured
+  const none = failed.length === Math.min(configured, REACH_MAX)
+  const tried = failed.length < configured ? ` (${failed.length} of ${configured} were tried)` : ''
   const text = `${each}. ${
     none
-      ? 'No bootstrap address can be reached from here: check the network, the firewall and the addresses.'
+      ? `No bootstrap address can be reached from here${tried}: check the network, the firewall and the addresses.`
       : 'The others can be reached, so this daemon finds its fleet.'
   }`
   return { check, level: none && status.peers.length === 0 ? 'problem' : 'note', text }

@@ -224,7 +224,7 @@ describe('hearsay doctor', () => {
     assert.equal(only('note', examine(one, { reach: [down] })).check, 'bootstrap')
     assert.match(
       problem('bootstrap', { ...one, peers: [] }, { reach: [down] }),
-      /No bootstrap address can be reached .*firewall/,
+      /No bootstrap address can be reached from here: .*firewall/,
     )
     assert.ok(examine(both, { reach: [up] }).every(({ level }) => level === 'ok'))
   })
@@ -275,5 +275,14 @@ describe('hearsay doctor', () => {
     assert.equal(textOf(examine({ bootstrap })), '2 addresses, all connected or reachable')
     const reach = [{ address: bootstrap[0]!, failure: 'no answer' }]
     assert.equal(only('note', examine({ bootstrap, peers: [] }, { reach })).check, 'bootstrap')
+  })
+
+  it('does not call bootstrap addresses reachable that it has not tried', () => {
+    const bootstrap = Array.from({ length: 17 }, (_, i) => `/ip4/10.0.0.${i + 1}/tcp/4001`)
+    const reach = bootstrap.slice(0, 16).map((address) => ({ address, failure: 'no answer' }))
+    assert.match(
+      problem('bootstrap', { bootstrap, peers: [] }, { reach }),
+      /No bootstrap address can be reached from here \(16 of 17 were tried\): check/,
+    )
   })
 })
