@@ -75,6 +75,7 @@ describe('messages to the service manager', () => {
 
   it('end when the daemon stops', async () => {
     await (await ready()).stopping()
+    ailment = 'the store is closed'
     assert.deepEqual(await heardIn(5_000), ['stopping | STOPPING=1'])
     assert.ok(shell.stdin.writableEnded, 'the shell still waits for messages')
     assert.deepEqual(logged(), [])
@@ -103,8 +104,9 @@ describe('messages to the service manager', () => {
       shell.exitCode = undefined
       assert.deepEqual(await heardIn(5_000), [ALIVE])
       lose()
-      assert.deepEqual(await heardIn(5_000), [])
+      await setImmediate()
       assert.deepEqual(logged(), ['NOTIFY_FAILED'])
+      assert.deepEqual(await heardIn(5_000), [])
       await manager.stopping()
     })
   }

@@ -51,6 +51,7 @@ describe('the setting', () => {
 
   it('socket.group may be a number, as YAML reads it without quotes', () => {
     assert.equal(resolve({ 'socket.group': 1000 }).socket.group, '1000')
+    assert.equal(resolve({ 'socket.group': 'staff' }).socket.group, 'staff')
     for (const wrong of [-1, 1.5, 'a b']) {
       assert.throws(() => resolve({ 'socket.group': wrong }), /the name or number of a group/)
     }
