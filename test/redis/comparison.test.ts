@@ -1,6 +1,6 @@
 /** Sends the same random commands to redis-server and to one daemon. Both must give the same answers. */
 import assert from 'node:assert/strict'
-import { encodeCommand, RedisWorld, shown } from '../support/redis.ts'
+import { encodeCommand, eventsUntilNow, RedisWorld, shown } from '../support/redis.ts'
 import type { WireClient, WireReply } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
 
@@ -393,17 +393,6 @@ async function repliesTo(client: WireClient, script: readonly string[]): Promise
     replies.push(shown((await client.next())[0]!))
   }
   return replies
-}
-
-/** A RESP2 client that is subscribed may only send PING. The answer comes after all events. */
-async function eventsUntilNow(listener: WireClient): Promise<string[]> {
-  listener.socket.write(encodeCommand(['PING']))
-  const events: string[] = []
-  for (;;) {
-    const [reply] = await listener.next()
-    if (reply?.items?.[0]?.text === 'pong') return events
-    events.push(shown(reply!))
-  }
 }
 
 describe('random commands to redis-server and to a daemon', function () {

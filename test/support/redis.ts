@@ -27,7 +27,10 @@ export interface WireReply {
 const AGGREGATES = '*%~>'
 
 /** Reads one reply from `at`; undefined where it has not all come. */
-function readReply(bytes: Buffer, at: number): { reply: WireReply; end: number } | undefined {
+export function readReply(
+  bytes: Buffer,
+  at: number,
+): { reply: WireReply; end: number } | undefined {
   const line = bytes.indexOf('\r\n', at)
   if (line === -1) return undefined
   const sign = String.fromCharCode(bytes[at]!)
@@ -121,6 +124,17 @@ export class WireClient {
 export function shown({ sign, text, items }: WireReply): string {
   if (items !== undefined) return `${sign}[${items.map(shown).join(' ')}]`
   return sign === '$' && text !== '-1' ? `"${text}"` : `${sign}${text}`
+}
+
+/** A RESP2 client that is subscribed may only send PING. The answer comes after all events. */
+export async function eventsUntilNow(listener: WireClient): Promise<string[]> {
+  listener.socket.write(encodeCommand(['PING']))
+  const events: string[] = []
+  for (;;) {
+    const [reply] = await listener.next()
+    if (reply?.items?.[0]?.text === 'pong') return events
+    events.push(shown(reply!))
+  }
 }
 
 export class RedisWorld {
