@@ -151,9 +151,10 @@ function commandInfo(client: Caller, names: readonly string[]): Reply {
   })
 }
 
+/** The clock by which keys expire. `performance` is finer, but does not follow when the clock is set. */
 function time(): Reply {
-  const micros = BigInt(Math.floor((performance.timeOrigin + performance.now()) * 1000))
-  return [String(micros / 1_000_000n), String(micros % 1_000_000n)]
+  const ms = Date.now()
+  return [String(Math.floor(ms / 1000)), String((ms % 1000) * 1000)]
 }
 
 const namesOf = ({ shared }: Caller): string[] =>
