@@ -29,6 +29,8 @@ const NO_FLUSH =
 const QUEUED = new Status('QUEUED')
 /** These run at once, also inside a transaction. */
 const AT_ONCE = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
+/** These drop a transaction, so its size does not matter. */
+const DISCARDING = new Set(['discard', 'quit', 'reset'])
 /** What a client may send in RESP2 while it listens: its other answers could not be told from messages. */
 const FOR_SUBSCRIBERS = new Set([
   'subscribe',
@@ -113,7 +115,7 @@ export class Execution {
       )
     }
     if (name === 'flushdb' && !this.#door.allowFlush) return new Failure(NO_FLUSH)
-    if (client.transaction === undefined) return undefined
+    if (client.transaction === undefined || DISCARDING.has(name)) return undefined
     if (command.does === 'talk' && command.isAlone) {
       return new Failure('ERR Command not allowed inside a transaction')
     }
