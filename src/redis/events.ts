@@ -6,10 +6,12 @@
  */
 import { parseCell } from '../core/kinds/cells.ts'
 import type { Cell } from '../core/kinds/cells.ts'
-import { isVisible, kindOf, lifeOf, readCellOf } from '../core/kinds/reading.ts'
+import { isOver, isVisible, lifeOf, readCellOf } from '../core/kinds/reading.ts'
+import type { Item } from '../core/map/item.ts'
 import { databaseOf, userKey } from './databases.ts'
 import type { Look } from './look.ts'
 import { Failure } from './reply.ts'
+import { isThere } from './values.ts'
 
 /** Letters that stand for kinds of events, in the order in which Redis shows them; `A` is all of these. */
 const ALL = 'g$lshzxetd'
@@ -51,6 +53,8 @@ export class KeyspaceEvents {
   #letters = new Set<string>()
   /** Keys with events that are told by `Told`, by their number. */
   readonly #own = new Map<string, number>()
+  /** Ends of keys that were told as `expired`. */
+  readonly #toldEnds = new WeakSet<Item>()
 
   constructor(deliver: (channel: string, text: string) => void) {
     this.#deliver = deliver
@@ -105,6 +109,10 @@ export class KeyspaceEvents {
       const cell = parseCell(name)
       const key = cell?.key ?? name
       if (this.#own.has(key)) continue
+      if (isOver(now, key, now.wall)) {
+        this.#tellEnd(lifeOf(now, key)!.item, key)
+        continue
+      }
       const event = cell === undefined ? ofString(now, key) : ofCell(now, name, cell)
       if (event === undefined || told.has(event + key)) continue
       told.add(event + key)
@@ -113,6 +121,13 @@ export class KeyspaceEvents {
       if (isLast && !told.has(`del${key}`)) this.#tell('del', key)
       if (isLast) told.add(`del${key}`)
     }
+  }
+
+  /** Only once, although the core names the key again when its cells expire. */
+  #tellEnd(end: Item, key: string): void {
+    if (this.#toldEnds.has(end)) return
+    this.#toldEnds.add(end)
+    this.#tell('expired', key)
   }
 
   #tell(event: string, name: string): void {
@@ -124,10 +139,6 @@ export class KeyspaceEvents {
   }
 }
 
-function isThere(look: Look, key: string): boolean {
-  return kindOf(look, key, look.wall) !== undefined
-}
-
 function ofString(look: Look, key: string): string | undefined {
   const value = readCellOf(look, key, key, look.wall)
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
@@ -137,13 +148,11 @@ function ofString(look: Look, key: string): string | undefined {
 }
 
 function ofCell(look: Look, name: string, { key, letter }: Cell): string | undefined {
-  const life = lifeOf(look, key)
   if (letter === 't') {
-    if (!isThere(look, key)) return life === undefined ? undefined : 'expired'
+    if (!isThere(look, key)) return undefined
+    const life = lifeOf(look, key)
     return life === undefined || life.until === 0 ? 'persist' : 'expire'
   }
-  // The end of the whole key is one event, that of its life.
-  if (life !== undefined && life.until !== 0 && life.until <= look.wall) return undefined
   const isHere = readCellOf(look, key, name, look.wall) !== undefined
   if (letter === 'f') return isHere ? 'hset' : 'hdel'
   return isHere ? 'sadd' : 'srem'

@@ -1,0 +1,68 @@
+/** Which keyspace events a client gets, above all for changes that no client of this daemon has made. */
+import assert from 'node:assert/strict'
+import { dialogues } from '../support/redis-dialogues.ts'
+import { MemoryRedis } from '../support/redis-memory.ts'
+
+describe('keyspace events', () => {
+  const redis = MemoryRedis.forEachTest()
+  dialogues(redis, {
+    'tell what another machine has done to a string': `
+      remote: MSET a 1 b 1       +OK       set a, set b
+      remote: INCR a             :2        incrby a
+      remote: DEL a b            :2        del a, del b
+      remote: SELECT 2; SET a 1  +OK; +OK  set a in 2`,
+    'tell what another machine has done to a hash or a set, once for all its fields': `
+      remote: HSET h f 1 g 1 i 1  :3  hset h
+      remote: HDEL h f            :1  hdel h
+      remote: DEL h               :1  hdel h, del h
+      remote: SADD s a b          :2  sadd s
+      remote: EXPIRE s 100        :1  expire s
+      remote: SADD s c            :1  sadd s
+      remote: PERSIST s           :1  persist s
+      remote: SREM s a            :1  srem s
+      remote: DEL s               :1  srem s, del s`,
+    'tell no expiry when another machine deletes a key that had one': `
+      SADD s a; EXPIRE s 100  :1; :1  sadd s, expire s
+      remote: DEL s           :1      srem s, del s`,
+    'tell no delete when another machine gives a key another kind': `
+      SET a 1                  +OK     set a
+      remote: DEL a; SADD a m  :1; :1  sadd a`,
+    'tell once that a string has expired': `
+      SET a 1 PX 1000  +OK        set a, expire a
+      1100 ms later    (nothing)  expired a
+      20000 ms later   (nothing)`,
+    'tell once that a hash has expired': `
+      HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
+      1100 ms later               (nothing)  expired h
+      20000 ms later              (nothing)`,
+    'tell once that a counter has expired': `
+      INCR n; PEXPIRE n 1000  :1; :1     incrby n, expire n
+      1100 ms later           (nothing)  expired n
+      20000 ms later          (nothing)`,
+    'tell the changes of others again after several own writes': `
+      INCR n; INCR n  :1; :2  incrby n, incrby n
+      remote: INCR n  :3      incrby n`,
+  })
+
+  for (const [letters, ...expected] of [
+    ['K$', '"__keyspace@0__:a" "set"'],
+    ['Eg', '"__keyevent@0__:del" "a"'],
+    ['KEh', '"__keyspace@0__:h" "hset"', '"__keyevent@0__:hset" "h"'],
+    ['KE'],
+    ['A'],
+  ]) {
+    it(`are chosen by the letters ${letters}`, async () => {
+      const listener = redis.client()
+      await listener.say(`CONFIG SET notify-keyspace-events ${letters}; PSUBSCRIBE *`)
+      await redis.client().say('SET a 1; HSET h f 1; DEL a')
+      assert.deepEqual(
+        await listener.received(),
+        expected.map((event) => `*["pmessage" "*" ${event}]`),
+      )
+    })
+  }
+
+  it('cost no read of the map while nobody has asked for them', () => {
+    redis.door.events.changed(['a'], () => assert.fail('the map was read'))
+  })
+})
