@@ -23,7 +23,14 @@ type Letter = keyof typeof KINDS
 
 /** None if the key does not exist. Throws WRONGTYPE for a key of another kind. */
 export function entriesAt(look: Look, key: string, letter: Letter): Iterable<Entry> {
-  return isKind(look, key, KINDS[letter]) ? entriesOf(look, key, letter, look.wall) : []
+  return isKind(look, key, KINDS[letter]) ? inOrder(look, key, letter) : []
+}
+
+/** The core lists entries that are not on the disk yet after all others. A scan would skip them. */
+function inOrder(look: Look, key: string, letter: Letter, after?: string): Iterable<Entry> {
+  const entries = entriesOf(look, key, letter, look.wall, after)
+  if (look.changed(key, letter).every(({ size }) => size === 0)) return entries
+  return [...entries].sort((a, b) => (a.field < b.field ? -1 : 1))
 }
 
 export function sizeAt(look: WholeLook, key: string, letter: Letter): number {
@@ -93,7 +100,7 @@ export function scanEntries(
   const after = cursors.after(cursor, of)
   const found: Reply[] = []
   let seen = 0
-  for (const entry of entriesOf(look, key, letter, look.wall, after)) {
+  for (const entry of inOrder(look, key, letter, after)) {
     if (matches(entry.field)) found.push(...show(entry))
     if (++seen >= count) return [cursors.add(of, entry.field), found]
   }
