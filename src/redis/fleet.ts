@@ -1,6 +1,7 @@
 /** What Redis has no word for: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../control/limits.ts'
 import { cellName } from '../core/kinds/cells.ts'
+import { ofThisLife, stateOf } from '../core/kinds/life.ts'
 import { shownOfCell } from '../core/kinds/shown.ts'
 import { askUntil } from '../control/patient-question.ts'
 import type { Arguments } from './arguments.ts'
@@ -44,7 +45,8 @@ function siblings(look: Look, args: Arguments): Reply {
   const isHere = isField ? isKind(look, key, 'hash') : stringAt(look, key) !== undefined
   if (!isHere) return []
   const name = isField ? cellName(key, 'f', args.text(2)) : key
-  return shownOfCell(look.siblings(name), look.wall).map(({ value }) => value)
+  const items = ofThisLife(look.siblings(name), stateOf(look, key, look.wall).hidden)
+  return shownOfCell(items, look.wall).map(({ value }) => value)
 }
 
 export const FLEET: Commands = {
