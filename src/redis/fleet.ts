@@ -32,7 +32,11 @@ async function converged(client: Caller, args: Arguments): Promise<Reply> {
   const withinMs =
     args.length > 1 ? args.integer(1, 'ERR timeout is not an integer or out of range') : 0
   if (withinMs < 0) throw new Failure('ERR timeout is negative')
-  const ask = (timeoutMs: number) => client.shared.fleet.waits.converged({ timeoutMs })
+  const deadline = withinMs === 0 ? Infinity : performance.now() + withinMs
+  const ask = (mostMs: number) => {
+    const leftMs = Math.max(1, Math.ceil(deadline - performance.now()))
+    return client.shared.fleet.waits.converged({ timeoutMs: Math.min(mostMs, leftMs) })
+  }
   const isOver = () => client.isLeaving
   const answer = await askUntil({ withinMs, firstMs: CONVERGED_TIMEOUT_MS, isOver }, ask)
   return answer.converged ? 1 : 0
