@@ -1,6 +1,6 @@
 /** Commands are read from bytes, however they are cut, and within bounds. */
 import assert from 'node:assert/strict'
-import { ProtocolFault, RequestParser } from '../../src/redis/parser.ts'
+import { ProtocolFault, RequestParser, STRANGER_LIMITS } from '../../src/redis/parser.ts'
 import type { RequestLimits } from '../../src/redis/parser.ts'
 import { encodeCommand } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -45,6 +45,9 @@ describe('the parser of Redis commands', () => {
   for (const [sent, fault] of [
     ['*a\r\n', 'invalid multibulk length'],
     ['*99999999999\r\n', 'invalid multibulk length'],
+    ['*\r\n', 'invalid multibulk length'],
+    ['*1\rx', 'invalid multibulk length'],
+    ['*1 \r\n', 'invalid multibulk length'],
     ['*1\r\n$-1\r\n', 'invalid bulk length'],
     ['*1\r\n$1x\r\n', 'invalid bulk length'],
     ['*1\r\n$999999999999\r\n', 'invalid bulk length'],
@@ -90,5 +93,58 @@ describe('the parser of Redis commands', () => {
     const [words = []] = parse(encodeCommand(Array.from({ length: 100 }, () => 'x')))
     assert.equal(words.at(-1), '(1)')
     assert.ok(words.length < 100)
+  })
+
+  for (const [most, limits, sent, fault] of [
+    [1024 ** 2, { ...LIMITS, arguments: Infinity }, (n) => `*${n}\r\n`, 'invalid multibulk length'],
+    [512 * 1024 ** 2, LIMITS, (n) => `*1\r\n$${n}\r\n`, 'invalid bulk length'],
+    [10, STRANGER_LIMITS, (n) => `*${n}\r\n`, 'unauthenticated multibulk length'],
+    [16_384, STRANGER_LIMITS, (n) => `*1\r\n$${n}\r\n`, 'unauthenticated bulk length'],
+    [65_536, LIMITS, (n) => `\n${'x'.repeat(n)}\n`, 'too big inline request'],
+    [65_536, LIMITS, (n) => `*1\r\n$${'0'.repeat(n)}`, 'too big bulk count string'],
+  ] satisfies [number, RequestLimits, (n: number) => string, string][]) {
+    it(`says "${fault}" only above ${most}`, () => {
+      const read = (text: string): void => {
+        const parser = new RequestParser(() => limits, { taken: 0, max: Infinity })
+        parser.feed(Buffer.from(text))
+        parser.next()
+      }
+      read(sent(most))
+      assert.throws(() => read(sent(most + 1)), { message: fault })
+    })
+  }
+
+  for (const [limit, limits, max] of [
+    ['an argument', { ...LIMITS, argumentBytes: 9 }, Infinity],
+    ['a command', { ...LIMITS, bytes: 9 }, Infinity],
+    ['all clients', LIMITS, 9],
+  ] as const) {
+    it(`keeps a word that has exactly the bytes that ${limit} may have`, () => {
+      const parser = new RequestParser(() => limits, { taken: 0, max })
+      parser.feed(Buffer.concat([encodeCommand(['123456789']), encodeCommand(['1234567890'])]))
+      assert.deepEqual(parser.next(), { args: [Buffer.from('123456789')], tooLarge: undefined })
+      assert.deepEqual(parser.next(), { args: [Buffer.alloc(0)], tooLarge: 10 })
+    })
+  }
+
+  it('reserves no memory for a word that it skips', () => {
+    assert.deepEqual(parse(encodeCommand(['SET', 'x'.repeat(20_000), 'b'])), [
+      ['SET', 'b', '(20000)'],
+    ])
+  })
+
+  it('knows whether its input ends inside a command', () => {
+    const complete = ['', 'PING\n', '*1\r\n$1\r\na\r\n']
+    const atEnd = [...complete, 'PIN', '*1\r\n', '*1\r\n$1\r\na'].filter((text) => {
+      const parser = new RequestParser(() => LIMITS, { taken: 0, max: Infinity })
+      parser.feed(Buffer.from(text))
+      parser.next()
+      return parser.isAtEnd
+    })
+    assert.deepEqual(atEnd, complete)
+  })
+
+  it('reads quotes that begin inside a word, and escapes as redis-cli prints them', () => {
+    assert.deepEqual(parse(' a"b c" "" "\\t\\"\\q" \'\\n\'\n'), [['ab c', '', '\t"q', '\\n']])
   })
 })

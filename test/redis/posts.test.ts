@@ -1,10 +1,12 @@
 /** What daemons tell each other about the subscribers of Redis clients. */
 import assert from 'node:assert/strict'
+import type { Clock } from '@sinonjs/fake-timers'
 import { Post } from '../../src/core/wire/messages.ts'
 import { Posts } from '../../src/redis/posts.ts'
 import { GOSSIP_BYTES_MAX } from '../../src/net/transport.ts'
 import type { RedisServer } from '../../src/redis/server.ts'
 import { until } from '../support/control.ts'
+import { stoppedClock } from '../support/redis-memory.ts'
 import { encodeCommand, RedisWorld, shown } from '../support/redis.ts'
 import type { WireClient } from '../support/redis.ts'
 
@@ -117,5 +119,126 @@ describe('messages between daemons', () => {
     assert.equal(sent.length, 1)
     posts.stop()
     other.stop()
+  })
+})
+
+describe('the posts of one daemon', () => {
+  let clock: Clock
+  beforeEach(() => {
+    clock = stoppedClock()
+  })
+  afterEach(() => clock.uninstall())
+
+  const turn = () => new Promise((resolve) => setImmediate(resolve))
+
+  /** `sent` has a line for each post: its time, and the channels of its messages or listeners. */
+  function daemon(channels = new Map<string, number>()) {
+    const sent: string[] = []
+    const send = (bytes: Uint8Array): void => {
+      assert.ok(bytes.length <= GOSSIP_BYTES_MAX, `a post has ${bytes.length} bytes`)
+      const { said, audience } = Post.decode(bytes)
+      const names = audience?.channels.map(({ name }) => name) ?? said.map(({ channel }) => channel)
+      const texts = names.map((name) => Buffer.from(name).toString())
+      sent.push(
+        `${performance.now()} ms: ${audience ? 'listeners' : 'messages'} [${texts.join(' ')}]`,
+      )
+    }
+    return { posts: new Posts({ ...nobody, channels: () => channels, send }), sent }
+  }
+
+  function listeners(
+    channels: Record<string, number>,
+    patterns: Record<string, number> = {},
+  ): Uint8Array {
+    const listed = (counts: Record<string, number>) =>
+      Object.entries(counts).map(([name, count]) => ({ name: Buffer.from(name), count }))
+    return Post.encode({
+      said: [],
+      audience: { channels: listed(channels), patterns: listed(patterns) },
+    })
+  }
+
+  it('join the messages of one turn, as far as they fit', async () => {
+    const { posts, sent } = daemon()
+    for (const channel of 'abcde') posts.say(channel, 'x'.repeat(25_000))
+    await turn()
+    assert.deepEqual(sent, ['0 ms: messages [a b]', '0 ms: messages [c d]', '0 ms: messages [e]'])
+  })
+
+  it('fit into gossip with very many short names', () => {
+    const names = Array.from({ length: 8000 }, (_, at) => `channel${at}`)
+    const { posts, sent } = daemon(new Map(names.map((name) => [name, 1])))
+    posts.audienceChanged()
+    clock.tick(20)
+    assert.match(sent.splice(0).join(), /^20 ms: listeners \[channel0 channel1 /)
+    for (const name of names) posts.say(name, '')
+    posts.stop()
+    assert.deepEqual(sent.join().match(/channel\d+/g), names)
+  })
+
+  it('drop messages above 8 MiB until the next second', () => {
+    const { posts } = daemon()
+    // With its channel and its frame, each has 32 KiB.
+    const say = () => posts.say('a', 'x'.repeat(32 * 1024 - 17))
+    clock.tick(1000)
+    for (let count = 0; count < 256; count++) say()
+    clock.tick(999)
+    say()
+    assert.deepEqual(posts.counters, { sent: 256, received: 0, dropped: 1 })
+    clock.tick(1)
+    say()
+    posts.stop()
+    assert.deepEqual(posts.counters, { sent: 257, received: 0, dropped: 1 })
+  })
+
+  it('name the listeners soon after a change, and every 5 seconds while there are some', () => {
+    const channels = new Map([['a', 1]])
+    const { posts, sent } = daemon(channels)
+    posts.audienceChanged(1000)
+    posts.audienceChanged()
+    clock.tick(10)
+    posts.audienceChanged()
+    clock.tick(5990)
+    channels.clear()
+    posts.audienceChanged()
+    clock.tick(20)
+    assert.equal(clock.countTimers(), 0, 'timers without a listener')
+    posts.stop()
+    assert.deepEqual(sent, [
+      '20 ms: listeners [a]',
+      '5020 ms: listeners [a]',
+      '6020 ms: listeners []',
+    ])
+  })
+
+  it('end with the waiting messages, and with the news that nobody listens', () => {
+    const { posts, sent } = daemon(new Map([['a', 1]]))
+    posts.audienceChanged(1000)
+    posts.say('b', 'bye')
+    posts.stop()
+    posts.audienceChanged()
+    clock.tick(10_000)
+    assert.deepEqual(sent, ['0 ms: messages [b]', '0 ms: listeners []'])
+  })
+
+  it('count the listeners of each other daemon for 17.5 seconds', () => {
+    const { posts } = daemon()
+    posts.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
+    clock.tick(17_500)
+    posts.receive('c', listeners({ news: 4 }, { 'x*': 8 }))
+    assert.deepEqual([...posts.elsewhere('channels')], [['news', 5]])
+    assert.deepEqual(Object.fromEntries(posts.elsewhere('patterns')), { 'n*': 2, 'x*': 8 })
+    assert.equal(posts.reached('news'), 7, 'listeners')
+    clock.tick(1)
+    assert.equal(posts.reached('news'), 4, 'listeners')
+  })
+
+  it('remember the 10,000 latest daemons that have listeners', () => {
+    const { posts } = daemon()
+    const news = listeners({ news: 1 })
+    posts.receive('oldest', listeners({ old: 1 }))
+    for (let count = 0; count < 10_000; count++) posts.receive(`daemon ${count}`, news)
+    posts.receive('without listeners', listeners({}))
+    assert.deepEqual([...posts.elsewhere('channels')], [['news', 10_000]])
   })
 })

@@ -1,6 +1,6 @@
 /** The bytes of each kind of reply, for old and for new clients. */
 import assert from 'node:assert/strict'
-import { Output, shaped } from '../../src/redis/reply.ts'
+import { Failure, OK, Output, shaped, spoken } from '../../src/redis/reply.ts'
 import type { Protocol, Reply } from '../../src/redis/reply.ts'
 import { Seeded } from '../support/seeded.ts'
 
@@ -23,6 +23,9 @@ describe('replies', () => {
     ],
     [shaped('push', ['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
     [shaped('text', ['ab']), '$2\r\nab\r\n', '=6\r\ntxt:ab\r\n'],
+    [OK, '+OK\r\n', '+OK\r\n'],
+    [new Failure('ERR a\r\nb'), '-ERR a  b\r\n', '-ERR a  b\r\n'],
+    [spoken(3, [null, 1]), '_\r\n:1\r\n', '_\r\n:1\r\n'],
     [[1n, 'x\xff'], '*2\r\n:1\r\n$2\r\nx\xff\r\n', '*2\r\n:1\r\n$2\r\nx\xff\r\n'],
   ]
   for (const [reply, two, three] of cases) {
@@ -44,5 +47,41 @@ describe('replies', () => {
     }
     const found = outputs.map((output) => Buffer.concat(output.take()).toString('latin1'))
     assert.deepEqual(found, expected)
+  })
+
+  it('have the length and the bytes of a value of any size', () => {
+    for (const length of [0, 1, 9, 10, 99, 100, 1000, 1234, 4096, 4097, 70_000]) {
+      const text = 'x'.repeat(length)
+      assert.equal(written(Buffer.from(text), 2), `$${length}\r\n${text}\r\n`)
+      assert.equal(written(text, 2), `$${length}\r\n${text}\r\n`)
+    }
+  })
+
+  it('stay whole wherever the shared memory ends', () => {
+    // Each reply has 11 bytes, so the memory ends inside one.
+    const values = Array.from({ length: 12_000 }, () => Buffer.from('hello'))
+    assert.ok(
+      written(values, 2) === `*12000\r\n${'$5\r\nhello\r\n'.repeat(12_000)}`,
+      'a value is damaged',
+    )
+  })
+
+  it('join small values, and do not copy a large one', () => {
+    const output = new Output()
+    const large = Buffer.alloc(5000)
+    output.add([...Array.from({ length: 50 }, () => ['text', Buffer.from('bytes')]), large], 2)
+    const pieces = output.take()
+    assert.ok(pieces.includes(large), 'the large value was copied')
+    assert.ok(pieces.length <= 4, `${pieces.length} pieces`)
+    assert.deepEqual(output.take(), [])
+  })
+
+  it('are counted and taken for each connection by itself', () => {
+    const [one, two] = [new Output(), new Output()]
+    one.add(1, 2)
+    two.add(1000, 2)
+    assert.deepEqual([one.bytes, two.bytes], [4, 7])
+    assert.equal(one.take().join(''), ':1\r\n')
+    assert.deepEqual([one.bytes, two.bytes], [0, 7])
   })
 })

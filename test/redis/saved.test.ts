@@ -1,38 +1,101 @@
-/** WAIT of a client that has written so much that peers are asked for everything. */
+/** WAIT: what peers are asked about the writes of a client, and how often. */
 import assert from 'node:assert/strict'
+import type { Clock } from '@sinonjs/fake-timers'
+import type { Question } from '../../src/core/asking.ts'
 import type { CoreDriver } from '../../src/daemon/core-driver.ts'
 import { Saved } from '../../src/redis/saved.ts'
+import { stoppedClock } from '../support/redis-memory.ts'
 
 /** More than are asked for each by itself. */
 const MANY = 1025
 
 describe('what a Redis client has written', () => {
+  let clock: Clock
+  beforeEach(() => {
+    clock = stoppedClock()
+  })
+  afterEach(() => clock.uninstall())
+
   const dots = Array.from({ length: MANY }, (_, at) => ({ actor: 'a', counter: at + 1 }))
 
   /** A core with a peer that has everything from the given question on. */
   function peerThatHasAllFrom(question: number) {
-    const core = { questions: 0 }
-    const ask = async () => {
-      core.questions++
-      const standing = core.questions >= question ? 'has-all' : 'behind'
+    const core = { questions: [] as Question[] }
+    const ask = async (asked: Question) => {
+      core.questions.push(structuredClone(asked))
+      const standing = core.questions.length >= question ? 'has-all' : 'behind'
+      if (asked.type === 'confirm') return { peers: standing === 'has-all' ? ['b'] : [] }
       return { result: { peers: [{ peer: 'b', there: { standing } }] } }
     }
     return { core, driver: { ask } as unknown as Pick<CoreDriver, 'ask'> }
+  }
+
+  async function outcomeOf(wait: Promise<number>): Promise<unknown> {
+    const since = clock.now
+    const outcome = wait.then((peers) => ({ peers, ms: clock.now - since }))
+    await clock.runAllAsync()
+    return outcome
   }
 
   it('is asked for with pauses, because each question is a commit', async () => {
     const { core, driver } = peerThatHasAllFrom(Infinity)
     const saved = new Saved()
     saved.add(dots, [])
-    assert.equal(await saved.on(driver, 1, 700, () => false), 0)
-    assert.ok(core.questions < 10, `${core.questions} questions`)
+    clock.tick(1000)
+    assert.deepEqual(await outcomeOf(saved.on(driver, 1, 700, () => false)), { peers: 0, ms: 700 })
+    assert.deepEqual(
+      core.questions,
+      [700, 200, 0].map((withinMs) => ({ type: 'converged', withinMs })),
+    )
   })
 
   it('is asked for until it is there', async () => {
     const { core, driver } = peerThatHasAllFrom(2)
     const saved = new Saved()
     saved.add(dots, [])
-    assert.equal(await saved.on(driver, 1, 60_000, () => false), 1)
-    assert.equal(core.questions, 2)
+    assert.deepEqual(await outcomeOf(saved.on(driver, 1, 60_000, () => false)), {
+      peers: 1,
+      ms: 500,
+    })
+    assert.equal(core.questions.length, 2)
+  })
+
+  it('is not asked for again when the client has left', async () => {
+    const { driver } = peerThatHasAllFrom(Infinity)
+    assert.deepEqual(await outcomeOf(new Saved().on(driver, 1, 5000, () => true)), {
+      peers: 0,
+      ms: 0,
+    })
+  })
+
+  it('is named in the question up to 1,024 changes, and no question takes more than a minute', async () => {
+    const { core, driver } = peerThatHasAllFrom(1)
+    const saved = new Saved()
+    const wait = () => outcomeOf(saved.on(driver, 1, Infinity, () => false))
+    saved.add(dots.slice(0, 500), dots.slice(1000, 1010))
+    saved.add(dots.slice(500, 1000), dots.slice(1010, 1024))
+    await wait()
+    for (const counter of [2000, 2001]) {
+      saved.add([{ actor: 'a', counter }], [])
+      await wait()
+    }
+    const target = { dots: dots.slice(0, 1000), gone: dots.slice(1000, 1024) }
+    const forAll = { type: 'converged', withinMs: 60_000 }
+    assert.deepEqual(core.questions, [
+      { type: 'confirm', target, peers: 1, withinMs: 60_000 },
+      forAll,
+      forAll,
+    ])
+  })
+
+  it('stays confirmed after a command that changes nothing', async () => {
+    const { core, driver } = peerThatHasAllFrom(1)
+    const saved = new Saved()
+    const wait = () => outcomeOf(saved.on(driver, 1, 100, () => false))
+    saved.add(dots.slice(0, 1), dots.slice(1))
+    await wait()
+    saved.add([], [])
+    assert.deepEqual(await wait(), { peers: 1, ms: 0 })
+    assert.deepEqual(core.questions, [{ type: 'converged', withinMs: 100 }])
   })
 })

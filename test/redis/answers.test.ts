@@ -1,0 +1,29 @@
+/** Answers leave in the order of their commands. */
+import assert from 'node:assert/strict'
+import { Answers } from '../../src/redis/answers.ts'
+import { Output, shaped } from '../../src/redis/reply.ts'
+
+describe('answers to a Redis client', () => {
+  it('are sent as soon as all before them are ready', () => {
+    const output = new Output()
+    const sent: string[] = []
+    const answers = new Answers(output, () => sent.push(output.take().join('')))
+    const [first, second, third] = [answers.reserve(2), answers.reserve(2), answers.reserve(2)]
+    answers.add(4, 2)
+    second(2)
+    first(1)
+    assert.equal(answers.waiting, 2, 'answers that wait')
+    third(3)
+    assert.deepEqual(sent, [':1\r\n:2\r\n', ':3\r\n:4\r\n'])
+    assert.equal(answers.waiting, 0, 'answers that wait')
+  })
+
+  it('count the memory of a message only while it waits', () => {
+    const answers = new Answers(new Output(), () => undefined)
+    const answer = answers.reserve(3)
+    answers.addMessage(shaped('push', ['x'.repeat(1000)]), 3)
+    assert.ok(answers.messageBytes > 1000, `${answers.messageBytes} bytes are counted`)
+    answer(null)
+    assert.equal(answers.messageBytes, 0, 'bytes that are still counted')
+  })
+})

@@ -1,0 +1,178 @@
+/** How fast a connection reads and answers, what it holds meanwhile, and how it ends. */
+import assert from 'node:assert/strict'
+import { MemoryRedis } from '../support/redis-memory.ts'
+import type { MemoryClient } from '../support/redis-memory.ts'
+
+const MIB = 1024 * 1024
+const VALUE = 'x'.repeat(60_000)
+
+const times = (count: number, command: string): string => Array(count).fill(command).join('; ')
+
+describe('the flow of a Redis connection', () => {
+  const redis = MemoryRedis.forEachTest()
+
+  async function publish(bytes: number): Promise<void> {
+    for (let sent = 0; sent < bytes; sent += VALUE.length)
+      redis.door.subscriptions.deliver('a', VALUE)
+    await redis.settle()
+  }
+
+  const stateOf = ({ socket }: MemoryClient): string => {
+    if (socket.destroyed) return 'closed'
+    return socket.isPaused() ? 'paused' : 'reading'
+  }
+
+  it('sends the answers to a pipeline in one write', async () => {
+    const client = redis.client()
+    for (const line of [`PING; ECHO ${VALUE}; PING`, 'INCR n; INCR n']) {
+      client.send(line)
+      await redis.settle()
+      assert.equal(client.socket.writes.splice(0).length, 1, 'writes to the socket')
+    }
+  })
+
+  it('holds about 1 MiB of answers for a client that does not read, and continues when it reads', async () => {
+    const client = redis.client()
+    await client.say(`SET a ${VALUE}`)
+    const read = client.socket.block()
+    await client.say(times(30, 'GET a'))
+    const held = client.socket.writableLength
+    assert.ok(held < 1.1 * MIB, `${held} bytes are held`)
+    assert.equal(stateOf(client), 'paused')
+    read()
+    assert.equal((await client.received()).length, 30, 'answers')
+    assert.equal(await client.say('PING'), '+PONG')
+    redis.clock.tick(60_000)
+    assert.equal(stateOf(client), 'reading')
+  })
+
+  it('ends after a minute in which its client has read nothing', async () => {
+    const client = redis.client()
+    client.socket.block()
+    await client.say(`ECHO ${VALUE}`)
+    redis.clock.tick(59_999)
+    client.connection.end()
+    assert.equal(stateOf(client), 'paused')
+    redis.clock.tick(1)
+    assert.equal(stateOf(client), 'closed')
+  })
+
+  it('reads no further while 4,096 answers wait for the disk', async () => {
+    const client = redis.client()
+    redis.holdDisk()
+    client.socket.push(`SET a 1\n${'PING\n'.repeat(4094)}`)
+    await redis.settle()
+    assert.equal(stateOf(client), 'reading')
+    await client.say('PING')
+    assert.equal(stateOf(client), 'paused')
+    redis.releaseDisk()
+    assert.equal((await client.received()).length, 4096, 'answers')
+    assert.equal(await client.say('GET a'), '"1"')
+  })
+
+  it('serves other clients while it lists or counts many keys', async () => {
+    const [client, other] = [redis.client(), redis.client()]
+    const keys = Array.from({ length: 2001 }, (_, at) => `k${at}`)
+    await client.say(`MSET ${keys.join(' 1 ')} 1`)
+    for (const [command, answer] of [
+      ['DBSIZE', ':2001'],
+      ['KEYS *999', '*["k1999" "k999"]'],
+    ] as const) {
+      client.send(command)
+      await new Promise((resolve) => setImmediate(resolve))
+      other.send('KEYS a*')
+      assert.deepEqual(
+        [client.socket.writes.join(''), other.socket.writes.join('')],
+        ['', '*0\r\n'],
+      )
+      assert.deepEqual(await client.received(), [answer])
+      await other.received()
+    }
+    assert.equal(await client.say('MULTI; DBSIZE; EXEC'), '+OK; +QUEUED; *[:2001]')
+  })
+
+  for (const why of ['does not read', 'waits for an answer']) {
+    it(`ends above 32 MiB of messages for a subscriber that ${why}`, async () => {
+      const client = redis.client()
+      await client.say('HELLO 3; SUBSCRIBE a')
+      if (why === 'does not read') client.socket.block()
+      else await client.say('SET k 1; WAIT 1 0')
+      await publish(31.5 * MIB)
+      assert.equal(stateOf(client), 'paused')
+      await publish(MIB)
+      assert.equal(stateOf(client), 'closed')
+    })
+  }
+
+  it('holds an answer above 32 MiB for a client that is no subscriber', async () => {
+    const client = redis.client()
+    await client.say(`SET a ${VALUE}`)
+    client.socket.block()
+    await client.say(`MGET${' a'.repeat(600)}`)
+    assert.equal(stateOf(client), 'paused')
+  })
+
+  for (const [when, end] of Object.entries<(client: MemoryClient) => unknown>({
+    'the client sends nothing more': ({ socket }) => socket.push(null),
+    'the server closes': ({ connection }) => connection.end(),
+  })) {
+    it(`answers the writes in progress and ends when ${when}`, async () => {
+      const clients = [redis.client(), redis.client()] as const
+      redis.holdDisk()
+      await clients[0].say('INCR n')
+      for (const client of clients) end(client)
+      await redis.settle()
+      assert.deepEqual(clients.map(stateOf), ['reading', 'closed'])
+      redis.releaseDisk()
+      assert.deepEqual(await clients[0].received(), [':1'])
+      assert.equal(stateOf(clients[0]), 'closed')
+    })
+  }
+
+  it('tells why it ends after bytes that are no command', async () => {
+    const client = redis.client()
+    client.socket.push('PING\r\n*x\r\nPING\r\n')
+    assert.deepEqual(await client.received(), [
+      '+PONG',
+      '-ERR Protocol error: invalid multibulk length',
+    ])
+    assert.equal(stateOf(client), 'closed')
+  })
+
+  it('takes only short commands before the password', async () => {
+    const client = redis.client(redis.anotherDoor({ password: 'secret' }))
+    assert.equal(
+      await client.say(`AUTH ${VALUE}`),
+      '-ERR Protocol error: unauthenticated bulk length',
+    )
+  })
+
+  it('continues after a value that is too large', async () => {
+    const client = redis.client(redis.anotherDoor({ valueBytesMax: 4 }))
+    assert.match(
+      await client.say('SET a 12345; GET a'),
+      /^-ERR an argument has 5 bytes, at most 4 are taken.*; \$-1$/,
+    )
+  })
+
+  it('keeps nothing of a broken connection', async () => {
+    const client = redis.client()
+    client.socket.push('SUBSCRIBE a\r\n*2\r\n$4\r\nPING\r\n$100\r\nthe beginning')
+    await redis.settle()
+    client.socket.destroy(new Error('reset by the client'))
+    await redis.settle()
+    assert.equal(redis.door.input.taken, 0, 'bytes that are reserved for its command')
+    assert.equal(await redis.client().say('PUBSUB CHANNELS'), '*[]')
+  })
+
+  it('finishes the transaction of a client that is gone, and does nothing else for it', async () => {
+    const client = redis.client()
+    redis.holdDisk()
+    await client.say('HELLO 3; MULTI; INCR n; SUBSCRIBE a; EXEC; INCR n')
+    client.socket.destroy()
+    await redis.settle()
+    redis.releaseDisk()
+    await redis.settle()
+    assert.equal(await redis.client().say('GET n; PUBSUB CHANNELS'), '"1"; *[]')
+  })
+})

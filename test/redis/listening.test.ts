@@ -1,0 +1,126 @@
+/** Where the server listens, what it tells its operator and other daemons, and how it closes. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { defaultConfig } from '../../src/config/config.ts'
+import type { DaemonConfig } from '../../src/config/config.ts'
+import { CLOSE_GRACE_MS } from '../../src/control/limits.ts'
+import { startRedisServer } from '../../src/redis/server.ts'
+import type { RedisServer, RedisServerOptions } from '../../src/redis/server.ts'
+import { CollectedLog } from '../support/collected-log.ts'
+import { MemoryRedis } from '../support/redis-memory.ts'
+import { RedisWorld, shown } from '../support/redis.ts'
+
+describe('the server for Redis clients', () => {
+  const world = new RedisWorld()
+  let server: RedisServer | undefined
+  let log: CollectedLog
+  afterEach(async () => {
+    await world.end()
+    await server?.close()
+    server = undefined
+  })
+  const memory = MemoryRedis.forEachTest()
+
+  async function start(
+    redis: DaemonConfig['redis'] = {},
+    options: Partial<RedisServerOptions> = {},
+    rights: { group?: string } = {},
+  ): Promise<RedisServer> {
+    const dir = await world.directory()
+    const socket = { path: `${dir}/own.sock`, mode: 0o600, ...rights }
+    const config = { ...defaultConfig(dir), socket, redis }
+    const { driver, fleet, about } = memory.door
+    log = new CollectedLog()
+    server = await startRedisServer({ driver, fleet, about, config, log: log.logger, ...options })
+    return server
+  }
+
+  it('logs where it listens, and knows the address of each client', async () => {
+    const { socket, port } = await start(await world.withPassword('secret'))
+    const line = log.take('info', /^open for Redis clients$/)
+    assert.deepEqual([line['socket'], line['port']], [socket, port])
+    const client = world.client(port!)
+    assert.match(await client.say('PING'), /^-NOAUTH/)
+    const list = await world.client(socket!).say('CLIENT LIST')
+    assert.deepEqual(list.match(/(?<=addr=)\S+/g), [
+      `127.0.0.1:${client.socket.localPort}`,
+      'unix:0',
+    ])
+  })
+
+  it('logs nothing when it is switched off', async () => {
+    await start({ socket: 'off' })
+    assert.equal(log.text(), '')
+  })
+
+  it('has no socket if it cannot give it to the group of the control socket', async () => {
+    const { socket } = await start({}, {}, { group: 'no-such-group' })
+    assert.equal(socket, undefined)
+    log.take('warn', /^no socket for Redis clients .*"no-such-group"/)
+  })
+
+  it('accepts only TCP addresses of loopback', async () => {
+    // Without a password file, the server stops after the check of the address.
+    for (const listen of ['/ip4/127.0.0.2/tcp/0', '/ip6/::1/tcp/0']) {
+      await assert.rejects(start({ listen }), /needs redis.passwordFile/, listen)
+    }
+    for (const listen of [
+      '/ip4/0.0.0.0/tcp/0',
+      '/ip6/::/tcp/0',
+      '/dns4/127.invalid/tcp/0',
+      '/ip4/127.0.0.1/udp/0',
+    ]) {
+      await assert.rejects(start({ listen }), /or is not a TCP address/, listen)
+    }
+  })
+
+  it('ends idle connections at once when it closes, and leaves no socket, port or timer', async () => {
+    const timers = memory.clock.countTimers()
+    const open = await start(await world.withPassword('secret'), { post: () => undefined })
+    const clients = [world.client(open.socket!), world.client(open.port!)]
+    for (const client of clients) await client.say('AUTH secret')
+    open.met()
+    await open.close()
+    assert.equal(existsSync(open.socket!), false, 'the socket is left')
+    assert.equal(memory.clock.countTimers(), timers, 'timers')
+    for (const client of clients) await client.closed()
+    await start({
+      ...(await world.withPassword('secret')),
+      listen: `/ip4/127.0.0.1/tcp/${open.port}`,
+    })
+  })
+
+  it('gives a command in progress some time when it closes, and then disconnects', async () => {
+    const open = await start()
+    const client = world.client(open.socket!)
+    client.socket.write('SET a 1\r\nWAIT 1 0\r\n')
+    await client.next()
+    const closed = open.close().then(() => performance.now())
+    await memory.clock.tickAsync(CLOSE_GRACE_MS)
+    assert.equal(await closed, CLOSE_GRACE_MS, 'milliseconds until it has closed')
+    await client.closed()
+  })
+
+  it('answers a write whose client has closed its own side', async () => {
+    const { socket } = await start()
+    const [client, other] = [world.client(socket!), world.client(socket!)]
+    memory.holdDisk()
+    client.socket.end('INCR n\r\n')
+    await once(client.socket, 'finish')
+    await other.say('PING')
+    await memory.settle()
+    memory.releaseDisk()
+    assert.deepEqual((await client.next()).map(shown), [':1'])
+  })
+
+  it('refuses a client above its limit, and takes one when another has left', async () => {
+    const { socket } = await start({}, { clientsMax: 1 })
+    const first = world.client(socket!)
+    assert.equal(await first.say('PING'), '+PONG')
+    assert.equal(await world.client(socket!).say('PING'), '-ERR max number of clients reached')
+    await first.say('QUIT')
+    await first.closed()
+    assert.equal(await world.client(socket!).say('PING'), '+PONG')
+  })
+})

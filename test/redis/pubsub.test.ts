@@ -1,0 +1,79 @@
+/** Channels and patterns, as their subscribers see them. */
+import assert from 'node:assert/strict'
+import type { Door } from '../../src/redis/door.ts'
+import { dialogues } from '../support/redis-dialogues.ts'
+import { MemoryRedis } from '../support/redis-memory.ts'
+
+describe('Redis subscribers', () => {
+  const redis = MemoryRedis.forEachTest()
+  dialogues(redis, {
+    'get the messages of a channel until they leave it': `
+      ann: SUBSCRIBE a b                   *["subscribe" "a" :1]; *["subscribe" "b" :2]
+      bob: SUBSCRIBE a                     *["subscribe" "a" :1]
+      PUBLISH a hi; PUBLISH c hi           :2; :0
+      PUBSUB NUMSUB a c                    *["a" :2 "c" :0]
+      PUBSUB CHANNELS; PUBSUB CHANNELS b*  *["a" "b"]; *["b"]
+      ann:                                 *["message" "a" "hi"]
+      ann: UNSUBSCRIBE a c                 *["unsubscribe" "a" :1]; *["unsubscribe" "c" :1]
+      PUBLISH a bye                        :1
+      bob:                                 *["message" "a" "hi"]; *["message" "a" "bye"]
+      ann: UNSUBSCRIBE                     *["unsubscribe" "b" :0]
+      ann: UNSUBSCRIBE                     *["unsubscribe" $-1 :0]
+      PUBSUB CHANNELS                      *["a"]`,
+    'get the messages of a pattern until they leave it': `
+      ann: PSUBSCRIBE a*                          *["psubscribe" "a*" :1]
+      bob: PSUBSCRIBE a*                          *["psubscribe" "a*" :1]
+      PUBLISH ab hi; PUBLISH b hi; PUBSUB NUMPAT  :2; :0; :1
+      ann:                                        *["pmessage" "a*" "ab" "hi"]
+      bob:                                        *["pmessage" "a*" "ab" "hi"]
+      ann: PUNSUBSCRIBE                           *["punsubscribe" "a*" :0]
+      PUBSUB NUMPAT                               :1
+      bob: QUIT                                   +OK
+      PUBSUB NUMPAT                               :0`,
+    'can send few other commands in RESP2': `
+      SUBSCRIBE a   *["subscribe" "a" :1]
+      PING; PING x  *["pong" ""]; *["pong" "x"]
+      GET a         -ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+    'get at most 60 KiB of channel and message': `
+      PUBLISH a ${'x'.repeat(61_439)}   :0
+      PUBLISH ab ${'x'.repeat(61_439)}  -ERR the channel and the message have 61441 bytes, at most 61440 are sent through a fleet`,
+  })
+
+  it('can send all commands in RESP3, and get messages in order with the answers', async () => {
+    const client = redis.client()
+    await client.say('HELLO 3; SUBSCRIBE a')
+    redis.holdDisk()
+    assert.equal(await client.say('PING; INCR n'), '+PONG')
+    await redis.client().say('PUBLISH a hi')
+    redis.releaseDisk()
+    assert.deepEqual(await client.received(), [':1', '>["message" "a" "hi"]'])
+  })
+
+  it('get a message only when the writes before it are on the disk', async () => {
+    const listener = redis.client()
+    await listener.say('SUBSCRIBE a')
+    redis.holdDisk()
+    await redis.client().say('SET k 1; PUBLISH a written')
+    assert.deepEqual(await listener.received(), [])
+    redis.releaseDisk()
+    assert.deepEqual(await listener.received(), ['*["message" "a" "written"]'])
+  })
+
+  it('are counted at another daemon soon after each change, and get its messages', async () => {
+    const here: Door = redis.anotherDoor({ post: (bytes) => there.posts.receive('here', bytes) })
+    const there = redis.anotherDoor({ post: (bytes) => here.posts.receive('there', bytes) })
+    const [client, listener] = [redis.client(here), redis.client(there)]
+    await redis.client(here).say('SUBSCRIBE a')
+    for (const [change, counts, messages] of [
+      ['SUBSCRIBE a', ':2; *["a" :2]; :0', 1],
+      ['PSUBSCRIBE *', ':3; *["a" :2]; :1', 2],
+      ['UNSUBSCRIBE', ':2; *["a" :1]; :1', 1],
+      ['PUNSUBSCRIBE', ':1; *["a" :1]; :0', 0],
+    ] as const) {
+      await listener.say(change)
+      redis.clock.tick(20)
+      assert.equal(await client.say('PUBLISH a hi; PUBSUB NUMSUB a; PUBSUB NUMPAT'), counts)
+      assert.equal((await listener.received()).length, messages, `messages after ${change}`)
+    }
+  })
+})

@@ -1,0 +1,106 @@
+/** Writes that share a commit, need several commits, or are refused. */
+import assert from 'node:assert/strict'
+import { STEP_MUTATIONS_MAX } from '../../src/core/kinds/draft.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../src/core/local-writes.ts'
+import { dialogues } from '../support/redis-dialogues.ts'
+import { MemoryRedis } from '../support/redis-memory.ts'
+
+/** More than one commit changes. */
+const COUNT = STEP_MUTATIONS_MAX + 2
+const NAMES = Array.from({ length: COUNT }, (_, at) => `m${at}`)
+const MEMBERS = NAMES.join(' ')
+const LONG = 'k'.repeat(1025)
+const TOO_LONG =
+  '-ERR the key and the field or member together have 1025 bytes, at most 1024 are possible'
+
+describe('writes of a Redis client', () => {
+  const redis = MemoryRedis.forEachTest()
+  dialogues(redis, {
+    'are done and told once when one among them is refused': `
+      SADD s m; MSET a 1 ${LONG} 1; INCR a  :1; ${TOO_LONG}; :1  sadd s, incrby a
+      SCARD s; GET a                        :1; "1"
+      remote: DEL s a                       :2                   srem s, del s, del a`,
+    'keep their order behind one that is refused': `
+      SET ${LONG} 1; SET n 5; MULTI; INCR n; EXEC  ${TOO_LONG}; +OK; +OK; +QUEUED; *[:6]`,
+    'delete a large set before the next write begins': `
+      SADD s ${MEMBERS}              :${COUNT}
+      DEL s; SADD s new; SMEMBERS s  :1; :1; *["new"]`,
+    'delete a large set within one transaction': `
+      SADD s ${MEMBERS}           :${COUNT}
+      MULTI; INCR n; DEL s; EXEC  +OK; +QUEUED; +QUEUED; *[:1 :1]`,
+    'check their condition once when they change a large set': `
+      SADD s ${MEMBERS}       :${COUNT}
+      EXPIRE s 100 NX; TTL s  :1; :100
+      PERSIST s; TTL s        :1; :-1`,
+    'rename a large set to a new name': `
+      SADD s ${MEMBERS}               :${COUNT}
+      RENAMENX s t; SCARD s; SCARD t  :1; :0; :${COUNT}`,
+    'copy a large set to a new name': `
+      SADD s ${MEMBERS}  :${COUNT}
+      COPY s t; SCARD t  :1; :${COUNT}`,
+    'replace a large set by a part of itself': `
+      SADD s ${MEMBERS}; SADD t m1  :${COUNT}; :1
+      SDIFFSTORE s s t; SCARD s     :${COUNT - 1}; :${COUNT - 1}`,
+  })
+
+  it('are answered and shown to others only when they are on the disk', async () => {
+    const client = redis.client()
+    redis.holdDisk()
+    assert.equal(await client.say('SET a 1; GET a; PING; DBSIZE; DEL a'), '')
+    assert.equal(await redis.client().say('GET a'), '$-1')
+    redis.releaseDisk()
+    assert.deepEqual(await client.received(), ['+OK', '"1"', '+PONG', ':1', ':1'])
+  })
+
+  it('share one commit when they arrive together', async () => {
+    await redis.client().say('INCR n; SADD n m; INCR n; GET n')
+    assert.equal(redis.commits, 1, 'commits')
+  })
+
+  it('reach the core in groups of 128, with the memory that they need', async () => {
+    const { driver } = redis
+    const command = driver.command.bind(driver)
+    const sizes: unknown[] = []
+    driver.command = (run, options) => {
+      sizes.push(options?.bytes)
+      return command(run, options)
+    }
+    await redis.client().say(Array(256).fill('DEL a').join('; '))
+    // The core adds the overhead of one write by itself.
+    const bytes = 128 * 'DELa'.length + 127 * MUTATION_OVERHEAD_BYTES
+    assert.deepEqual(sizes, [bytes, bytes])
+  })
+
+  it('are refused in a full memory, unless they free some', async () => {
+    const client = redis.client()
+    await client.say('SET a 1')
+    const { map } = redis.driver
+    map.memory.set({ writes: map.bytes, peers: Infinity })
+    assert.match(await client.say(`SET b ${LONG}; DEL a; DBSIZE`), /^-OOM .*; :1; :0$/)
+  })
+
+  it('all get an error, and cause no event, when the disk fails', async () => {
+    const [client, listener] = [redis.client(), redis.client()]
+    await listener.say('CONFIG SET notify-keyspace-events KA; PSUBSCRIBE *')
+    redis.holdDisk()
+    await client.say('SET a 1; INCR n')
+    redis.releaseDisk(new Error('no space'))
+    const failure =
+      '-MISCONF the store failed (no space); whether this write is on disk is not known'
+    assert.deepEqual(await client.received(), [failure, failure])
+    assert.deepEqual(await listener.received(), [])
+  })
+
+  for (const [command, fill] of [
+    ['FLUSHDB', `MSET ${NAMES.join(' 1 ')} 1`],
+    ['COPY s t', `SADD s ${MEMBERS}`],
+  ] as const) {
+    it(`are split into several commits for a large ${command}`, async () => {
+      const client = redis.client()
+      await client.say(fill)
+      const before = redis.commits
+      await client.say(command)
+      assert.equal(redis.commits - before, 2, 'commits')
+    })
+  }
+})
