@@ -93,11 +93,12 @@ describe('hashes and sets of Redis clients', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
     'show nothing when they have expired': `
-      HSET h f 1; SADD s m          :1; :1
-      PEXPIRE h 100; PEXPIRE s 100  :1; :1
-      100 ms later                  (nothing)
-      HGET h f; HGETALL h; HLEN h   $-1; *[]; :0
-      SISMEMBER s m; SSCAN s 0      :0; *["0" *[]]`,
+      HSET h f 1; SADD s m                 :1; :1
+      PEXPIRE h 100; PEXPIRE s 100         :1; :1
+      100 ms later                         (nothing)
+      HGET h f; HGETALL h; HLEN h          $-1; *[]; :0
+      SMEMBERS s; SCARD s; SMISMEMBER s m  *[]; :0; *[:0]
+      SISMEMBER s m; SSCAN s 0             :0; *["0" *[]]`,
     'are in the order of their bytes, also before they are on the disk': `
       SADD s b d                                 :2
       SADD s c a; SREM s d; SMEMBERS s; SCARD s  :2; :1; *["a" "b" "c"]; :3

@@ -39,6 +39,12 @@ describe('keyspace events', () => {
       INCR n; PEXPIRE n 1000  :1; :1     incrby n, expire n
       1100 ms later           (nothing)  expired n
       20000 ms later          (nothing)`,
+    'tell each own command, also when a later one in the same commit undoes it': `
+      SET a 1; GETDEL a                +OK; "1"             set a, del a
+      INCR n; EXPIRE n 0               :1; :1               incrby n, del n
+      HSET h f 1; HSETNX h g 1; DEL h  :1; :1; :1           hset h, hset h, del h
+      SADD s m; SREM s m               :1; :1               sadd s, srem s, del s
+      MULTI; INCR n; EXEC              +OK; +QUEUED; *[:1]  incrby n`,
     'tell the changes of others again after several own writes': `
       INCR n; INCR n  :1; :2  incrby n, incrby n
       remote: INCR n  :3      incrby n`,

@@ -175,4 +175,13 @@ describe('the flow of a Redis connection', () => {
     await redis.settle()
     assert.equal(await redis.client().say('GET n; PUBSUB CHANNELS'), '"1"; *[]')
   })
+
+  it('reads the map and the clock again for each new command', async () => {
+    const client = redis.client()
+    assert.equal(await client.say('GET a'), '$-1')
+    await redis.client().say('SET a 1 PX 100')
+    assert.equal(await client.say('GET a'), '"1"')
+    redis.clock.tick(100)
+    assert.equal(await client.say('GET a'), '$-1')
+  })
 })

@@ -42,6 +42,7 @@ describe('the server for Redis clients', () => {
     assert.deepEqual([line['socket'], line['port']], [socket, port])
     const client = world.client(port!)
     assert.match(await client.say('PING'), /^-NOAUTH/)
+    assert.equal(await client.say('AUTH secret'), '+OK')
     const list = await world.client(socket!).say('CLIENT LIST')
     assert.deepEqual(list.match(/(?<=addr=)\S+/g), [
       `127.0.0.1:${client.socket.localPort}`,

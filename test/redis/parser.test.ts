@@ -133,6 +133,24 @@ describe('the parser of Redis commands', () => {
     ])
   })
 
+  it('counts the bytes of all words of a command', () => {
+    const parser = new RequestParser(() => ({ ...LIMITS, argumentBytes: 6000 }), {
+      taken: 0,
+      max: Infinity,
+    })
+    parser.feed(encodeCommand(['x'.repeat(6000), 'x'.repeat(5000)]))
+    assert.equal(parser.next()?.tooLarge, 5000)
+  })
+
+  it('copies no word that has arrived in one piece', () => {
+    const parser = new RequestParser(() => LIMITS, { taken: 0, max: Infinity })
+    for (const word of ['first', 'second']) {
+      const { buffer } = Uint8Array.from(encodeCommand([word]))
+      parser.feed(Buffer.from(buffer))
+      assert.ok(parser.next()?.args[0]?.buffer === buffer, `the ${word} word was copied`)
+    }
+  })
+
   it('knows whether its input ends inside a command', () => {
     const complete = ['', 'PING\n', '*1\r\n$1\r\na\r\n']
     const atEnd = [...complete, 'PIN', '*1\r\n', '*1\r\n$1\r\na'].filter((text) => {

@@ -132,7 +132,7 @@ describe('the posts of one daemon', () => {
   const turn = () => new Promise((resolve) => setImmediate(resolve))
 
   /** `sent` has a line for each post: its time, and the channels of its messages or listeners. */
-  function daemon(channels = new Map<string, number>()) {
+  function daemon(channels = new Map<string, number>(), patterns = new Map<string, number>()) {
     const sent: string[] = []
     const send = (bytes: Uint8Array): void => {
       assert.ok(bytes.length <= GOSSIP_BYTES_MAX, `a post has ${bytes.length} bytes`)
@@ -143,7 +143,10 @@ describe('the posts of one daemon', () => {
         `${performance.now()} ms: ${audience ? 'listeners' : 'messages'} [${texts.join(' ')}]`,
       )
     }
-    return { posts: new Posts({ ...nobody, channels: () => channels, send }), sent }
+    return {
+      posts: new Posts({ ...nobody, channels: () => channels, patterns: () => patterns, send }),
+      sent,
+    }
   }
 
   function listeners(
@@ -208,6 +211,21 @@ describe('the posts of one daemon', () => {
       '20 ms: listeners [a]',
       '5020 ms: listeners [a]',
       '6020 ms: listeners []',
+    ])
+  })
+
+  it('name new listeners after a time without any', () => {
+    const names = new Map<string, number>()
+    const { posts, sent } = daemon(names, names)
+    posts.audienceChanged()
+    clock.tick(100)
+    names.set('a', 1)
+    posts.audienceChanged()
+    clock.tick(5020)
+    assert.deepEqual(sent, [
+      '20 ms: listeners []',
+      '120 ms: listeners [a]',
+      '5120 ms: listeners [a]',
     ])
   })
 

@@ -75,5 +75,6 @@ describe('Redis subscribers', () => {
       assert.equal(await client.say('PUBLISH a hi; PUBSUB NUMSUB a; PUBSUB NUMPAT'), counts)
       assert.equal((await listener.received()).length, messages, `messages after ${change}`)
     }
+    assert.match(await listener.say('INFO stats'), /messages_received:4\r/)
   })
 })

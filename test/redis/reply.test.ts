@@ -53,7 +53,7 @@ describe('replies', () => {
     for (const length of [0, 1, 9, 10, 99, 100, 1000, 1234, 4096, 4097, 70_000]) {
       const text = 'x'.repeat(length)
       assert.equal(written(Buffer.from(text), 2), `$${length}\r\n${text}\r\n`)
-      assert.equal(written(text, 2), `$${length}\r\n${text}\r\n`)
+      assert.equal(written([text], 2), `*1\r\n$${length}\r\n${text}\r\n`)
     }
   })
 

@@ -64,10 +64,13 @@ describe('the session of a Redis client', () => {
       SUBSCRIBE news; MULTI                  >["subscribe" "news" :1]; +OK
       RESET                                  +RESET
       GET a; CLIENT GETNAME; PUBLISH news x  $-1; $-1; :0`,
+    'changes no setting if a value is missing': `
+      CONFIG SET notify-keyspace-events K notify-keyspace-events  -ERR Unknown option or number of arguments for CONFIG SET - 'notify-keyspace-events'
+      CONFIG GET notify-*  *["notify-keyspace-events" ""]`,
     'tells the number of words and the keys of a command': `
-      COMMAND INFO GET none  *[*["get" :2 *[+readonly] :1 :1 :1 *[] *[] *[] *[]] *-1]
-      COMMAND INFO mset      *[*["mset" :-3 *[+write] :1 :-1 :2 *[] *[] *[] *[]]]
-      COMMAND INFO ping      *[*["ping" :-1 *[] :0 :0 :0 *[] *[] *[] *[]]]`,
+      COMMAND INFO GET constructor  *[*["get" :2 *[+readonly] :1 :1 :1 *[] *[] *[] *[]] *-1]
+      COMMAND INFO mset             *[*["mset" :-3 *[+write] :1 :-1 :2 *[] *[] *[] *[]]]
+      COMMAND INFO ping             *[*["ping" :-1 *[] :0 :0 :0 *[] *[] *[] *[]]]`,
   })
 
   it('lists all commands if none is named', async () => {

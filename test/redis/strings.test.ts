@@ -55,6 +55,8 @@ describeAsInRedis('strings', {
     GETRANGE a 1 99        "ello"
     GETRANGE a -3 -2       "ll"
     GETRANGE a -3 3        "ll"
+    GETRANGE a -9 1        "he"
+    GETRANGE a -1 0        ""
     GETRANGE a 3 1         ""
     GETRANGE a -9 -9       "h"
     GETRANGE a -8 -9       ""

@@ -15,6 +15,9 @@ describeAsInRedis('a transaction', {
   'changes the database at the place of SELECT': `
     SET a 0; MULTI; GET a; SELECT 1; DBSIZE  +OK; +OK; +QUEUED; +QUEUED; +QUEUED
     EXEC; GET a                              *["0" +OK :0]; $-1`,
+  'changes the session in the order of its commands': `
+    MULTI; CLIENT GETNAME; CLIENT SETNAME me  +OK; +QUEUED; +QUEUED
+    EXEC                                      *[$-1 +OK]`,
   'answers commands that do not use the map, and does not wait': `
     MULTI; ECHO a; WAIT 1 0; WAIT 1 -1  +OK; +QUEUED; +QUEUED; +QUEUED
     EXEC; PING                          *["a" :0 -ERR timeout is negative]; +PONG`,

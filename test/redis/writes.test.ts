@@ -22,9 +22,14 @@ describe('writes of a Redis client', () => {
       remote: DEL s a                       :2                   srem s, del s, del a`,
     'keep their order behind one that is refused': `
       SET ${LONG} 1; SET n 5; MULTI; INCR n; EXEC  ${TOO_LONG}; +OK; +OK; +QUEUED; *[:6]`,
+    'are all done before the keys are counted': `
+      ${'DEL a; '.repeat(128)}SET ${LONG} 1; SET a 1; DBSIZE  ${':0; '.repeat(128)}${TOO_LONG}; +OK; :1`,
     'delete a large set before the next write begins': `
       SADD s ${MEMBERS}              :${COUNT}
       DEL s; SADD s new; SMEMBERS s  :1; :1; *["new"]`,
+    'are done once beside a large delete, and before the next transaction': `
+      SADD s ${MEMBERS}                                   :${COUNT}
+      INCR n; DEL s; INCR n; MULTI; SCARD s; GET n; EXEC  :1; :1; :2; +OK; +QUEUED; +QUEUED; *[:0 "2"]`,
     'delete a large set within one transaction': `
       SADD s ${MEMBERS}           :${COUNT}
       MULTI; INCR n; DEL s; EXEC  +OK; +QUEUED; +QUEUED; *[:1 :1]`,

@@ -144,7 +144,6 @@ export class MemoryRedis {
     try {
       this.releaseDisk()
       await this.#drivers.end()
-      await this.settle()
     } finally {
       this.clock.uninstall()
     }
