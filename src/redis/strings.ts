@@ -32,12 +32,13 @@ export function setOptions(args: Arguments): SetOptions {
   for (let at = 3; at < args.length; at++) {
     const word = args.word(at)
     const unit = UNITS[word]
-    const hasEnd = end !== undefined || options.keepsEnd === true
+    // As in Redis, an option may be repeated, and the last one counts.
+    const hasOtherEnd = (end !== undefined && end.unit !== unit) || options.keepsEnd === true
     if (word === 'NX' && options.needs !== 'key') options.needs = 'no key'
     else if (word === 'XX' && options.needs !== 'no key') options.needs = 'key'
     else if (word === 'GET') options.gets = true
     else if (word === 'KEEPTTL' && end === undefined) options.keepsEnd = true
-    else if (unit !== undefined && !hasEnd && at + 1 < args.length) {
+    else if (unit !== undefined && !hasOtherEnd && at + 1 < args.length) {
       end = { unit, at: ++at }
     } else throw new Failure(SYNTAX)
   }
@@ -183,15 +184,21 @@ function getex(args: Arguments, notify: Notify): Write {
   const key = args.target(1)
   const word = args.length > 2 ? args.word(2) : undefined
   const unit = word === undefined ? undefined : UNITS[word]
-  const isRight = unit === undefined ? word === undefined || word === 'PERSIST' : args.length === 4
-  if (!isRight || (unit === undefined && args.length > 3)) throw new Failure(SYNTAX)
+  const [option, words] = unit === undefined ? ['PERSIST', 1] : [word, 2]
+  for (let at = 2; at < args.length; at += words) {
+    if (args.word(at) !== option || at + words > args.length) throw new Failure(SYNTAX)
+  }
   let value: Uint8Array | null | undefined
   let change: Write | undefined
   return (draft) => {
     value ??= bytesAt(draft, key)
     if (value === null || word === undefined) return value
     // Redis looks at the number only if there is a value.
-    change ??= changeLife(key, unit && endOfNew(args, { unit, at: 3 }, 'getex'), notify)
+    change ??= changeLife(
+      key,
+      unit && endOfNew(args, { unit, at: args.length - 1 }, 'getex'),
+      notify,
+    )
     change(draft)
     return value
   }

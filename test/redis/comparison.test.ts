@@ -252,6 +252,12 @@ const SCRIPTS = [
   [
     'SET a 1 EX',
     'SET a 1 EX 1 PX 1',
+    'SET twice 1 EXAT 1 EXAT 88888888888',
+    'EXPIRETIME twice',
+    'GETEX twice PXAT 1 PXAT 99999999999000',
+    'EXPIRETIME twice',
+    'GETEX twice PERSIST PERSIST',
+    'DEL twice',
     'SET a 1 KEEPTTL EX 1',
     'SET a 1 EX 1 KEEPTTL',
     'SET a 1 NX XX',
