@@ -110,7 +110,7 @@ const removals: Check = {
   problem({ doubts: { removalsHeld } }) {
     if (removalsHeld === 0) return undefined
     return (
-      `Peers say that ${count(removalsHeld, 'key')} were deleted, but nothing proves it, so they are kept for now. Did you delete so ` +
+      `Peers say that ${count(removalsHeld, 'key was', 'keys were')} deleted, but nothing proves it, so they are kept for now. Did you delete so ` +
       'many? "hearsay removals" shows them, and approves or refuses the deletion.'
     )
   },
