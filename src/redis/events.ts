@@ -6,6 +6,7 @@
  */
 import { parseCell } from '../core/kinds/cells.ts'
 import type { Cell } from '../core/kinds/cells.ts'
+import { stateOf, withName } from '../core/kinds/life.ts'
 import { isOver, isVisible, lifeOf, readCellOf } from '../core/kinds/reading.ts'
 import type { Item } from '../core/map/item.ts'
 import { databaseOf, userKey } from './databases.ts'
@@ -154,6 +155,15 @@ function ofCell(look: Look, name: string, { key, letter }: Cell): string | undef
     return life === undefined || life.until === 0 ? 'persist' : 'expire'
   }
   const isHere = readCellOf(look, key, name, look.wall) !== undefined
+  if (!isHere && isLeftOver(look, key, name)) return undefined
   if (letter === 'f') return isHere ? 'hset' : 'hdel'
   return isHere ? 'sadd' : 'srem'
+}
+
+/** A cell of an earlier life of the key expires. It was hidden until then, so readers see no change. */
+function isLeftOver(look: Look, key: string, name: string): boolean {
+  const items = look.siblings(name)
+  const wasHidden = (item: Item): boolean =>
+    !isVisible(item, look.wall) && withName(item, stateOf(look, key, item.expiry - 1).hidden)
+  return items.length > 0 && items.every(wasHidden)
 }

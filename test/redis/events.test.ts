@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 
+const MANY = Array.from({ length: 2500 }, (_, i) => i).join(' ')
+
 describe('keyspace events', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
@@ -39,6 +41,19 @@ describe('keyspace events', () => {
       INCR n; PEXPIRE n 1000  :1; :1     incrby n, expire n
       1100 ms later           (nothing)  expired n
       20000 ms later          (nothing)`,
+    'tell nothing more of a deleted counter': `
+      INCR n                :1  incrby n
+      DEL n                 :1  del n
+      90000000 ms later     (nothing)`,
+    'tell nothing of the former fields of a key that is used again': `
+      HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
+      1100 ms later               (nothing)  expired h
+      HSET h g 1                  :1         hset h
+      200000 ms later             (nothing)
+      90000000 ms later           (nothing)`,
+    'tell the steps of a delete that takes several commits': `
+      SADD s ${MANY}  :2500  sadd s
+      DEL s           :1     srem s, del s`,
     'tell each own command, also when a later one in the same commit undoes it': `
       SET a 1; GETDEL a                +OK; "1"             set a, del a
       INCR n; EXPIRE n 0               :1; :1               incrby n, del n
