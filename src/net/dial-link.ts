@@ -18,7 +18,6 @@ interface Parts {
 /** Dials the addresses of one peer, waits for the link, and notes the address that worked. */
 export async function dialLink(
   parts: Parts,
-  self: PeerId,
   addresses: readonly string[],
   timeoutMs: number,
   closing: AbortSignal,

@@ -243,7 +243,6 @@ class Libp2pTransport implements FleetTransport {
       if (this.#running === undefined) throw new Error('the transport is closed')
       const peer = await dialLink(
         this.#running,
-        this.self,
         addresses,
         this.#host.tuning.dialTimeoutMs,
         this.#closing.signal,
