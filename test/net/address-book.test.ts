@@ -1,3 +1,4 @@
+/** What the address book keeps, in which order and for how long, and when it writes its file. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
@@ -13,6 +14,7 @@ import {
 } from '../../src/net/address-book.ts'
 import { notingLog, until } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
+import { HOUR_MS, useFakeTime } from './fake-time.ts'
 
 const log = notingLog([])
 const at = (port: number): string => `/ip4/10.0.0.1/tcp/${port}`
@@ -61,6 +63,7 @@ describe('address book', () => {
     const book = await AddressBook.open(undefined, log)
     for (let i = 0; i < BOOK_PEERS_MAX; i++) book.saw(`p${i}`, [at(1)])
     assert.equal(book.told('rumour', [at(1)]), false)
+    assert.equal(book.told('p5', [at(2)]), true, 'a full book takes no news of its peers')
     book.saw('p0', [])
     book.saw('met', [at(1)])
     assert.equal(book.size, BOOK_PEERS_MAX)
@@ -164,6 +167,12 @@ describe('address book', () => {
     assert.equal(book.lastPort('address 100'), 7)
     assert.equal(book.lastPort('address 99'), 99)
     assert.equal(book.lastPort('address 1'), undefined)
+    book.hasPort('address 85', 8)
+    book.hasPort('address 101', 101)
+    assert.deepEqual(
+      [85, 86, 87].map((port) => book.lastPort(`address ${port}`)),
+      [8, undefined, 87],
+    )
   })
 
   it('forgets no peer because this machine was off, or its clock was set', async () => {
@@ -180,6 +189,88 @@ describe('address book', () => {
       // People see the true time.
       if (by < 0) assert.ok(again.get('p')!.lastSeen < Date.now() - FORGET_AFTER_MS)
       await again.close()
+    }
+  })
+
+  it('moves a damaged file aside, and says nothing of a missing one', async () => {
+    const lines: LogLine[] = []
+    await AddressBook.open(file, notingLog(lines))
+    await writeFile(file, '{')
+    await AddressBook.open(file, notingLog(lines))
+    assert.equal(readFileSync(`${file}.damaged`, 'utf8'), '{')
+    assert.deepEqual(
+      lines.map(({ message }) => message),
+      ['address book damaged; moved aside, beginning anew'],
+    )
+  })
+
+  describe('over time', () => {
+    const time = useFakeTime()
+    const ages = (book: AddressBook): [string, number][] =>
+      Array.from(book.entries(), ({ peer, lastSeen }) => [peer, Date.now() - lastSeen])
+
+    it('reads when each peer was seen, the oldest first, and keeps that when others tell of it', async () => {
+      const expected: [string, number][] = [
+        ['oldest', FORGET_AFTER_MS + 1_000],
+        ['old', 5_000],
+        ['latest', 1_000],
+      ]
+      const peers = expected.map(([peer, age]) => ({
+        peer,
+        addresses: [],
+        lastSeen: Date.now() - age,
+      }))
+      await writeFile(file, JSON.stringify({ version: 1, peers: peers.reverse() }))
+      const book = await AddressBook.open(file, log)
+      book.told('old', [at(1)])
+      book.age(performance.now(), () => false)
+      assert.deepEqual(ages(book), expected)
+    })
+
+    it('notes a lasting link once in an hour', async () => {
+      const book = await AddressBook.open(undefined, log)
+      book.saw('p', [at(1)])
+      for (const [ms, age] of [
+        [HOUR_MS, HOUR_MS],
+        [1, 0],
+      ] as const) {
+        await time.pass(ms)
+        book.age(performance.now(), () => true)
+        assert.deepEqual(ages(book), [['p', age]])
+      }
+    })
+
+    it('keeps a reported peer for a week', async () => {
+      const book = await AddressBook.open(undefined, log)
+      book.told('p', [at(1)])
+      book.age(performance.now() + 7 * 24 * HOUR_MS, () => false)
+      assert.deepEqual(names(book), ['p'])
+    })
+
+    const changes: [what: string, isWritten: boolean, change: (book: AddressBook) => unknown][] = [
+      ['a meeting', true, (book) => book.saw('p', [])],
+      ['a new address', true, (book) => book.told('p', [at(2)])],
+      ['a known address', false, (book) => book.told('p', [at(1)])],
+      ['a new port', true, (book) => book.hasPort('any', 2)],
+      ['the same port', false, (book) => book.hasPort('any', 1)],
+      ['forgetting a peer', true, (book) => book.forget('p')],
+      ['forgetting a stranger', false, (book) => book.forget('q')],
+      ['a lasting link', true, (book) => book.age(performance.now() + 2 * HOUR_MS, () => true)],
+    ]
+    for (const [what, isWritten, change] of changes) {
+      it(`is ${isWritten ? '' : 'not '}written two seconds after ${what}`, async () => {
+        const book = await AddressBook.open(file, log)
+        book.saw('p', [at(1)])
+        book.hasPort('any', 1)
+        await book.close()
+        time.assertNoTimers()
+        await rm(file)
+        change(book)
+        await time.pass(2_000)
+        time.assertNoTimers()
+        await book.close()
+        assert.equal(existsSync(file), isWritten, 'whether the file was written')
+      })
     }
   })
 })

@@ -1,6 +1,7 @@
 /** Addresses as people write them. */
 import assert from 'node:assert/strict'
 import { readAddress } from '../../src/net/address-text.ts'
+import { isPrivate } from '../../src/net/addresses.ts'
 
 const PEER = '12D3KooWHWTKgEDFfMNbMmjg9aGt7cq99qUtnniT8Ru5e5VbjM3j'
 
@@ -11,6 +12,7 @@ describe('an address as people write it', () => {
     '[3fff::5]:7400': '/ip6/3fff::5/tcp/7400',
     '[3fff::5]': '/ip6/3fff::5/tcp/4001',
     'db1.example:7400': '/dns/db1.example/tcp/7400',
+    'db-1:65535': '/dns/db-1/tcp/65535',
     'db-1': '/dns/db-1/tcp/4001',
     'localhost:0': '/ip4/127.0.0.1/tcp/0',
     [`10.0.0.5:4001/p2p/${PEER}`]: `/ip4/10.0.0.5/tcp/4001/p2p/${PEER}`,
@@ -46,6 +48,8 @@ describe('an address as people write it', () => {
     '10.0.0.5:70000',
     '300.0.0.1:1',
     'a b c',
+    '[db1]:1',
+    '-db1',
     '/ip4/1.2.3.4/udp/1',
     '10.0.0.5:1/p2p/x',
   ]) {
@@ -56,4 +60,36 @@ describe('an address as people write it', () => {
       })
     })
   }
+
+  const reasons: Record<string, string> = {
+    '10.0.0.5:65536': 'it is not a host with a port',
+    '[10.0.0.5]:1': 'it is not a host with a port',
+    '/nonsense/x': 'it is not a multiaddr',
+    '/ip4/10.0.0.5/udp/1': 'it does not name a TCP port',
+    '/dnsaddr/db1.example/tcp/1': 'it does not name a TCP port',
+    '/ip4/10.0.0.5/tcp/1/ws': 'only a peer id may follow the TCP port',
+    [`/ip4/10.0.0.5/tcp/1/p2p/${PEER}/p2p-circuit`]: 'only a peer id may follow the TCP port',
+  }
+  for (const [text, reason] of Object.entries(reasons)) {
+    it(`${text} is refused because ${reason}`, () => {
+      assert.throws(() => readAddress(text), { message: new RegExp(`": ${reason}\\. Write`) })
+    })
+  }
+
+  it('is private if its network exists in many places', () => {
+    const inside = [
+      '10.1.2.3',
+      '100.64.0.1',
+      '169.254.0.1',
+      '172.31.0.1',
+      '192.168.0.1',
+      '[fd00::1]',
+      '[fe80::1]',
+    ]
+    const all = [...inside, '[3fff::1]', 'db1.example', '127.0.0.1']
+    assert.deepEqual(
+      all.filter((text) => isPrivate(readAddress(text))),
+      inside,
+    )
+  })
 })

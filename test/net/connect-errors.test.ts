@@ -18,6 +18,12 @@ describe('a failed attempt to connect', () => {
     ],
     ['the peer hangs up', new Error('read ECONNRESET'), 'refused', /closed the connection/],
     ['no answer comes', new Error('The operation was aborted'), 'unreachable', /no answer/],
+    [
+      'one address leads elsewhere and another hangs up',
+      new AggregateError([elsewhere, new Error('read ECONNRESET')]),
+      'refused',
+      /closed the connection/,
+    ],
     ['nobody knows why', new Error('a riddle'), 'unreachable', /^Error: a riddle$/],
     [
       'the reason is behind another one',
@@ -65,4 +71,9 @@ describe('a failed attempt to listen', () => {
       assert.ok(message.startsWith(`cannot listen on ${bad}: `), message)
     })
   }
+
+  it('names all addresses if the error names none', () => {
+    const { message } = listenFailed([good, bad], new Error('a riddle'))
+    assert.equal(message, `cannot listen on ${good}, ${bad}: a riddle`)
+  })
 })

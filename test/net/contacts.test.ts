@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { Contacts } from '../../src/net/contacts.ts'
+import { peerId } from './peer-ids.ts'
 
 const ADDRESS = '/ip4/10.0.0.5/tcp/4001'
 const refusal = new Error('connect ECONNREFUSED')
@@ -42,5 +43,46 @@ describe('contacts', () => {
     contacts.failed([ADDRESS], refusal)
     const [failure] = contacts.failures()
     assert.deepEqual([failure?.address, failure?.peer], [ADDRESS, undefined])
+  })
+
+  it('keep 2048 failures, and count a repeated one as new', () => {
+    const contacts = new Contacts([], () => true)
+    for (let count = 0; count < 2048; count++) contacts.refused(`p${count}`, 'no')
+    for (const peer of ['p0', 'new']) contacts.parted(peer)
+    assert.deepEqual(
+      ['p0', 'p1', 'p2', 'new'].filter((peer) => contacts.hasFailure(peer)),
+      ['p0', 'p2', 'new'],
+    )
+  })
+
+  it('note the failure of a known peer at any address, and none of a stranger', () => {
+    const [known, stranger] = [peerId(1), peerId(2)]
+    const contacts = new Contacts([], (peer) => peer === known)
+    for (const peer of [known, stranger]) contacts.failed([`${ADDRESS}/p2p/${peer}`], refusal)
+    assert.deepEqual(
+      contacts.failures().map(({ peer }) => peer),
+      [known],
+    )
+    assert.ok(contacts.wasTried(`/ip4/10.0.0.6/tcp/1/p2p/${known}`))
+    contacts.reached([], known)
+    assert.deepEqual(contacts.failures(), [])
+  })
+
+  it('keep what they know of an address when another peer is forgotten', () => {
+    const contacts = new Contacts([ADDRESS], () => false)
+    contacts.reached([ADDRESS], 'stays')
+    contacts.forget('goes')
+    assert.ok(contacts.wasTried(ADDRESS))
+    contacts.failed([ADDRESS], refusal)
+    assert.ok(contacts.hasFailure('stays'))
+  })
+
+  it('remember no more than 2048 attempts', () => {
+    const contacts = new Contacts([], () => false)
+    contacts.failed([ADDRESS], refusal)
+    for (let count = 1; count < 2048; count++) contacts.reached([], `p${count}`)
+    assert.ok(contacts.wasTried(ADDRESS))
+    contacts.reached([], 'one more')
+    assert.ok(!contacts.wasTried(ADDRESS))
   })
 })

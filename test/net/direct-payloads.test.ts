@@ -5,7 +5,7 @@ import { RPC } from '@chainsafe/libp2p-gossipsub/message'
 import { generateKeyPair, publicKeyToProtobuf } from '@libp2p/crypto/keys'
 import { StreamMessageEvent } from '@libp2p/interface'
 import type { Connection, PrivateKey, Stream } from '@libp2p/interface'
-import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id'
 import { decode as splitFrames, encode as frame } from 'it-length-prefixed'
 import { DirectPayloads } from '../../src/net/direct-payloads.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -13,6 +13,7 @@ import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
 import type { RawPeer } from './libp2p-support.ts'
 import { until } from '../contract/libp2p-world.ts'
+import { peerId } from './peer-ids.ts'
 
 const TOPIC = 'test'
 
@@ -171,5 +172,63 @@ describe('a stream with payloads of its author', () => {
         ),
       )
     }
+  })
+
+  describe('that arrive in packets', () => {
+    const author = peerIdFromString(peerId(1))
+    const own = (data: Uint8Array = encode('x')): RPC.Message => ({
+      from: author.toMultihash().bytes,
+      topic: TOPIC,
+      data,
+    })
+    const framed = (one: RPC): Uint8Array => frame.single(RPC.encode(one)).subarray()
+    const whole = framed(rpc(own()))
+    /** The first byte of its length is 0x80. */
+    const long = framed(rpc(own(new Uint8Array(78))))
+    const cut = (bytes: Uint8Array, at: number): Uint8Array[] => [
+      bytes.subarray(0, at),
+      bytes.subarray(at),
+    ]
+    const control = { ihave: [], iwant: [], graft: [{ topicID: TOPIC }], prune: [], idontwant: [] }
+
+    /** The packets that gossipsub gets. */
+    function passedOf(packets: Uint8Array[], { isListed = true, takes = true } = {}): unknown[] {
+      const direct = new DirectPayloads()
+      if (isListed) direct.authors.add(String(author))
+      direct.take = () => takes
+      const passed: unknown[] = []
+      const stream = new EventTarget() as unknown as Stream
+      const handler = direct.before(() =>
+        stream.addEventListener('message', ({ data }) => passed.push(data)),
+      )
+      void handler(stream, { remotePeer: author } as Connection)
+      for (const packet of packets) stream.dispatchEvent(new StreamMessageEvent(packet))
+      return passed
+    }
+
+    const left: Record<string, Uint8Array[]> = {
+      'a payload of another author': [framed(rpc({ ...own(), from: Uint8Array.of(1) }))],
+      'a payload with a control message': [framed({ ...rpc(own()), control })],
+      'two payloads in one frame': [framed(rpc(own(), own()))],
+      'two frames in one packet': [Buffer.concat([whole, whole])],
+      'a frame that is cut in its length': cut(long, 1),
+      'a frame that is cut after its first payload': cut(framed(rpc(own(), own())), whole.length),
+      'a frame behind the end of another': cut(Buffer.concat([whole, whole]), 5),
+      'a frame before the beginning of another': cut(
+        Buffer.concat([whole, long]),
+        whole.length + 1,
+      ),
+      'a value that looks like a frame': cut(frame.single(whole).subarray(), 1),
+    }
+    for (const [what, packets] of Object.entries(left)) {
+      it(`leaves ${what} to gossipsub, and takes the whole frames after it`, () => {
+        assert.deepEqual(passedOf([...packets, long, whole]), packets)
+      })
+    }
+
+    it('leaves a payload to gossipsub if others need it, or needed the last one', () => {
+      assert.deepEqual(passedOf([whole], { takes: false }), [whole])
+      assert.deepEqual(passedOf([whole], { isListed: false }), [whole])
+    })
   })
 })

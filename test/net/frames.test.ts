@@ -4,8 +4,8 @@ import * as fc from 'fast-check'
 import { HearsayError } from '../../src/errors.ts'
 import { FrameAssembler, PIECE_BYTES, splitFrames } from '../../src/net/frames.ts'
 import type { Message } from '../../src/net/frames.ts'
-import { SendQueue } from '../../src/net/send-queue.ts'
-import { SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.ts'
+import { CONTROL_RESERVE_BYTES, SendQueue } from '../../src/net/send-queue.ts'
+import { MESSAGE_BYTES_MAX, SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.ts'
 import { pattern } from '../contract/transport.ts'
 
 const lane = fc.constantFrom('control' as const, 'bulk' as const)
@@ -113,6 +113,39 @@ describe('frames', () => {
     )
   })
 
+  /** A frame of the control lane, without its length. */
+  const piece = (bytes: number, last = false): Uint8Array =>
+    new Uint8Array(1 + bytes).fill(last ? 2 : 0, 0, 1)
+  const piecesOf = (bytes: number): Uint8Array[] => [
+    ...Array<Uint8Array>(Math.floor(bytes / PIECE_BYTES)).fill(piece(PIECE_BYTES)),
+    piece(bytes % PIECE_BYTES, true),
+  ]
+  function lastOf(frames: Uint8Array[]): Message | undefined {
+    const assembler = new FrameAssembler()
+    return frames.map((frame) => assembler.push(frame)).at(-1)
+  }
+
+  const violations: Record<string, Uint8Array[]> = {
+    'an empty frame': [new Uint8Array(0)],
+    'unknown frame header 6': [Uint8Array.of(6, 1)],
+    "a piece of 10 bytes that is not its message's last": [piece(10)],
+    'an empty last piece': [piece(PIECE_BYTES), piece(0, true)],
+    [`a message of more than ${MESSAGE_BYTES_MAX} bytes`]: piecesOf(MESSAGE_BYTES_MAX + 1),
+  }
+  for (const [what, frames] of Object.entries(violations)) {
+    it(`refuse ${what}`, () => {
+      assert.throws(() => lastOf(frames), {
+        code: 'PROTOCOL_VIOLATION',
+        message: `the peer sent ${what}`,
+      })
+    })
+  }
+
+  it('carry an empty message, and the largest', () => {
+    for (const bytes of [0, MESSAGE_BYTES_MAX])
+      assert.equal(lastOf(piecesOf(bytes))?.bytes.length, bytes)
+  })
+
   it('share no memory with the received bytes', () => {
     const queue = new SendQueue()
     queue.push('control', pattern(100))
@@ -147,5 +180,33 @@ describe('send queue', () => {
       assembled(chunks).map(({ lane }) => lane),
       ['control', 'bulk'],
     )
+  })
+
+  it('keeps a reserve that only control messages may fill', () => {
+    const queue = new SendQueue()
+    /** Each message costs 128 bytes more than it has. */
+    const costing = (bytes: number): Uint8Array => Buffer.allocUnsafe(bytes - 128)
+    assert.ok(queue.push('bulk', costing(SEND_QUEUE_BYTES_MAX - CONTROL_RESERVE_BYTES)))
+    assert.ok(!queue.push('bulk', costing(128)))
+    assert.ok(!queue.push('control', costing(CONTROL_RESERVE_BYTES + 1)))
+    assert.ok(queue.push('control', costing(CONTROL_RESERVE_BYTES)))
+  })
+
+  it('sends small messages in chunks of 32 KiB, in order, while more are added', () => {
+    const queue = new SendQueue()
+    // With its length and its header, each is a frame of 1 KiB.
+    const all = Array.from({ length: 320 }, (_, i) => pattern(1_021, i))
+    for (const bytes of all.slice(0, 64)) queue.push('bulk', bytes)
+    for (let at = 0; at < all.length; at += 32) {
+      const { bytes, ...counts } = queue.take()!
+      assert.deepEqual(counts, { messages: 32, payloadBytes: 32 * 1_021 })
+      const got = Buffer.concat(assembled([bytes.slice()]).map((message) => message.bytes))
+      assert.ok(
+        got.equals(Buffer.concat(all.slice(at, at + 32))),
+        `the chunk from message ${at} on`,
+      )
+      for (const next of all.slice(at + 64, at + 96)) queue.push('bulk', next)
+    }
+    assert.deepEqual([queue.bytes, queue.messages], [0, 0])
   })
 })

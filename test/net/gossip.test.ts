@@ -9,6 +9,7 @@ const MIB = 1024 * 1024
 /** The parts of gossipsub that `Gossip` uses, with one neighbour for which so many bytes wait. */
 function gossipsub(waiting: number) {
   const sent: { data: Uint8Array }[][] = []
+  const controls: unknown[] = []
   const service = {
     opts: { seenTTL: 1, pruneBackoff: 1 },
     directPayloads: { authors: new Set(['b']) },
@@ -17,11 +18,14 @@ function gossipsub(waiting: number) {
     streamsInbound: new Map(),
     streamsOutbound: new Map([['b', { rawStream: { writeBufferLength: waiting } }]]),
     connect: () => Promise.resolve(),
-    sendRpc: (_peer: string, { messages }: { messages: { data: Uint8Array }[] }) =>
-      sent.push(messages) > 0,
+    sendRpc: (_peer: string, rpc: { messages: { data: Uint8Array }[]; control?: string }) => {
+      sent.push(rpc.messages)
+      controls.push(rpc.control)
+      return true
+    },
   }
   const gossip = new Gossip(service as unknown as GossipService, 'topic', zeroCounters())
-  return { gossip, service, sent }
+  return { gossip, service, sent, controls }
 }
 
 describe('gossip', () => {
@@ -40,6 +44,25 @@ describe('gossip', () => {
       assert.ok(Math.max(...sizes) <= MIB, `a part of ${Math.max(...sizes)} bytes`)
     }
   })
+
+  const answers: [payloads: number, waitingMib: number, parts: number[]][] = [
+    [40, 0, [16, 16, 8]],
+    [40, 6, [16, 16]],
+    [2, 8, [0]],
+    // A single payload is a new one, for which the rest of the buffer is kept.
+    [1, 8, [1]],
+  ]
+  for (const [length, waitingMib, parts] of answers) {
+    it(`sends ${parts.join(' + ')} of ${length} payloads behind ${waitingMib} MiB, and control messages once`, () => {
+      const { service, sent, controls } = gossipsub(waitingMib * MIB)
+      const data = new Uint8Array(64 * 1024)
+      service.sendRpc('b', { messages: Array.from({ length }, () => ({ data })), control: 'graft' })
+      assert.deepEqual(
+        [sent.map((part) => part.length), controls.filter(Boolean)],
+        [parts, ['graft']],
+      )
+    })
+  }
 
   it('wants a new connection if streams cannot be opened again, and forgets who is gone', () => {
     const { gossip, service } = gossipsub(0)

@@ -1,8 +1,10 @@
 /** Which addresses of a peer are kept of those that it names, and how the question for them ends. */
 import assert from 'node:assert/strict'
-import { setImmediate } from 'node:timers/promises'
+import { getEventListeners } from 'node:events'
 import type { IdentifyResult } from '@libp2p/interface'
 import { addressesOf, askEveryone } from '../../src/net/introductions.ts'
+import { HOUR_MS, settle, useFakeTime } from './fake-time.ts'
+import { MemoryConnection } from './memory-connection.ts'
 
 const LOOPBACK = '/ip4/127.0.0.1/tcp/4001'
 const LAN = '/ip4/10.0.0.5/tcp/4001'
@@ -23,33 +25,37 @@ describe('the addresses that a peer names', () => {
 })
 
 describe('the question where a peer listens', () => {
-  it('ends with its connection, and leaves no timer', async () => {
-    const connection = { status: 'open', addEventListener: () => undefined }
-    let opened = (_event: object): void => assert.fail('it does not ask')
-    let asked = 0
-    const identify = (): Promise<never> => {
-      asked++
-      connection.status = 'closed'
-      return Promise.reject(new Error('the connection was closed'))
-    }
-    const node = {
-      addEventListener: (_name: string, listener: typeof opened) => (opened = listener),
-      services: { identify: { identify } },
-    }
+  const time = useFakeTime()
+
+  /** A peer connects that answers the ninth question. */
+  function connect(): { line: MemoryConnection; askedAt: number[] } {
+    const [line, begun] = [new MemoryConnection(), performance.now()]
+    const askedAt: number[] = []
+    const identify = (): Promise<void> =>
+      askedAt.push(performance.now() - begun) < 9
+        ? Promise.reject(new Error('busy'))
+        : Promise.resolve()
+    const node = Object.assign(new EventTarget(), { services: { identify: { identify } } })
     askEveryone(node as unknown as Parameters<typeof askEveryone>[0])
-    const { setTimeout: real } = globalThis
-    const waits: (number | undefined)[] = []
-    const noted = (run: () => void, ms?: number): NodeJS.Timeout => {
-      waits.push(ms)
-      return real(run, ms)
-    }
-    opened({ detail: connection })
-    globalThis.setTimeout = noted as typeof setTimeout
-    try {
-      await setImmediate()
-    } finally {
-      globalThis.setTimeout = real
-    }
-    assert.deepEqual([asked, waits], [1, []])
+    node.dispatchEvent(new CustomEvent('connection:open', { detail: line }))
+    return { line, askedAt }
+  }
+
+  it('is repeated with pauses that double up to half a minute, until the peer answers', async () => {
+    const { line, askedAt } = connect()
+    await time.pass(HOUR_MS)
+    assert.deepEqual(askedAt, [0, 500, 1_500, 3_500, 7_500, 15_500, 31_500, 61_500, 91_500])
+    assert.deepEqual(getEventListeners(line, 'close'), [])
   })
+
+  for (const moment of ['the question', 'a pause']) {
+    it(`ends when its connection closes during ${moment}, and leaves no timer`, async () => {
+      const { line, askedAt } = connect()
+      if (moment === 'a pause') await settle()
+      await line.close()
+      await settle()
+      assert.deepEqual(askedAt, [0])
+      time.assertNoTimers()
+    })
+  }
 })

@@ -1,123 +1,274 @@
-/** Which of two connections to one peer is kept, and what is left of one that has closed. */
+/** Which connection carries the link to a peer, and what happens when a link is lost. */
 import assert from 'node:assert/strict'
-import { mock } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
-import type { Connection, Stream } from '@libp2p/interface'
-import { Links } from '../../src/net/links.ts'
-import { zeroCounters } from '../../src/net/transport.ts'
-import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { notingLog, until } from '../contract/libp2p-world.ts'
+import { encodeFrame } from '../../src/net/frames.ts'
+import { PING_PROTOCOL } from '../../src/net/keep-alive.ts'
+import { LINK_PROTOCOL } from '../../src/net/link.ts'
+import { follow, HOUR_MS, settle, stateOf, useFakeTime } from './fake-time.ts'
+import { MemoryConnection, messagesOn } from './memory-connection.ts'
+import { MemoryLinks, ROLES, TUNING } from './memory-links.ts'
 
-const HOUR_MS = 3600 * 1000
-
-/** End the streams that are asked for. Each has a timer. */
-const ends: ((reason: Error) => void)[] = []
-
-/** A connection on which no stream opens. */
-function silentConnection(opened: number, asked = (): void => undefined): Connection {
-  const connection = {
-    remotePeer: 'b',
-    remoteAddr: '/ip4/10.0.0.2/tcp/1',
-    timeline: { open: opened },
-    status: 'open',
-    streams: [],
-    newStream: () => {
-      asked()
-      return new Promise((_resolve, reject) => ends.push(reject))
-    },
-    close: () => Promise.resolve((connection.status = 'closed')),
-    abort: () => (connection.status = 'aborted'),
-  }
-  return connection as unknown as Connection
-}
-
-function linksOver(connections: Connection[]): Links {
-  return new Links({
-    self: 'a',
-    connections: () => connections,
-    tuning: { ...TUNING_DEFAULTS, settleMs: 1 },
-    counters: zeroCounters(),
-    events: { up() {}, down() {}, message() {}, connectionsChanged() {} },
-    log: notingLog([]),
-  })
-}
+const WHY = Buffer.from('why')
+/** The setup time, and twice the last pause of the leader. */
+const FOLLOWER_WAITS_MS = TUNING.linkSetupMs + 3_200
+const linkStreams = (line: MemoryConnection): number => line.opened(LINK_PROTOCOL).length
 
 describe('links', () => {
-  afterEach(() => {
-    for (const end of ends.splice(0)) end(new Error('the test has ended'))
-  })
+  const time = useFakeTime()
+  let net: MemoryLinks
 
-  describe('a connection that has closed', () => {
-    it('leaves nothing, also if the peer had begun to open a stream', async () => {
-      const connections = [silentConnection(Date.now())]
-      const links = linksOver(connections)
-      const [connection] = connections
-      links.connectionOpened(connection!)
-      connection!.abort(new Error('test'))
-      links.connectionClosed(connection!)
-      const stream = { abort: () => undefined } as unknown as Stream
-      links.streamOpened(stream, connection!)
-      const waiting = links.whenUp('b')
-      links.close()
-      await assert.rejects(waiting, /^Error: the connection closed$/)
+  /** The peer resets the latest link of the connection. */
+  async function reset(line: MemoryConnection): Promise<void> {
+    line.opened(LINK_PROTOCOL).at(-1)!.far.abort(new Error('test'))
+    await settle()
+  }
+
+  for (const role of ROLES) {
+    describe(`of either side, here the ${role},`, () => {
+      beforeEach(() => {
+        net = new MemoryLinks(role)
+      })
+
+      it('are listed and carry messages from the moment when both streams are open', async () => {
+        const { links } = net
+        const view = (): unknown[] => [
+          Array.from(links.entries(), ([peer]) => peer),
+          links.isUp('b'),
+          links.send('b', 'control', WHY),
+          ...net.fates(),
+        ]
+        const line = net.connect()
+        const up = follow(links.whenUp('b'))
+        assert.deepEqual([await up(), ...view()], ['waiting', [], false, false, 'open'])
+        assert.equal(linkStreams(line), role === 'leader' ? 1 : 0, 'only the leader begins')
+        const { far } = await net.peerOpens(line)
+        assert.deepEqual([await up(), ...view()], ['done', ['b'], true, true, 'linked'])
+        far.send(encodeFrame('control', true, WHY))
+        assert.equal(await stateOf(links.whenUp('b')), 'done')
+        assert.deepEqual(net.events, ['up', 'b says why'])
+        time.assertNoTimers()
+      })
+
+      it('are waited for no longer than the setup time', async () => {
+        net.connect()
+        const up = follow(net.links.whenUp('b'))
+        await time.pass(TUNING.linkSetupMs)
+        assert.equal(await up(), 'no link within 4 seconds')
+      })
+
+      it('leave nothing of a closed connection, also if the peer had begun to open a stream', async () => {
+        const line = net.connect()
+        const up = follow(net.links.whenUp('b'))
+        const { near } = await new MemoryConnection().peerOpens()
+        await line.close()
+        net.links.streamOpened(near, line.connection)
+        assert.deepEqual([await up(), near.status], ['the connection closed', 'aborted'])
+        assert.equal(await stateOf(net.links.whenUp('b')), 'the connection closed')
+        assert.deepEqual(net.events, [])
+        time.assertNoTimers()
+      })
+
+      it('end with their connection, also if its streams have not noticed that yet', async () => {
+        const { line } = await net.link()
+        line.status = 'closed'
+        net.links.connectionClosed(line.connection)
+        assert.deepEqual(net.events, ['down: the connection closed'])
+      })
+
+      it('end with their connection after a bad frame, which is counted and logged', async () => {
+        const { line, theirs } = await net.link()
+        theirs.far.send(Uint8Array.of(0))
+        await settle()
+        const reason = 'the peer sent an empty frame'
+        const fields = { peer: 'b', address: line.remoteAddr, reason }
+        assert.deepEqual(net.log, [{ level: 'warn', message: 'bad frame', fields }])
+        assert.deepEqual([net.fates(), net.counters.protocolViolations], [[reason], 1])
+        time.assertNoTimers()
+      })
+
+      it('end without an event when the transport closes, and no new one begins', async () => {
+        const { ours } = await net.link()
+        net.connect()
+        net.links.close()
+        const late = net.connect()
+        const { far } = await net.peerOpens(late)
+        assert.deepEqual([ours.far.status, far.status, linkStreams(late)], ['reset', 'reset', 0])
+        assert.deepEqual(net.events, [])
+        time.assertNoTimers()
+      })
+    })
+  }
+
+  describe('of the leader', () => {
+    beforeEach(() => {
+      net = new MemoryLinks('leader')
+    })
+
+    it('are tried six times with doubling pauses; then a new connection has one link', async () => {
+      const begun = performance.now()
+      const tried: number[] = []
+      const line = new MemoryConnection()
+      line.negotiate = () => {
+        tried.push(performance.now() - begun)
+        return Promise.reject(new Error('refused'))
+      }
+      time.random = 0.7
+      net.connect(undefined, line)
+      await time.pass(3_720)
+      assert.deepEqual(tried, [0, 120, 360, 840, 1_800, 3_720])
+      assert.deepEqual([net.fates(), net.events], [['refused'], []])
+      const logged = {
+        level: 'debug',
+        message: 'link not opened',
+        fields: { peer: 'b', reason: 'refused' },
+      }
+      assert.deepEqual(net.log, Array(6).fill(logged))
+      time.assertNoTimers()
+      const second = await net.link()
+      await time.pass(HOUR_MS)
+      assert.equal(linkStreams(second.line), 1)
+    })
+
+    it('are opened again after the shortest pause if the last one lasted ten seconds', async () => {
+      const { line } = await net.link()
+      for (const [lastsMs, pauseMs, event] of [
+        [0, 100, 'down'],
+        [9_999, 200, 'down'],
+        [10_000, 100, 'down, was stable'],
+      ] as const) {
+        const before = linkStreams(line)
+        await time.pass(lastsMs)
+        await reset(line)
+        await time.pass(pauseMs - 1)
+        assert.equal(linkStreams(line), before, `opened before ${pauseMs} ms`)
+        await time.pass(1)
+        await net.peerOpens(line)
+        assert.deepEqual(net.events.splice(0), [`${event}: the peer reset the link`, 'up'])
+      }
+    })
+
+    it('take one stream of the peer, and only on the connection that the leader chose', async () => {
+      const [first, second] = [net.connect(), net.connect()]
+      const states: string[] = []
+      for (const line of [second, first, first]) states.push((await net.peerOpens(line)).far.status)
+      assert.deepEqual(states, ['reset', 'open', 'reset'])
+      assert.deepEqual(net.fates(), ['linked', 'open'])
+    })
+
+    it('stay on their connection if others open within five seconds; those are closed', async () => {
+      await net.link()
+      for (const pauseMs of [0, 4_000]) {
+        await time.pass(pauseMs)
+        const line = net.connect()
+        await time.pass(TUNING.settleMs - 1)
+        assert.equal(line.fate, 'open')
+        await time.pass(1)
+        const fields = { peer: 'b', address: line.remoteAddr }
+        assert.deepEqual(net.log.splice(0), [
+          { level: 'debug', message: 'surplus connection closed', fields },
+        ])
+      }
+      assert.deepEqual(net.fates(), ['linked', 'closed', 'closed'])
+      assert.deepEqual(net.events, ['connections changed', 'connections changed'])
+    })
+
+    it('move to a connection that opens later, also if the clock was set back', async () => {
+      await net.link()
+      await time.pass(5_001)
+      time.setClock(-HOUR_MS)
+      const second = net.connect()
+      await time.pass(TUNING.settleMs + TUNING.reopenMs)
+      await net.peerOpens(second)
+      assert.deepEqual(net.fates(), ['closed', 'linked'])
+      assert.deepEqual(net.events, ['down: the peer connected anew', 'connections changed', 'up'])
+    })
+
+    it('abort a surplus connection that cannot be closed', async () => {
+      await net.link()
+      net.connect().close = () => Promise.reject(new Error('stuck'))
+      await time.pass(TUNING.settleMs)
+      assert.deepEqual(net.fates(), ['linked', 'stuck'])
     })
   })
 
-  describe('a peer that opens no link, and connects again', () => {
-    it('has one link on the new connection', async () => {
-      const connections: Connection[] = []
-      const links = linksOver(connections)
-      mock.timers.enable({ apis: ['setTimeout'] })
-      try {
-        const first = Object.assign(silentConnection(Date.now()), {
-          newStream: () => Promise.reject(new Error('refused')),
-          // libp2p tells it before `abort` returns.
-          abort() {
-            connections.length = 0
-            links.connectionClosed(first)
-          },
-        })
-        connections.push(first)
-        links.connectionOpened(first)
-        await setImmediate()
-        while (connections.length > 0) {
-          mock.timers.tick(HOUR_MS)
-          await setImmediate()
-        }
-        let streams = 0
-        const second = silentConnection(Date.now(), () => streams++)
-        connections.push(second)
-        links.connectionOpened(second)
-        mock.timers.tick(HOUR_MS)
-        assert.equal(streams, 1, 'streams that were opened for the link')
-      } finally {
-        links.close()
-        mock.timers.reset()
-      }
+  describe('of the follower', () => {
+    beforeEach(() => {
+      net = new MemoryLinks('follower')
+    })
+
+    it('go where the leader opens its stream, and the follower closes no connection', async () => {
+      await net.link()
+      const second = net.connect()
+      time.assertNoTimers()
+      await net.peerOpens(second)
+      await time.pass(HOUR_MS)
+      assert.deepEqual(net.fates(), ['open', 'linked'])
+      assert.deepEqual(net.events, ['down: the peer connected again', 'up'])
+    })
+
+    it('are given up if the leader opens none, counted from the latest connection', async () => {
+      net.connect()
+      await time.pass(1_000)
+      net.connect()
+      await time.pass(FOLLOWER_WAITS_MS - 1)
+      assert.deepEqual(net.fates(), ['open', 'open'])
+      await time.pass(1)
+      assert.deepEqual(net.fates(), Array(2).fill('the peer opened no link'))
+    })
+
+    it('are given up if the leader does not open a lost one again', async () => {
+      const { line } = await net.link()
+      await reset(line)
+      await time.pass(FOLLOWER_WAITS_MS)
+      assert.deepEqual([line.fate, linkStreams(line)], ['the peer opened no link', 1])
+    })
+
+    it('make a connection silent unless something has arrived on it within the time', async () => {
+      const { line, theirs } = await net.link()
+      const other = net.connect()
+      theirs.far.send(encodeFrame('control', true, WHY))
+      await time.pass(500)
+      const silent = (forMs: number): unknown[] =>
+        net.links.silent([line.connection, other.connection], forMs).map((one) => one.remoteAddr)
+      assert.deepEqual(silent(500), [other.remoteAddr])
+      assert.deepEqual(silent(499), [line.remoteAddr, other.remoteAddr])
     })
   })
 
-  describe('two connections to one peer', () => {
-    it('that the peer opened long after each other: the new one is kept, also if the clock was set back', async () => {
-      const connections: Connection[] = []
-      const links = linksOver(connections)
-      const open = (opened: number): Connection => {
-        const connection = silentConnection(opened)
-        connections.push(connection)
-        links.connectionOpened(connection)
-        return connection
-      }
-      const now = performance.now.bind(performance)
-      try {
-        const first = open(Date.now())
-        performance.now = () => now() + 60_000
-        const second = open(Date.now() - HOUR_MS)
-        await until('one to be closed', () => connections.some(({ status }) => status !== 'open'))
-        assert.deepEqual([first.status, second.status], ['closed', 'open'])
-      } finally {
-        performance.now = now
-        links.close()
-      }
+  describe('that this daemon ends', () => {
+    beforeEach(() => {
+      net = new MemoryLinks('follower')
+    })
+
+    function farewell(): Promise<void> {
+      net.links.send('b', 'control', WHY)
+      net.links.hangUp('b', 'enough')
+      return settle()
+    }
+
+    it('close all connections at once if there is nothing to say', async () => {
+      await net.link()
+      net.connect()
+      net.links.hangUp('b', 'enough')
+      assert.deepEqual([net.fates(), net.events[0]], [['enough', 'enough'], 'down: enough'])
+    })
+
+    it('keep one connection for five seconds so that the peer reads why; no new link uses it', async () => {
+      const { line, ours } = await net.link()
+      net.connect()
+      await farewell()
+      assert.deepEqual(messagesOn(ours), [WHY])
+      await net.peerOpens(line)
+      await time.pass(4_999)
+      assert.deepEqual([net.fates(), net.events], [['open', 'enough'], ['down: enough']])
+      await time.pass(1)
+      assert.equal(line.fate, 'enough')
+    })
+
+    it('let the peer read why, also after many short links', async () => {
+      const { line } = await net.link()
+      for (let count = 0; count < 5; count++) await net.peerOpens(line)
+      await farewell()
+      assert.equal(line.fate, 'open')
     })
   })
 })

@@ -4,6 +4,7 @@
  * connects, and closes connections that it does not need.
  */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { ringNeighbours, shuffled, surplus, toDial } from '../../src/net/neighbourhood.ts'
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -202,6 +203,26 @@ describe('neighbourhood', () => {
       }
     }
     assert.deepEqual(model.islands(), [60])
+  })
+
+  it('has as its ring the next two peers on either side, in the order of their hashes', () => {
+    const hash = (peer: string): Buffer =>
+      createHash('sha256').update(`hearsay ring\0${peer}`).digest()
+    const names = Array.from({ length: 12 }, (_, i) => `on the ring ${i}`)
+    const circle = names.toSorted((a, b) => hash(a).compare(hash(b)))
+    for (const [at, name] of circle.entries()) {
+      const next = [-2, -1, 1, 2].map((step) => circle.at((at + step) % circle.length))
+      assert.deepEqual(ringNeighbours(name, names), new Set(next))
+    }
+  })
+
+  it('draws peers in every possible order', () => {
+    const random = seeded(1)
+    const orders = Array.from({ length: 100 }, () => shuffled([1, 2, 3], random).join())
+    assert.deepEqual(
+      new Set(orders),
+      new Set(['1,2,3', '1,3,2', '2,1,3', '2,3,1', '3,1,2', '3,2,1']),
+    )
   })
 
   describe('surplus', () => {

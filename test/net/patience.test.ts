@@ -1,12 +1,13 @@
 /** If this process was stopped for a while, that does not count as a failure of a peer. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
+import { getEventListeners, once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { patientSignal, patientTimeout } from '../../src/net/patience.ts'
 import { Proxy } from './libp2p-support.ts'
 import { libp2pWorld, TEST_TUNING, until } from '../contract/libp2p-world.ts'
 import type { Libp2pWorld } from '../contract/libp2p-world.ts'
+import { useFakeTime } from './fake-time.ts'
 
 /** Stops the event loop of this thread, as a long computation does. */
 function stall(ms: number): void {
@@ -58,6 +59,34 @@ describe('patience', () => {
     assert.equal((first.signal.reason as Error).name, 'TimeoutError')
     await new Promise<void>((resolve) => patientTimeout(60, resolve))
     assert.equal(second.signal.aborted, false)
+  })
+})
+
+describe('a patient signal', () => {
+  const time = useFakeTime()
+
+  for (const [lateMs, leftMs] of [
+    [499, 1_500],
+    [500, 2_500],
+    [60_000, 2_500],
+  ] as const) {
+    it(`of 2500 ms has ${leftMs} ms left if its first second ends ${lateMs} ms late`, async () => {
+      const { signal } = patientSignal(2_500)
+      time.stall(1_000 + lateMs)
+      await time.pass(leftMs - 1)
+      assert.ok(!signal.aborted, 'it ends too early')
+      await time.pass(1)
+      assert.ok(signal.aborted, 'it ends too late')
+    })
+  }
+
+  it('aborts with another signal, and leaves no listener on that', () => {
+    const closing = new AbortController()
+    const { signal, clear } = patientSignal(1_000, closing.signal)
+    closing.abort('stopping')
+    clear()
+    assert.deepEqual([signal.reason, getEventListeners(closing.signal, 'abort')], ['stopping', []])
+    time.assertNoTimers()
   })
 })
 

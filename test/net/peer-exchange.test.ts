@@ -3,11 +3,14 @@ import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { Connection, Stream } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import { decode } from 'it-length-prefixed'
+import { decode, encode } from 'it-length-prefixed'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { AddressBook, TOLD_ADDRESSES_MAX } from '../../src/net/address-book.ts'
-import { decodeTelling, PeerExchange } from '../../src/net/peer-exchange.ts'
+import { decodeTelling, PeerExchange, PEERS_PROTOCOL } from '../../src/net/peer-exchange.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
+import { follow, stateOf, useFakeTime } from './fake-time.ts'
+import { MemoryConnection } from './memory-connection.ts'
+import { peerId } from './peer-ids.ts'
 
 const NEAR = '/ip4/127.0.0.1/tcp/4001'
 const FAR = '/ip4/10.0.0.5/tcp/4001'
@@ -104,4 +107,144 @@ describe('what a peer tells of others', () => {
     await exchange.tell('remote')
     assert.deepEqual(told[0]!.lost, [lost])
   })
+})
+
+describe('what a peer hears of others', () => {
+  const [SELF, A, B, X, Y, EXCLUDED] = [
+    peerId(0),
+    peerId(1),
+    peerId(2),
+    peerId(3),
+    peerId(4),
+    peerId(5),
+  ]
+  const time = useFakeTime()
+  let book: AddressBook
+  let line: MemoryConnection
+  let exchange: PeerExchange
+  let events: object[]
+
+  beforeEach(async () => {
+    book = await AddressBook.open(undefined, notingLog([]))
+    line = new MemoryConnection()
+    events = []
+    exchange = new PeerExchange({
+      self: SELF,
+      neighbours: () => [A, B],
+      connectionTo: (peer) => ([A, B].includes(peer) ? line.connection : undefined),
+      book,
+      accepts: () => [],
+      allows: (peer) => peer !== EXCLUDED,
+      about: () => ({}),
+      learned: (learned) => events.push({ learned }),
+      leaving: (leaving) => events.push({ leaving }),
+    })
+  })
+
+  const entry = (peer: string, more: object = {}): object => ({ peer, addresses: [FAR], ...more })
+
+  async function hear(from: string, telling: object): Promise<void> {
+    const { near, far } = await line.peerOpens()
+    far.send(
+      encode.single(
+        Buffer.from(JSON.stringify({ links: 3, accepts: ['label'], peers: [], ...telling })),
+      ),
+    )
+    assert.equal(await stateOf(exchange.receive(near, from)), 'done')
+    assert.equal(far.remoteWriteStatus, 'closed')
+    time.assertNoTimers()
+  }
+
+  async function lossesTold(): Promise<object> {
+    await stateOf(exchange.tell(A))
+    const { arrived, far } = line.opened(PEERS_PROTOCOL).at(-1)!
+    assert.equal(far.remoteWriteStatus, 'closed')
+    const [frame] = decode(arrived)
+    const { lost, lostElsewhere } = decodeTelling(frame!.subarray())
+    return { lost, lostElsewhere }
+  }
+
+  it('goes into the book if it can be dialled and may connect; only news is reported', async () => {
+    const peers = [
+      entry(SELF),
+      entry('no peer id'),
+      entry(EXCLUDED),
+      entry(Y, { addresses: ['nonsense'] }),
+      entry(X, { addresses: ['nonsense', `${FAR}/p2p/${X}`] }),
+    ]
+    for (const from of [A, B]) await hear(from, { peers })
+    assert.deepEqual(
+      Array.from(book.entries(), ({ peer, addresses }) => ({ peer, addresses })),
+      [entry(X)],
+    )
+    assert.deepEqual(events, [{ learned: [X] }])
+  })
+
+  it('is kept for as long as the teller is linked', async () => {
+    const known = (peer: string): unknown[] => [exchange.linksOf(peer), exchange.acceptedBy(peer)]
+    for (const from of [A, B, X]) await hear(from, {})
+    exchange.gone(B, true)
+    assert.deepEqual([A, B, X].map(known), [
+      [3, ['label']],
+      [undefined, undefined],
+      [undefined, undefined],
+    ])
+  })
+
+  it('is joined from all tellers, with the time of the latest', async () => {
+    await hear(A, {})
+    await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
+    await time.pass(1_000)
+    await hear(A, { peers: [entry(X, { name: 'db' })] })
+    assert.deepEqual(
+      [...exchange.toldOf()],
+      [[X, { name: 'db', release: '1.0.0', at: performance.now() }]],
+    )
+  })
+
+  it('of losses is passed on one step, unless it knows better', async () => {
+    await hear(A, { lost: [X, B], lostElsewhere: [Y] })
+    assert.deepEqual(exchange.lostOf(), new Set([X, B, Y]))
+    assert.deepEqual(await lossesTold(), { lost: [], lostElsewhere: [X] })
+    await hear(B, { peers: [entry(X)] })
+    assert.deepEqual(await lossesTold(), { lost: [], lostElsewhere: [] })
+  })
+
+  it('ends its own report of a loss, unless it was heard before the loss', async () => {
+    await hear(B, { peers: [entry(X)] })
+    await time.pass(1)
+    exchange.gone(X, true)
+    assert.deepEqual(await lossesTold(), { lost: [X], lostElsewhere: [] })
+    await hear(B, { peers: [entry(X)] })
+    assert.deepEqual(await lossesTold(), { lost: [], lostElsewhere: [] })
+  })
+
+  it('of a farewell counts, also if the link has ended before it is read', async () => {
+    book.saw(X, [FAR])
+    exchange.gone(X, true)
+    await hear(X, { leaving: true })
+    assert.deepEqual(
+      [events, await lossesTold()],
+      [[{ leaving: X }], { lost: [], lostElsewhere: [] }],
+    )
+  })
+
+  it('must come within ten seconds', async () => {
+    const hearing = follow(exchange.receive((await line.peerOpens()).near, A))
+    await time.pass(10_000)
+    assert.equal(await hearing(), 'no telling in time')
+  })
+
+  const broken = {
+    send: () => assert.fail('broken'),
+    close: () => Promise.reject(new Error('broken')),
+  }
+  for (const [step, fail] of Object.entries(broken)) {
+    it(`is not passed on if the stream cannot ${step}, and that stream is reset`, async () => {
+      const { near, far } = await line.peerOpens()
+      Object.assign(near, { [step]: fail })
+      line.newStream = () => Promise.resolve(near)
+      assert.deepEqual([await stateOf(exchange.tell(A)), far.status], ['broken', 'reset'])
+    })
+  }
 })

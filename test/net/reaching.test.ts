@@ -1,11 +1,13 @@
 /** Which of several addresses leads to a peer: it is found in seconds, whatever the other addresses do. */
 import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
 import type { Connection } from '@libp2p/interface'
 import { firstOf } from '../../src/net/first-of.ts'
 import type { Attempt } from '../../src/net/first-of.ts'
 import { hostsOf, reach } from '../../src/net/reach.ts'
 import type { Resolve } from '../../src/net/reach.ts'
-import type { Wires } from '../../src/net/wires.ts'
+import type { DialOptions, Wires } from '../../src/net/wires.ts'
+import { follow, stateOf, useFakeTime } from './fake-time.ts'
 
 const never = new AbortController().signal
 
@@ -105,5 +107,81 @@ describe('reaching a peer', () => {
     const address = '/dns/a.example/tcp/1'
     const reached = await reach(slowly, [address], never, bothFamilies)
     assert.deepEqual(reached, { address, connection })
+  })
+})
+
+describe('the attempts to reach a peer at three addresses', () => {
+  const CONNECTED = { type: 'upgrader:encrypt-outbound-connection' }
+  const ADDRESSES = [1, 2, 3].map((host) => `/ip4/10.0.0.${host}/tcp/1`)
+  const FAILED = 'no address leads to the peer'
+  const time = useFakeTime()
+  let attempts: (DialOptions & { ms: number; succeed(): void; fail(): void })[]
+  let stop: AbortController
+  let state: ReturnType<typeof follow>
+  const begunAt = (): number[] => attempts.map(({ ms }) => ms)
+
+  beforeEach(() => {
+    const begun = performance.now()
+    attempts = []
+    stop = new AbortController()
+    const dial: Wires['dial'] = (_address, options) =>
+      new Promise((resolve, reject) => {
+        const fail = (): void => reject(new Error('no'))
+        options.signal.addEventListener('abort', fail)
+        attempts.push({
+          ...options,
+          ms: performance.now() - begun,
+          succeed: () => resolve({} as Connection),
+          fail,
+        })
+      })
+    const noNames: Resolve = () => assert.fail('an IP address is looked up')
+    state = follow(reach(dial, ADDRESSES, stop.signal, noNames))
+  })
+
+  it('begin at once after a refusal, else 250 ms apart, and fail when the last has failed', async () => {
+    await time.pass(100)
+    attempts[0]!.fail()
+    await time.pass(1_000)
+    assert.deepEqual(begunAt(), [0, 100, 350])
+    attempts[2]!.fail()
+    assert.equal(await state(), 'waiting')
+    attempts[1]!.fail()
+    assert.equal(await state(), FAILED)
+  })
+
+  it('give a peer two seconds for the handshake once its socket is connected', async () => {
+    await time.pass(100)
+    attempts[0]!.onProgress(CONNECTED)
+    await time.pass(2_000)
+    attempts[1]!.onProgress({ type: 'tcp:open-connection' })
+    await time.pass(1_000)
+    assert.deepEqual(begunAt(), [0, 2_100, 2_350])
+  })
+
+  it('end with the first success, and leave nothing, also if another socket connects then', async () => {
+    await time.pass(250)
+    attempts[1]!.succeed()
+    assert.equal(await state(), 'done')
+    attempts[0]!.onProgress(CONNECTED)
+    assert.deepEqual(
+      attempts.map(({ signal }) => signal.aborted),
+      [true, false],
+    )
+    assert.deepEqual(getEventListeners(stop.signal, 'abort'), [])
+    time.assertNoTimers()
+  })
+
+  it('end with their signal, also one that is slow to stop', async () => {
+    let answer = (): void => undefined
+    const slow = firstOf(
+      ['a'],
+      (_address, _signal, answered) => new Promise(() => (answer = answered)),
+      stop.signal,
+    )
+    stop.abort()
+    assert.deepEqual([await stateOf(slow), await state()], [FAILED, FAILED])
+    answer()
+    time.assertNoTimers()
   })
 })

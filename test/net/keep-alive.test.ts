@@ -1,0 +1,64 @@
+/** When a silent connection is pinged, and when it is closed. */
+import assert from 'node:assert/strict'
+import { KeepAlive, ping, PING_PROTOCOL } from '../../src/net/keep-alive.ts'
+import { follow, settle, useFakeTime } from './fake-time.ts'
+import { MemoryConnection } from './memory-connection.ts'
+
+const SILENCE_MS = 3_000
+
+describe('a silent connection', () => {
+  const time = useFakeTime()
+  let line: MemoryConnection
+  let pingedAt: number[]
+  const watch = (): KeepAlive => new KeepAlive(() => [line.connection], SILENCE_MS)
+
+  beforeEach(() => {
+    const begun = performance.now()
+    line = new MemoryConnection()
+    pingedAt = []
+    line.negotiate = () => Promise.resolve(pingedAt.push(performance.now() - begun))
+  })
+
+  it('is pinged once in each time of silence, and stays open if the peer answers', async () => {
+    const keepAlive = watch()
+    await time.pass(8_000)
+    assert.deepEqual([pingedAt, line.fate], [[1_000, 4_000, 7_000], 'open'])
+    keepAlive.stop()
+    time.assertNoTimers()
+  })
+
+  it('is closed when one ping has had no answer for as long again', async () => {
+    line.answersPings = false
+    watch()
+    await time.pass(3_999)
+    assert.equal(line.fate, 'open')
+    await time.pass(1)
+    assert.deepEqual([pingedAt, line.fate], [[1_000], 'no answer in time'])
+  })
+
+  it('is not pinged after it has closed', async () => {
+    watch()
+    await line.close()
+    await time.pass(SILENCE_MS)
+    assert.deepEqual(pingedAt, [])
+  })
+
+  it('has answered a ping when all 32 bytes are back; then the stream is closed', async () => {
+    line.answersPings = false
+    const pinging = follow(ping(line.connection, SILENCE_MS))
+    await settle()
+    const { far } = line.opened(PING_PROTOCOL)[0]!
+    far.send(new Uint8Array(31))
+    assert.equal(await pinging(), 'waiting')
+    far.send(new Uint8Array(1))
+    assert.deepEqual([await pinging(), far.remoteWriteStatus], ['done', 'closed'])
+  })
+
+  it('has not answered a ping whose stream the peer closes', async () => {
+    line.answersPings = false
+    const pinging = follow(ping(line.connection, SILENCE_MS))
+    await settle()
+    await line.opened(PING_PROTOCOL)[0]!.far.close()
+    assert.equal(await pinging(), 'the peer ended the ping')
+  })
+})
