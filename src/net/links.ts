@@ -230,10 +230,10 @@ export class Links {
     }
     const { connection } = link
     this.#leaving.add(connection)
-    // There is no link to the peer any more, so its gossip must end, too.
-    for (const stream of connection.streams) {
-      if (!KEPT_PROTOCOLS.has(stream.protocol)) stream.abort(error)
-    }
+    // There is no link to the peer any more, so its gossip must end, too. An aborted stream leaves the list of its connection
+    // at once, so all are chosen first.
+    const ending = connection.streams.filter(({ protocol }) => !KEPT_PROTOCOLS.has(protocol))
+    for (const stream of ending) stream.abort(error)
     link.leave(reason, LEAVE_MS, () => connection.abort(error))
     for (const other of connections) if (other !== connection) other.abort(error)
   }

@@ -270,5 +270,16 @@ describe('links', () => {
       await farewell()
       assert.equal(line.fate, 'open')
     })
+
+    it('end all gossip at once, but no ping', async () => {
+      const { line } = await net.link()
+      for (const protocol of ['/meshsub/1.2.0', '/meshsub/1.2.0', PING_PROTOCOL, ''])
+        await line.peerOpens(protocol)
+      await farewell()
+      assert.deepEqual(
+        line.streams.map(({ protocol }) => protocol),
+        [LINK_PROTOCOL, LINK_PROTOCOL, PING_PROTOCOL, ''],
+      )
+    })
   })
 })
