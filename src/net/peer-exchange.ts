@@ -163,6 +163,7 @@ export class PeerExchange {
         peer: other,
         addresses: (book.get(other)?.addresses ?? [])
           .filter((address) => local || !isLoopback(address))
+          .filter((address) => address.length <= ADDRESS_LENGTH_MAX)
           .slice(0, TOLD_ADDRESSES_MAX),
         ...cut(about(other)),
       }))

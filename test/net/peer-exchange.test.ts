@@ -97,6 +97,14 @@ describe('what a peer tells of others', () => {
     assert.equal(telling!.leaving, true)
   })
 
+  it('leaves out an address for which a receiver would refuse everything', async () => {
+    const [longest, tooLong] = [200, 201].map((length) => `/dns/${'a'.repeat(length - 11)}/tcp/1`)
+    neighbours = ['p']
+    book.saw('p', [tooLong!, longest!])
+    await exchange.tell('remote')
+    assert.deepEqual(told[0]?.peers[0]?.addresses, [longest])
+  })
+
   it('names the lost, unless they are back, were given up, or were forgotten', async () => {
     const [lost, back, parted, forgotten] = (await peerIds(4)) as [string, string, string, string]
     for (const peer of [lost, back, parted, forgotten]) book.saw(peer, [FAR])
