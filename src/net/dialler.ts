@@ -9,7 +9,7 @@
  * time, and outside of the address book. A peer that answers there and is admitted goes into the book like any other.
  */
 import type { AddressBook } from './address-book.ts'
-import { parseAddress } from './addresses.ts'
+import { endpointOf, parseAddress } from './addresses.ts'
 import { failureOf } from './connect-errors.ts'
 import type { Log } from './log.ts'
 import { shuffled, toDial } from './neighbourhood.ts'
@@ -278,9 +278,15 @@ export class Dialler {
       .catch(() => {})
   }
 
-  #addressesOf(target: Target): string[] {
-    if (target.bootstrap !== undefined) return [target.bootstrap]
-    const peer = target.peer ?? ''
+  #addressesOf({ bootstrap, peer = '', failures }: Target): string[] {
+    if (bootstrap === undefined) return this.#addressesOfPeer(peer)
+    if (failures === 0) return [bootstrap]
+    // The peer may have moved, and nothing else dials it while its bootstrap address is tried.
+    const isOther = (address: string): boolean => endpointOf(address) !== endpointOf(bootstrap)
+    return [bootstrap, ...this.#addressesOfPeer(peer).filter(isOther)]
+  }
+
+  #addressesOfPeer(peer: PeerId): string[] {
     const known = this.#deps.book.get(peer)?.addresses ?? []
     const found = this.#discovered.get(peer)?.addresses ?? []
     return [...new Set([...found, ...known])].map((address) => `${address}/p2p/${peer}`)

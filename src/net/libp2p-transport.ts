@@ -249,8 +249,7 @@ class Libp2pTransport implements FleetTransport {
       )
       this.#host.contacts.reached(addresses, peer)
       const [address = ''] = addresses
-      const isConfigured = this.#host.options.bootstrap.includes(address)
-      if (isConfigured && addresses.length === 1) this.#answered.set(address, peer)
+      if (this.#host.options.bootstrap.includes(address)) this.#answered.set(address, peer)
       return peer
     } catch (error) {
       this.#host.counters.dialsFailed++

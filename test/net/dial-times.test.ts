@@ -143,6 +143,18 @@ describe('the dial loop', () => {
       assert.deepEqual(await dialsWithin(0), [{ ms: 0, peer: P, addresses: [at(4)] }])
     })
 
+    for (const bootstrap of [at(1), `${at(1)}/p2p/${P}`]) {
+      it(`tries the other addresses of its peer, too, when ${bootstrap} has failed`, async () => {
+        book.saw(P, [at(1)], [at(2)])
+        start([bootstrap]).discovered(P, [at(3)])
+        const tried = (await dialsWithin(300)).map(({ addresses }) => addresses)
+        assert.deepEqual(tried, [
+          [bootstrap],
+          [bootstrap, `${at(3)}/p2p/${P}`, `${at(2)}/p2p/${P}`],
+        ])
+      })
+    }
+
     it('dials no more addresses than links are missing', async () => {
       answer = hang
       linked.add('other')

@@ -169,6 +169,20 @@ describe('a transport on loopback', () => {
     await until('a second link', () => a.events.length >= 3)
   })
 
+  it('finds a bootstrap peer at another address, and later a new peer at the old one', async () => {
+    const [old, other] = [await net.world.deadAddress(), await net.world.deadAddress()]
+    const b = await net.fleetPeer('b', { listen: [old, other] })
+    const a = await net.fleetPeer('a', { listen: [], bootstrap: [old] })
+    await linked(a, b)
+    await until('both addresses', () => a.transport.known()[0]?.addresses.length === 2)
+    await b.transport.close()
+    const moved = await net.fleetPeer('b', { listen: [other] })
+    await linked(a, moved)
+    await moved.transport.close()
+    const c = await net.fleetPeer('c', { listen: [old] })
+    await until('the new peer', () => a.transport.peerAt(old) === c.self)
+  })
+
   it('ends a dial that is under way when it closes', async () => {
     const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
     const proxy = await net.proxyTo(b.address)
