@@ -38,7 +38,8 @@ describe('payloads straight from their author', function () {
 
   /** A peer that forwards nothing, and a neighbour of which it has received something already. */
   async function receiverAndAuthor(): Promise<{ b: FleetPeer; raw: RawPeer; key: PrivateKey }> {
-    const b = await net.fleetPeer('b')
+    // The author opens no link, so the watchdog would forget it.
+    const b = await net.fleetPeer('b', { tuning: { watchdogIntervalMs: 3_600_000 } })
     b.verdict = () => 'ignore'
     const key = await generateKeyPair('Ed25519')
     const raw = await net.rawPeer(key)
@@ -59,9 +60,12 @@ describe('payloads straight from their author', function () {
     const send = (message: RPC.Message): boolean => gossipsub.sendRpc(b.self, rpc(message))
     const other = await generateKeyPair('Ed25519')
     const signature = randomBytes(64)
-    assert.ok(send({ ...payload(other, 'forged'), signature }))
-    assert.ok(send({ ...payload(key, 'own'), signature }))
-    await until('the own payload', () => has(b, 'own'))
+    // Repeated, because gossipsub may add a control message to a frame. Such a frame is not taken directly.
+    await until('the own payload', () => {
+      assert.ok(send({ ...payload(other, 'forged'), signature }))
+      assert.ok(send({ ...payload(key, 'own'), signature }))
+      return has(b, 'own')
+    })
     assert.equal(b.gossip.find(({ bytes }) => decode(bytes) === 'own')?.author, raw.self)
     await net.gossipFlows(await linkedTo(b), b)
     assert.ok(!has(b, 'forged'))
