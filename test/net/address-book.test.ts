@@ -272,5 +272,17 @@ describe('address book', () => {
         assert.equal(existsSync(file), isWritten, 'whether the file was written')
       })
     }
+
+    it('is not written again at its end if nothing has changed since', async () => {
+      const lines: LogLine[] = []
+      const book = await AddressBook.open(path.join(file, 'no such directory'), notingLog(lines))
+      book.saw('p', [])
+      await time.pass(2_000)
+      await book.close()
+      assert.deepEqual(
+        lines.map(({ message }) => message),
+        ['address book not written'],
+      )
+    })
   })
 })

@@ -309,8 +309,8 @@ describe('the dial loop', () => {
 
     it('explores one more address in each interval, which varies at random', async () => {
       time.random = 0.75
-      start([at(1), at(2)], { linksWanted: 0, exploreIntervalMs: 8_000 })
-      assert.deepEqual(await timesWithin(30_000), [10_000, 20_000, 30_000])
+      start([at(1), at(2)], { linksWanted: 0, exploreIntervalMs: 80_000 })
+      assert.deepEqual(await timesWithin(300_000), [100_000, 200_000, 300_000])
     })
   })
 

@@ -96,7 +96,7 @@ describe('discovery', () => {
     const question = { name: '_fleet._udp.local', type: 'PTR', class: 'IN' }
     assert.deepEqual(
       lan.sent.flatMap(({ packet }) => packet.questions),
-      Array(3).fill(question),
+      Array.from({ length: 3 }, () => question),
     )
     await search.stop()
     assert.deepEqual([lan.open(), log], [[], []])

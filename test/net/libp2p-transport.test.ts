@@ -1,12 +1,16 @@
 /** What each call of a transport over libp2p leaves behind: counters, known peers, failures, timers. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { generateKeyPair } from '@libp2p/crypto/keys'
+import { endpointOf } from '../../src/net/addresses.ts'
 import { labelOf } from '../../src/net/admission.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../src/net/fleet-transport.ts'
 import { createLibp2pTransport } from '../../src/net/libp2p-transport.ts'
+import { PEERS_PROTOCOL } from '../../src/net/peer-exchange.ts'
 import { MESSAGE_BYTES_MAX, zeroCounters } from '../../src/net/transport.ts'
 import { notingLog, SECRET, until } from '../contract/libp2p-world.ts'
 import { startNoting } from '../contract/transport.ts'
@@ -149,7 +153,7 @@ describe('a transport on loopback', () => {
 
   it('counts and logs a peer that is not allowed', async () => {
     const [a, b] = [await net.fleetPeer('a', { allows: () => false }), await net.fleetPeer('b')]
-    const address = b.address.replace(/\/p2p\/.*/, '')
+    const address = endpointOf(b.address)
     await assert.rejects(a.transport.connect(address), /not on the allow list of this daemon/)
     assert.deepEqual(a.log, [
       { level: 'debug', message: 'refused: it is not on the allow list', fields: { peer: b.self } },
@@ -193,6 +197,46 @@ describe('a transport on loopback', () => {
     assert.equal(await stateOf(dial), 'done')
   })
 
+  it('does not log its own end as the loss of a peer', async () => {
+    const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
+    await a.transport.connect(b.address)
+    await a.transport.close()
+    assert.deepEqual(
+      a.log.map(({ message }) => message),
+      ['peer connected'],
+    )
+  })
+
+  it('takes no list of peers if the exchange is off', async () => {
+    const a = await net.fleetPeer('a', { tuning: { exchangePeers: false } })
+    const raw = await net.rawPeer(await generateKeyPair('Ed25519'))
+    const connection = await raw.dial(a.address)
+    await assert.rejects(connection.newStream(PEERS_PROTOCOL), { name: 'UnsupportedProtocolError' })
+  })
+
+  it('has given its port back when it has closed', async () => {
+    const a = await net.fleetPeer('a')
+    await a.transport.close()
+    const server = createServer().listen(Number(a.address.split('/')[4]), '127.0.0.1')
+    await once(server, 'listening')
+    await once(server.close(), 'close')
+  })
+
+  it('is closed after it has failed to listen', async () => {
+    const a = await net.fleetPeer('a')
+    const transport = createLibp2pTransport({
+      privateKey: await generateKeyPair('Ed25519'),
+      listen: [endpointOf(a.address)],
+      bootstrap: [],
+      topic: 'test',
+      admission: [SECRET],
+      log: notingLog([]),
+    })
+    net.onEnd(() => transport.close())
+    await assert.rejects(startNoting(transport), { code: 'LISTEN_FAILED' })
+    await assert.rejects(transport.connect(a.address), /this daemon is stopping/)
+  })
+
   it('tells its peers which secrets it accepts', async () => {
     const options = { tuning: { exchangePeers: true } }
     const [a, b] = [await net.fleetPeer('a', options), await net.fleetPeer('b', options)]
@@ -208,7 +252,7 @@ describe('a transport on loopback', () => {
     const listen = ['/ip4/127.0.0.1/tcp/0']
     const first = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(2) })
     const second = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(1) })
-    const address = first.address.replace(/\/p2p\/.*/, '')
+    const address = endpointOf(first.address)
     await assert.rejects(second.transport.connect(address))
     assert.deepEqual(
       second.log.map(({ fields }) => fields),

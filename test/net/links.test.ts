@@ -85,6 +85,13 @@ describe('links', () => {
         time.assertNoTimers()
       })
 
+      it('end for the given reason when this daemon hangs up, also if the connection is slow to end', async () => {
+        const { line } = await net.link()
+        line.abort = () => undefined
+        net.links.hangUp('b', 'enough')
+        assert.deepEqual(net.events, ['down: enough'])
+      })
+
       it('end without an event when the transport closes, and no new one begins', async () => {
         const { ours } = await net.link()
         net.connect()
@@ -121,7 +128,10 @@ describe('links', () => {
         message: 'link not opened',
         fields: { peer: 'b', reason: 'refused' },
       }
-      assert.deepEqual(net.log, Array(6).fill(logged))
+      assert.deepEqual(
+        net.log,
+        Array.from({ length: 6 }, () => logged),
+      )
       time.assertNoTimers()
       const second = await net.link()
       await time.pass(HOUR_MS)

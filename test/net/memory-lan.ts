@@ -23,7 +23,10 @@ class MemorySocket extends EventEmitter {
 
   bind(port: number, _address: string, bound: () => void): void {
     process.nextTick(() => {
-      if (this.#lan.fails === 'bind') return void this.emit('error', new Error('cannot bind'))
+      if (this.#lan.fails === 'bind') {
+        this.emit('error', new Error('cannot bind'))
+        return
+      }
       this.port = port
       bound()
     })

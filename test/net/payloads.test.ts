@@ -94,7 +94,10 @@ describe('a payload', () => {
         for (verdict of ['forward', 'ignore', 'reject'] as const)
           results.push(arrive(topic, AUTHOR, BETWEEN))
         assert.deepEqual(results, ['accept', 'ignore', 'reject'])
-        assert.deepEqual(taken, Array(3).fill([handler, AUTHOR, DATA, BETWEEN]))
+        assert.deepEqual(
+          taken,
+          Array.from({ length: 3 }, () => [handler, AUTHOR, DATA, BETWEEN]),
+        )
         assert.deepEqual(counters, {
           ...zeroCounters(),
           gossipReceived: 3,
@@ -132,6 +135,13 @@ describe('a payload', () => {
     assert.deepEqual(taken, [])
   })
 
+  it('is never exchanged by floodsub, whose streams the watchdog does not know', () => {
+    assert.deepEqual(
+      node.getProtocols().filter((protocol) => protocol.includes('floodsub')),
+      [],
+    )
+  })
+
   it('decides whether the next of its author is taken directly, and whether copies are declined', () => {
     const steps = [
       ['ignore', BETWEEN, [], Infinity],
@@ -161,7 +171,10 @@ describe('a payload', () => {
 
     it('is taken once, and gossipsub counts a later copy', () => {
       assert.deepEqual([1, 2, 1].map(numbered).map(take), [true, true, false])
-      assert.deepEqual(taken, Array(2).fill(['gossip', AUTHOR, DATA, AUTHOR]))
+      assert.deepEqual(
+        taken,
+        Array.from({ length: 2 }, () => ['gossip', AUTHOR, DATA, AUTHOR]),
+      )
       for (const number of [1, 3]) pubsub.fastMsgIdFn(numbered(number))
       assert.equal(counters.gossipDuplicates, 1)
     })

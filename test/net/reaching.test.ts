@@ -66,6 +66,11 @@ describe('reaching a peer', () => {
     })
   })
 
+  it('fails at once if its signal has aborted already', async () => {
+    const failure = firstOf(['a'], (_address, own) => silence(own), AbortSignal.abort())
+    assert.equal(await stateOf(failure), 'no address leads to the peer')
+  })
+
   it('does not begin after its signal, as when a name was found too late', async () => {
     const dial = new AbortController()
     const found = (): ReturnType<Resolve> => {
