@@ -59,6 +59,15 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
+    it('does not get the link while it is told to end, also if the first one loses it', async () => {
+      const { ours } = await net.link(EARLIER)
+      const copy = net.connect(LATER)
+      await net.peerOpens(copy)
+      ours.far.abort(new Error('test'))
+      await time.pass(TUNING.reopenMs)
+      assert.equal(copy.opened(LINK_PROTOCOL).length, 1, 'only the stream of the refusal')
+    })
+
     it('is disconnected if it was started later and opens no link', async () => {
       await net.link(EARLIER)
       net.connect(LATER)

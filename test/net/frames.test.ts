@@ -209,4 +209,15 @@ describe('send queue', () => {
     }
     assert.deepEqual([queue.bytes, queue.messages], [0, 0])
   })
+
+  it('begins each message at its first byte, and counts only those that still wait', () => {
+    const queue = new SendQueue()
+    for (const size of [2 * PIECE_BYTES, 10]) queue.push('bulk', pattern(size))
+    const steps = Array.from({ length: 3 }, () => [queue.messages, queue.take()?.payloadBytes])
+    assert.deepEqual(steps, [
+      [2, PIECE_BYTES],
+      [2, PIECE_BYTES],
+      [1, 10],
+    ])
+  })
 })

@@ -134,7 +134,7 @@ describe('a transport on loopback', () => {
 
   it('counts a connection and its handshake at the side that was dialled', async () => {
     const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
-    await a.transport.connect(b.address)
+    await a.transport.connect(endpointOf(b.address))
     assert.ok(a.transport.send(b.self, 'control', Uint8Array.of(1)))
     const counted = [a, b].map(({ transport }) => {
       const { connectionsInbound, handshakesInbound, peersTurnedAway, messagesDropped } =
@@ -148,6 +148,7 @@ describe('a transport on loopback', () => {
       messagesDropped: 0,
     }
     assert.deepEqual(counted, [none, { ...none, connectionsInbound: 1, handshakesInbound: 1 }])
+    assert.ok(a.transport.wasTried(endpointOf(b.address)))
     assert.equal(await a.transport.visit(b.self), true)
   })
 
