@@ -1,63 +1,28 @@
 /** A backup on the disk, without a daemon: what it gives back, and what it refuses. */
 import assert from 'node:assert/strict'
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { BackupManifest, SnapshotPart } from '../../src/daemon-api.ts'
-import { Backup, RecordsChecksum, writeBackup } from '../../src/store/backup-dir.ts'
+import { Backup, writeBackup } from '../../src/store/backup-dir.ts'
+import { openLevel } from '../../src/store/level-open.ts'
+import { firstKeys } from '../../src/store/level-records.ts'
 import type { StoreRecord } from '../../src/store/store.ts'
 import { isCode, put } from '../contract/store-model.ts'
+import { useWatchedDisk } from '../support/watched-disk.ts'
+import { manifestOf, sent } from './snapshots.ts'
 
 const IDENTITY = Buffer.from('a private key')
 const FEW = put(['a', '1'], ['b', '2'], ['c', '3']).puts
 
-function manifestOf(records: readonly StoreRecord[]): BackupManifest {
-  const checksum = new RecordsChecksum()
-  for (const record of records) checksum.add(record)
-  return {
-    format: 1,
-    at: 5,
-    version: '1.2.3',
-    name: 'a',
-    peerId: 'peer',
-    cluster: 'cluster',
-    map: 'map',
-    completeness: { state: 'complete-as-of', asOf: 4 },
-    records: records.length,
-    items: 2,
-    dots: 3,
-    actors: 1,
-    context: 'context',
-    fingerprint: 'fingerprint',
-    checksum: checksum.digest(),
-  }
-}
-
-/** What a daemon sends. */
-async function* sent(...parts: (SnapshotPart | Error)[]): AsyncGenerator<SnapshotPart> {
-  for (const part of parts) {
-    await Promise.resolve()
-    if (part instanceof Error) throw part
-    yield part
-  }
-}
-
 describe('a backup', () => {
-  const { TMPDIR } = process.env
-  let parent: string
+  const disk = useWatchedDisk()
   let directory: string
 
-  beforeEach(async () => {
-    parent = await mkdtemp(path.join(tmpdir(), 'hearsay-backup-'))
-    directory = path.join(parent, 'backup')
-    // For what an opened backup needs beside its own directory.
-    process.env['TMPDIR'] = path.join(parent, 'tmp')
-    await mkdir(process.env['TMPDIR'])
-  })
-  afterEach(async () => {
-    if (TMPDIR === undefined) delete process.env['TMPDIR']
-    else process.env['TMPDIR'] = TMPDIR
-    await rm(parent, { recursive: true })
+  beforeEach(() => {
+    directory = disk.at('backup')
   })
 
   const write = (
@@ -87,9 +52,7 @@ describe('a backup', () => {
     const found = names
       .filter((one) => one.isFile())
       .map((one) => path.join(one.parentPath, one.name))
-    return Object.fromEntries(
-      await Promise.all(found.map(async (file) => [file, await readFile(file, 'latin1')] as const)),
-    )
+    return Object.fromEntries(found.map((file) => [file, readFileSync(file, 'latin1')]))
   }
 
   it('gives back every record, large and small, and leaves nothing beside itself', async () => {
@@ -136,7 +99,7 @@ describe('a backup', () => {
   for (const [why, [parts, message]] of Object.entries(incomplete)) {
     it(`leaves nothing on the disk if ${why}`, async () => {
       await assert.rejects(writeBackup(directory, sent(...parts), IDENTITY), message)
-      assert.deepEqual(await readdir(parent), ['tmp'])
+      assert.deepEqual(disk.names(), [])
       await mkdir(directory)
       await assert.rejects(writeBackup(directory, sent(...parts), IDENTITY), message)
       assert.deepEqual(await readdir(directory), [])
@@ -212,4 +175,62 @@ describe('a backup', () => {
       assert.deepEqual(await readdir(tmpdir()), [], 'files are left')
     })
   }
+
+  it('has the checksum that its format describes', () => {
+    const expected = createHash('sha256').update('\0\0\0\x01a\0\0\0\x02bc').digest('hex')
+    assert.equal(manifestOf(put(['a', 'bc']).puts).checksum, expected)
+  })
+
+  const MiB = 1024 * 1024
+  const batches: [what: string, recordBytes: number[], commits: number][] = [
+    ['1,024 small records', new Array<number>(1024).fill(8), 1],
+    ['1,025 small records', new Array<number>(1025).fill(8), 2],
+    ['a record of 1 MiB and two small ones', [MiB, 8, 8], 2],
+  ]
+  for (const [what, sizes, commits] of batches) {
+    it(`limits both its memory and its syncs: ${commits} commits for ${what}`, async () => {
+      await write(
+        sizes.map((size, i) => ({
+          key: Buffer.from(`${1000 + i}`),
+          value: Buffer.alloc(size - 4),
+        })),
+      )
+      const level = await openLevel(disk.at('backup/store'))
+      const [link] = await firstKeys(level)
+      await level.close()
+      assert.equal(link?.at(-1), commits, 'the number of the latest commit')
+    })
+  }
+
+  it('gets its manifest only when its store is safe on the disk', async () => {
+    await write(FEW)
+    assert.deepEqual(disk.steps(/^(level close|sync backup\/store|rename)/).slice(-3), [
+      'level close backup/store',
+      'sync backup/store',
+      `rename backup/manifest.json.tmp-${process.pid}`,
+    ])
+  })
+
+  it('is read without a copy of its tables, which may be large', async () => {
+    await write(FEW)
+    await read()
+    assert.deepEqual(disk.steps(/^copyFile .*ldb$|^symlink (?!.*ldb$)/), [])
+  })
+
+  it('is not called damaged or missing if it cannot be read', async () => {
+    await write(FEW, {}, IDENTITY)
+    for (const step of [/^readFile backup\/manifest/, /^readdir backup\/store/]) {
+      disk.fail(step, 'EACCES')
+      await assert.rejects(
+        read(),
+        isCode('BAD_ARGUMENT', 'permission denied', 'run it as the user'),
+      )
+    }
+    disk.fail(/^readFile backup\/manifest/, 'EIO')
+    await assert.rejects(read(), isCode('BAD_ARGUMENT', 'i/o error'))
+    const backup = await Backup.open(directory)
+    disk.fail(/^readFile backup\/identity/, 'EIO')
+    await assert.rejects(backup.identity(), { code: 'EIO' })
+    await backup.close()
+  })
 })

@@ -1,36 +1,27 @@
+/** The data directory: who may open it, and what it has after a crash. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import {
-  chmod,
-  mkdir,
-  mkdtemp,
-  readFile,
-  readdir,
-  rename,
-  rm,
-  stat,
-  writeFile,
-} from 'node:fs/promises'
-import { hostname, tmpdir } from 'node:os'
+import { chmod, mkdir, readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { hostname } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { openDataDirectory } from '../../src/store/data-dir.ts'
 import { openLevelStore } from '../../src/store/level-store.ts'
 import { contentOf, isCode, put } from '../contract/store-model.ts'
+import { useWatchedDisk } from '../support/watched-disk.ts'
 
 const CHILD = fileURLToPath(new URL('./store-child.js', import.meta.url))
 
 describe('data directory', () => {
+  const disk = useWatchedDisk()
   let parent: string
   let directory: string
 
-  beforeEach(async () => {
-    parent = await mkdtemp(path.join(tmpdir(), 'hearsay-data-'))
-    directory = path.join(parent, 'nested', 'replica')
+  beforeEach(() => {
+    parent = disk.at()
+    directory = disk.at('nested', 'replica')
   })
-
-  afterEach(() => rm(parent, { recursive: true }))
 
   async function modeOf(...names: string[]): Promise<string> {
     return ((await stat(path.join(directory, ...names))).mode & 0o777).toString(8)
@@ -55,6 +46,7 @@ describe('data directory', () => {
 
     const again = await openDataDirectory(directory)
     assert.ok(again.identity.equals(data.identity))
+    assert.deepEqual({ first: data.isNew, again: again.isNew }, { first: true, again: false })
     assert.equal(again.identity.type, 'Ed25519')
     assert.deepEqual(await contentOf(again.store), [['a', '1']])
     await again.close()
@@ -116,6 +108,11 @@ describe('data directory', () => {
       const data = await openDataDirectory(directory)
       const store = await data.replaceStore(replacement, 'store.damaged')
       assert.equal(data.store, store)
+      assert.deepEqual(disk.steps(/^(rename|sync)/).slice(-3), [
+        'rename nested/replica/store',
+        'rename nested/replica/store.new',
+        'sync nested/replica',
+      ])
       assert.deepEqual(await contentOf(store), after)
       await data.close()
       assert.deepEqual(await found(), after)
@@ -166,6 +163,7 @@ describe('data directory', () => {
         throw new Error('no more')
       })()
       await assert.rejects(data.replaceStore(broken, 'store.damaged'), /no more/)
+      assert.ok(!(await readdir(directory)).includes('store.new'), 'half a store takes space')
       await data.store.commit(put(['still', 'here']), { sync: true })
       await data.close()
       assert.deepEqual(await found(), [...before, ['still', 'here']])
@@ -288,6 +286,7 @@ describe('data directory', () => {
       openDataDirectory(directory),
       isCode('DATA_DIR_UNUSABLE', directory, 'letters.txt', 'chmod 700'),
     )
+    await assert.rejects(visit(), /if it is the right one$/)
     assert.equal(await modeOf(), '755')
     assert.deepEqual(await readdir(directory), ['letters.txt'])
     await chmod(directory, 0o700)
@@ -313,5 +312,51 @@ describe('data directory', () => {
         return isCode('DATA_DIR_UNUSABLE', at)(error)
       })
     }
+  })
+
+  for (const name of ['lost+found', 'store', 'format']) {
+    it(`takes over an open directory that has only ${name}`, async () => {
+      await mkdir(directory, { recursive: true })
+      await chmod(directory, 0o755)
+      if (name === 'format') await writeFile(path.join(directory, name), 'hearsay-data 1\n')
+      else await mkdir(path.join(directory, name))
+      await visit()
+      assert.equal(await modeOf(), '700')
+    })
+  }
+
+  it('writes only the name of its owner when it is opened again', async () => {
+    await visit()
+    disk.steps(/./)
+    await visit()
+    assert.deepEqual(disk.steps(/^(rename|chmod)/), [
+      `rename nested/replica/owner.json.tmp-${process.pid}`,
+    ])
+  })
+
+  it('leaves the next owner alone after it was closed', async () => {
+    const closed = await openDataDirectory(directory)
+    await closed.close()
+    const next = await openDataDirectory(directory)
+    await assert.rejects(closed.reopenStore(), /the data directory is closed/)
+    await assert.rejects(closed.replaceStore([], 'store.damaged'), /the data directory is closed/)
+    await closed.close()
+    await assert.rejects(visit(), isCode('DATA_DIR_LOCKED', `process ${process.pid} on host`))
+    await next.close()
+  })
+
+  it('does not replace a file that it cannot read, and gives the advice for the reason', async () => {
+    const peer = await visit()
+    disk.fail(/^readFile .*format/, 'EIO')
+    await assert.rejects(
+      visit(),
+      isCode('DATA_DIR_UNUSABLE', 'directory: EIO: i/o error; check its path and the disk'),
+    )
+    disk.fail(/^readFile .*identity/, 'EACCES')
+    await assert.rejects(
+      visit(),
+      isCode('DATA_DIR_UNUSABLE', 'denied. This process runs as the user'),
+    )
+    assert.equal(await visit(), peer)
   })
 })

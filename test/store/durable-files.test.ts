@@ -1,12 +1,27 @@
 /** What each function for small files has written is there after a loss of power. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import {
+  appendDurably,
+  makeDirectory,
+  sweepTemporaryFiles,
+  writeFileAtomic,
+} from '../../src/store/durable-files.ts'
 import { PowerLoss, traced } from '../support/power-loss.ts'
 import { Seeded } from '../support/seeded.ts'
 import { needsStrace } from '../support/strace.ts'
+import { useWatchedDisk } from '../support/watched-disk.ts'
 
 const LOSSES = 20
 const MODULE = new URL('../../src/store/durable-files.js', import.meta.url).href
@@ -49,4 +64,66 @@ describe('files that survive a loss of power', function () {
       }
     })
   }
+})
+
+describe('small files', () => {
+  const disk = useWatchedDisk()
+  const TEMPORARY = `file.tmp-${process.pid}`
+  const content = (): string => readFileSync(disk.at('file'), 'utf8')
+
+  it('are synced before they get their name, and do not inherit the mode of a leftover', async () => {
+    writeFileSync(disk.at(TEMPORARY), 'left by a crash', { mode: 0o644 })
+    await writeFileAtomic(disk.at('file'), 'new', 0o600)
+    assert.deepEqual([disk.names(), content(), disk.mode('file')], [['file'], 'new', '600'])
+    assert.deepEqual(disk.steps(/^(sync|rename)/), [
+      `sync ${TEMPORARY}`,
+      `rename ${TEMPORARY}`,
+      'sync .',
+    ])
+  })
+
+  it('get the owner that the caller names', async function () {
+    if (process.getuid?.() !== 0) this.skip()
+    await writeFileAtomic(disk.at('file'), 'new', 0o600, { uid: 12, gid: 34 })
+    const { uid, gid } = statSync(disk.at('file'))
+    assert.deepEqual({ uid, gid }, { uid: 12, gid: 34 })
+  })
+
+  for (const step of ['open', 'writeFile', 'sync', 'rename']) {
+    it(`keep their old contents if the disk is full at ${step}`, async () => {
+      writeFileSync(disk.at('file'), 'old')
+      disk.fail(new RegExp(`^${step} `), 'ENOSPC')
+      await assert.rejects(writeFileAtomic(disk.at('file'), 'new', 0o600), { code: 'ENOSPC' })
+      assert.deepEqual([disk.names(), content()], [['file'], 'old'])
+    })
+  }
+
+  it('are synced after each addition, and their name after the first', async () => {
+    for (const part of ['te', 'xt']) await appendDurably(disk.at('file'), part, 0o600)
+    assert.deepEqual([content(), disk.mode('file')], ['text', '600'])
+    assert.deepEqual(disk.steps(/^sync/), ['sync file', 'sync .', 'sync file'])
+  })
+
+  it('get their directories once, each with a synced name', async () => {
+    const make = (): Promise<boolean> => makeDirectory(disk.at('one/two'), 0o700)
+    assert.deepEqual({ first: await make(), again: await make() }, { first: true, again: false })
+    assert.deepEqual([disk.mode('one'), disk.mode('one/two')], ['700', '700'])
+    assert.deepEqual(disk.steps(/^sync/), ['sync .', 'sync one'])
+  })
+
+  it('get no directory in the place of a file, or without permission', async () => {
+    writeFileSync(disk.at('file'), '')
+    await assert.rejects(makeDirectory(disk.at('file'), 0o700), { code: 'EEXIST' })
+    disk.fail(/^mkdir/, 'EACCES')
+    await assert.rejects(makeDirectory(disk.at('one'), 0o700), { code: 'EACCES' })
+  })
+
+  it('are swept away only if an interrupted write left them', async () => {
+    for (const name of ['a.tmp-1', '.tmp-2', 'gone.tmp-3', 'b.tmp-x', '20260101'])
+      writeFileSync(disk.at(name), '')
+    mkdirSync(disk.at('folder.tmp-4'))
+    disk.before(/^rm gone/, () => rmSync(disk.at('gone.tmp-3')))
+    await sweepTemporaryFiles(disk.at())
+    assert.deepEqual(disk.names(), ['20260101', 'b.tmp-x', 'folder.tmp-4'])
+  })
 })

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { crc32c } from '@node-rs/crc32'
 import { ClassicLevel } from 'classic-level'
+import { masked } from '../../src/store/level-format.ts'
 import { tablesIn } from '../../src/store/level-manifest.ts'
 
 const KiB = 1024
@@ -85,4 +87,71 @@ describe('manifest', () => {
     }
     assert.ok(told > 0.9 * flips, `${told} of ${flips}`)
   })
+})
+
+describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
+  const BLOCK = 32 * KiB
+  const HEADER = 7
+  const [WHOLE, FIRST, MIDDLE, LAST] = [1, 2, 3, 4]
+  const KEY = [2, 0x61, 0x62]
+  const added = (table: number): number[] => [7, 0, table, 100, ...KEY, ...KEY]
+
+  function record(part: number, bytes: number[]): Buffer {
+    const all = Buffer.from([0, 0, 0, 0, 0, 0, part, ...bytes])
+    all.writeUInt32LE(masked(crc32c(all.subarray(6))))
+    all.writeUInt16LE(bytes.length, 4)
+    return all
+  }
+
+  /** An edit without tables that leaves `room` bytes of the first block: it names a very long comparator. */
+  function filler(room: number): Buffer {
+    const length = BLOCK - room - HEADER - 4
+    const varint = [length | 0x80, (length >> 7) | 0x80, length >> 14]
+    return record(WHOLE, [1, ...varint, ...Buffer.alloc(length, 'x')])
+  }
+
+  const five = record(WHOLE, added(5))
+  const withTableFive: Record<string, Buffer[]> = {
+    'every kind of edit': [
+      record(WHOLE, [1, ...KEY, 2, 50, 3, 50, 4, 50, 9, 50, 5, 0, ...KEY, ...added(4)]),
+      five,
+      record(WHOLE, [6, 0, 4]),
+    ],
+    'an edit in three parts': [
+      record(FIRST, added(5).slice(0, 2)),
+      record(MIDDLE, added(5).slice(2, 3)),
+      record(LAST, added(5).slice(3)),
+    ],
+    'an empty last part': [record(FIRST, added(5)), record(LAST, [])],
+    'an abandoned edit before a whole one': [record(FIRST, added(4)), five],
+    'an abandoned edit before one in parts': [
+      record(FIRST, added(4)),
+      record(FIRST, []),
+      record(LAST, added(5)),
+    ],
+    'a last edit that is cut off': [five, record(WHOLE, added(6)).subarray(0, -1)],
+    'a last header that is cut off': [five, five.subarray(0, 3)],
+    'a full block': [filler(0), five],
+    'no room for a header in a block': [filler(6), Buffer.alloc(6), five],
+    'room for only a header in a block': [
+      record(FIRST, added(4)),
+      record(MIDDLE, [...Buffer.alloc(BLOCK - five.length - 2 * HEADER)]),
+      record(FIRST, []),
+      record(LAST, added(5)),
+    ],
+    'space that was never written': [filler(100), Buffer.alloc(100), five],
+  }
+  for (const [what, parts] of Object.entries(withTableFive)) {
+    it(`may have ${what}`, () => assert.deepEqual([...tablesIn(Buffer.concat(parts))], [[5, 100]]))
+  }
+
+  const damaged: Record<string, Buffer[]> = {
+    'the length of the record at 32758 is wrong': [filler(10), five],
+    'the checksum of the record at 0 is wrong': [Buffer.from(five).fill(0, 6, 7)],
+    'an edit has the unknown tag 8': [record(WHOLE, [8])],
+  }
+  for (const [message, parts] of Object.entries(damaged)) {
+    it(`is refused if ${message}`, () =>
+      assert.throws(() => tablesIn(Buffer.concat(parts)), { message }))
+  }
 })

@@ -53,4 +53,15 @@ describe('table check', () => {
       assert.notEqual(tableFault(largest!.subarray(0, length)), undefined)
     }
   })
+
+  it('names the part that is damaged', () => {
+    const table = tables[0]!
+    assert.equal(tableFault(table.subarray(0, -1)), 'its footer is damaged')
+    assert.equal(tableFault(table.subarray(-MAGIC_BYTES)), 'its footer is damaged')
+    assert.equal(tableFault(table.subarray(-FOOTER_BYTES)), 'its index is damaged')
+    assert.equal(
+      tableFault(Buffer.from(table).fill(0xff, 0, 4)),
+      'the checksum of the block at 0 is wrong',
+    )
+  })
 })
