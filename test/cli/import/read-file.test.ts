@@ -4,47 +4,10 @@ import { parseEnv } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import * as fc from 'fast-check'
 
-import { LeftOut } from '../../src/cli/import/file-key.ts'
-import { BadLine } from '../../src/cli/import/file-key.ts'
-import { readKeys } from '../../src/cli/import/read-file.ts'
-import { HearsayError } from '../../src/errors.ts'
-
-interface Read {
-  form: string
-  keys: Record<string, string>
-  lines: number[]
-  leftOut: string[]
-}
-
-/** Bytes in pieces of `size`, as a pipe may give them. */
-async function* pieces(bytes: Uint8Array, size: number): AsyncGenerator<Buffer> {
-  for (let at = 0; at < bytes.length; at += size) yield Buffer.from(bytes.subarray(at, at + size))
-}
-
-async function read(content: string | Uint8Array, size = 1000): Promise<Read> {
-  const bytes = typeof content === 'string' ? Buffer.from(content) : content
-  const leftOut = new LeftOut()
-  const { form, keys } = await readKeys(pieces(bytes, size), leftOut)
-  const found: Read = { form, keys: {}, lines: [], leftOut: [] }
-  for await (const { line, key } of keys) {
-    const values = key.siblings.map(({ value }) => Buffer.from(value).toString())
-    found.keys[Buffer.from(key.key).toString()] = values.join('|')
-    found.lines.push(line)
-  }
-  found.leftOut = Array.from(leftOut.counts, ({ one, count }) => `${count} ${one}`)
-  return found
-}
-
-async function refusal(content: string | Uint8Array): Promise<{ line?: number; message: string }> {
-  try {
-    await read(content)
-  } catch (error) {
-    assert(error instanceof HearsayError, String(error))
-    assert.equal(error.code, 'BAD_IMPORT_LINE')
-    return { message: error.message, ...(error instanceof BadLine ? { line: error.line } : {}) }
-  }
-  throw new assert.AssertionError({ message: `taken: ${String(content)}` })
-}
+import { BadLine, LeftOut } from '../../../src/cli/import/file-key.ts'
+import { readKeys } from '../../../src/cli/import/read-file.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { read, refusal } from './reading.ts'
 
 const PAIR = { color: 'blue', size: 'grün' }
 const LINES = '{"key":"color","value":"blue"}\n{"key":"size","value":"grün"}\n'
@@ -129,6 +92,7 @@ describe('import: files', () => {
     ['the same by jq -c .kvs[]', "etcd's JSON", jsonLines(ETCD.kvs)],
     ['.env', 'a .env file', '# a comment\n\ncolor=blue\nexport size="grün"  # another\n'],
     ['.env from Windows', 'a .env file', "\ufeffcolor = blue\r\nsize='grün'\r\n"],
+    ['.env with indentation', 'a .env file', "  color='blue' # sky\n\tsize=grün"],
     ['CSV', 'CSV', 'key,value\ncolor,blue\nsize,grün\n'],
     ['CSV of a spreadsheet', 'CSV', '\ufeffKey;Value\r\n"color";blue\r\n;\r\nsize;"grün"\r\n'],
     ['a table', 'CSV', 'value\tkey\nblue\tcolor\ngrün\tsize'],
@@ -164,6 +128,43 @@ describe('import: files', () => {
         [form, ['a'], 100_000],
       )
     }
+  })
+
+  it('returns the first key of JSON lines before the rest of the file has come', async () => {
+    const long = 'eHh4'.repeat(20_000)
+    for (const first of [
+      { key: 'color', value: 'blue' },
+      { key: 'color', value: long },
+      { ...CONSUL[0], value: long },
+      { ...ETCD.kvs[0], value: long },
+    ]) {
+      async function* file(): AsyncGenerator<Buffer> {
+        yield Buffer.from(json(first))
+        yield Buffer.from('\n')
+        assert.fail('it waits for the rest')
+      }
+      for await (const { key } of (await readKeys(file(), new LeftOut())).keys) {
+        assert.equal(Buffer.from(key.key).toString(), 'color')
+        break
+      }
+    }
+  })
+
+  it('takes no long object of settings for a key of Consul or etcd', async () => {
+    for (const name of ['flags', 'git_revision']) {
+      const { form } = await read(json({ a: '1', [name]: 'x'.repeat(70_000) }), 70_000)
+      assert.equal(form, 'a JSON object of texts', name)
+    }
+  })
+
+  it('refuses a document of more than 256 MiB', async () => {
+    const mebibyte = Buffer.alloc(1024 * 1024, ' ')
+    async function* file(): AsyncGenerator<Buffer> {
+      yield Buffer.from('[    \n')
+      for (let i = 0; i < 256; i++) yield mebibyte
+      assert.fail('it reads on')
+    }
+    await assert.rejects(readKeys(file(), new LeftOut()), /larger than 268435456 bytes.*jq -c/)
   })
 
   it('reads CSV cells and .env values of several lines, and values that look like something else', async () => {
@@ -262,6 +263,14 @@ describe('import: files', () => {
     ],
     [`[db]\npassword=${SECRET}\n`, undefined, /INI or TOML/],
     [`<password>${SECRET}</password>`, undefined, /XML/],
+    [`// settings\n{"a":"${SECRET}"}`, undefined, /its first line begins with \/\//],
+    [`abcd\0,${SECRET}`, undefined, /it is binary/],
+    [Buffer.from(`café ${SECRET}`, 'latin1'), undefined, /text in an old code page/],
+    [Buffer.from(`A=1\n\nB=é${SECRET}\nC=3\n`, 'latin1'), 3, /not UTF-8/],
+    [`A=1\nPASSWORD=#${SECRET}\n`, 2, /value of PASSWORD begins with #/],
+    [`A=1\nPASSWORD=${SECRET}$HOME\n`, 2, /value of PASSWORD has a \$/],
+    [`A=1\nPASSWORD=${SECRET}'s\n`, 2, /value of PASSWORD has a quotation mark/],
+    [`A=1\nPASSWORD="${SECRET}"x\n`, 2, /has text after its closing "/],
     [`put a ${SECRET}`, undefined, /text of another kind/],
     [`A=1\nPASSWORD="${SECRET}$HOME"\n`, 2, /value of PASSWORD has a \$.*single quotes/],
     [`A=1\nPASSWORD=${SECRET}#1\n`, 2, /value of PASSWORD has a #/],

@@ -1,9 +1,9 @@
 /** CSV as spreadsheets and people write it. */
 import assert from 'node:assert/strict'
 
-import { readCsv } from '../../src/cli/import/csv.ts'
-import { LeftOut } from '../../src/cli/import/file-key.ts'
-import { readKeys } from '../../src/cli/import/read-file.ts'
+import { readCsv } from '../../../src/cli/import/csv.ts'
+import { LeftOut } from '../../../src/cli/import/file-key.ts'
+import { readKeys } from '../../../src/cli/import/read-file.ts'
 
 const pairs = (text: string) =>
   readCsv(text).map(({ key }) =>
@@ -41,4 +41,26 @@ describe('import: CSV', () => {
     assert.throws(() => pairs('key,value,\na,b,\na,b,c\n'), { line: 3, message: /^3 columns/ })
     assert.throws(() => pairs('color,blue\n'), /first line does not name the columns/)
   })
+
+  it('keeps the space before a cell if the header has none, and reads empty cells', () => {
+    assert.deepEqual(pairs('key,value\na, b\nc,""\n ,d\ne,'), [
+      ['a', ' b'],
+      ['c', ''],
+      [' ', 'd'],
+      ['e', ''],
+    ])
+    assert.deepEqual(pairs('key,value'), [])
+  })
+
+  for (const [text, refusal] of [
+    ['key,color\n', { message: /does not name the columns/ }],
+    ['color,value\n', { message: /does not name the columns/ }],
+    ['sep=,\n\nkey,value\nalone\n', { line: 4, message: /^1 columns?, but there must be two/ }],
+    ['key,value\na,5" disk\n', { line: 2, message: /is inside a cell/ }],
+    ['key,value\na,"b"c\n', { line: 2, message: /is inside a cell/ }],
+    ['"key","value"\na,"b', { line: 2, message: /is not closed/ }],
+    ['\nkey,value\na,"b', { line: 3, message: /is not closed/ }],
+  ] as const) {
+    it(`refuses ${JSON.stringify(text)}`, () => assert.throws(() => pairs(text), refusal))
+  }
 })

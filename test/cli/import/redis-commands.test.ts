@@ -1,14 +1,11 @@
 /** What `import` makes of Redis commands: the keys that they leave behind, and what it says about the others. */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
-import { BadLine, LeftOut } from '../../src/cli/import/file-key.ts'
-import { readKeys } from '../../src/cli/import/read-file.ts'
-import { HearsayError } from '../../src/errors.ts'
-import { encodeCommand } from '../support/redis.ts'
-
-async function* pieces(bytes: Uint8Array, size: number): AsyncGenerator<Buffer> {
-  for (let at = 0; at < bytes.length; at += size) yield Buffer.from(bytes.subarray(at, at + size))
-}
+import { BadLine, LeftOut } from '../../../src/cli/import/file-key.ts'
+import { readKeys } from '../../../src/cli/import/read-file.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { encodeCommand } from '../../support/redis.ts'
+import { pieces } from './reading.ts'
 
 async function read(content: string | Uint8Array, size = 1000) {
   const leftOut = new LeftOut()
@@ -94,6 +91,32 @@ describe('import: Redis commands', () => {
     [['RPUSH s x', 'SADD t a', 'SMOVE s t x'], {}, ['2 list']],
     [['SADD s a', `EXPIREAT s ${far / 1000}`, 'SMOVE s s a'], { s: [['a'], far] }],
     [['RPUSH l 1', 'DEL l', 'ZADD z 1 a', 'SET z 1', 'FUNCTION LOAD x'], { z: '1' }, ['1 script']],
+    [['SETBIT s 1 1', 'APPEND s x', 'INCRBYFLOAT s 1'], {}, ['1 key written by SETBIT']],
+    [['SET a 1', 'BITOP NOT b a'], { a: '1' }, ['1 key written by BITOP']],
+    [['XGROUP CREATE x g $ MKSTREAM', 'XADD x * f 1'], {}, ['1 stream']],
+    [['SADD a 1', 'SPOP a', 'SUNIONSTORE b a'], {}, ['2 key written by SPOP']],
+    [['SET a 1', 'SELECT 1', 'SET b 1', 'FLUSHALL'], {}],
+    [['SET a 1', 'MSETNX b a c a'], { a: '1', b: 'a', c: 'a' }],
+    [
+      ['SET a 1', 'SET a 2 XX', 'SETNX a 3', 'GETSET b 4', 'DECRBY c 5'],
+      { a: '2', b: '4', c: '-5' },
+    ],
+    [['MSET a 1 b 2 c 3', 'RENAMENX a b', 'RENAMENX c d'], { a: '1', b: '2', d: '3' }],
+    [['MSET a 1 b 2', 'RENAME a b', 'RENAME x b', 'COPY x b REPLACE', 'EXPIRE x 9'], { b: '1' }],
+    [['HSETNX h n 1', 'COPY h i', 'HINCRBY h n 2'], { h: ['n=3'], i: ['n=1'] }],
+    [['SADD a 1', 'SMOVE a b 2', 'SUNIONSTORE c a none'], { a: ['1'], c: ['1'] }],
+    [['SADD a 1', 'SREM a 1', 'SINTERSTORE b a', 'MSETNX a 2 b 3'], { a: '2', b: '3' }],
+    [
+      ['SET a 1', 'EXPIRE a 0', 'INCR a', 'SET b 1', 'PEXPIRE b -1', 'SETNX b 2'],
+      { a: '1', b: '2' },
+    ],
+    [
+      ['SELECT 16', 'SET a 1', 'SELECT 0', 'SET b 2', 'COPY b c DB -1'],
+      { b: '2' },
+      [16, -1].map((n) => `1 command for database ${n}, because there are only 16`),
+    ],
+    [[`SETNX ${'k'.repeat(1024)} 1`], { ['k'.repeat(1024)]: '1' }],
+    [[`HSET h ${'f'.repeat(1022)} 1`], {}, ['1 field with a name of more than 1024 bytes']],
     [['SELECT 17', 'SET a 1'], {}, ['1 command for database 17, because there are only 16']],
     [[`SET ${'k'.repeat(1025)} 1`], {}, ['1 key with a name of more than 1024 bytes']],
     [
@@ -140,6 +163,24 @@ describe('import: Redis commands', () => {
     assert.deepEqual((await read(gzipSync(bytes))).lines, [7, 16])
   })
 
+  it('returns keys in the order of their last writes, so that --from-line skips none', async () => {
+    assert.deepEqual((await read('SET a 1\nSET b 1\nSET a 2')).lines, [2, 3])
+  })
+
+  it('makes no key of an empty name or an empty range', async () => {
+    const { found, leftOut } = await read('SET "" 1\nSETRANGE a 5 ""')
+    assert.deepEqual([found, leftOut], [{}, ['1 key without a name']])
+  })
+
+  it('lets a hash expire in the daemon, too', async () => {
+    const file = pieces(Buffer.from(`HSET h f 1\nPEXPIREAT h ${far}`), 100)
+    const ends = []
+    for await (const { key } of (await readKeys(file, new LeftOut())).keys) {
+      for (const one of key.operations ?? []) if (one.op === 'expire') ends.push(one.expiresAt)
+    }
+    assert.deepEqual(ends, [far])
+  })
+
   it('says that the last command is cut off', async () => {
     const bytes = inProtocol(['SET a 1', 'SET b 2'])
     for (const cut of [1, 5, 20, 26]) {
@@ -158,6 +199,13 @@ describe('import: Redis commands', () => {
     ['SET a 1\nHSET a f 1\n', /^2: WRONGTYPE/],
     ['SET a x\nINCR a\n', /^2: value is not an integer/],
     ['SET a 1\nMULTI\nSET a 2\nDISCARD\n', /^4: import cannot read the command DISCARD/],
+    ['HSET h f 1 g\n', /^1: wrong number of arguments for 'hset'/],
+    ['MSET a 1 b\n', /^1: wrong number of arguments for 'mset'/],
+    ['RPUSH\n', /^1: wrong number of arguments for 'rpush'/],
+    ['SELECT -1\n', /^1: DB index is out of range/],
+    ['SET a 1\nSUNIONSTORE b a\n', /^2: WRONGTYPE/],
+    ['SET a 1\nGETEX a PERSIST\n', /^2: import cannot read the command GETEX/],
+    ['SET a 1\nSET b \xff\n', /^2: not UTF-8 text: write other bytes as/],
     ['SET a 1 EX 0\n', /^1: invalid expire time/],
     ['*1\r\n$x\r\n', /^1: invalid bulk length: the file is damaged/],
   ] as const) {

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { LeftOut } from '../../src/cli/import/file-key.ts'
-import { hearsay } from '../../src/cli/import/hearsay.ts'
-import { readLongLine } from '../../src/cli/import/long-line.ts'
-import { entryJsonPieces } from '../../src/control/entry-json.ts'
-import { parseJson } from '../../src/control/json.ts'
-import type { JsonObject } from '../../src/control/json.ts'
-import { LineSplitter } from '../../src/control/lines.ts'
-import { HearsayError } from '../../src/errors.ts'
+import { LeftOut } from '../../../src/cli/import/file-key.ts'
+import { hearsay } from '../../../src/cli/import/hearsay.ts'
+import { readLongLine } from '../../../src/cli/import/long-line.ts'
+import { entryJsonPieces } from '../../../src/control/entry-json.ts'
+import { parseJson } from '../../../src/control/json.ts'
+import type { JsonObject } from '../../../src/control/json.ts'
+import { LineSplitter } from '../../../src/control/lines.ts'
+import { HearsayError } from '../../../src/errors.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 12 }),
@@ -100,4 +100,17 @@ describe('import: a long line', () => {
       )
     }
   })
+
+  for (const [values, message] of [
+    ['{"value":"a"} {"value":"b"}]}', /need one comma/],
+    ['{"value":"a"},]}', /need one comma/],
+    ['{"value":"a', /cut off/],
+    ['{"value":"a"}]', /not JSON/],
+    ['{"value":"\xff"}]}', /not UTF-8/],
+  ] as const) {
+    it(`is refused if it ends with ${values}`, () => {
+      const line = Buffer.from(`{"key":"k","siblings":[${values}`, 'latin1')
+      assert.throws(() => readLongLine(line, hearsay, new LeftOut()), message)
+    })
+  }
 })

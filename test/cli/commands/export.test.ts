@@ -1,0 +1,42 @@
+/** What `hearsay export` writes, and what it tells the user. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { utf8 } from '../../support/control.ts'
+import { said, useFileCommands } from '../../support/file-commands.ts'
+import { printed } from '../../support/typing.ts'
+
+describe('hearsay export', () => {
+  const { disk, hearsay, control } = useFileCommands()
+  beforeEach(async () => {
+    for (const key of ['a', 'b']) await control().daemon.put(utf8(key), utf8('two\nlines'))
+  })
+
+  it('writes one line for each key, to standard output or to a file', async () => {
+    const lines = printed(await hearsay('export'))
+    assert.match(lines, /^\{"key":"a",.*\}\n\{"key":"b",.*\}\n$/)
+    assert.deepEqual(await hearsay('export ~/file'), said(0, 'exported 2 keys to ~/file'))
+    assert.equal(readFileSync(disk.at('file'), 'utf8'), lines)
+  })
+
+  it('leaves no file on a full disk', async () => {
+    disk.fail(/^appendFile/, 'ENOSPC')
+    assert.deepEqual(
+      await hearsay('export ~/file'),
+      said(1, '~/file: no space left on device (BAD_REQUEST)'),
+    )
+    assert.deepEqual(disk.names(), [])
+  })
+
+  it('warns if keys may be missing', async () => {
+    control().daemon.completenessNow = { state: 'syncing' }
+    assert.match((await hearsay('export')).err, /still syncing/)
+  })
+
+  it('shows its progress on a terminal, but not between the keys', async () => {
+    assert.equal((await hearsay('export', { terminal: true })).err, '')
+    const intoPipe = hearsay('export', { terminal: true })
+    // The command has not asked the daemon yet, and its end restores the stream.
+    process.stdout.isTTY = false
+    assert.match((await intoPipe).err, /exporting \[=+\] 100% {2}2 keys/)
+  })
+})

@@ -1,0 +1,144 @@
+/** What `hearsay import` writes, and what it tells the user. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
+import FakeTimers from '@sinonjs/fake-timers'
+import { said, useFileCommands } from '../../support/file-commands.ts'
+import { hangUp } from '../../support/hang-up.ts'
+import { printed } from '../../support/typing.ts'
+
+const A = { key: 'a', value: '1' }
+const B = { key: 'b', value: '2' }
+const TWO_KEYS = '2 keys, read as JSON of hearsay'
+
+describe('hearsay import', () => {
+  const { disk, hearsay, map, control, beforeWrite } = useFileCommands()
+  const file = (...lines: unknown[]): void =>
+    writeFileSync(disk.at('file'), lines.map((line) => `${JSON.stringify(line)}\n`).join(''))
+
+  it('writes the keys of a file, and names its format', async () => {
+    file(A, B)
+    assert.deepEqual(await hearsay('import ~/file'), said(0, `imported ${TWO_KEYS}`))
+    assert.deepEqual(map(), { a: '1', b: '2' })
+  })
+
+  it('begins at --from-line', async () => {
+    file(A, B)
+    assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --from-line 2 --json'))), {
+      keys: 1,
+      lines: 2,
+      form: 'JSON of hearsay',
+      expired: 0,
+    })
+    assert.deepEqual(map(), { b: '2' })
+  })
+
+  it('only prints the keys with --dry-run', async () => {
+    file(A, B)
+    assert.deepEqual(await hearsay('import ~/file --dry-run'), {
+      ...said(0, `would import ${TWO_KEYS}`),
+      out: 'a\nb\n',
+    })
+    assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --dry-run --json'))), {
+      keys: 2,
+      lines: 2,
+      form: 'JSON of hearsay',
+      expired: 0,
+    })
+    assert.deepEqual(map(), {})
+  })
+
+  it('skips a value from the moment when it expires, and says all that it skips', async () => {
+    const now = Date.UTC(2030, 0)
+    file({ ...A, expiresAt: now }, { ...B, expiresAt: now + 1, siblingCount: 3 })
+    const clock = FakeTimers.install({ now, toFake: ['Date'] })
+    try {
+      assert.equal((await hearsay('import ~/file --dry-run')).out, 'b\n')
+      assert.deepEqual(
+        await hearsay('import ~/file'),
+        said(
+          0,
+          'left out: 2 concurrent values, which "list" does not write; 1 expired value',
+          'imported 1 key, read as JSON of hearsay',
+        ),
+      )
+      assert.deepEqual(map(), { b: '2' })
+      clock.tick(1)
+      assert.deepEqual(map(), {})
+    } finally {
+      clock.uninstall()
+    }
+  })
+
+  it('ends at a bad line, and says how to continue', async () => {
+    file(A, 5, B)
+    const reason = '~/file:2: not a JSON object, but a number'
+    assert.deepEqual(await hearsay('import ~/file --dry-run'), {
+      ...said(1, `${reason}; before it: 1 key (BAD_IMPORT_LINE)`),
+      out: 'a\n',
+    })
+    assert.deepEqual(
+      await hearsay('import ~/file'),
+      said(
+        1,
+        `${reason}; imported before this line: 1 key. To go on, correct the line and import again with --from-line 2 (BAD_IMPORT_LINE)`,
+      ),
+    )
+    assert.deepEqual(map(), { a: '1' })
+  })
+
+  it('reads standard input, and calls it by this name', async () => {
+    const stdin = Object.getOwnPropertyDescriptor(process, 'stdin')!
+    Object.defineProperty(process, 'stdin', { value: Readable.from([Buffer.from('A=1\nB\n')]) })
+    try {
+      assert.deepEqual(
+        await hearsay('import -'),
+        said(1, 'standard input:2: not NAME=value; nothing was imported (BAD_IMPORT_LINE)'),
+      )
+    } finally {
+      Object.defineProperty(process, 'stdin', stdin)
+    }
+  })
+
+  for (const command of ['import', 'import --dry-run']) {
+    it(`${command} refuses a missing file and a directory`, async () => {
+      assert.deepEqual(
+        await hearsay(`${command} ~/file`),
+        said(1, '~/file: no such file or directory (BAD_REQUEST)'),
+      )
+      assert.deepEqual(await hearsay(`${command} ~`), said(1, '~: is a directory (BAD_REQUEST)'))
+    })
+  }
+
+  it('looks for the daemon before it reads anything', async () => {
+    const { err } = await hearsay('import ~/file', { socketPath: disk.at('nobody') })
+    assert.match(err, /\(NO_DAEMON\)/)
+  })
+
+  it('shows on a terminal how much of the file it has read', async () => {
+    file(A, B)
+    assert.match(
+      (await hearsay('import ~/file', { terminal: true })).err,
+      /importing \[=+\] 100% {2}2 keys.*imported 2 keys/,
+    )
+  })
+
+  it('says where to continue when it is interrupted', async () => {
+    file(A, B)
+    beforeWrite(hangUp)
+    assert.match(
+      (await hearsay('import ~/file --from-line 2')).err,
+      /^hearsay: interrupted; imported until then: 0 keys; to go on, import again with --from-line 2\n/,
+    )
+  })
+
+  it('warns once if the clock of the daemon may be wrong', async () => {
+    file(A, B)
+    control().daemon.write = async (mutations) =>
+      mutations.map(() => ({ token: '0', superseded: 0, clockDoubt: 'it is 1h ahead' }))
+    assert.match(
+      (await hearsay('import ~/file')).err,
+      /^hearsay: warning: The clock .*it is 1h ahead.*\nhearsay: imported 2 keys.*\n$/,
+    )
+  })
+})

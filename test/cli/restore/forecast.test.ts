@@ -1,0 +1,86 @@
+/** What `hearsay restore --dry-run` says about the values of a backup. */
+import assert from 'node:assert/strict'
+import { cellName } from '../../../src/core/kinds/cells.ts'
+import { writeBackup } from '../../../src/store/backup-dir.ts'
+import { said, useFileCommands } from '../../support/file-commands.ts'
+import { printed } from '../../support/typing.ts'
+import { snapshotOf } from './backups.ts'
+import type { Write } from './backups.ts'
+
+describe('hearsay restore --dry-run', () => {
+  const { disk, hearsay, control } = useFileCommands()
+
+  async function compare(backup: Write[], now: Write[], flags = ''): Promise<string> {
+    const { daemon } = control()
+    const { cluster } = await daemon.status()
+    await writeBackup(disk.at('backup'), snapshotOf(backup, { cluster: cluster.id }), undefined)
+    daemon.snapshot = () => snapshotOf(now)
+    return printed(await hearsay(`restore ~/backup --dry-run${flags}`))
+  }
+
+  it('says what has become of each value', async () => {
+    assert.equal(
+      await compare(['gone', 'same', 'changed', null, 'unseen'], [null, 'same', null, 'changed']),
+      `of 4 values in the backup
+  1 value is in the map now
+  1 value was replaced since: the newer value stays
+  1 value was deleted since: the fleet would delete it again
+  1 value is new to this daemon: the fleet would get it
+and 1 value of the map is not in the backup: they stay
+
+deleted since (--revive writes them again):
+  gone
+`,
+    )
+  })
+
+  it('lists no keys if none was deleted', async () => {
+    assert.equal(
+      await compare(['a', 'b'], ['a', 'b', 'c', 'd', 'e']),
+      `of 2 values in the backup
+  2 values are in the map now
+  0 values were replaced since: the newer value stays
+  0 values were deleted since: the fleet would delete them again
+  0 values are new to this daemon: the fleet would get them
+and 3 values of the map are not in the backup: they stay
+`,
+    )
+  })
+
+  for (const [length, end] of [
+    [20, /key-20\n$/],
+    [21, /key-20\n {2}and 1 more; --json lists all\n$/],
+  ] as const) {
+    it(`lists 20 of ${length} deleted keys`, async () => {
+      const keys = Array.from({ length }, (_, i) => `key-${i + 1}`)
+      assert.match(
+        await compare(
+          keys,
+          keys.map(() => null),
+        ),
+        end,
+      )
+    })
+  }
+
+  it('counts each concurrent value, but names a hash once', async () => {
+    const backup = ['a', 'a', 'b', 'b', cellName('h', 'f', 'x'), cellName('h', 'f', 'y')]
+    assert.deepEqual(
+      JSON.parse(await compare(backup, ['a', null, null, null, null, null], ' --json')),
+      { items: 6, held: 1, replaced: 1, deleted: ['b', 'b', 'h'], unknown: 0, newer: 0 },
+    )
+  })
+
+  it('warns of a daemon that is syncing, and refuses the backup of another fleet', async () => {
+    await writeBackup(disk.at('backup'), snapshotOf(['a'], { cluster: 'another' }), undefined)
+    control().daemon.completenessNow = { state: 'syncing' }
+    assert.deepEqual(
+      await hearsay('restore ~/backup --dry-run'),
+      said(
+        1,
+        'this daemon is still syncing: missing keys may arrive soon',
+        "~/backup is a backup of another fleet than this daemon's (STORE_OF_OTHER_CLUSTER)",
+      ),
+    )
+  })
+})

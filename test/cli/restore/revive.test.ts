@@ -1,0 +1,132 @@
+/** `hearsay restore --revive` writes the values of a backup again. */
+import assert from 'node:assert/strict'
+import FakeTimers from '@sinonjs/fake-timers'
+import { HearsayError } from '../../../src/errors.ts'
+import { coreKey } from '../../../src/redis/databases.ts'
+import { writeBackup } from '../../../src/store/backup-dir.ts'
+import { until, utf8 } from '../../support/control.ts'
+import { daemonWorld } from '../../support/control-worlds.ts'
+import type { ControlWorld } from '../../support/control-worlds.ts'
+import { said, useFileCommands } from '../../support/file-commands.ts'
+import { hangUp } from '../../support/hang-up.ts'
+import { printed, steady } from '../../support/typing.ts'
+import { snapshotOf } from './backups.ts'
+import type { Write } from './backups.ts'
+
+const REVIVE = 'restore ~/backup --revive'
+
+describe('hearsay restore --revive', () => {
+  const { disk, hearsay, map, control, beforeWrite } = useFileCommands()
+  const backUp = (...writes: Write[]) =>
+    writeBackup(disk.at('backup'), snapshotOf(writes), undefined)
+
+  it('writes missing keys with their concurrent values, and others only with --overwrite', async () => {
+    await backUp('a', 'a', 'b')
+    await control().daemon.put(utf8('b'), utf8('new'))
+    assert.deepEqual(
+      await hearsay(REVIVE),
+      said(0, '1 key written again; 1 key skipped because it exists; 0 expired values skipped'),
+    )
+    assert.deepEqual(map(), { a: '1|2', b: 'new' })
+    assert.deepEqual(
+      await hearsay(`${REVIVE} --overwrite`),
+      said(0, '2 keys written again; 0 keys skipped because they exist; 0 expired values skipped'),
+    )
+    assert.deepEqual(map(), { a: '1|2', b: '3' })
+  })
+
+  it('looks only under the prefix, keeps the expiry, and skips what has expired', async () => {
+    const now = Date.UTC(2030, 0)
+    await backUp(
+      { key: 'a', expiry: now },
+      { key: 'b/over', expiry: now },
+      { key: 'b/alive', expiry: now + 1 },
+      'c',
+    )
+    const clock = FakeTimers.install({ now, toFake: ['Date'] })
+    try {
+      assert.deepEqual(JSON.parse(printed(await hearsay(`${REVIVE} b/ --json`))), {
+        keys: 1,
+        present: 0,
+        expired: 1,
+      })
+      assert.deepEqual(map(), { 'b/alive': '3' })
+      clock.tick(1)
+      assert.deepEqual(map(), {})
+    } finally {
+      clock.uninstall()
+    }
+  })
+
+  it('writes nothing of a backup with a kind that only a later version knows', async () => {
+    await backUp('a', { key: 'b', kind: 99 })
+    assert.match(
+      (await hearsay(REVIVE)).err,
+      /the backup has b, of a kind \(99\).*STORE_FROM_FUTURE/,
+    )
+    assert.deepEqual(map(), {})
+  })
+
+  it('shows its progress on a terminal', async () => {
+    await backUp('a', 'b')
+    assert.match(
+      (await hearsay(REVIVE, { terminal: true })).err,
+      /reviving {2}2 keys.*2 keys written/,
+    )
+  })
+
+  it('says how far it came, without the advice for a file with lines', async () => {
+    await backUp('a')
+    beforeWrite(hangUp)
+    assert.match(
+      (await hearsay(REVIVE)).err,
+      /^hearsay: interrupted; imported until then: 0 keys\n/,
+    )
+    control().daemon.write = () => Promise.reject(new HearsayError('VALUE_TOO_LARGE', 'too large'))
+    assert.deepEqual(
+      await hearsay(`${REVIVE} --overwrite`),
+      said(1, '~/backup:1: too large; imported before this key: 0 keys (VALUE_TOO_LARGE)'),
+    )
+  })
+
+  describe('with a whole daemon', () => {
+    let world: ControlWorld
+    before(async () => {
+      world = await daemonWorld()
+      await until('the map is complete', () => world.daemon.completeness().state === 'complete')
+    })
+    after(() => world.close())
+    const type = async (line: string): Promise<string> => printed(await hearsay(line, world))
+
+    it('writes counters, hashes, sets and the keys of other Redis databases as they were', async () => {
+      const [counter, hash, set, field] = [utf8('counter'), utf8('hash'), utf8('set'), utf8('f')]
+      const elsewhere = Buffer.from(coreKey(3, 'k'), 'latin1')
+      await world.daemon.write([
+        { op: 'incr', key: counter, by: 5n },
+        { op: 'hset', key: hash, field, value: utf8('1') },
+        { op: 'hset', key: hash, field, value: utf8('2'), beside: true },
+        { op: 'expire', key: hash, expiresAt: Date.now() + 3_600_000 },
+        { op: 'sadd', key: set, member: utf8('m') },
+        { op: 'put', key: elsewhere, value: utf8('v') },
+        { op: 'incr', key: utf8('deleted before'), by: 1n },
+        { op: 'delete', key: utf8('deleted before') },
+      ])
+      const before = steady(await type('export'))
+      await type('backup ~/backup --json')
+      await world.daemon.write(
+        [counter, hash, set, elsewhere].map((key) => ({ op: 'delete', key })),
+      )
+      assert.deepEqual(JSON.parse(await type(`${REVIVE} --json`)), {
+        keys: 4,
+        present: 0,
+        expired: 0,
+      })
+      assert.equal(steady(await type('export')), before)
+      assert.deepEqual(JSON.parse(await type(`${REVIVE} --json`)), {
+        keys: 0,
+        present: 4,
+        expired: 0,
+      })
+    })
+  })
+})
