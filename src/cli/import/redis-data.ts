@@ -62,10 +62,12 @@ export class RedisData {
     this.put(key, old?.value instanceof Foreign ? old.value : value, old?.until)
   }
 
+  /**
+   * Finds an expired key, too, as Redis does while it loads its file. The key was alive when the next command ran, which may
+   * have renewed it. Where a key did expire, Redis has written a DEL.
+   */
   find(key: string): Held | undefined {
-    const held = this.#keys.get(key)
-    const isOver = held !== undefined && held.until !== 0 && held.until <= this.#wall
-    return isOver ? undefined : held
+    return this.#keys.get(key)
   }
 
   /** What is written last comes last, so that an import can go on from a line. */
@@ -111,10 +113,13 @@ export class RedisData {
     this.put(key, value, end?.(this.#wall) ?? (keepsEnd === true ? old?.until : 0))
   }
 
-  end(key: string, endFor: (before: number, wall: number) => number | undefined): void {
+  /** False if the key is missing, or keeps its expiry. */
+  end(key: string, endFor: (before: number, wall: number) => number | undefined): boolean {
     const held = this.find(key)
     const until = held && endFor(held.until, this.#wall)
-    if (held !== undefined && until !== undefined) this.put(key, held.value, until)
+    if (held === undefined || until === undefined) return false
+    this.put(key, held.value, until)
+    return true
   }
 
   *keys(): Generator<FileKey> {

@@ -74,8 +74,11 @@ const incrementing =
 
 const expiring =
   (name: string, unit: 'EX' | 'PX' | 'EXAT' | 'PXAT'): Write =>
-  (data, args) =>
-    data.end(args.key(1), readExpire(args, name, UNITS[unit]!))
+  (data, args) => {
+    const hasChanged = data.end(args.key(1), readExpire(args, name, UNITS[unit]!))
+    // This time was over whenever the command ran.
+    if (hasChanged && args.bigint(2) <= 0n) data.delete(args.key(1))
+  }
 
 const settingWithEnd =
   (name: string, unit: 'EX' | 'PX'): Write =>

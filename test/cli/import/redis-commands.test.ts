@@ -117,6 +117,13 @@ describe('import: Redis commands', () => {
     ],
     [[`SETNX ${'k'.repeat(1024)} 1`], { ['k'.repeat(1024)]: '1' }],
     [[`HSET h ${'f'.repeat(1022)} 1`], {}, ['1 field with a name of more than 1024 bytes']],
+    // The moment 5 was still to come when Redis wrote these commands.
+    [
+      ['SET a 1 PXAT 5', `PEXPIREAT a ${far}`, 'SADD s m', 'PEXPIREAT s 5', 'PERSIST s'],
+      { a: ['1', far], s: ['m'] },
+    ],
+    [['INCR n', 'PEXPIREAT n 5', 'INCR n'], { n: ['2', 5] }],
+    [['SET a 1', 'EXPIREAT a 0', 'SET b 1', 'EXPIRE b 0 XX'], { b: '1' }],
     [['SELECT 17', 'SET a 1'], {}, ['1 command for database 17, because there are only 16']],
     [[`SET ${'k'.repeat(1025)} 1`], {}, ['1 key with a name of more than 1024 bytes']],
     [
