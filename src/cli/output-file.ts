@@ -47,7 +47,9 @@ async function find(file: string): Promise<{ target: string; regular: boolean }>
 
 async function writeWhole<T>(target: string, fill: (write: Write) => Promise<T>): Promise<T> {
   const part = `${target}.part`
-  const handle = await open(part, 'w', 0o600)
+  // A leftover would keep its own mode, and may be a link.
+  await rm(part, { force: true })
+  const handle = await open(part, 'wx', 0o600)
   const forget = whenInterrupted(() => rmSync(part, { force: true }))
   try {
     const result = await fill((bytes) => handle.appendFile(bytes))

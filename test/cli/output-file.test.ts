@@ -93,4 +93,11 @@ describe('an output file', () => {
       message: `${disk.at('out')}: is a directory`,
     })
   })
+
+  it('does not inherit the mode or the target of a leftover with its temporary name', async () => {
+    writeFileSync(disk.at('public'), 'old', { mode: 0o644 })
+    symlinkSync('public', disk.at('out.part'))
+    await write()
+    assert.deepEqual([content(), disk.mode('out'), content('public')], ['new', '600', 'old'])
+  })
 })
