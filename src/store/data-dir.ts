@@ -80,6 +80,8 @@ export async function openDataDirectory(directory: string): Promise<DataDirector
     const isNew = await readFormat(at)
     const store = await openStore(at)
     try {
+      // Only with the lock: until then another process may be writing this store.
+      await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true })
       await sweepTemporaryFiles(at)
       if (isNew) await writeFileAtomic(path.join(at, FORMAT_FILE), formatLine(), 0o600)
       const identity = await loadPeerKey(path.join(at, IDENTITY_FILE))
@@ -160,10 +162,8 @@ async function openStore(at: string): Promise<Store> {
  */
 async function finishReplacing(at: string): Promise<void> {
   const names = await readdir(at)
-  if (!names.includes(NEW_STORE_DIRECTORY)) return
-  const fresh = path.join(at, NEW_STORE_DIRECTORY)
-  if (names.includes(STORE_DIRECTORY)) await rm(fresh, { recursive: true })
-  else await rename(fresh, path.join(at, STORE_DIRECTORY))
+  if (!names.includes(NEW_STORE_DIRECTORY) || names.includes(STORE_DIRECTORY)) return
+  await rename(path.join(at, NEW_STORE_DIRECTORY), path.join(at, STORE_DIRECTORY))
 }
 
 async function writeStore(

@@ -140,6 +140,16 @@ describe('data directory', () => {
       ])
     })
 
+    it('is not disturbed by a daemon that tries to start meanwhile', async () => {
+      const data = await openDataDirectory(directory)
+      const slowly = (async function* () {
+        yield* replacement
+        await assert.rejects(visit(), isCode('DATA_DIR_LOCKED'))
+      })()
+      await data.replaceStore(slowly, 'store.replaced').finally(() => data.close())
+      assert.deepEqual(await found(), after)
+    })
+
     it('has the old one after a crash before the new one was complete', async () => {
       const fresh = await openLevelStore(path.join(directory, 'store.new'))
       await fresh.commit(replacement[0]!, { sync: true })
