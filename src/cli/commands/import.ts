@@ -5,6 +5,7 @@ import { Command } from 'commander'
 import { reasonOf } from '../../config/yaml-file.ts'
 import type { ControlClient } from '../../control/client.ts'
 import { HearsayError } from '../../errors.ts'
+import { codeOf } from '../../store/durable-files.ts'
 import { formatKey } from '../bytes.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -132,6 +133,7 @@ class Source {
     let found = 0
     try {
       for await (const { key } of this.#living(keys)) {
+        if (key.continued === true) continue
         found++
         if (print) await lines.write(formatKey(key.key, 'text'))
       }
@@ -158,7 +160,12 @@ class Source {
   }
 
   #explained(error: unknown, rest: string): unknown {
-    if (!(error instanceof HearsayError)) return error
+    if (!(error instanceof HearsayError)) {
+      if (codeOf(error) === undefined) return error
+      return new HearsayError('BAD_REQUEST', `${this.#name}: ${reasonOf(error)}; ${rest}`, {
+        cause: error,
+      })
+    }
     const place = error instanceof BadLine ? `:${error.line}` : ''
     const message = `${this.#name}${place}: ${error.message}; ${rest}`
     return new HearsayError(error.code, message, { cause: error })
@@ -181,7 +188,7 @@ class Source {
       const siblings = key.siblings.filter(
         ({ expiresAt }) => expiresAt === undefined || expiresAt > now,
       )
-      this.#expired += key.siblings.length - siblings.length
+      if (key.continued !== true) this.#expired += key.siblings.length - siblings.length
       if (siblings.length > 0) yield { line, key: { ...key, siblings } }
     }
   }

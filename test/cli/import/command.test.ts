@@ -141,4 +141,20 @@ describe('hearsay import', () => {
       /^hearsay: warning: The clock .*it is 1h ahead.*\nhearsay: imported 2 keys.*\n$/,
     )
   })
+
+  it('shows a large set once with --dry-run, although it has several lines', async () => {
+    const set = { key: 's', siblings: [{ kind: 'set' }], members: [{ member: 'm' }] }
+    const over = { ...set, key: 'over', siblings: [{ kind: 'set', expiresAt: Date.UTC(2020, 0) }] }
+    file(set, { ...set, continued: true }, over, { ...over, continued: true })
+    assert.deepEqual(await hearsay('import ~/file --dry-run'), {
+      ...said(0, 'left out: 1 expired value', 'would import 1 key, read as JSON of hearsay'),
+      out: 's\n',
+    })
+  })
+
+  it('says why it cannot open a file that exists', async () => {
+    // Unlike a file without permissions, a socket stops root, too.
+    const { err } = await hearsay(`import ${control().socketPath} --dry-run`)
+    assert.match(err, /^hearsay: \S+socket: .*; nothing was imported \(BAD_REQUEST\)\n$/)
+  })
 })
