@@ -120,7 +120,7 @@ function inWords(found: Forecast): string {
     `  ${count(replaced, 'value')} ${replaced === 1 ? 'was' : 'were'} replaced since: the newer value stays`,
     `  ${count(deleted.length, 'value')} ${deleted.length === 1 ? 'was' : 'were'} deleted since: the fleet would delete ${deleted.length === 1 ? 'it' : 'them'} again`,
     `  ${count(unknown, 'value')} ${unknown === 1 ? 'is' : 'are'} new to this daemon: the fleet would get ${unknown === 1 ? 'it' : 'them'}`,
-    `and ${count(newer, 'value')} of the map ${newer === 1 ? 'is' : 'are'} not in the backup: they stay`,
+    `and ${count(newer, 'value')} of the map ${newer === 1 ? 'is' : 'are'} not in the backup: ${newer === 1 ? 'it stays' : 'they stay'}`,
     ...(deleted.length === 0 ? [] : ['', 'deleted since (--revive writes them again):']),
     ...deleted.slice(0, KEYS_SHOWN).map((key) => `  ${key}`),
     ...(more > 0 ? [`  and ${count(more, 'more', 'more')}; --json lists all`] : []),

@@ -26,7 +26,7 @@ describe('hearsay restore --dry-run', () => {
   1 value was replaced since: the newer value stays
   1 value was deleted since: the fleet would delete it again
   1 value is new to this daemon: the fleet would get it
-and 1 value of the map is not in the backup: they stay
+and 1 value of the map is not in the backup: it stays
 
 deleted since (--revive writes them again):
   gone
