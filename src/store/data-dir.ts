@@ -73,7 +73,11 @@ export interface DataDirectory {
   close(): Promise<void>
 }
 
-export async function openDataDirectory(directory: string): Promise<DataDirectory> {
+/** @param firstIdentity the contents for the identity file, if the directory has none yet */
+export async function openDataDirectory(
+  directory: string,
+  firstIdentity?: Uint8Array,
+): Promise<DataDirectory> {
   const at = path.resolve(directory)
   try {
     await prepare(at)
@@ -84,7 +88,7 @@ export async function openDataDirectory(directory: string): Promise<DataDirector
       await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true })
       await sweepTemporaryFiles(at)
       if (isNew) await writeFileAtomic(path.join(at, FORMAT_FILE), formatLine(), 0o600)
-      const identity = await loadPeerKey(path.join(at, IDENTITY_FILE))
+      const identity = await loadPeerKey(path.join(at, IDENTITY_FILE), firstIdentity)
       await writeOwner(path.join(at, OWNER_FILE))
       return new OpenDirectory({ path: at, isNew, identity, store })
     } catch (error) {

@@ -12,11 +12,11 @@ const FILE_MODE = 0o600
 /** Signed and verified once at the start, because a key pair with a damaged half can still be decoded. */
 const PROBE = Uint8Array.of(0x68, 0x65, 0x61, 0x72, 0x73, 0x61, 0x79)
 
-/** The identity in `file`. If the file is missing, a new identity is made and saved. */
-export async function loadPeerKey(file: string): Promise<PrivateKey> {
+/** The identity in `file`. If the file is missing, `first` or else a new identity is saved. */
+export async function loadPeerKey(file: string, first?: Uint8Array): Promise<PrivateKey> {
   const encoded = await readIfThere(file)
   if (encoded === undefined) {
-    const key = await generateKeyPair('Ed25519')
+    const key = await (first === undefined ? generateKeyPair('Ed25519') : decode(file, first))
     await writeFileAtomic(file, privateKeyToProtobuf(key), FILE_MODE)
     return key
   }

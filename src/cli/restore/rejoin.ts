@@ -10,7 +10,6 @@ import type { BackupManifest } from '../../daemon-api.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Backup } from '../../store/backup-dir.ts'
 import { openDataDirectory } from '../../store/data-dir.ts'
-import { makeDirectory, writeFileAtomic } from '../../store/durable-files.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { say } from '../output.ts'
@@ -25,8 +24,10 @@ export function rejoin(
   withIdentity: boolean,
 ): Promise<BackupManifest> {
   return withBackup(directory, async (backup) => {
-    if (withIdentity) await placeIdentity(backup, data)
-    const opened = await openDataDirectory(data)
+    const identity = withIdentity ? await identityFor(backup, data) : undefined
+    // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
+    for await (const _checked of backup.records()) continue
+    const opened = await openDataDirectory(data, identity)
     const forget = whenInterrupted(() => say('interrupted; to restore, run the command again'))
     try {
       await opened.replaceStore(batches(backup), 'store.replaced')
@@ -42,7 +43,7 @@ async function* batches(backup: Backup): AsyncGenerator<StoreBatch> {
   for await (const puts of backup.records()) yield { puts, deletes: [] }
 }
 
-async function placeIdentity(backup: Backup, data: string): Promise<void> {
+async function identityFor(backup: Backup, data: string): Promise<Uint8Array> {
   const identity = await backup.identity()
   if (identity === undefined) {
     throw new HearsayError(
@@ -50,11 +51,9 @@ async function placeIdentity(backup: Backup, data: string): Promise<void> {
       `--with-identity: ${backup.directory} does not have the private key`,
     )
   }
-  await makeDirectory(data, 0o700)
   const file = path.join(data, IDENTITY_FILE)
   const there = await readFile(file).catch(() => undefined)
-  if (there === undefined) return writeFileAtomic(file, identity, 0o600)
-  if (there.equals(identity)) return
+  if (there === undefined || there.equals(identity)) return identity
   throw new HearsayError(
     'BAD_ARGUMENT',
     `--with-identity: ${data} already has a private key; leave the flag out to keep it, or move ${file} away`,

@@ -1,6 +1,6 @@
 /** `hearsay restore --data` makes a backup the store of a data directory. */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { generateKeyPair, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import { writeBackup } from '../../../src/store/backup-dir.ts'
@@ -63,6 +63,22 @@ describe('hearsay restore into a data directory', () => {
     for (const time of ['first', 'second']) {
       assert.deepEqual(await hearsay(`${RESTORE} --with-identity`), DONE)
       assert.deepEqual([identityNow(), disk.mode('data/identity.key')], [IDENTITY, '600'], time)
+    }
+  })
+
+  it('restores the private key into an empty directory that others may enter, such as a new volume', async () => {
+    await backUp(IDENTITY)
+    mkdirSync(disk.at('data'))
+    chmodSync(disk.at('data'), 0o755)
+    assert.deepEqual(await hearsay(`${RESTORE} --with-identity`), DONE)
+    assert.deepEqual([identityNow(), disk.mode('data')], [IDENTITY, '700'])
+  })
+
+  it('writes nothing if the backup is damaged', async () => {
+    await backUp(IDENTITY, { ...manifestOf(records), records: 3 })
+    for (const command of [RESTORE, `${RESTORE} --with-identity`]) {
+      assert.match((await hearsay(command)).err, /the backup in ~\/backup is damaged/)
+      assert.deepEqual(disk.names(), ['backup'])
     }
   })
 
