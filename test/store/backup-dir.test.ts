@@ -185,6 +185,7 @@ describe('a backup', () => {
   const batches: [what: string, recordBytes: number[], commits: number][] = [
     ['1,024 small records', new Array<number>(1024).fill(8), 1],
     ['1,025 small records', new Array<number>(1025).fill(8), 2],
+    ['a record of 1 MiB and a small one', [MiB, 8], 2],
     ['a record of 1 MiB and two small ones', [MiB, 8, 8], 2],
   ]
   for (const [what, sizes, commits] of batches) {

@@ -146,7 +146,8 @@ describe('data directory', () => {
         yield* replacement
         await assert.rejects(visit(), isCode('DATA_DIR_LOCKED'))
       })()
-      await data.replaceStore(slowly, 'store.replaced').finally(() => data.close())
+      await data.replaceStore(slowly, 'store.replaced')
+      await data.close()
       assert.deepEqual(await found(), after)
     })
 

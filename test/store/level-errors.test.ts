@@ -24,6 +24,7 @@ const OPENING: [text: string, code: HearsayError['code'], advice: RegExp, levelC
   ['MANIFEST-3: Operation not permitted', 'DATA_DIR_UNUSABLE', /run it as the user that owns/],
   ['LOCK: Read-only file system', 'DATA_DIR_UNUSABLE', /Check its path, the file system/],
   ['000009.ldb: Too many open files', 'DATA_DIR_UNUSABLE', /Check .* the limits/],
+  ['000009.log: Operation not supported', 'STORE_FAILED', /check the disk/],
   ['000009.log: Input/output error', 'STORE_FAILED', /check the disk/],
 ]
 

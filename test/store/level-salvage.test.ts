@@ -274,6 +274,17 @@ describe('a level store with damage', () => {
     })
   }
 
+  it('is opened even if its only block cannot be read, and reports it', async () => {
+    await committedAndClosed(['a', 'compressible '.repeat(80)])
+    const table = path.join(directory, await tableWrittenByOpening(directory))
+    await writeFile(table, (await readFile(table)).fill(0xff, 0, 8))
+    const store = await openLevelStore(directory)
+    const { content, damage } = await salvageOf(store)
+    assert.match(damage, /corrupt.*the checksum of the block at 0 is wrong/i)
+    assert.deepEqual(content, [])
+    await store.close()
+  })
+
   it('does not look like a new store if all its records are lost', async () => {
     await mkdir(directory)
     await writeFile(path.join(directory, '000003.log'), '')

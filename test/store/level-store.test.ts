@@ -5,6 +5,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   utimesSync,
   writeFileSync,
@@ -57,6 +58,19 @@ describe('an open level store', () => {
     } finally {
       clock.uninstall()
     }
+  })
+
+  it('cannot be opened a second time through a link', async () => {
+    symlinkSync('store', disk.at('link'))
+    await assert.rejects(openLevelStore(disk.at('link')), isCode('DATA_DIR_LOCKED', 'this process'))
+  })
+
+  it('keeps 5 MiB of commits in one log, which makes writes in bulk fast', async () => {
+    const logs = files(/\.log$/)
+    await store.commit(put(['large', 'v'.repeat(5 * 1024 * 1024)]), { sync: true })
+    assert.ok(bytesIn(logs) > 5 * 1024 * 1024, 'the commit was acknowledged before it was written')
+    await commit('a')
+    assert.deepEqual(files(/\.log$/), logs)
   })
 
   it('writes nothing for an empty batch', async () => {

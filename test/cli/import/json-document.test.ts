@@ -35,6 +35,7 @@ describe('import: JSON', () => {
     ['{"a":{}}', /^"a" is an object, .*tojson/],
     ['{"a":"1"} {"b":"2"}', /^unknown field "a"/],
     ['["a","b"]', /^not a JSON object, but a string$/],
+    ['[{"key":"a","value":"1"},[]]', /^not a JSON object, but a list$/],
     ['[null,null]', /^not a JSON object, but null$/],
     ['[["a","b"],"cd"]', /^not a pair/],
     ['[["a","b","c"]]', /^not a pair/],

@@ -54,6 +54,12 @@ describe('import: a long line', () => {
     )
   })
 
+  it('is divided between its values, and not at braces inside them', () => {
+    const siblings = ['"},{', '\\', ''].map((text) => ({ value: Buffer.from(text) }))
+    const one = { key: Buffer.from('k'), siblings }
+    assert.deepEqual(readLongLine(Buffer.from(lineOf(one)), hearsay, new LeftOut()), one)
+  })
+
   it('is refused when it is spoilt, and nothing of it is shown', () => {
     const line = lineOf({ key: Buffer.from('k'), siblings: [{ value: Buffer.from('hunter2') }] })
     const spoilt = fc.record({

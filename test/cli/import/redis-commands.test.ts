@@ -92,7 +92,7 @@ describe('import: Redis commands', () => {
     [['SADD s a', `EXPIREAT s ${far / 1000}`, 'SMOVE s s a'], { s: [['a'], far] }],
     [['RPUSH l 1', 'DEL l', 'ZADD z 1 a', 'SET z 1', 'FUNCTION LOAD x'], { z: '1' }, ['1 script']],
     [['SETBIT s 1 1', 'APPEND s x', 'INCRBYFLOAT s 1'], {}, ['1 key written by SETBIT']],
-    [['SET a 1', 'BITOP NOT b a'], { a: '1' }, ['1 key written by BITOP']],
+    [['SET a 1', 'SET b 2', 'BITOP NOT b a'], { a: '1' }, ['1 key written by BITOP']],
     [['XGROUP CREATE x g $ MKSTREAM', 'XADD x * f 1'], {}, ['1 stream']],
     [['SADD a 1', 'SPOP a', 'SUNIONSTORE b a'], {}, ['2 key written by SPOP']],
     [['SET a 1', 'SELECT 1', 'SET b 1', 'FLUSHALL'], {}],
