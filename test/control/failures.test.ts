@@ -46,6 +46,7 @@ describe('control: a failed request', () => {
       log: { ...silent, error: (...line: unknown[]) => void logged.push(line) },
     })
   })
+  beforeEach(() => void logged.splice(0))
   after(() => control.close())
 
   async function fail(error: Error): Promise<{ status: number; code: string }> {
@@ -71,5 +72,19 @@ describe('control: a failed request', () => {
     const defect = new RangeError('nobody thought of this')
     assert.deepEqual(await fail(defect), { status: 500, code: 'DAEMON_FAILED' })
     assert.deepEqual(logged, [[{ err: defect }, 'control request failed']])
+  })
+
+  it('is the fault of the caller only if the framework gives it a status of 4xx', async () => {
+    const answers = []
+    for (const statusCode of [399, 400, 499, 500]) {
+      const { status, code } = await fail(Object.assign(new Error('no'), { statusCode }))
+      answers.push(`${status} ${code}`)
+    }
+    assert.deepEqual(answers, [
+      '500 DAEMON_FAILED',
+      '400 BAD_REQUEST',
+      '499 BAD_REQUEST',
+      '500 DAEMON_FAILED',
+    ])
   })
 })

@@ -6,6 +6,7 @@ import { follow } from '../../src/control/follow.ts'
 import type { FollowEvent } from '../../src/control/follow.ts'
 import type { WatchEvent } from '../../src/daemon-api.ts'
 import { HearsayError } from '../../src/errors.ts'
+import { steppedTime } from '../support/stepped-time.ts'
 
 type Answer = HearsayError | (WatchEvent | HearsayError)[]
 
@@ -101,6 +102,17 @@ describe('a watch that follows', () => {
     await assert.rejects(readUntil('-', await follow(both, {})), ended)
   })
 
+  it('ends its request when the reader leaves', async () => {
+    const { watch } = daemons(unknown, [change('a')])
+    let request: AbortSignal | undefined
+    const events = await follow((after, signal) => {
+      request = signal
+      return watch(after)
+    }, {})
+    await readUntil('caught-up', events)
+    assert.ok(request?.aborted, 'the request is still open')
+  })
+
   it('ends quietly with its signal, also while it waits', async () => {
     const stop = new AbortController()
     const { watch } = daemons([ended], ...Array.from({ length: 100 }, () => gone))
@@ -111,4 +123,46 @@ describe('a watch that follows', () => {
     }
     assert.deepEqual(texts, ['waiting'])
   })
+})
+
+describe('a watch that has lost its daemon', () => {
+  const clock = steppedTime()
+  const broken = new HearsayError('STORE_FAILED', 'the disk is gone')
+
+  const cases: [title: string, patienceMs: number, answers: Answer[], seen: string[]][] = [
+    [
+      'asks five times a second while it has patience',
+      400,
+      [[ended], gone, gone],
+      ['waiting', ended.message],
+    ],
+    ['does not announce a wait if it has no patience', 0, [[ended]], [ended.message]],
+    [
+      'stops asking when the next daemon refuses',
+      400,
+      [[ended], broken],
+      ['waiting', broken.message],
+    ],
+    [
+      'treats an end without a reason as a failure',
+      200,
+      [[], gone],
+      ['waiting', 'the daemon ended the watch without a reason'],
+    ],
+  ]
+  for (const [title, patienceMs, answers, expected] of cases) {
+    it(title, async () => {
+      const { watch, asked } = daemons(...answers)
+      const seen: string[] = []
+      const read = async (): Promise<void> => {
+        for await (const event of await follow(watch, { after: 'C', patienceMs }))
+          seen.push(textOf(event))
+      }
+      await Promise.all([
+        read().catch((error: Error) => seen.push(error.message)),
+        clock().runAllAsync(),
+      ])
+      assert.deepEqual({ seen, asked }, { seen: expected, asked: answers.map(() => 'C') })
+    })
+  }
 })

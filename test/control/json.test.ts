@@ -290,4 +290,20 @@ describe('control: lines', () => {
       )
     }
   })
+
+  it('that are too long for a text come as bytes, if the reader accepts that', () => {
+    const lines = new LineSplitter(2, 4).push(Buffer.from('abc\nab\nabcd\nabcde\n'))
+    assert.deepEqual(lines, [
+      { number: 1, text: '', bytes: Buffer.from('abc') },
+      { number: 2, text: 'ab' },
+      { number: 3, text: '', bytes: Buffer.from('abcd') },
+      { number: 4, text: '', fault: 'too-long' },
+    ])
+  })
+
+  it('that are blank count also after one that is no text', () => {
+    const splitter = new LineSplitter(10)
+    splitter.push(Buffer.from('a\n\xff\n\n', 'latin1'))
+    assert.deepEqual(splitter.push(Buffer.from('b\n')), [{ number: 4, text: 'b' }])
+  })
 })

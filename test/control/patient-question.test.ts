@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { WAIT_MS_MAX } from '../../src/control/limits.ts'
 import { askUntil } from '../../src/control/patient-question.ts'
+import { START, steppedTime } from '../support/stepped-time.ts'
 
 describe('a patient question', () => {
+  const clock = steppedTime()
+
   /** Gives the answers one after the other, and notes how long each question may take. */
   function fleet(...answers: boolean[]) {
     const asked: number[] = []
@@ -17,7 +20,11 @@ describe('a patient question', () => {
   it('is asked until the answer is yes, each time with more patience, up to a limit', async () => {
     const { asked, ask } = fleet(false, false, true)
     const firstMs = WAIT_MS_MAX / 2 - 1
-    assert.deepEqual(await askUntil({ withinMs: 600_000, firstMs }, ask), { converged: true })
+    const [answer] = await Promise.all([
+      askUntil({ withinMs: 600_000, firstMs }, ask),
+      clock().runAllAsync(),
+    ])
+    assert.deepEqual(answer, { converged: true })
     assert.deepEqual(asked, [firstMs, 2 * firstMs, WAIT_MS_MAX])
   })
 
@@ -28,5 +35,12 @@ describe('a patient question', () => {
     const isOver = (): boolean => true
     const patience = { withinMs: 600_000, firstMs: 1, isOver }
     assert.deepEqual(await askUntil(patience, left.ask), { converged: false })
+  })
+
+  it('is asked twice a second until the time is over', async () => {
+    const times: number[] = []
+    const ask = async () => ({ converged: times.push(Date.now() - START) > 5 })
+    await Promise.all([askUntil({ withinMs: 1000, firstMs: 1 }, ask), clock().runAllAsync()])
+    assert.deepEqual(times, [0, 500, 1000])
   })
 })

@@ -1,0 +1,177 @@
+/** The connections of the server: bodies that stall or need memory, broken input, and the close. */
+import assert from 'node:assert/strict'
+import { connect, type Socket } from 'node:net'
+import {
+  BODY_STALL_MS,
+  CLOSE_GRACE_MS,
+  INPUT_BYTES_RESERVED_MAX,
+  SNAPSHOT_PATIENCE_MS,
+  VALUE_BYTES_MAX,
+} from '../../src/control/limits.ts'
+import { CollectedLog } from '../support/collected-log.ts'
+import { collect, openControl, utf8, type Control } from '../support/control.ts'
+import { steppedTime, turns, turnsUntil } from '../support/stepped-time.ts'
+
+const CHUNKED = 'transfer-encoding: chunked'
+const head = (request: string, ...headers: string[]): string =>
+  [`${request} HTTP/1.1`, 'host: l', ...headers, '\r\n'].join('\r\n')
+
+class Caller {
+  readonly socket: Socket
+  received = ''
+
+  constructor(socketPath: string) {
+    this.socket = connect(socketPath)
+    // The server may close the connection while something is being sent.
+    this.socket.on('error', () => {}).on('data', (chunk) => (this.received += String(chunk)))
+  }
+
+  async send(text: string): Promise<this> {
+    await new Promise((resolve) => this.socket.write(text, resolve))
+    await turns()
+    return this
+  }
+
+  /** The status of each answer so far. */
+  get state(): string[] {
+    const statuses = this.received.match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
+    return [...statuses, this.socket.destroyed ? 'closed' : 'open']
+  }
+}
+
+describe('control: the server', () => {
+  let control: Control
+  let log: CollectedLog
+  let closing: Promise<void> | undefined
+  const callers: Caller[] = []
+  const close = (): Promise<void> => (closing ??= control.close())
+
+  beforeEach(async () => {
+    log = new CollectedLog()
+    control = await openControl({ log: log.logger })
+    closing = undefined
+  })
+  const clock = steppedTime()
+  afterEach(() => {
+    for (const { socket } of callers.splice(0)) socket.destroy()
+    return close()
+  })
+
+  function call(text: string): Promise<Caller> {
+    const caller = new Caller(control.socketPath)
+    callers.push(caller)
+    return caller.send(text)
+  }
+
+  function pass(ms: number): Promise<void> {
+    clock().tick(ms)
+    return turns()
+  }
+
+  it('logs where it listens, but not the mistakes of callers', async () => {
+    assert.equal(log.take('info', /^control socket open$/)['socket'], control.socketPath)
+    await control.raw('GET', '/v1/keys?limit=0')
+    assert.equal(log.text(), '')
+  })
+
+  it('gives up a body that moved at first and then stopped, also a chunked one', async () => {
+    const all = [
+      await call(head('PUT /v1/keys/k', 'content-length: 80')),
+      await call(head('PUT /v1/keys/k', CHUNKED)),
+    ]
+    for (const caller of all) await caller.send('1\r\na\r\n')
+    await pass(BODY_STALL_MS)
+    for (const caller of all) assert.deepEqual(caller.state, ['open'])
+    await pass(BODY_STALL_MS)
+    for (const caller of all) {
+      assert.deepEqual(caller.state, ['408', 'closed'])
+      assert.match(caller.received, /arrived for 10 s, so the request was given up/)
+    }
+    assert.equal(clock().countTimers(), 0, 'a timer is left')
+  })
+
+  it('does not give up a write that waits for the disk, or a stream that pauses', async () => {
+    const commit = control.daemon.holdCommits()
+    const put = await call(`${head('PUT /v1/keys/k', 'content-length: 1')}v`)
+    const stream = await call(head('POST /v1/write', CHUNKED))
+    await pass(3 * BODY_STALL_MS)
+    assert.equal(clock().countTimers(), 0, 'a timer is left')
+    commit()
+    await turns()
+    for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
+  })
+
+  it('reserves the largest size for a body of unknown length, until it has answered', async () => {
+    const status = async (request: string, bytes: number): Promise<string | undefined> =>
+      (await call(`${head(request, `content-length: ${bytes}`)}v`)).state[0]
+    await call(head('PUT /v1/keys/small', 'content-length: 1'))
+    const large = INPUT_BYTES_RESERVED_MAX / VALUE_BYTES_MAX - 1
+    for (let count = 0; count < large; count++) await call(head('PUT /v1/keys/k', CHUNKED))
+    assert.equal(await status('PUT /v1/keys/k', 1), '200')
+    assert.equal(await status('PUT /v1/keys/k', VALUE_BYTES_MAX + 1), '413')
+    for (const request of ['PUT /v1/keys/k', 'POST /v1/batch']) {
+      assert.equal(await status(request, VALUE_BYTES_MAX), '503', request)
+    }
+    await callers[0]!.send('v')
+    assert.equal(await status('PUT /v1/keys/k', VALUE_BYTES_MAX), 'open')
+  })
+
+  it('keeps a connection after a body that is too large', async () => {
+    const caller = await call(head('POST /v1/peers', 'content-length: 20000'))
+    await caller.send(' '.repeat(20_000) + head('GET /v1/ready'))
+    assert.deepEqual(caller.state, ['413', '200', 'open'])
+  })
+
+  it('does not write a refusal into the middle of an answer', async () => {
+    const caller = await call(head('POST /v1/write', CHUNKED))
+    await caller.send('not a chunk\r\n')
+    assert.deepEqual(caller.state, ['200', 'closed'])
+  })
+
+  it('ends every watch of a connection that is closed, also one that waited behind another', async () => {
+    const { socket } = await call(head('GET /v1/watch').repeat(2))
+    assert.equal(control.daemon.watchers.size, 2, 'watches that have begun')
+    socket.destroy()
+    await turns()
+    assert.equal(control.daemon.watchers.size, 0, 'watches that are left')
+  })
+
+  it('closes as soon as it has answered the requests in progress', async () => {
+    const commit = control.daemon.holdCommits()
+    const all = [await call(head('DELETE /v1/keys/k')), await call(head('GET /v1/watch'))]
+    const closed = close()
+    await turns()
+    commit()
+    await turns()
+    for (const caller of all) assert.deepEqual(caller.state, ['200', 'closed'])
+    await closed
+    assert.equal(clock().countTimers(), 0, 'a timer is left')
+  })
+
+  it('refuses new requests while it closes, and cuts those that take too long', async () => {
+    const stalled = await call(head('PUT /v1/keys/k', CHUNKED))
+    const late = await call('GET')
+    void close()
+    await turns()
+    await late.send(head(' /v1/ready'))
+    assert.match(late.received, /^HTTP\/1\.1 503 .*"STOPPING"/s)
+    await pass(CLOSE_GRACE_MS - 1)
+    assert.deepEqual(stalled.state, ['open'])
+    await pass(1)
+    assert.deepEqual(stalled.state, ['closed'])
+  })
+
+  it('sends a snapshot for as long as it moves, and ends it with STOPPING', async () => {
+    let parts = 0
+    control.daemon.snapshot = async function* () {
+      while (++parts < 5) {
+        yield { records: [{ key: utf8('k'), value: utf8('v') }] }
+        await pass(SNAPSHOT_PATIENCE_MS - 1)
+        if (parts === 3) void close()
+      }
+    }
+    await assert.rejects(control.client.snapshot().then(collect), { code: 'STOPPING' })
+    await close()
+    await turnsUntil('no timer was left', () => clock().countTimers() === 0)
+  })
+})

@@ -1,0 +1,104 @@
+/** The API description is complete enough to generate a client. `openapi.test.ts` checks that it is true. */
+import assert from 'node:assert/strict'
+import { openControl } from '../support/control.ts'
+
+interface Schema {
+  $ref?: string
+  type?: string
+  anyOf?: Schema[]
+  properties?: Record<string, Schema>
+  required?: string[]
+  additionalProperties?: boolean
+}
+interface Body {
+  content?: Record<string, { schema: Schema }>
+}
+interface Operation {
+  summary?: string
+  requestBody?: Body
+  responses: Record<string, Body>
+}
+interface Description {
+  paths: Record<string, Record<string, Operation>>
+  components: { schemas: Record<string, Schema> }
+}
+
+function isTyped({ content = {} }: Body): boolean {
+  const schemas = Object.values(content).map(({ schema }) => schema)
+  return (
+    schemas.length > 0 &&
+    schemas.every(({ $ref, type, anyOf }) => ($ref ?? type ?? anyOf) !== undefined)
+  )
+}
+
+describe('control: the API description', () => {
+  let description: Description
+  before(async () => {
+    const control = await openControl()
+    description = (await control.client.openapi().finally(control.close)) as unknown as Description
+  })
+
+  function requestsWith(holds: (operation: Operation) => boolean): string[] {
+    return Object.entries(description.paths).flatMap(([route, operations]) =>
+      Object.entries(operations)
+        .filter(([, one]) => holds(one))
+        .map(([method]) => `${method} ${route}`),
+    )
+  }
+
+  it('has a summary of every request', () => {
+    assert.deepEqual(
+      requestsWith(({ summary }) => summary === undefined),
+      [],
+    )
+  })
+
+  it('has the type of every answer and of every body', () => {
+    assert.deepEqual(
+      requestsWith(({ responses }) => !Object.values(responses).every(isTyped)),
+      [],
+    )
+    assert.deepEqual(requestsWith(({ requestBody }) => isTyped(requestBody ?? {})).sort(), [
+      'post /v1/allow',
+      'post /v1/batch',
+      'post /v1/peers',
+      'post /v1/removals',
+      'post /v1/repair',
+      'post /v1/write',
+      'put /v1/keys/{key}',
+    ])
+  })
+
+  it('has the errors of every request, except the one whose 503 is an answer', () => {
+    assert.deepEqual(
+      requestsWith(({ responses }) => !('4XX' in responses && '5XX' in responses)),
+      ['get /v1/ready'],
+    )
+  })
+
+  it('says which fields an object has, and which of them it always has', () => {
+    const {
+      properties = {},
+      required,
+      additionalProperties,
+    } = description.components.schemas['Change']!
+    const types = Object.entries(properties).map(
+      ([name, { type = 'choice' }]) => `${name}: ${type}`,
+    )
+    assert.deepEqual(
+      { types, required, additionalProperties },
+      {
+        types: [
+          'key: string',
+          'keyBase64: string',
+          'token: string',
+          'siblings: array',
+          'cursor: string',
+          'notice: choice',
+        ],
+        required: ['siblings'],
+        additionalProperties: false,
+      },
+    )
+  })
+})

@@ -1,0 +1,61 @@
+/** The lines of a batch, and the expiry times in them. */
+import assert from 'node:assert/strict'
+import { checkExpiry } from '../../src/control/expiry.ts'
+import { mutationJson, mutationsOfLines } from '../../src/control/mutation-json.ts'
+import { utf8 } from '../support/control.ts'
+import { steppedTime } from '../support/stepped-time.ts'
+
+const key = utf8('k')
+
+describe('control: the lines of a batch', () => {
+  it('may have blank lines between them, and no line feed at the end', () => {
+    const text = '\n{"op":"incr","key":"k","by":-5}\r\n \r\n{"op":"delete","key":"k"}'
+    assert.deepEqual(mutationsOfLines(utf8(text)), [
+      { op: 'incr', key, by: -5n },
+      { op: 'delete', key },
+    ])
+  })
+
+  for (const [text, message] of [
+    ['\n\n', 'there is no write in it'],
+    ['\n{"op":"delete"}', 'line 2: "key" or "keyBase64" is missing'],
+    ['\n\n\xff\n', 'line 3: not UTF-8; for bytes that are not text, use keyBase64'],
+  ] as const) {
+    it(`are refused with: ${message}`, () => {
+      assert.throws(() => mutationsOfLines(Buffer.from(text, 'latin1')), {
+        code: 'BAD_REQUEST',
+        message,
+      })
+    })
+  }
+
+  it('replace the values of a field if beside is false', () => {
+    const line = mutationJson({ op: 'hset', key, field: key, value: key, beside: false })
+    assert.equal(line, '{"op":"hset","key":"k","field":"k","value":"k"}')
+  })
+})
+
+describe('control: an expiry time', () => {
+  const clock = steppedTime()
+  const earliest = Date.UTC(2020, 0)
+  const unit = 'in the year 1970: it must be in milliseconds since 1970'
+
+  it('may be in the past, back to the year 2020', () => {
+    assert.equal(checkExpiry(earliest, 'end'), earliest)
+    assert.throws(() => checkExpiry(earliest - 1, 'end'), /in the year 2019/)
+  })
+
+  it('gets a proposal only if it makes sense as seconds', () => {
+    assert.throws(() => checkExpiry(earliest / 1000, 'end'), {
+      message: `end is 1577836800, ${unit}; if it is in seconds, write 1577836800000 (2020-01-01T00:00:00.000Z)`,
+    })
+    assert.throws(() => checkExpiry(30_000, 'end'), { message: `end is 30000, ${unit}` })
+  })
+
+  it('is not checked until the clock of the machine is set', () => {
+    clock().setSystemTime(earliest - 1)
+    assert.equal(checkExpiry(30_000, 'end'), 30_000)
+    clock().tick(1)
+    assert.throws(() => checkExpiry(30_000, 'end'), { code: 'BAD_REQUEST' })
+  })
+})

@@ -1,0 +1,213 @@
+/** The chunks of listings, exports and watches: what is in them, and how much is made at once. */
+import assert from 'node:assert/strict'
+import { stopping } from '../../src/control/context.ts'
+import { exportedLines, isLong } from '../../src/control/export-lines.ts'
+import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../src/control/limits.ts'
+import { partLines } from '../../src/control/parts.ts'
+import { scanned, watched, type Pages } from '../../src/control/streams.ts'
+import type { Daemon, EntryView, PartView } from '../../src/daemon-api.ts'
+import { collect, utf8 } from '../support/control.ts'
+import { entry, objectsOf, sibling, STAMP } from '../support/entry-views.ts'
+import { MapDaemon } from '../support/map-daemon.ts'
+import { steppedTime, turns } from '../support/stepped-time.ts'
+
+const STOPPED =
+  '{"error":{"code":"STOPPING","message":"the daemon is stopping; ask again when it is up"}}\n'
+const { signal } = new AbortController()
+const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
+const names = (count: number): string[] => Array.from({ length: count }, (_, n) => String(1000 + n))
+
+/** It aborts only if the code under test lets the event loop turn. */
+function stopsInNextTurn(): AbortSignal {
+  const stop = new AbortController()
+  setImmediate(() => stop.abort(stopping()))
+  return stop.signal
+}
+
+describe('control: the chunks of a listing', () => {
+  /** Each line has the key, and is as long as the value. `limits`: how many keys each step asked for. */
+  async function list(sizes: Record<string, number>, pages: Partial<Pages> = {}) {
+    const daemon = new MapDaemon()
+    for (const [key, size] of Object.entries(sizes)) await daemon.put(utf8(key), Buffer.alloc(size))
+    const scan = daemon.scan.bind(daemon)
+    const limits: number[] = []
+    daemon.scan = (options) => {
+      assert.ok(limits.push(options.limit) < 10, 'the listing does not end')
+      return scan(options)
+    }
+    const line = ({ key, siblings }: EntryView) => [
+      text(key).padEnd(siblings[0]!.value.length - 1, '.'),
+    ]
+    const chunks = await collect(scanned(daemon, { signal, line, ...pages }))
+    return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
+  }
+
+  it('have the keys of the prefix, after the given one', async () => {
+    const { chunks } = await list(
+      { a1: 0, a2: 0, a3: 0, b: 0 },
+      { prefix: utf8('a'), after: utf8('a1') },
+    )
+    assert.deepEqual(chunks, ['a2\na3\n'])
+  })
+
+  it('end when they are full, and the next step looks at twice as many keys as fitted', async () => {
+    assert.deepEqual(await list({ a: CHUNK_BYTES / 2, b: CHUNK_BYTES / 2, c: CHUNK_BYTES }), {
+      chunks: ['a\nb\n', 'c\n'],
+      limits: [SCAN_KEYS_MAX, 4, 2],
+    })
+  })
+
+  it('have a large key alone, and count it for the limit', async () => {
+    assert.deepEqual(await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, { limit: 4 }), {
+      chunks: ['a\n', 'b', '\n', 'c\n', 'd\n'],
+      limits: [4, 2, 1, 1],
+    })
+  })
+
+  it('have a key with a long line alone', async () => {
+    const { chunks } = await list({ a: 0, b: 0 }, { isLong: ({ key }) => text(key) === 'b' })
+    assert.deepEqual(chunks, ['a\n', 'b', '\n'])
+  })
+
+  it('leave time for other work, and end with the reason when the daemon stops', async () => {
+    const { chunks } = await list({ a: CHUNK_BYTES, b: 0 }, { signal: stopsInNextTurn() })
+    assert.deepEqual(chunks, ['a\n', STOPPED])
+  })
+})
+
+function withParts(parts: PartView[]): Daemon {
+  const daemon: Daemon = new MapDaemon()
+  let steps = 0
+  daemon.kinds.fields = daemon.kinds.members = (_key, { after = utf8(''), limit }) => {
+    assert.ok(++steps < 10, 'the listing does not end')
+    return parts.filter(({ name }) => Buffer.compare(name, after) > 0).slice(0, limit)
+  }
+  return daemon
+}
+
+const withMembers = (members: string[]): Daemon =>
+  withParts(members.map((name) => ({ name: utf8(name), siblings: [] })))
+
+describe('control: the chunks of a hash or a set', () => {
+  const chunksOf = (members: string[], stop = signal): Promise<string[]> =>
+    collect(partLines(withMembers(members), utf8('k'), { of: 'members', all: false, signal: stop }))
+  const linesOf = (members: string[]): string =>
+    members.map((member) => `{"member":"${member}"}\n`).join('')
+
+  it('have each member once, step by step', async () => {
+    const all = names(2 * SCAN_KEYS_MAX)
+    assert.deepEqual(
+      await chunksOf(all),
+      [all.slice(0, SCAN_KEYS_MAX), all.slice(SCAN_KEYS_MAX)].map(linesOf),
+    )
+  })
+
+  it('end when they are full', async () => {
+    const full = 'a'.repeat(CHUNK_BYTES - linesOf(['']).length)
+    assert.deepEqual(await chunksOf([full, 'b', 'c']), [[full], ['b', 'c']].map(linesOf))
+  })
+
+  it('leave time for other work, and end with the reason when the daemon stops', async () => {
+    const chunks = await chunksOf(names(SCAN_KEYS_MAX + 1), stopsInNextTurn())
+    assert.deepEqual(chunks, [linesOf(names(SCAN_KEYS_MAX)), STOPPED])
+  })
+})
+
+describe('control: the lines of an export', () => {
+  const exported = (daemon: Daemon, view: EntryView): unknown[] =>
+    objectsOf([...exportedLines(daemon, view)].join(''))
+  const set = (size: number): EntryView => entry('k', sibling('', { kind: 'set', size }))
+  const setLine = (size: number, members: string[]) => ({
+    key: 'k',
+    siblings: [{ kind: 'set', size, ...STAMP }],
+    members: members.map((member) => ({ member })),
+  })
+
+  it('have the shown value, and of the hidden ones only the strings', () => {
+    const view = entry(
+      'k',
+      sibling('5', { kind: 'counter' }),
+      sibling('', { kind: 'set', size: 1 }),
+      sibling('a'),
+    )
+    const siblings = [
+      { value: '5', kind: 'counter', ...STAMP },
+      { value: 'a', kind: 'register', ...STAMP },
+    ]
+    assert.deepEqual(exported(new MapDaemon(), view), [{ key: 'k', siblings }])
+  })
+
+  it('have the concurrent strings of a field, and the shown one last', () => {
+    const siblings = [sibling('new'), sibling('5', { kind: 'counter' }), sibling('old')]
+    const view = entry('k', sibling('', { kind: 'hash', size: 1 }))
+    const fields = [
+      { field: 'f', value: 'old' },
+      { field: 'f', value: 'new', beside: true },
+    ]
+    assert.deepEqual(exported(withParts([{ name: utf8('f'), siblings }]), view), [
+      { key: 'k', siblings: [{ kind: 'hash', size: 1, ...STAMP }], fields },
+    ])
+  })
+
+  it('have each member once, also if that takes several steps', () => {
+    const all = names(SCAN_KEYS_MAX + 1)
+    assert.deepEqual(exported(withMembers(all), set(all.length)), [setLine(all.length, all)])
+  })
+
+  it('continue in the next line when a chunk is full', () => {
+    const full = (letter: string): string => letter.repeat(CHUNK_BYTES - '{"member":""}'.length)
+    assert.deepEqual(exported(withMembers([full('a'), full('b')]), set(2)), [
+      setLine(2, [full('a')]),
+      { ...setLine(2, [full('b')]), continued: true },
+    ])
+  })
+
+  it('are made piece by piece for a key with more than eight parts', () => {
+    assert.deepEqual([entry('k', sibling('a')), set(8), set(9)].filter(isLong), [set(9)])
+  })
+})
+
+describe('control: the lines of a watch', () => {
+  const clock = steppedTime()
+  const options = { prefix: utf8(''), signal, heartbeatMs: 1000 }
+
+  it('are a heartbeat after each silence, each change at once, and the reason of the end', async () => {
+    const daemon = new MapDaemon()
+    await daemon.put(utf8('k'), utf8('v'))
+    const stop = new AbortController()
+    const sent: string[] = []
+    const reading = (async () => {
+      for await (const piece of watched(daemon, { ...options, signal: stop.signal })) {
+        assert.ok(sent.push(piece) < 10, 'it sends without a pause')
+      }
+    })()
+    const sentIn = async (ms: number): Promise<string> => {
+      await clock().tickAsync(ms)
+      return sent.splice(0).join('')
+    }
+    assert.deepEqual([await sentIn(0), await sentIn(999), await sentIn(1)], ['\n', '', '\n'])
+    await daemon.delete(utf8('k'))
+    assert.equal(await sentIn(0), '{"key":"k","siblings":[]}\n')
+    stop.abort(stopping())
+    assert.equal(await sentIn(0), STOPPED)
+    await reading
+    assert.equal(clock().countTimers(), 0, 'a timer is left')
+  })
+
+  it('end the watch of the daemon when their reader leaves', async () => {
+    const daemon = new MapDaemon()
+    let isOpen = true
+    daemon.watch = async function* () {
+      try {
+        yield { key: utf8('k') }
+      } finally {
+        await turns(1)
+        isOpen = false
+      }
+    }
+    const lines = watched(daemon, options)
+    await lines.next()
+    await lines.return(undefined)
+    assert.ok(!isOpen, 'the watch is still open')
+  })
+})
