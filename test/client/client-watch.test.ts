@@ -1,9 +1,14 @@
 /** What the small client reports of a watch. */
 import assert from 'node:assert/strict'
+import { addAbortSignal, PassThrough } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
+import { Client, type WatchOptions } from '../../src/client/client.ts'
 import { keyChanges } from '../../src/client/watch.ts'
-import type { ControlClient, FollowEvent } from '../../src/control/client.ts'
+import type { ControlClient, FollowEvent, FollowOptions } from '../../src/control/client.ts'
+import { HearsayError } from '../../src/errors.ts'
 import { utf8 } from '../support/control.ts'
+import * as view from '../support/entry-views.ts'
+import { steppedTime, turns } from '../support/stepped-time.ts'
 
 describe('the watch of the small client', () => {
   it('reports a change that is made while the existing keys are listed', async () => {
@@ -59,5 +64,102 @@ describe('the watch of the small client', () => {
       break
     }
     assert.deepEqual(asked, ['b'])
+  })
+})
+
+/** `a=1` is a value, `-a` a delete, and any other word a notice. */
+function eventOf(word: string): object {
+  if (word.startsWith('-')) return { key: utf8(word.slice(1)) }
+  const [key = '', value] = word.split('=')
+  if (value === undefined) return { key: utf8(''), notice: word }
+  return { key: utf8(key), entry: view.entry(key, view.sibling(value)) }
+}
+
+/** A program that watches, and a daemon whose answers the test gives. */
+function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
+  const events = new PassThrough({ objectMode: true })
+  const daemon = {
+    follow: async (_prefix: Uint8Array, { signal }: FollowOptions) =>
+      addAbortSignal(signal!, events),
+    ready: async () => ({ ready: true }),
+    get: async (_key: Uint8Array) => ({ found: false }),
+  }
+  const map = new Client(daemon as unknown as ControlClient, { socket: '', patienceMs: 0 })
+  const seen: string[] = []
+  const read = async (): Promise<void> => {
+    for await (const { key, value } of map.watch('', options)) {
+      if (value === 'leave') break
+      seen.push(value === undefined ? `-${key}` : `${key}=${value}`)
+    }
+  }
+  read().then(
+    () => seen.push('end'),
+    (error: Error) => seen.push(error.message),
+  )
+  /** Returns what the program has seen since the last call. */
+  async function send(words = ''): Promise<string> {
+    for (const word of words.split(' ').filter(Boolean)) events.write(eventOf(word))
+    await turns()
+    return seen.splice(0).join(' ')
+  }
+  return { daemon, events, send }
+}
+
+describe('a program that watches with the small client', () => {
+  const clock = steppedTime()
+  const away = (): Promise<never> => Promise.reject(new HearsayError('NO_DAEMON', 'away'))
+
+  for (const [title, sent, seen] of [
+    ['sees a delete only of a key that it knows', 'a=1 caught-up -b -a -a', 'a=1 -a'],
+    ['loses no key in an ordinary restart', 'a=1 caught-up waiting caught-up', 'a=1'],
+    ['sees which keys another map lacks', 'a=1 b=1 caught-up anew b=2 caught-up', 'a=1 b=1 b=2 -a'],
+    ['loses no key if the listing of another map breaks off', 'a=1 caught-up anew waiting', 'a=1'],
+  ] as const) {
+    it(title, async () => assert.equal(await watching().send(`anew ${sent}`), seen))
+  }
+
+  it('can leave out the keys that were there, but not those of a later map', async () => {
+    const { send } = watching({ changesOnly: true })
+    assert.equal(await send('anew a=1 caught-up anew a=2'), 'a=2')
+  })
+
+  it('sees a key as deleted only when the daemon has the whole map, and lacks the key', async () => {
+    const { daemon, send } = watching()
+    const asked: string[] = []
+    daemon.get = async (key) => {
+      asked.push(Buffer.from(key).toString())
+      return { found: asked.at(-1) === 'arriving' }
+    }
+    await send('anew early=1 late=1 copied=1 arriving=1 gone=1 caught-up')
+    daemon.ready = away
+    assert.equal(await send('anew -early caught-up'), '-early')
+    daemon.ready = async () => ({ ready: false })
+    clock().tick(500)
+    assert.equal(await send('-late copied=2'), '-late copied=2')
+    daemon.ready = async () => ({ ready: true })
+    clock().tick(500)
+    assert.equal(await send(), '-gone')
+    assert.equal(await send('caught-up'), '')
+    assert.deepEqual(asked, ['arriving', 'gone'])
+  })
+
+  it('leaves no request and no timer behind when it leaves the loop', async () => {
+    const { daemon, events, send } = watching()
+    daemon.ready = away
+    await send('a=1 anew caught-up')
+    assert.equal(await send('b=leave'), 'end')
+    assert.deepEqual(
+      { open: !events.destroyed, timers: clock().countTimers() },
+      { open: false, timers: 0 },
+    )
+  })
+
+  it('gets the error that ends the watch, but none for its own signal', async () => {
+    const stop = new AbortController()
+    const [failed, stopped] = [watching(), watching({ signal: stop.signal })]
+    await turns()
+    failed.events.destroy(new Error('broken'))
+    stop.abort()
+    assert.deepEqual([await failed.send(), await stopped.send()], ['broken', 'end'])
   })
 })

@@ -1,0 +1,59 @@
+/** How long the small client waits for a daemon that is away, and which calls it repeats. */
+import assert from 'node:assert/strict'
+import { connect } from '../../src/client/index.ts'
+import { lasting, lastingRead } from '../../src/client/restarts.ts'
+import { HearsayError } from '../../src/errors.ts'
+import { ScriptedSocket } from '../support/scripted-socket.ts'
+import { START, steppedTime } from '../support/stepped-time.ts'
+
+describe('the small client, while its daemon is away,', () => {
+  const clock = steppedTime()
+
+  for (const [what, call, code, times] of [
+    ['a write', lasting, 'NO_DAEMON', [0, 100, 200]],
+    ['a write', lasting, 'STOPPING', [0, 100, 200]],
+    ['a write', lasting, 'DAEMON_FAILED', [0]],
+    ['a read', lastingRead, 'DAEMON_FAILED', [0, 100, 200]],
+    ['a read', lastingRead, 'TOO_STALE', [0]],
+  ] as const) {
+    it(`${times.length > 1 ? 'repeats' : 'does not repeat'} ${what} after ${code}`, async () => {
+      const asked: number[] = []
+      const ask = (): never => {
+        assert.ok(asked.push(Date.now() - START) < 10, 'it does not give up')
+        throw new HearsayError(code, 'no')
+      }
+      await Promise.all([assert.rejects(call(200, ask), { code }), clock().runAllAsync()])
+      assert.deepEqual(asked, times)
+    })
+  }
+})
+
+describe('connect of the small client', () => {
+  const daemon = new ScriptedSocket()
+  const stopping = { code: 'STOPPING', message: 'later' }
+  const refuse = <T>(call: Promise<T>): Promise<T> =>
+    daemon.answer(call, JSON.stringify(stopping), 503)
+
+  it('says what to do if there is no socket', async () => {
+    const socket = `${daemon.socketPath}.none`
+    const message = `no daemon: there is no socket ${socket}. Start hearsayd, or name its socket: connect({ socket }) or HEARSAY_SOCKET`
+    await assert.rejects(connect({ socket }), { code: 'NO_DAEMON', message })
+    await assert.rejects(connect({ socket: '' }), {
+      code: 'BAD_ARGUMENT',
+      message: /^socket: the path is empty/,
+    })
+  })
+
+  it('waits for a daemon only if the program asks for it', async () => {
+    const socket = daemon.socketPath
+    await assert.rejects(refuse(connect({ socket })), stopping)
+    const patient = connect({ socket, patienceMs: 60_000 })
+    await refuse(Promise.resolve())
+    assert.equal((await daemon.answer(patient, '{}')).socket, socket)
+  })
+
+  it('gives its patience to later calls', async () => {
+    const map = await daemon.answer(connect({ socket: daemon.socketPath, patienceMs: 0 }), '{}')
+    await assert.rejects(refuse(map.get('k')), stopping)
+  })
+})
