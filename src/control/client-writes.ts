@@ -75,9 +75,9 @@ class LineSender {
   /** False if the caller should wait for `drained`. */
   add(line: string): boolean {
     this.#gathered += line
-    if (this.#gathered.length >= CHUNK_BYTES) return this.#flush()
-    this.#timer ??= setImmediate(() => this.#flush())
-    return true
+    if (this.#gathered.length >= CHUNK_BYTES) this.#flush()
+    else this.#timer ??= setImmediate(() => this.#flush())
+    return !this.#sent.writableNeedDrain
   }
 
   end(): void {
@@ -97,12 +97,12 @@ class LineSender {
     })
   }
 
-  #flush(): boolean {
+  #flush(): void {
     clearImmediate(this.#timer)
     this.#timer = undefined
     const text = this.#gathered
     this.#gathered = ''
-    return text === '' || this.#sent.destroyed || this.#sent.write(text)
+    if (text !== '' && !this.#sent.destroyed) this.#sent.write(text)
   }
 }
 

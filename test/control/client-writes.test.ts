@@ -84,6 +84,24 @@ describe('control: a client that streams writes', () => {
     }
   })
 
+  it('stops taking mutations also from a source that gives them one by one', async () => {
+    const { state, mutations } = source()
+    async function* oneByOne(): AsyncGenerator<Operation> {
+      for (const mutation of mutations) {
+        yield mutation
+        await turns(1)
+      }
+    }
+    const answers = collect(daemon.client.write(oneByOne()))
+    const { request, response } = await accept()
+    await turns(2 * MANY)
+    const { taken } = state
+    await text(request)
+    response.end()
+    await answers
+    assert.ok(taken < MANY, 'it took all mutations while the daemon read none')
+  })
+
   it('closes its source when the connection breaks', async () => {
     const { state, mutations } = source()
     const broken = assert.rejects(collect(daemon.client.write(mutations)), {
