@@ -77,7 +77,10 @@ export function send(socketPath: string, call: Call, kept?: Agent): Sent {
   signal?.addEventListener('abort', abort)
   sent.once('close', () => signal?.removeEventListener('abort', abort))
   const { timeoutMs } = call
-  sent.setTimeout(timeoutMs, () => sent.destroy(timedOut(socketPath, timeoutMs)))
+  // The reader of an answer that has begun does not get the errors of the request.
+  let awaited: ClientRequest | IncomingMessage = sent
+  sent.once('response', (message) => (awaited = message))
+  sent.setTimeout(timeoutMs, () => awaited.destroy(timedOut(socketPath, timeoutMs)))
   if (call.stream === true) sent.once('response', () => sent.setTimeout(0))
   const answered = new Promise<Answer>((resolve, reject) => {
     // Stays until the request ends: a request body may fail after the answer has begun.

@@ -133,6 +133,14 @@ describe('control: a client', () => {
     await turnsUntil('the client disconnected', () => response.destroyed)
   })
 
+  it('reports a timeout also if the answer stops in the middle', async () => {
+    const client = new ControlClient({ socketPath: daemon.socketPath, timeoutMs: 100 })
+    const refused = assert.rejects(client.id(), { code: 'TIMEOUT', message: /within 0\.1 s/ })
+    const { response } = await daemon.next()
+    response.write('{')
+    await refused
+  })
+
   it('does not repeat a read that broke on a new connection', async () => {
     const refused = assert.rejects(daemon.client.id(), /closed the connection/)
     const { response } = await daemon.next()
