@@ -20,9 +20,20 @@ export type Write =
 
 const FIELDS = new Set(['op', 'key', 'value', 'field', 'member', 'by', 'ttlMs'])
 
-/** Throws BAD_REQUEST for a misspelt name: a value would be kept for ever that was meant to expire. */
+/** Throws BAD_REQUEST for a misspelt or misplaced name: a value would be kept for ever that was meant to expire. */
 export function operationOf(write: Write): Operation {
   refuseUnknownFields(write, FIELDS)
+  const operation = translated(write)
+  for (const [name, value] of Object.entries<unknown>(write)) {
+    const isExpiry = name === 'ttlMs'
+    if (value === undefined || (isExpiry ? 'expiresAt' : name) in operation) continue
+    const hint = isExpiry ? ": add a write with op 'expire' to the batch" : ''
+    throw new HearsayError('BAD_REQUEST', `${write.op} does not take ${name}${hint}`)
+  }
+  return operation
+}
+
+function translated(write: Write): Operation {
   const { op } = write
   const key = bytesOfKey(write.key)
   switch (op) {

@@ -13,6 +13,7 @@ const TAKEN: [Write, object][] = [
     { value, expiresAt: START + 1 },
   ],
   [{ op: 'expire', key: 'k', ttlMs: 500 }, { expiresAt: START + 500 }],
+  [{ op: 'delete', key: 'k', value: undefined } as Write, {}],
   [{ op: 'incr', key: 'k' }, { by: 1n }],
   [
     { op: 'hincr', key: 'k', field: 'v', by: 2n ** 60n },
@@ -26,6 +27,10 @@ const REFUSED: [object, object][] = [
   [{ op: 'expire', ttlMs: 1.5 }, bad(/^ttlMs must be a whole number/)],
   [{ op: 'incr', by: 2 ** 53 }, bad(/^by must be a whole number/)],
   [{ op: 'put', value: 'v', ttl: 5 }, bad(/did you mean "ttlMs"/)],
+  [{ op: 'incr', ttlMs: 5 }, bad(/^incr does not take ttlMs: add .*'expire'/)],
+  [{ op: 'hset', field: 'f', value: 'v', ttlMs: 5 }, bad(/^hset does not take ttlMs/)],
+  [{ op: 'incr', value: 5 }, bad(/^incr does not take value$/)],
+  [{ op: 'delete', field: 'f' }, bad(/^delete does not take field$/)],
   [{ op: 'sadd', member: '🌍'.slice(1) }, bad(/^the member has half a surrogate pair/)],
   [
     { op: 'put', value: {} },
