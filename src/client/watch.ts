@@ -45,7 +45,10 @@ export async function* keyChanges(
       if (got === 'complete') {
         completed = undefined
         for (const key of keys.takeMissing()) {
-          const { found } = await lastingRead(Infinity, () => control.get(key))
+          const { found } = await lastingRead(Infinity, () => {
+            signal.throwIfAborted()
+            return control.get(key)
+          })
           // If the key has arrived in the meantime, the watch reports it.
           if (!found && keys.remove(key)) yield { key, isFirst: false }
         }

@@ -162,4 +162,14 @@ describe('a program that watches with the small client', () => {
     stop.abort()
     assert.deepEqual([await failed.send(), await stopped.send()], ['broken', 'end'])
   })
+
+  it('ends with its signal also while it asks a daemon that is away for a key', async () => {
+    const stop = new AbortController()
+    const { daemon, send } = watching({ signal: stop.signal })
+    daemon.get = away
+    await send('a=1 anew caught-up')
+    stop.abort()
+    clock().tick(100)
+    assert.equal(await send(), 'end')
+  })
 })
