@@ -109,7 +109,7 @@ describe('control: the server', () => {
     for (let count = 0; count < large; count++) await call(head('PUT /v1/keys/k', CHUNKED))
     assert.equal(await status('PUT /v1/keys/k', 1), '200')
     assert.equal(await status('PUT /v1/keys/k', VALUE_BYTES_MAX + 1), '413')
-    for (const request of ['PUT /v1/keys/k', 'POST /v1/batch']) {
+    for (const request of ['PUT /v1/keys/k', 'DELETE /v1/keys/k', 'POST /v1/batch']) {
       assert.equal(await status(request, VALUE_BYTES_MAX), '503', request)
     }
     await callers[0]!.send('v')

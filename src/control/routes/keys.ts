@@ -310,6 +310,9 @@ function writeRoutes(app: FastifyInstance, context: ControlContext): void {
   app.delete<{ Querystring: WaitQuery }>(
     KEY_ROUTE,
     {
+      // A body has no meaning here, but the framework reads it.
+      onRequest: (request, reply, done) =>
+        done(reserveBody(context, request, reply, VALUE_BYTES_MAX)),
       schema: {
         summary: 'Deletes a key; the answer has no dot when there was nothing to delete',
         params: key,
