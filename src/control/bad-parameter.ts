@@ -9,6 +9,8 @@ import { queryBytes } from './percent.ts'
 
 const FOUND_CHARACTERS_MAX = 60
 
+type Part = 'querystring' | 'params' | 'body'
+
 interface Fault {
   keyword: string
   instancePath: string
@@ -20,6 +22,7 @@ interface Schema {
   type?: string
   minimum?: number
   maximum?: number
+  const?: boolean
   enum?: unknown[]
   properties?: Record<string, Schema>
 }
@@ -28,22 +31,22 @@ interface Schema {
 export function badParameter(error: unknown, request: FastifyRequest): HearsayError | undefined {
   const { validation, validationContext: part } = error as {
     validation?: Fault[]
-    validationContext: 'querystring' | 'body'
+    validationContext: Part
   }
   const [fault] = validation ?? []
   if (fault === undefined) return undefined
   const schema = request.routeOptions.schema?.[part] as Schema | undefined
   const known = schema?.properties ?? {}
-  const kind = part === 'querystring' ? 'parameter' : 'field'
-  return new HearsayError('BAD_REQUEST', messageOf(fault, known, kind, request), { cause: error })
+  return new HearsayError('BAD_REQUEST', messageOf(fault, known, part, request), { cause: error })
 }
 
 function messageOf(
   { keyword, instancePath, params, message }: Fault,
   known: Record<string, Schema>,
-  kind: string,
+  part: Part,
   request: FastifyRequest,
 ): string {
+  const kind = part === 'body' ? 'field' : 'parameter'
   if (keyword === 'additionalProperties') {
     const name = String(params['additionalProperty'])
     const meant = nearest(name, Object.keys(known))
@@ -58,15 +61,23 @@ function messageOf(
     const fields = Object.keys(known).join(', ')
     return `the body must be a JSON object; its fields are ${fields}`
   }
-  if (kind === 'parameter' && Array.isArray((request.query as Record<string, unknown>)[name])) {
+  if (part === 'querystring' && Array.isArray((request.query as Record<string, unknown>)[name])) {
     return `${name} is given more than once; give it once`
   }
-  const found = kind === 'parameter' ? foundIn(request, name) : fieldOf(request, name)
+  const found = part === 'querystring' ? foundIn(request, name) : fieldOf(request[part], name)
   return `${name}: expected ${expectedBy(property) ?? message}, found ${found === '' ? 'nothing' : found}`
 }
 
-function expectedBy({ type, minimum, maximum, enum: words }: Schema): string | undefined {
+function expectedBy({
+  type,
+  minimum,
+  maximum,
+  enum: words,
+  const: only,
+}: Schema): string | undefined {
   if (words !== undefined) return `one of ${words.join(', ')}`
+  if (only !== undefined) return String(only)
+  if (type === 'array') return 'a list of texts that are not empty'
   if (type === 'boolean') return 'true or false'
   if (type === 'string') return 'one text'
   if (type !== 'integer') return undefined
@@ -79,8 +90,8 @@ function foundIn(request: FastifyRequest, name: string): string {
 }
 
 /** A body that is checked against a schema never has a secret. */
-function fieldOf(request: FastifyRequest, name: string): string {
-  const value = (request.body as Record<string, unknown>)[name]
+function fieldOf(fields: unknown, name: string): string {
+  const value = (fields as Record<string, unknown>)[name]
   return shortened(typeof value === 'string' ? value : JSON.stringify(value))
 }
 
