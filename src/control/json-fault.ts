@@ -111,9 +111,8 @@ function endOfString(text: string, from: number): number | { fault: number | und
     if (code < 0x20) return { fault: at }
     if (code !== 0x5c) continue
     const escape = text.slice(at + 1, at + 6)
-    if (escape.length < 5 && at + 6 > text.length && !/^["\\/bfnrt]/.test(escape)) {
-      return { fault: undefined }
-    }
+    // The text ends within the escape.
+    if (/^(?:u[0-9a-fA-F]{0,3})?$/.test(escape)) return { fault: undefined }
     if (!/^(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/.test(escape)) return { fault: at }
     at += escape.startsWith('u') ? 5 : 1
   }

@@ -74,6 +74,7 @@ export function mutationsOfLines(text: Uint8Array): Operation[] {
   const found: Operation[] = []
   for (const { number, text: line, fault } of [...splitter.push(bytes), ...splitter.end()]) {
     try {
+      if (fault === 'too-long') throw bad(`longer than ${LINE_BYTES_MAX} bytes`)
       if (fault !== undefined) throw bad('not UTF-8; for bytes that are not text, use keyBase64')
       if (line.trim() !== '') found.push(mutationOfJson(line))
     } catch (error) {
@@ -130,7 +131,7 @@ const OTHER_NAMES: Record<string, Op> = { set: 'put', del: 'delete', remove: 'de
 function unknownOp(op: unknown): Error {
   const known = Object.keys(FIELDS)
   const text = typeof op === 'string' ? op.toLowerCase() : ''
-  const meant = OTHER_NAMES[text] ?? nearest(text, known)
+  const meant = Object.hasOwn(OTHER_NAMES, text) ? OTHER_NAMES[text] : nearest(text, known)
   const proposal = meant === undefined ? '' : `; did you mean "${meant}"?`
   return bad(`"op" must be one of ${known.join(', ')}${proposal}`)
 }

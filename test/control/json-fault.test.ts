@@ -10,6 +10,7 @@ const REASONS: [text: string, reason: string][] = [
   ['["a\\', EARLY],
   ['["a\\u00e', EARLY],
   ['["a\\n', EARLY],
+  ['["C:\\x"]', 'an unexpected character at column 5'],
   ['hunter2', 'an unexpected character at column 1'],
   ['{"a":1,}', 'an unexpected } at column 8'],
   ['{"a":}', 'an unexpected } at column 6'],

@@ -1,6 +1,7 @@
 /** The lines of a batch, and the expiry times in them. */
 import assert from 'node:assert/strict'
 import { checkExpiry } from '../../src/control/expiry.ts'
+import { LINE_BYTES_MAX } from '../../src/control/limits.ts'
 import { mutationJson, mutationsOfLines } from '../../src/control/mutation-json.ts'
 import { utf8 } from '../support/control.ts'
 import { steppedTime } from '../support/stepped-time.ts'
@@ -28,6 +29,15 @@ describe('control: the lines of a batch', () => {
       })
     })
   }
+
+  it('are refused for their length if they are too long', () => {
+    const message = `line 1: longer than ${LINE_BYTES_MAX} bytes`
+    assert.throws(() => mutationsOfLines(Buffer.alloc(LINE_BYTES_MAX + 1)), { message })
+  })
+
+  it('get no proposal for an op that is like none', () => {
+    assert.throws(() => mutationsOfLines(utf8('{"op":"constructor"}')), /must be one of [a-z, ]+$/)
+  })
 
   it('replace the values of a field if beside is false', () => {
     const line = mutationJson({ op: 'hset', key, field: key, value: key, beside: false })
