@@ -120,7 +120,7 @@ describe('a program that watches with the small client', () => {
 
   it('can leave out the keys that were there, but not those of a later map', async () => {
     const { send } = watching({ changesOnly: true })
-    assert.equal(await send('anew a=1 caught-up anew a=2'), 'a=2')
+    assert.equal(await send('anew a=1 b=1 caught-up anew a=2 caught-up'), 'a=2 -b')
   })
 
   it('sees a key as deleted only when the daemon has the whole map, and lacks the key', async () => {

@@ -5,6 +5,7 @@ import {
   BODY_STALL_MS,
   CLOSE_GRACE_MS,
   INPUT_BYTES_RESERVED_MAX,
+  REQUESTS_MAX,
   SNAPSHOT_PATIENCE_MS,
   VALUE_BYTES_MAX,
 } from '../../src/control/limits.ts'
@@ -114,6 +115,18 @@ describe('control: the server', () => {
     }
     await callers[0]!.send('v')
     assert.equal(await status('PUT /v1/keys/k', VALUE_BYTES_MAX), 'open')
+  })
+
+  it('takes requests up to its limit, and again when they are answered', async () => {
+    const commit = control.daemon.holdCommits()
+    const ready = async (): Promise<number> => (await control.raw('GET', '/v1/ready')).status
+    const many = await call(head('DELETE /v1/keys/k').repeat(REQUESTS_MAX - 1))
+    assert.equal(await ready(), 200, 'the last request within the limit')
+    await many.send(head('DELETE /v1/keys/k'))
+    assert.equal(await ready(), 503, 'the first request above the limit')
+    commit()
+    await turnsUntil('all were answered', () => many.state.length > REQUESTS_MAX)
+    assert.equal(await ready(), 200, 'a request after them')
   })
 
   it('keeps a connection after a body that is too large', async () => {

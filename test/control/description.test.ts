@@ -35,7 +35,9 @@ describe('control: the API description', () => {
   let description: Description
   before(async () => {
     const control = await openControl()
-    description = (await control.client.openapi().finally(control.close)) as unknown as Description
+    description = (await control.client
+      .openapi()
+      .finally(() => control.close())) as unknown as Description
   })
 
   function requestsWith(holds: (operation: Operation) => boolean): string[] {

@@ -20,7 +20,10 @@ describe('exported bytes', () => {
         }
         let got = ''
         const read = async (): Promise<void> => {
-          for await (const chunk of exportedBytes(chunks())) got += chunk.toString()
+          for await (const chunk of exportedBytes(chunks())) {
+            assert.ok(chunk.length > 0, 'an empty chunk')
+            got += chunk.toString()
+          }
         }
         if (fails) await assert.rejects(read, { code: 'STOPPING', message: 'the daemon stops' })
         else await read()

@@ -102,6 +102,10 @@ describe('a watch that follows', () => {
     await assert.rejects(readUntil('-', await follow(both, {})), ended)
   })
 
+  it('does not drop a cursor that the daemon refuses', async () => {
+    await assert.rejects(follow(daemons(unknown, []).watch, { after: 'C' }), unknown)
+  })
+
   it('ends its request when the reader leaves', async () => {
     const { watch } = daemons(unknown, [change('a')])
     let request: AbortSignal | undefined

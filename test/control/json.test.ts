@@ -306,4 +306,12 @@ describe('control: lines', () => {
     splitter.push(Buffer.from('a\n\xff\n\n', 'latin1'))
     assert.deepEqual(splitter.push(Buffer.from('b\n')), [{ number: 4, text: 'b' }])
   })
+
+  it('that are dropped need no more memory', () => {
+    const splitter = new LineSplitter(10)
+    splitter.push(Buffer.from('abc'))
+    splitter.drop()
+    assert.equal(splitter.carriedBytes, 0)
+    assert.deepEqual(splitter.end(), [{ number: 1, text: '', fault: 'dropped' }])
+  })
 })

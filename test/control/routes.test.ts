@@ -39,6 +39,9 @@ const REFUSED: [request: string, status: number, message: string | RegExp][] = [
   ['GET /v1/%6beyz/k', 404, `there is no /v1/%6beyz/k; ${ALL}`],
   ['GET /v1/status/more', 404, `there is no /v1/status/more; ${ALL}`],
   ['GET /v1/peers/far', 405, '/v1/peers/far does not accept GET; it accepts DELETE'],
+  ['POST /v1/keys/k', 405, '/v1/keys/k does not accept POST; it accepts GET, HEAD, PUT, DELETE'],
+  ['GET /v1/watch?prefx=%', 400, 'unknown parameter prefx; did you mean prefix?'],
+  ['GET /v1/keys?limt=1', 400, 'unknown parameter limt; did you mean limit?'],
   ['PUT /v1/status', 405, '/v1/status does not accept PUT; it accepts GET'],
 ]
 
@@ -226,5 +229,13 @@ describe('control: routes', () => {
     const hour = { ...daemon.lastHour(), more: 1 }
     daemon.lastHour = () => hour
     assert.deepEqual(await lines('GET /v1/last-hour'), [hour])
+  })
+
+  it('pass on the records of a snapshot unchanged, and then its manifest', async () => {
+    const parts = await collect(daemon.snapshot())
+    daemon.snapshot = async function* () {
+      yield* parts
+    }
+    assert.deepEqual(await collect(await control.client.snapshot()), parts)
   })
 })
