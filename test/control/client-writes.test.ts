@@ -133,9 +133,7 @@ describe('control: a client that streams writes', () => {
       const failed = assert.rejects(collect(daemon.client.write(mutations)), error)
       const { response } = await accept()
       if (when === 'after') response.end()
-      await turns()
-      mutations.destroy(error)
-      await failed
+      await Promise.all([failed, turns().then(() => mutations.destroy(error))])
     })
   }
 })

@@ -35,9 +35,11 @@ describe('control: the API description', () => {
   let description: Description
   before(async () => {
     const control = await openControl()
-    description = (await control.client
-      .openapi()
-      .finally(() => control.close())) as unknown as Description
+    try {
+      description = (await control.client.openapi()) as unknown as Description
+    } finally {
+      await control.close()
+    }
   })
 
   function requestsWith(holds: (operation: Operation) => boolean): string[] {

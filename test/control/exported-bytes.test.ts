@@ -1,8 +1,10 @@
 /** The bytes of an export, however they are cut, and the failure that may be its last line. */
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import * as fc from 'fast-check'
 
 import { exportedBytes } from '../../src/control/exported-bytes.ts'
+import { collect, utf8 } from '../support/control.ts'
 
 describe('exported bytes', () => {
   const lines = fc.array(fc.constantFrom('{"key":"a"}\n', '{"key":"{\\"error\\":"}\n', '{"e\n'), {
@@ -31,5 +33,11 @@ describe('exported bytes', () => {
       }),
       { seed: 26, numRuns: 300 },
     )
+  })
+
+  it('are passed on before their line has ended', async () => {
+    const pieces = ['{"key":"a', 'b', 'c"}\n']
+    const given = await collect(exportedBytes(Readable.from(pieces.map(utf8))))
+    assert.deepEqual(given.map(String), pieces)
   })
 })
