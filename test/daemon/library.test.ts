@@ -1,41 +1,20 @@
 /** The public library, as a program that embeds a daemon uses it. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
-import pino from 'pino'
 
-import { createDaemon, defaultConfig, HearsayError } from '../../src/index.ts'
-import type { Daemon, DaemonConfig, Operation, ScanOptions, SnapshotPart } from '../../src/index.ts'
+import { defaultConfig, HearsayError } from '../../src/index.ts'
+import type { Operation, ScanOptions, SnapshotPart } from '../../src/index.ts'
 import { until } from '../support/daemons.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value)
 
 describe('the library', () => {
-  let dir: string
-  const daemons: Daemon[] = []
-
-  beforeEach(() => (dir = mkdtempSync(path.join(tmpdir(), 'hearsay-library-'))))
-
-  afterEach(async () => {
-    for (const daemon of daemons.splice(0)) await daemon.stop()
-    rmSync(dir, { recursive: true, force: true })
-  })
-
-  async function start(
-    name: string,
-    bootstrap: string[] = [],
-    settings: Partial<DaemonConfig> = {},
-  ): Promise<Daemon> {
-    const config = { ...defaultConfig(path.join(dir, name)), name, bootstrap, ...settings }
-    const daemon = await createDaemon(config, { log: pino({ level: 'silent' }) })
-    daemons.push(daemon)
-    return daemon
-  }
+  const daemons = new EmbeddedDaemons()
+  afterEach(() => daemons.end())
 
   it('writes, reads, scans and deletes', async () => {
-    const daemon = await start('a')
+    const daemon = await daemons.start('a')
     await daemon.put(bytes('b'), bytes('2'))
     const written = await daemon.put(bytes('a'), bytes('1'))
     assert.equal(written.superseded, 0)
@@ -56,23 +35,27 @@ describe('the library', () => {
   })
 
   it('needs no logger', async () => {
-    const daemon = await createDaemon(defaultConfig(path.join(dir, 'quiet')))
-    daemons.push(daemon)
+    const daemon = await daemons.start('quiet', {}, {})
     await daemon.put(bytes('a'), bytes('1'))
     assert.equal(text(daemon.get(bytes('a'))?.siblings[0]?.value), '1')
   })
 
   it('takes addresses as people write them', async () => {
-    const [first, other] = [await start('a'), await start('b', ['127.0.0.1:1', 'localhost:2'])]
+    const [first, other] = [
+      await daemons.start('a'),
+      await daemons.start('b', { bootstrap: ['127.0.0.1:1', 'localhost:2'] }),
+    ]
     const { bootstrap } = await other.status()
     assert.deepEqual(bootstrap, ['/ip4/127.0.0.1/tcp/1', '/ip4/127.0.0.1/tcp/2'])
     const port = /tcp\/(\d+)/.exec((await first.status()).addresses[0]!)?.[1]
     assert.equal(await other.connect(`127.0.0.1:${port}`), (await first.status()).peerId)
-    await assert.rejects(start('c', ['nowhere:99999']), { code: 'BAD_ADDRESS' })
+    await assert.rejects(daemons.start('c', { bootstrap: ['nowhere:99999'] }), {
+      code: 'BAD_ADDRESS',
+    })
   })
 
   it('keeps what a token did not see as a sibling', async () => {
-    const daemon = await start('a')
+    const daemon = await daemons.start('a')
     const first = await daemon.put(bytes('k'), bytes('1'))
     await daemon.put(bytes('k'), bytes('2'), { token: first.token })
     await daemon.put(bytes('k'), bytes('3'), { token: first.token })
@@ -85,7 +68,7 @@ describe('the library', () => {
   })
 
   it('refuses a batch whole', async () => {
-    const daemon = await start('a')
+    const daemon = await daemons.start('a')
     const good = { op: 'put' as const, key: bytes('good'), value: bytes('1') }
     await assert.rejects(
       daemon.write([good, { ...good, key: new Uint8Array(0) }]),
@@ -95,7 +78,7 @@ describe('the library', () => {
   })
 
   it('refuses a write with a wrong type alone, and names what is wrong', async () => {
-    const daemon = await start('a')
+    const daemon = await daemons.start('a')
     const key = bytes('k')
     const wrong: [object, RegExp][] = [
       [{ op: 'sadd', key }, /^member must be a Uint8Array, not undefined$/],
@@ -123,7 +106,7 @@ describe('the library', () => {
   })
 
   it('answers each operation with what it did', async () => {
-    const daemon = await start('a')
+    const daemon = await daemons.start('a')
     const [n, hash, set] = ['n', 'hash', 'set'].map(bytes) as [Uint8Array, Uint8Array, Uint8Array]
     const field = bytes('f')
     const operations: [Operation, { value?: string; added?: boolean }][] = [
@@ -150,7 +133,7 @@ describe('the library', () => {
   })
 
   it('takes an expiry with a fraction, and a put without a value', async () => {
-    const daemon = await start('a')
+    const daemon = await daemons.start('a')
     const expiresAt = Date.now() + 60_000
     await daemon.write([{ op: 'put', key: bytes('k'), expiresAt: expiresAt + 0.5 } as Operation])
     const [sibling] = daemon.get(bytes('k'))?.siblings ?? []
@@ -159,8 +142,8 @@ describe('the library', () => {
   })
 
   it('shows a write of one daemon in the watch of another', async () => {
-    const a = await start('a')
-    const b = await start('b', [(await a.status()).addresses[0]!])
+    const a = await daemons.start('a')
+    const b = await daemons.start('b', { bootstrap: [(await a.status()).addresses[0]!] })
     const stop = new AbortController()
     const events = b.watch(bytes('watched/'), stop.signal)
     await a.put(bytes('other'), bytes('0'))
@@ -175,7 +158,7 @@ describe('the library', () => {
   })
 
   it('tells a watch with a cursor what has changed since, also over a restart', async () => {
-    const before = await start('a')
+    const before = await daemons.start('a')
     const stop = new AbortController()
     const events = before.watch(bytes('w/'), stop.signal)
     await before.put(bytes('w/1'), bytes('1'))
@@ -186,8 +169,8 @@ describe('the library', () => {
     }
     await before.put(bytes('w/2'), bytes('2'))
     await before.delete(bytes('w/1'))
-    await daemons.pop()?.stop()
-    const after = await start('a')
+    await before.stop()
+    const after = await daemons.start('a')
     const told: string[] = []
     for await (const { key, entry, notice } of after.watch(bytes('w/'), stop.signal, cursor)) {
       if (notice === 'caught-up') break
@@ -198,8 +181,9 @@ describe('the library', () => {
 
   it('says as of when its answers are complete, from the moment when no peer confirms them', async () => {
     const { repair } = defaultConfig('')
-    const a = await start('a')
-    const b = await start('b', (await a.status()).addresses, {
+    const a = await daemons.start('a')
+    const b = await daemons.start('b', {
+      bootstrap: (await a.status()).addresses,
       repair: { ...repair, interval: 50 },
     })
     const isIn = (state: string) => async (): Promise<boolean> =>
@@ -210,7 +194,7 @@ describe('the library', () => {
   })
 
   it('gives a copy of its store, which says where it is from', async () => {
-    const daemon = await start('a')
+    const daemon = await daemons.start('a')
     await daemon.put(bytes('k'), bytes('v'))
     const parts: SnapshotPart[] = []
     for await (const part of daemon.snapshot()) parts.push(part)
@@ -229,10 +213,10 @@ describe('the library', () => {
   })
 
   it('remembers over a restart', async () => {
-    const before = await start('a')
+    const before = await daemons.start('a')
     await before.put(bytes('k'), bytes('v'))
-    await daemons.pop()?.stop()
-    const after = await start('a')
+    await before.stop()
+    const after = await daemons.start('a')
     assert.equal(after.peerId, before.peerId)
     assert.equal(text(after.get(bytes('k'))?.siblings[0]?.value), 'v')
   })

@@ -1,38 +1,27 @@
 /** Who may join the fleet, changed while the daemon runs, and what its log says about it. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
+import { writeFileSync } from 'node:fs'
 import { formatNetworkKey, newNetworkKey, readKeyFile } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
-import { createDaemon, defaultConfig } from '../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { until } from '../support/control.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
 
 describe('a running daemon', () => {
-  const daemons: Daemon[] = []
-  let dir: string
+  const daemons = new EmbeddedDaemons()
   let file: string
   let log: CollectedLog
 
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), 'hearsay-membership-'))
-    file = path.join(dir, 'fleet.key')
+    file = daemons.path('fleet.key')
     writeFileSync(file, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     log = new CollectedLog()
   })
-  afterEach(async () => {
-    for (const daemon of daemons.splice(0)) await daemon.stop()
-    rmSync(dir, { recursive: true })
-  })
+  afterEach(() => daemons.end())
 
-  async function start(name: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> {
-    const config = { ...defaultConfig(path.join(dir, name)), name, networkKey: file, ...settings }
-    const daemon = await createDaemon(config, { log: log.logger })
-    daemons.push(daemon)
-    return daemon
-  }
+  const start = (name: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> =>
+    daemons.start(name, { networkKey: file, ...settings }, { log: log.logger })
 
   it('reads its network key again, and has no secret in its log', async () => {
     const { membership } = await start('a')
@@ -66,9 +55,7 @@ describe('a running daemon', () => {
       assert.throws(() => membership.reloadNetworkKey(), refusal)
       assert.deepEqual(membership.networkKey().labels, labels)
     }
-    const { networkKey: _none, ...settings } = defaultConfig(path.join(dir, 'b'))
-    const local = await createDaemon(settings, { log: log.logger })
-    daemons.push(local)
+    const local = await daemons.start('b')
     const refusal = { code: 'BAD_KEY_FILE', message: /without a network key/ }
     assert.throws(() => local.membership.reloadNetworkKey(), refusal)
   })

@@ -1,39 +1,22 @@
 /** Which daemons are missing in a fleet where no daemon is connected to all others. Whole daemons run in this process. */
 import assert from 'node:assert/strict'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
-import { pino } from 'pino'
+import { writeFile } from 'node:fs/promises'
 import { defaultConfig } from '../../src/config/config.ts'
-import { createDaemon } from '../../src/daemon.ts'
 import type { Daemon, Member } from '../../src/daemon-api.ts'
 import { until } from '../support/daemons.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
 
 const DAEMONS = 8
 
 describe('members of a fleet that is not linked in full', function () {
   this.timeout(120_000)
-  let directory: string
-  const daemons: Daemon[] = []
+  const embedded = new EmbeddedDaemons()
+  afterEach(() => embedded.end())
 
-  beforeEach(async () => {
-    directory = await mkdtemp(path.join(tmpdir(), 'hearsay-members-'))
-  })
-  afterEach(async () => {
-    await Promise.all(daemons.splice(0).map((one) => one.stop()))
-    await rm(directory, { recursive: true })
-  })
-
-  async function start(name: string, bootstrap: string[]): Promise<Daemon> {
-    const config = defaultConfig(path.join(directory, name))
-    const socket = { ...config.socket, path: path.join(directory, `${name}.socket`) }
-    // As few connections, for its size, as in a fleet of hundreds.
-    const connections = { ...config.connections, wanted: 1 }
-    const log = pino({ level: 'silent' })
-    const daemon = await createDaemon({ ...config, name, socket, connections, bootstrap }, { log })
-    daemons.push(daemon)
-    return daemon
-  }
+  // As few connections, for its size, as in a fleet of hundreds.
+  const connections = { ...defaultConfig('').connections, wanted: 1 }
+  const start = (name: string, bootstrap: string[]): Promise<Daemon> =>
+    embedded.start(name, { connections, bootstrap })
 
   const others = (one: Daemon): Member[] =>
     one.membership.members().filter(({ state }) => state !== 'self')
@@ -41,7 +24,8 @@ describe('members of a fleet that is not linked in full', function () {
   it('misses no daemon that is linked with others, and all miss one that is gone', async () => {
     const hub = await start('hub', [])
     const { addresses } = await hub.status()
-    for (let i = 1; i < DAEMONS; i++) await start(`d${i}`, addresses.slice(0, 1))
+    const daemons = [hub]
+    for (let i = 1; i < DAEMONS; i++) daemons.push(await start(`d${i}`, addresses.slice(0, 1)))
     await until('everyone to know the names of all', () =>
       daemons.every((one) => {
         const known = others(one).filter(({ name }) => name !== undefined)
@@ -66,7 +50,6 @@ describe('members of a fleet that is not linked in full', function () {
     const b = await start('b', (await a.status()).addresses)
     const isAway = (): boolean => others(a).some(({ state }) => state === 'away')
     await until('a to know b', () => others(a).some(({ state }) => state === 'linked'))
-    daemons.pop()
     await b.stop()
     await until('a to miss b', isAway)
     const { now } = Date
@@ -81,7 +64,6 @@ describe('members of a fleet that is not linked in full', function () {
 
   it('forgets by itself what has been away for longer than fourteen days', async () => {
     await (await start('a', [])).stop()
-    daemons.length = 0
     const daysAgo = (days: number): number => Date.now() - days * 24 * 3600 * 1000
     const members = [15, 13, 0].map((days) => ({
       peer: `peer ${days}`,
@@ -89,7 +71,7 @@ describe('members of a fleet that is not linked in full', function () {
       firstSeen: daysAgo(30),
       lastSeen: daysAgo(days),
     }))
-    const file = path.join(directory, 'a', 'members.json')
+    const file = embedded.path('a', 'members.json')
     await writeFile(file, JSON.stringify({ version: 1, members }))
     const names = others(await start('a', [])).map(({ name }) => name)
     assert.deepEqual(new Set(names), new Set(['13 days', '0 days']))

@@ -1,9 +1,6 @@
 /** The status of a running daemon has the facts, each in its place. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, renameSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
-import { pino } from 'pino'
+import { renameSync } from 'node:fs'
 import { emptyReceipt } from '../../src/core/repair/receipt.ts'
 import type { Receipt } from '../../src/core/repair/receipt.ts'
 import type { CoreStatus, PeerState } from '../../src/core/status.ts'
@@ -11,38 +8,30 @@ import { clusterOf } from '../../src/daemon/cluster.ts'
 import type { CoreDriver } from '../../src/daemon/core-driver.ts'
 import { statusOf } from '../../src/daemon/status.ts'
 import type { StatusSources } from '../../src/daemon/status.ts'
-import { createDaemon, defaultConfig } from '../../src/index.ts'
-import type { Daemon, DaemonConfig, PeerStatus } from '../../src/index.ts'
+import { defaultConfig } from '../../src/index.ts'
+import type { Daemon, PeerStatus } from '../../src/index.ts'
 import { VERSION } from '../../src/version.ts'
 import { until, utf8 } from '../support/control.ts'
 import { peer as linkedPeer, status as daemonThatIsWell } from '../support/status-fixture.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
 
 describe('the status of a daemon', () => {
-  const daemons: Daemon[] = []
+  const daemons = new EmbeddedDaemons()
   const startedAfter = Date.now()
   const from = performance.now()
-  let dir: string
   let a: Daemon
   let b: Daemon
   let bootstrap: string[]
 
-  async function start(name: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> {
-    const config = { ...defaultConfig(path.join(dir, name)), name, ...settings }
-    const daemon = await createDaemon(config, { log: pino({ level: 'silent' }) })
-    daemons.push(daemon)
-    return daemon
-  }
-
   before(async () => {
-    dir = mkdtempSync(path.join(tmpdir(), 'hearsay-status-'))
     const { limits, gossip, ...others } = defaultConfig('')
     const repair = { ...others.repair, interval: 100 }
-    a = await start('a', { repair })
+    a = await daemons.start('a', { repair })
     await a.put(utf8('of a'), utf8('v'))
     bootstrap = (await a.status()).addresses
     // Repair brings everything, so there is a receipt.
     const settings = { limits: { ...limits, siblings: 7 }, gossip: { ...gossip, enabled: false } }
-    b = await start('b', { bootstrap, repair, ...settings })
+    b = await daemons.start('b', { bootstrap, repair, ...settings })
     await until('b has the map of a', () => b.get(utf8('of a')) !== undefined)
     await b.put(utf8('k'), utf8('v'))
     await b.put(utf8('gone'), utf8('v'))
@@ -50,16 +39,13 @@ describe('the status of a daemon', () => {
     await until('a has all', () => a.get(utf8('k')) !== undefined)
     await until('b knows that', () => b.peers()[0]?.lastDigest?.agreed === true)
   })
-  after(async () => {
-    for (const daemon of daemons.splice(0)) await daemon.stop()
-    rmSync(dir, { recursive: true })
-  })
+  after(() => daemons.end())
 
   it('says what it is, and what it has', async () => {
     const status = await b.status()
     const { name, peerId, version, dataDir, socket, cluster, completeness } = status
     assert.deepEqual([name, peerId, version], ['b', b.peerId, VERSION])
-    assert.deepEqual([dataDir, socket], [path.join(dir, 'b'), path.join(dir, 'b', 'hearsay.sock')])
+    assert.deepEqual([dataDir, socket], [daemons.path('b'), daemons.path('b', 'hearsay.sock')])
     assert.deepEqual([cluster.local, completeness], [true, { state: 'complete' }])
     assert.deepEqual([status.bootstrap, status.siblingsMax], [bootstrap, 7])
     assert.deepEqual([status.keys, status.digest.items, status.digest.dots], [2, 2, 4])
@@ -112,10 +98,10 @@ describe('the status of a daemon', () => {
   })
 
   it('says that the disk has failed, and does not fail with it', async () => {
-    const daemon = await start('away')
+    const daemon = await daemons.start('away')
     await daemon.put(utf8('k'), utf8('v'))
     const before = await daemon.status()
-    const [disk, elsewhere] = [path.join(dir, 'away'), path.join(dir, 'elsewhere')]
+    const [disk, elsewhere] = [daemons.path('away'), daemons.path('elsewhere')]
     renameSync(disk, elsewhere)
     await assert.rejects(daemon.put(utf8('k'), utf8('w')), { code: 'STORE_FAILED' })
     const { failing, ...sizes } = (await daemon.status()).store
@@ -134,7 +120,7 @@ describe('the status of a daemon', () => {
     const { since, intervalMs } = b.lastHour()
     assert.ok(since >= startedAfter && since <= Date.now(), `since ${since}`)
     assert.equal(intervalMs, 10_000)
-    const lonely = await start('lonely', { bootstrap: ['/ip4/127.0.0.1/tcp/1'] })
+    const lonely = await daemons.start('lonely', { bootstrap: ['/ip4/127.0.0.1/tcp/1'] })
     assert.equal(lonely.lastHour().settled, false)
   })
 })

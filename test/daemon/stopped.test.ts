@@ -2,17 +2,16 @@
 import assert from 'node:assert/strict'
 import { createHook } from 'node:async_hooks'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
+import { readdirSync, readlinkSync } from 'node:fs'
 import { createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
-import pino from 'pino'
-import { createDaemon, defaultConfig, HearsayError } from '../../src/index.ts'
-import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import { HearsayError } from '../../src/index.ts'
+import type { DaemonConfig } from '../../src/index.ts'
 import { utf8 } from '../support/control.ts'
 import { freePort, PROJECT_ROOT, within } from '../support/daemons.ts'
 import { WireClient } from '../support/redis.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
 
 /** What keeps a program from ending, or serves nobody any more. */
 const TYPES = /^(?:Timeout|\w+WRAP|MESSAGEPORT|WORKER)$/i
@@ -66,62 +65,43 @@ function openFiles(dir: string): string[] {
 
 describe('a daemon that has stopped', function () {
   this.timeout(120_000)
-  const daemons: Daemon[] = []
+  const daemons = new EmbeddedDaemons()
   const sockets: Socket[] = []
   /** Accepts connections, and says nothing. */
   const mute = createServer((socket) => void sockets.push(socket))
-  let dir: string
   let resources: Resources
 
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), 'hearsay-stopped-'))
     resources = new Resources()
   })
   afterEach(async () => {
     resources.end()
-    for (const daemon of daemons.splice(0)) await daemon.stop()
+    await daemons.end()
     for (const socket of sockets.splice(0)) socket.destroy()
     mute.close()
-    rmSync(dir, { recursive: true })
   })
 
-  async function start(
-    name: string,
-    bootstrap: string[] = [],
-    settings: Partial<DaemonConfig> = {},
-  ): Promise<Daemon> {
-    const config = { ...defaultConfig(path.join(dir, name)), name, bootstrap, ...settings }
-    const daemon = await createDaemon(config, { log: pino({ level: 'silent' }) })
-    daemons.push(daemon)
-    return daemon
-  }
-
-  async function stopAll(): Promise<void> {
-    const stopped = daemons.splice(0)
-    await Promise.all(stopped.map((daemon) => daemon.stop()))
-  }
-
   it('leaves nothing of what it has done', async () => {
-    const a = await start('a')
+    const a = await daemons.start('a')
     const { addresses } = await a.status()
-    const b = await start('b', addresses)
+    const b = await daemons.start('b', { bootstrap: addresses })
     await b.put(utf8('k'), utf8('v'))
     await assert.rejects(b.connect(`127.0.0.1:${await freePort()}`), { code: 'CONNECT_FAILED' })
     await b.connect(addresses[0]!)
     await b.repair()
     await b.verify()
     await b.metrics()
-    const visitor = new WireClient(path.join(dir, 'b', 'hearsay-redis.sock'))
+    const visitor = new WireClient(daemons.path('b', 'hearsay-redis.sock'))
     await visitor.say('GET k')
-    await stopAll()
+    await daemons.stop()
     await within('the end of the Redis connection', visitor.closed())
     assert.deepEqual(resources.left, [])
-    assert.deepEqual(openFiles(dir), [])
+    assert.deepEqual(openFiles(daemons.path()), [])
   })
 
   it('refuses what it is told or asked', async () => {
-    const a = await start('a')
-    await stopAll()
+    const a = await daemons.start('a')
+    await daemons.stop()
     const requests = {
       put: () => a.put(utf8('k'), utf8('v')),
       incr: () => a.write([{ op: 'incr', key: utf8('n') }]),
@@ -134,31 +114,31 @@ describe('a daemon that has stopped', function () {
   })
 
   it('leaves nothing of a start that failed, and can be started then', async () => {
-    const a = await start('a')
+    const a = await daemons.start('a')
     const { addresses, socket = '' } = await a.status()
     const isTaken = { path: socket, mode: 0o600 }
-    const nowhere = path.join(dir, 'nowhere', 'redis.sock')
+    const nowhere = daemons.path('nowhere', 'redis.sock')
     const failures: Partial<DaemonConfig>[] = [
       { listen: [addresses[0]!.replace(/\/p2p\/.*/, '')] },
       { redis: { socket: nowhere } },
       { socket: isTaken },
     ]
     for (const settings of failures) {
-      await assert.rejects(start('b', addresses, settings), HearsayError)
-      const left = openFiles(path.join(dir, 'b'))
+      await assert.rejects(daemons.start('b', { bootstrap: addresses, ...settings }), HearsayError)
+      const left = openFiles(daemons.path('b'))
       assert.deepEqual(left, [], `files are open after a start with ${JSON.stringify(settings)}`)
     }
-    await start('b', addresses)
-    await stopAll()
+    await daemons.start('b', { bootstrap: addresses })
+    await daemons.stop()
     assert.deepEqual(resources.left, [])
   })
 
   it('leaves nothing of what it was doing', async () => {
     await once(mute.listen(0, '127.0.0.1'), 'listening')
     const { port } = mute.address() as AddressInfo
-    const a = await start('a')
+    const a = await daemons.start('a')
     // It still waits for an answer there.
-    await start('b', [`127.0.0.1:${port}`])
+    await daemons.start('b', { bootstrap: [`127.0.0.1:${port}`] })
     const connected = once(mute, 'connection')
     const doing = [
       assert.rejects(a.connect(`127.0.0.1:${port}`), { code: 'CONNECT_FAILED' }),
@@ -166,9 +146,9 @@ describe('a daemon that has stopped', function () {
       a.watch(utf8(''), new AbortController().signal)[Symbol.asyncIterator]().next(),
     ]
     await connected
-    await stopAll()
+    await daemons.stop()
     await within('the end of what it was doing', Promise.all(doing))
     assert.deepEqual(resources.left, [])
-    assert.deepEqual(openFiles(dir), [])
+    assert.deepEqual(openFiles(daemons.path()), [])
   })
 })
