@@ -14,7 +14,39 @@ import type { Transport } from '../../src/net/transport.ts'
 import { openDataDirectory } from '../../src/store/data-dir.ts'
 import type { DataDirectory } from '../../src/store/data-dir.ts'
 import { hash, SETTINGS } from './fleet.ts'
+import { MemoryData } from './memory-data.ts'
 import { Seeded } from './seeded.ts'
+import { liveNetwork } from './sim-transport.ts'
+
+export function engineOptions(peerId = 'a'): EngineOptions {
+  return {
+    settings: SETTINGS,
+    sizes: SIZES,
+    hash,
+    random: new Seeded(peerId.charCodeAt(0)),
+    map: new Uint8Array(16),
+    peerHash: hash(new TextEncoder().encode(peerId)).slice(0, 8),
+    peerId,
+    name: peerId,
+    release: '0.1.0',
+    hasPeers: true,
+    first: true,
+  }
+}
+
+/** What a daemon leaves that has written these keys. */
+export async function dataWith(keys: string[], options = engineOptions()): Promise<MemoryData> {
+  const data = new MemoryData()
+  // A later run must not draw the same actor.
+  const driver = await new Drivers().open({ data, options: { ...options, random: new Seeded(1) } })
+  try {
+    await driver.write(keys.map((key) => ({ op: 'put', key })))
+  } finally {
+    await driver.stop()
+  }
+  data.isNew = false
+  return data
+}
 
 export class Drivers {
   readonly #ends: (() => Promise<unknown>)[] = []
@@ -32,6 +64,23 @@ export class Drivers {
     return data
   }
 
+  /** A driver that gets no events from its transport. Without `data` its store is in memory. */
+  async open(parts: Partial<CoreDriverHost> = {}): Promise<CoreDriver> {
+    const host: CoreDriverHost = {
+      data: new MemoryData(),
+      options: engineOptions(),
+      transport: liveNetwork().transport('a'),
+      log: this.#log,
+      changed: () => undefined,
+      reread: () => undefined,
+      fatal: (error) => assert.fail(error),
+      ...parts,
+    }
+    const driver = new CoreDriver(host, await loadEngine(host.data, host.options, host.log))
+    this.#ends.push(() => driver.stop())
+    return driver
+  }
+
   async start(
     peerId: string,
     transport: Transport,
@@ -40,33 +89,8 @@ export class Drivers {
     publish: Transport['publish'] = () => undefined,
     changed: CoreDriverHost['changed'] = () => undefined,
   ): Promise<CoreDriver> {
-    const options: EngineOptions = {
-      settings: SETTINGS,
-      sizes: SIZES,
-      hash,
-      random: new Seeded(peerId.charCodeAt(0)),
-      map: new Uint8Array(16),
-      peerHash: hash(new TextEncoder().encode(peerId)).slice(0, 8),
-      peerId,
-      name: peerId,
-      release: '0.1.0',
-      hasPeers: true,
-      first: true,
-    }
     transport.publish = publish
-    const driver = new CoreDriver(
-      {
-        data,
-        options,
-        transport,
-        log: this.#log,
-        changed,
-        reread: () => undefined,
-        fatal: (error) => assert.fail(error),
-      },
-      await loadEngine(data, options, this.#log),
-    )
-    this.#ends.push(() => driver.stop())
+    const driver = await this.open({ data, options: engineOptions(peerId), transport, changed })
     this.#ends.push(() => transport.close())
     await transport.start({
       linkUp: (peer) => driver.handle({ type: 'linkUp', peer }),
