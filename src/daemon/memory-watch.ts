@@ -11,19 +11,14 @@
  * Two things end the process: a full heap (V8 gives up when more than four fifths stay in use and collecting frees little),
  * and a machine or container without free memory. Keys are on the heap, values are outside of it.
  */
-import { totalmem } from 'node:os'
-import { constants, PerformanceObserver } from 'node:perf_hooks'
-import type { PerformanceEntry } from 'node:perf_hooks'
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import type { MemoryBounds } from '../core/map/memory-bound.ts'
 import type { MapRoom } from '../daemon-api.ts'
 import { HearsayError } from '../errors.ts'
 import { everySecond } from './every-second.ts'
+import { processMemory } from './process-memory.ts'
+import type { ProcessMemory } from './process-memory.ts'
 
 const MiB = 1024 * 1024
-/** The part of `heap_size_limit` that is for young objects. */
-const YOUNG_BYTES = 48 * MiB
 /**
  * Shares of the heap's limit, and of all memory that is allowed. Writes may make the map larger up to the first, changes of
  * peers up to the second.
@@ -48,42 +43,6 @@ const REST_MS = 20_000
 /** A collection at rest is worth its time if the young part is at least this share of the old one: then it is short. */
 const YOUNG_SHARE_MIN = 0.25
 
-/** In the old part of the heap. */
-function heapLimit(): number {
-  const limit = getHeapStatistics().heap_size_limit
-  return Math.max(limit - YOUNG_BYTES, limit / 3)
-}
-
-function heapUsed(): number {
-  let bytes = 0
-  for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
-    if (!name.startsWith('new')) bytes += used
-  }
-  return bytes
-}
-
-/** What the young part takes, in use or not. */
-function youngSize(): number {
-  return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')!.space_size
-}
-
-/** Memory of the machine or the container. */
-function machineMemory(): number {
-  const allowed = process.constrainedMemory()
-  return allowed > 0 ? Math.min(allowed, totalmem()) : totalmem()
-}
-
-let collector: (() => void) | undefined
-
-function collect(): void {
-  if (collector === undefined) {
-    // V8 offers the function only to contexts that are created after this call.
-    setFlagsFromString('--expose-gc')
-    collector = runInNewContext('gc') as () => void
-  }
-  collector()
-}
-
 export interface MemoryWatchHost {
   /** `limits.memory`: limit for the heap in use and the memory that it refers to. If absent, the machine decides. */
   limit: number | undefined
@@ -96,7 +55,8 @@ export interface MemoryWatchHost {
 
 export class MemoryWatch {
   readonly #host: MemoryWatchHost
-  readonly #observer: PerformanceObserver
+  readonly #memory: ProcessMemory
+  readonly #endObserving: () => void
   readonly #endLooking: () => void
   readonly #limit: number
   #bounds: MemoryBounds = { writes: 0, peers: 0 }
@@ -107,17 +67,14 @@ export class MemoryWatch {
   /** When young objects were last collected; Infinity if the daemon has had its collection at rest since. */
   #busyAt = performance.now()
 
-  constructor(host: MemoryWatchHost) {
+  constructor(host: MemoryWatchHost, memory = processMemory) {
     this.#host = host
-    this.#limit = host.limit ?? machineMemory() * MACHINE_SHARE
-    this.#observer = new PerformanceObserver((list) => {
-      const collections = list.getEntries() as (PerformanceEntry & { detail: { kind: number } })[]
-      const isFull = ({ detail }: (typeof collections)[0]): boolean =>
-        detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR
-      if (collections.some(isFull)) this.#measure(true)
-      if (!collections.every(isFull)) this.#busyAt = performance.now()
+    this.#memory = memory
+    this.#limit = host.limit ?? memory.machineMemory() * MACHINE_SHARE
+    this.#endObserving = memory.onCollections((collections) => {
+      if (collections.includes('full')) this.#measure(true)
+      if (collections.includes('young')) this.#busyAt = performance.now()
     })
-    this.#observer.observe({ entryTypes: ['gc'] })
     this.#endLooking = everySecond(() => {
       this.#measure(false)
       this.#rest()
@@ -128,7 +85,7 @@ export class MemoryWatch {
 
   stop(): void {
     this.#endLooking()
-    this.#observer.disconnect()
+    this.#endObserving()
   }
 
   room(): MapRoom {
@@ -154,21 +111,22 @@ export class MemoryWatch {
     if (now < this.#collectedAt + COLLECT_INTERVAL_MS && !hasShrunk) return
     this.#collectedAt = now
     this.#mapAtCollection = map
-    collect()
+    this.#memory.collect()
     this.#measure(true)
   }
 
   #rest(): void {
     if (performance.now() < this.#busyAt + REST_MS) return
     this.#busyAt = Infinity
-    if (youngSize() >= YOUNG_SHARE_MIN * heapUsed()) collect()
+    if (this.#memory.youngSize() >= YOUNG_SHARE_MIN * this.#memory.heapUsed())
+      this.#memory.collect()
   }
 
   #measure(collected: boolean): void {
-    const heap = heapUsed()
-    const all = heap + getHeapStatistics().external_memory
+    const heap = this.#memory.heapUsed()
+    const all = heap + this.#memory.external()
     const map = this.#host.mapBytes()
-    const ofHeap = (share: number): number => share * heapLimit() - heap
+    const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap
     const ofAll = (share: number): number => (share / WRITES_SHARE) * this.#limit - all
     const bound = (share: number): number => map + Math.min(ofHeap(share), ofAll(share))
     const found = { writes: bound(WRITES_SHARE), peers: bound(PEERS_SHARE) }
@@ -193,17 +151,21 @@ const LOAD_STEP = 0.03
 /** Called many times while a store is read. Throws MEMORY_FULL, because otherwise the process would end without a message. */
 export class LoadGuard {
   readonly #path: string
-  readonly #limit = heapLimit()
-  #next = LOAD_SHARE * this.#limit
+  readonly #memory: ProcessMemory
+  readonly #limit: number
+  #next: number
 
-  constructor(path: string) {
+  constructor(path: string, memory = processMemory) {
     this.#path = path
+    this.#memory = memory
+    this.#limit = memory.heapLimit()
+    this.#next = LOAD_SHARE * this.#limit
   }
 
   check(): void {
-    if (heapUsed() < this.#next) return
-    collect()
-    const used = heapUsed()
+    if (this.#memory.heapUsed() < this.#next) return
+    this.#memory.collect()
+    const used = this.#memory.heapUsed()
     this.#next = Math.max(LOAD_SHARE * this.#limit, used + LOAD_STEP * this.#limit)
     if (used < LOAD_SHARE * this.#limit) return
     const has = Math.round(this.#limit / MiB)

@@ -1,0 +1,75 @@
+/** What V8 and the system say about the memory of this process, in bytes. `memory-watch.ts` decides what follows from it. */
+import { totalmem } from 'node:os'
+import { constants, PerformanceObserver } from 'node:perf_hooks'
+import type { PerformanceEntry } from 'node:perf_hooks'
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+
+/** The part of `heap_size_limit` that is for young objects. */
+const YOUNG_BYTES = 48 * 1024 * 1024
+
+export type Collection = 'full' | 'young'
+
+export const processMemory = {
+  heapLimit,
+  heapUsed,
+  youngSize,
+  external,
+  machineMemory,
+  collect,
+  onCollections,
+}
+
+export type ProcessMemory = typeof processMemory
+
+/** In the old part of the heap. */
+function heapLimit(): number {
+  const limit = getHeapStatistics().heap_size_limit
+  return Math.max(limit - YOUNG_BYTES, limit / 3)
+}
+
+function heapUsed(): number {
+  let bytes = 0
+  for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
+    if (!name.startsWith('new')) bytes += used
+  }
+  return bytes
+}
+
+/** What the young part takes, in use or not. */
+function youngSize(): number {
+  return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')!.space_size
+}
+
+/** Memory outside of the heap that objects on it refer to. */
+function external(): number {
+  return getHeapStatistics().external_memory
+}
+
+/** Memory of the machine or the container. */
+function machineMemory(): number {
+  const allowed = process.constrainedMemory()
+  return allowed > 0 ? Math.min(allowed, totalmem()) : totalmem()
+}
+
+let collector: (() => void) | undefined
+
+function collect(): void {
+  if (collector === undefined) {
+    // V8 offers the function only to contexts that are created after this call.
+    setFlagsFromString('--expose-gc')
+    collector = runInNewContext('gc') as () => void
+  }
+  collector()
+}
+
+/** Reports garbage collections soon after they ended. Returns a function that ends the reports. */
+function onCollections(report: (collections: Collection[]) => void): () => void {
+  const observer = new PerformanceObserver((list) => {
+    const entries = list.getEntries() as (PerformanceEntry & { detail: { kind: number } })[]
+    const full = constants.NODE_PERFORMANCE_GC_MAJOR
+    report(entries.map(({ detail }) => (detail.kind === full ? 'full' : 'young')))
+  })
+  observer.observe({ entryTypes: ['gc'] })
+  return () => observer.disconnect()
+}
