@@ -7,10 +7,15 @@ import { writesAsCommand } from '../core/kinds/plain-writes.ts'
 import { addMember, increment, removeCell, setField, setLife } from '../core/kinds/writing.ts'
 import { refuseBySize } from '../core/map/writes.ts'
 import type { Dot } from '../core/map/item.ts'
-import type { LocalMutation, WriteLimits } from '../core/map/writes.ts'
+import type { LocalMutation, LocalResult, WriteLimits } from '../core/map/writes.ts'
 import type { KindMutation, KindWritten, Mutation, Operation } from '../daemon-api.ts'
 
-export interface Operated extends KindWritten {
+interface Step extends KindWritten {
+  /** The result of a put or a delete. */
+  plain?: LocalResult
+}
+
+export interface Operated extends Step {
   dots: Dot[]
   removed: Dot[]
 }
@@ -62,12 +67,11 @@ function named<T>(number: number, count: number, run: () => T): T {
   }
 }
 
-function plainStep(mutation: LocalMutation, limits: WriteLimits): Command<KindWritten> {
+function plainStep(mutation: LocalMutation, limits: WriteLimits): Command<Step> {
   const command = writesAsCommand([mutation])
   return (draft) => {
     check(mutation, limits)
-    command(draft)
-    return {}
+    return { plain: command(draft)[0]! }
   }
 }
 

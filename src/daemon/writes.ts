@@ -43,10 +43,8 @@ async function writePlain(
     mutations.map(localMutation),
   )
   const all = results.map((result, index) => {
-    const { dot, superseded, dots, removed } = result
-    const token = tokenOf(toBinary(mutations[index]!.key), result)
-    const written =
-      dot === undefined ? { token, superseded } : { dot: dotView(dot), token, superseded }
+    const { dots, removed } = result
+    const written = plainView(toBinary(mutations[index]!.key), result)
     if (dots !== undefined) waits.remember(written, { dots, gone: removed })
     return written
   })
@@ -54,6 +52,12 @@ async function writePlain(
   const last = all.length === 1 ? undefined : all.findLast(({ dot }) => dot !== undefined)
   if (last !== undefined) waits.remember(last, togetherOf(results))
   return all
+}
+
+function plainView(key: string, result: LocalResult): Written {
+  const { dot, superseded } = result
+  const token = tokenOf(key, result)
+  return dot === undefined ? { token, superseded } : { dot: dotView(dot), token, superseded }
 }
 
 function togetherOf(results: readonly (LocalResult & Partial<DraftedResult>)[]): Target {
@@ -75,7 +79,7 @@ async function operate(
   const target = { dots: done.dots, gone: done.removed }
   return done.value.map((one, index) => {
     // One alone may have taken several commits.
-    const operated = done.value.length === 1 ? { ...one, ...done } : one
+    const operated = done.value.length === 1 ? done : one
     const written = operatedView(toBinary(mutations[index]!.key), operated, one)
     // They were one commit, so whoever waits for one of them waits for all.
     waits.remember(written, target)
@@ -86,8 +90,9 @@ async function operate(
 function operatedView(
   key: string,
   { dots, removed }: { dots: readonly Dot[]; removed: readonly Dot[] },
-  { value, added }: Operated,
+  { value, added, plain }: Operated,
 ): Written {
+  if (plain !== undefined) return plainView(key, plain)
   const made = dots.at(-1)
   const token =
     made === undefined
