@@ -42,8 +42,10 @@ describe('waiting for other daemons, with processes', function () {
     assert.deepEqual([read.code, read.out], [0, 'mine'], read.err)
     const gone = await tokenOf('del', 'k')
     assert.equal((await hearsay(b!, 'get', 'k', '--after', gone)).code, 3)
+    // Both writes may have arrived by comparisons that a began. Those do not tell b how old its data is.
+    await b!.client.get(bytes('k'), { staleMs: 0 })
     a!.pause()
-    const stale = await hearsay(b!, 'get', 'k', '--max-staleness', '100', '--timeout', '1s')
+    const stale = await hearsay(b!, 'get', 'k', '--max-staleness', '1', '--timeout', '1s')
     assert.equal(stale.code, 5)
     assert.match(
       stale.err,
