@@ -55,7 +55,10 @@ describe('an allow list', () => {
     const linked = (): string[] => [A, B]
     assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])
     const refusal = { code: 'ALLOW_LIST_NOT_IN_FORCE' }
-    await assert.rejects(list.change({ remove: [C] }, linked), refusal)
+    await assert.rejects(list.change({ remove: [C] }, linked), {
+      ...refusal,
+      message: /no peer can be removed/,
+    })
     const cut = { ...refusal, message: new RegExp(`would disconnect ${B}\\.`) }
     await assert.rejects(list.change({ add: [A] }, linked), cut)
     assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])
@@ -88,6 +91,19 @@ describe('an allow list', () => {
     await assert.rejects(list.change({ off: true }, nobody), {
       code: 'BAD_ARGUMENT',
       message: /remove "allow" from it/,
+    })
+  })
+
+  it('remembers at most 4,096 peers, added or removed', async () => {
+    const letters = 'abcdefghijkmnopq'.split('')
+    const add = letters.flatMap((x) =>
+      letters.flatMap((y) => letters.map((z) => A.slice(0, -3) + x + y + z)),
+    )
+    const list = await AllowList.open(file, [])
+    await list.change({ add, remove: add.slice(0, 1) }, nobody)
+    await assert.rejects(list.change({ add: [B] }, nobody), {
+      code: 'BAD_ARGUMENT',
+      message: /at most 4096 peers/,
     })
   })
 

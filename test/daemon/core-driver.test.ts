@@ -8,9 +8,11 @@ import { until } from '../support/control.ts'
 import { within } from '../support/daemons.ts'
 import { Drivers } from '../support/driver.ts'
 import { binary } from '../support/fleet.ts'
+import { CollectedLog } from '../support/collected-log.ts'
 
 describe('the driver of the core', () => {
-  const drivers = new Drivers()
+  const log = new CollectedLog()
+  const drivers = new Drivers(log.logger)
 
   afterEach(() => drivers.end())
 
@@ -81,6 +83,8 @@ describe('the driver of the core', () => {
     driver.handle({ type: 'message', peer: 'b', bytes: Uint8Array.of(255) })
     const reason = 'PROTOCOL_VIOLATION: a message that cannot be decoded'
     assert.deepEqual(ended, [['b', reason, REFUSED_RETRY_MS]])
+    const line = log.take('warn', /peer disconnected/)
+    assert.deepEqual([line['peer'], line['reason']], ['b', reason])
   })
 
   it('publishes the rest when it is stopped', async () => {

@@ -1,76 +1,109 @@
 /** What a daemon notices about itself: pauses and their cause, and how long peers have been in their state. */
 import assert from 'node:assert/strict'
-import { pino } from 'pino'
+import files from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
+import { mock } from 'node:test'
 import { freeBytes, Health, storeAilment } from '../../src/daemon/health.ts'
-import { LoopWatch } from '../../src/daemon/loop-watch.ts'
 import { PeerWatch } from '../../src/daemon/peer-watch.ts'
 import type { PeerStatus } from '../../src/daemon-api.ts'
-import type { DataDirectory } from '../../src/store/data-dir.ts'
-import { within } from '../support/daemons.ts'
 import { peer } from '../support/status-fixture.ts'
+import { CollectedLog } from '../support/collected-log.ts'
+import { MemoryData } from '../support/memory-data.ts'
+import { soon, useStoppedTime } from '../support/stopped-time.ts'
 
-/** Stops the event loop without using the processor, as a stopped process does. */
-function sleep(ms: number): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
-}
-
-/** Stops the event loop by using this much processor time. */
-function work(ms: number): void {
-  const before = process.cpuUsage()
-  let spent = 0
-  while (spent < ms * 1_000) {
-    const { user, system } = process.cpuUsage(before)
-    spent = user + system
-  }
-}
-
-const turn = () => new Promise((resolve) => setTimeout(resolve, 5))
-
-describe('the watch over the event loop', function () {
-  this.timeout(120_000)
-  let lines: { code?: string; ms?: number; cause?: string; processorMs?: number }[]
-  let watch: LoopWatch
+describe('the health of a daemon', () => {
+  const time = useStoppedTime()
+  /** The watch looks so often. A stall is the time by which a look is late. */
+  const LOOK_MS = 400
+  let log: CollectedLog
+  let health: Health
+  let usedMs: number
 
   beforeEach(() => {
-    lines = []
-    const note = (fields: object) => void lines.push(fields)
-    watch = new LoopWatch({ debug: note, info: note, warn: note, error: note })
+    usedMs = 5_000
+    mock.method(process, 'cpuUsage', () => ({ user: 750 * usedMs, system: 250 * usedMs }))
+    log = new CollectedLog()
+    health = new Health({ log: log.logger, dots: () => 0 })
   })
-  afterEach(() => watch.stop())
-
-  it('reports a stall during which the process did not run', async () => {
-    sleep(1_500)
-    await turn()
-    const { count, totalMs, last, recent } = watch.stalls()
-    assert.equal(count, 1)
-    assert.ok(last !== undefined && last.ms >= 1_000 && Math.abs(totalMs - last.ms) <= 1)
-    assert.deepEqual(recent, { stalls: 1, stalledMs: last.ms })
-    const now = performance.now.bind(performance)
-    performance.now = () => now() + 24 * 3_600_000
-    const later = watch.stalls()
-    performance.now = now
-    assert.deepEqual([later.count, later.recent], [1, { stalls: 0, stalledMs: 0 }], 'a day later')
-    assert.equal(last.cause, 'not-scheduled')
-    assert.equal(lines[0]?.code, 'EVENT_LOOP_STALLED')
-    assert.equal(lines[0].cause, 'not-scheduled')
+  afterEach(() => {
+    mock.reset()
+    syncBuiltinESMExports()
   })
 
-  it('reports a stall during which it was busy, by its processor time', async () => {
-    work(1_500)
-    await turn()
-    const [{ ms = 0, processorMs = 0, cause } = {}] = lines
-    assert.ok(processorMs >= 1_400, `${processorMs} ms`)
-    // If the machine gave this process less than half a processor, the cause was another one.
-    assert.equal(cause, processorMs >= ms / 2 ? 'busy' : 'not-scheduled')
+  function stall(ms: number, processorMs = 0): void {
+    usedMs += processorMs
+    time.stall(LOOK_MS + ms)
+  }
+
+  for (const [cause, processorMs, words] of [
+    ['busy', 500, /it was busy/],
+    ['not-scheduled', 499, /did not get the processor/],
+  ] as const) {
+    it(`has a stall as "${cause}" if the process ran for ${processorMs} of its 1,000 ms`, () => {
+      // Earlier work does not count.
+      stall(0, 300)
+      stall(1_000, processorMs)
+      assert.deepEqual(health.view().eventLoop, {
+        stalls: 1,
+        stalledMs: 1_000,
+        recent: { stalls: 1, stalledMs: 1_000 },
+        last: { at: Date.now(), ms: 1_000, cause },
+      })
+      const line = log.take('warn', words)
+      assert.deepEqual(line, { ...line, code: 'EVENT_LOOP_STALLED', ms: 1_000, cause, processorMs })
+    })
+  }
+
+  it('ignores stalls of less than a second', () => {
+    for (let i = 0; i < 5; i++) stall(999)
+    assert.deepEqual(health.view().eventLoop, {
+      stalls: 0,
+      stalledMs: 0,
+      recent: { stalls: 0, stalledMs: 0 },
+    })
+    assert.equal(log.text(), '')
   })
 
-  it('ignores stalls of less than a second', async () => {
-    for (let i = 0; i < 5; i++) {
-      sleep(100)
-      await turn()
+  it('has a stall as recent for ten minutes, and counts it for ever', () => {
+    stall(1_500)
+    stall(2_000)
+    health.stop()
+    assert.equal(time.timers(), 0, 'it goes on after its end')
+    for (const [ms, stalls, stalledMs] of [
+      [0, 2, 3_500],
+      [600_000, 1, 2_000],
+      [1, 0, 0],
+    ] as const) {
+      time.tick(ms)
+      assert.deepEqual(health.view().eventLoop.recent, { stalls, stalledMs })
     }
-    // Not even if other processes made these pauses longer.
-    assert.ok(watch.stalls().totalMs === 0 || (watch.stalls().last?.ms ?? 0) >= 1_000)
+    assert.deepEqual(health.counters(), { eventLoopStalls: 2, eventLoopStalledSeconds: 3.5 })
+  })
+
+  it('says for how long the daemon has run, the map has been quiet and a peer has been linked', () => {
+    time.tick(100)
+    health.withTimes([peer])
+    time.tick(20)
+    assert.deepEqual(health.withTimes([peer]), [{ ...peer, linkedMs: 20 }])
+    const { upMs, quietMs } = health.view()
+    assert.deepEqual({ upMs, quietMs }, { upMs: 120, quietMs: 20 })
+  })
+
+  it('has the sizes of the disk, and the latest ones if it does not answer for a second', async () => {
+    mock.method(files, 'statfs', () => Promise.resolve({ bavail: 3, bsize: 512 }))
+    syncBuiltinESMExports()
+    health.stop()
+    const answers: Promise<number>[] = [Promise.resolve(7), new Promise(() => undefined)]
+    const data = new MemoryData()
+    data.store.sizeBytes = () => answers.shift() ?? assert.fail('it asks a disk that hangs')
+    const sizes = { sizeBytes: 7, freeBytes: 1_536 }
+    assert.deepEqual(await soon(health.disk(data)), sizes)
+    assert.equal(time.timers(), 0, 'a timer is left')
+    const later = [health.disk(data), health.disk(data)]
+    await time.pass(999)
+    assert.equal(await soon(Promise.race(later)), 'waits')
+    await time.pass(1)
+    assert.deepEqual(await soon(Promise.all(later)), [sizes, sizes])
   })
 })
 
@@ -120,24 +153,9 @@ describe('the watch over peers', () => {
 describe('the reason why a daemon cannot do its work', () => {
   it('is a store that failed or does not answer, but not a slow one', () => {
     assert.equal(storeAilment({}), undefined)
-    assert.equal(storeAilment({ commitMs: 3_000 }), undefined)
+    assert.equal(storeAilment({ commitMs: 9_999 }), undefined)
     assert.equal(storeAilment({ failing: 'no space' }), 'the store has failed: no space')
-    assert.match(storeAilment({ commitMs: 12_000 }) ?? '', /not finished a write for 12 seconds/)
-  })
-
-  it('is told also while the disk does not answer: its sizes are then the latest ones', async () => {
-    const health = new Health({ log: pino({ level: 'silent' }), dots: () => 0 })
-    try {
-      const sizes: Promise<number>[] = [Promise.resolve(7), new Promise(() => undefined)]
-      const store = { sizeBytes: () => sizes.shift() ?? assert.fail('it asks a disk that hangs') }
-      const data = { path: '.', store } as unknown as DataDirectory
-      const before = await health.disk(data)
-      assert.equal(before.sizeBytes, 7)
-      const later = Promise.all([health.disk(data), health.disk(data)])
-      assert.deepEqual(await within('the sizes', later), [before, before])
-    } finally {
-      health.stop()
-    }
+    assert.match(storeAilment({ commitMs: 10_000 }) ?? '', /not finished a write for 10 seconds/)
   })
 
   it('knows the free space on a disk', async () => {

@@ -54,6 +54,26 @@ describe('the library', () => {
     })
   })
 
+  it('repairs with one peer or with all, and refuses a peer that is not connected', async () => {
+    const a = await daemons.start('a')
+    const ids: string[] = []
+    for (const name of ['b', 'c']) {
+      const other = await daemons.start(name)
+      await other.connect((await a.status()).addresses[0]!)
+      ids.push(other.peerId)
+    }
+    const repaired = async (only?: string) => (await a.repair(only)).map(({ peer }) => peer)
+    assert.deepEqual(await repaired(), ids)
+    assert.deepEqual(await repaired(ids[1]), [ids[1]])
+    await assert.rejects(repaired(a.peerId), { code: 'UNKNOWN_PEER' })
+  })
+
+  it('does not connect two daemons with different maps', async () => {
+    const [a, b] = [await daemons.start('a'), await daemons.start('b')]
+    for (const one of [a, b]) await one.put(bytes('k'), bytes('v'))
+    await assert.rejects(b.connect((await a.status()).addresses[0]!), { code: 'CONNECT_FAILED' })
+  })
+
   it('keeps what a token did not see as a sibling', async () => {
     const daemon = await daemons.start('a')
     const first = await daemon.put(bytes('k'), bytes('1'))

@@ -136,6 +136,7 @@ describe('members of a fleet', () => {
       [refused, before],
     ]) {
       const [x] = look({ signs: lost, failures })
+      assert.deepEqual([x?.name, x?.behind], ['x', 10])
       assert.deepEqual([x?.state, x?.cause, x?.reason], ['refused', 'refused', 'another map'])
     }
     const [away] = look({ signs: lost, failures: [failure(51)] })
@@ -170,6 +171,17 @@ describe('members of a fleet', () => {
     assert.equal(stateOfX({ signs: lost, linked, remembered: since(NOW - 90_000) }), 'away')
   })
 
+  it('was replaced only if it is missing, and by a daemon of its name that is there', () => {
+    const replaced = {
+      signs: lost,
+      remembered: new Map([memory(X, 'x'), memory(Y, 'x', NOW, NOW)]),
+    }
+    assert.equal(stateOfX(replaced), 'replaced')
+    assert.equal(stateOfX({ ...replaced, signs: new Map() }), 'known')
+    assert.equal(stateOfX({ ...replaced, told: new Map([[Y, { name: 'y' }]]) }), 'away')
+    assert.equal(stateOfX({ ...replaced, lost: new Set([Y]) }), 'away')
+  })
+
   it('is too old for counters if it reports its name and no version', () => {
     const linked = new Map([
       [X, { ...linkedPeer, peer: X, name: 'x' }],
@@ -190,6 +202,7 @@ describe('members of a fleet', () => {
     const why = { reason: unknown.reason, cause: 'unreachable' }
     const [nobody] = look(none)
     assert.deepEqual(nobody, { addresses: [address], state: 'unreached', ...why })
+    assert.deepEqual(summaryOf(look(none), false), { known: 2, missing: 1, named: [nobody] })
     const [parted] = look({ ...none, failures: [{ ...unknown, kind: 'parted' }] })
     assert.deepEqual(parted, nobody)
     const [other] = look({ ...none, failures: [{ ...unknown, kind: 'network-key' }] })

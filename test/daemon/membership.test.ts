@@ -1,12 +1,20 @@
-/** Who may join the fleet, changed while the daemon runs, and what its log says about it. */
+/** Who belongs to the fleet and who may join it, changed while the daemon runs. */
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
 import { formatNetworkKey, newNetworkKey, readKeyFile } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import type { PeerState } from '../../src/core/status.ts'
+import { AllowList } from '../../src/daemon/allow-list.ts'
+import { Members } from '../../src/daemon/members.ts'
+import { FleetMembership } from '../../src/daemon/membership.ts'
+import type { FleetTransport } from '../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { until } from '../support/control.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
+import { peer as linkedPeer } from '../support/status-fixture.ts'
 
 describe('a running daemon', () => {
   const daemons = new EmbeddedDaemons()
@@ -67,8 +75,81 @@ describe('a running daemon', () => {
     assert.deepEqual((await a.membership.changeAllowList({ addLinked: true })).hungUp, [])
     const begun = log.take('info', /allow list changed/)
     assert.deepEqual([begun['inForce'], begun['peers'], begun['hungUp']], [true, 1, []])
-    await a.membership.changeAllowList({ remove: [b.peerId] })
+    assert.deepEqual(await a.membership.changeAllowList({ remove: [b.peerId] }), {
+      inForce: true,
+      peers: [],
+      removed: [],
+      hungUp: [b.peerId],
+    })
     const removed = log.take('info', /allow list changed/)
     assert.deepEqual([removed['peers'], removed['hungUp']], [0, [b.peerId]])
+  })
+})
+
+describe('the membership of a daemon with one link', () => {
+  const { address } = linkedPeer
+  let directory: string
+  let membership: FleetMembership
+  let state: Partial<PeerState>
+
+  beforeEach(async () => {
+    directory = mkdtempSync(path.join(tmpdir(), 'hearsay-membership-'))
+    const log = new CollectedLog().logger
+    const transport: Partial<FleetTransport> = {
+      self: 'me',
+      addresses: () => [],
+      neighbours: () => [{ ...linkedPeer, peer: 'b' }],
+      known: () => ['b', 'c'].map((peer) => ({ peer, addresses: [], lastSeen: 7 })),
+      forget: (peer) => peer === 'c',
+      labels: () => ['old', 'new'],
+      labelsOf: () => ['old'],
+      toldOf: () => new Map(),
+      lostOf: () => new Set(),
+      failures: () => [],
+    }
+    membership = new FleetMembership({
+      transport: transport as FleetTransport,
+      allow: await AllowList.open(path.join(directory, 'allow.json'), undefined),
+      members: await Members.open(path.join(directory, 'members.json'), log),
+      key: undefined,
+      log,
+    })
+    state = { hello: { name: 'b', release: '0.2.0' } as PeerState['hello'] }
+    membership.start({ name: 'me', release: '1.0.0' }, [], {
+      peers: () => new Map([['b', state as PeerState]]),
+      dots: 10,
+    })
+  })
+  afterEach(async () => {
+    await membership.stop()
+    rmSync(directory, { recursive: true })
+  })
+
+  it('says how many changes the peer lacks, from the first comparison on', () => {
+    const b = { peer: 'b', name: 'b', release: '0.2.0', addresses: [address], state: 'linked' }
+    assert.deepEqual(membership.members()[0], b)
+    // It has 7 changes. 2 of them are not among the 10 here.
+    state = { ...state, dots: { seen: 7, behind: 3 }, dotsBehind: 2 }
+    assert.deepEqual(membership.members()[0], { ...b, behind: 5 })
+    state.lastDigest = { at: 0, agreed: true }
+    assert.deepEqual(membership.members()[0], { ...b, behind: 0 })
+  })
+
+  it('says who is linked, and which secrets they accept', () => {
+    assert.deepEqual(membership.known(), [
+      { peer: 'b', addresses: [], lastSeen: 7, linked: true },
+      { peer: 'c', addresses: [], lastSeen: 7, linked: false },
+    ])
+    assert.deepEqual(membership.networkKey(), {
+      labels: ['old', 'new'],
+      peers: [{ peer: 'b', labels: ['old'] }],
+    })
+  })
+
+  it('forgets a peer that only the address book or only the list of members has', () => {
+    membership.members()
+    membership.forget('b')
+    membership.forget('c')
+    assert.throws(() => membership.forget('b'), { code: 'UNKNOWN_PEER' })
   })
 })

@@ -9,6 +9,7 @@ import { forTextfile } from '../../src/cli/textfile.ts'
 import { COUNTERS, describedSources, GAUGES, PEER_GAUGES } from '../../src/daemon/metric-list.ts'
 import { Metrics } from '../../src/daemon/metrics.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
+import type { Member } from '../../src/membership-api.ts'
 import { peer, status } from '../support/status-fixture.ts'
 import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
 
@@ -108,7 +109,7 @@ describe('metrics', () => {
     assert.match(
       text,
       new RegExp(
-        `^hearsay_member_missing_seconds\\{peer="${peer.peer}",name="edge-9"\\} 6\\d`,
+        `^hearsay_member_missing_seconds\\{peer="${peer.peer}",name="edge-9"\\} 6\\d(\\.\\d+)?$`,
         'm',
       ),
     )
@@ -120,6 +121,34 @@ describe('metrics', () => {
     const text = await metrics.render({ ...status, peers: [], counters: { writes: 3 } })
     assert.doesNotMatch(text, /peer=/)
     assert.match(text, /^hearsay_writes_total 3$/m)
+  })
+
+  it('gives the same numbers when it is asked again, and forgets a daemon that is back', async () => {
+    const metrics = new Metrics()
+    const counted = { ...status, counters: { 'sessions.failed': 3, unlisted: 5, watchers: 2 } }
+    const away: Member = { peer: 'b', state: 'away', addresses: [], lastSeen: 0 }
+    await metrics.render({ ...counted, members: { known: 2, missing: 1, named: [away] } })
+    const text = await metrics.render(counted)
+    assert.deepEqual(text.match(/^hearsay_(watchers|unlisted|member_missing|.*"failed").*/gm), [
+      'hearsay_watchers 2',
+      'hearsay_repair_sessions_total{outcome="failed"} 3',
+      'hearsay_unlisted_total 5',
+    ])
+  })
+
+  it('has moments in seconds since 1970, and a memory that is nearly full as 1', async () => {
+    const check = { at: 9_000, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
+    const text = await new Metrics().render({
+      ...status,
+      startedAt: 5_000,
+      store: { ...status.store, check },
+      memory: { ...status.memory, nearlyFull: true },
+    })
+    assert.deepEqual(text.match(/^hearsay_.*(timestamp|nearly_full).*/gm), [
+      'hearsay_store_checked_timestamp_seconds 9',
+      'hearsay_memory_nearly_full 1',
+      'hearsay_started_timestamp_seconds 5',
+    ])
   })
 
   it('also has a counter that is not in the list', async () => {

@@ -3,6 +3,7 @@ import type { Answer } from '../../src/core/asking.ts'
 import type { CommandOutcome, CoreEvent } from '../../src/core/events.ts'
 import { Requests } from '../../src/daemon/requests.ts'
 import { HearsayError } from '../../src/errors.ts'
+import { Again, Unfinished } from '../../src/core/kinds/draft.ts'
 import { Seeded } from '../support/seeded.ts'
 
 type Asked = Extract<CoreEvent, { type: 'command' }>
@@ -76,12 +77,28 @@ describe('requests to the core', () => {
   it('give a late answer to nobody after their end', async () => {
     const { requests, asked } = world()
     const before = requests.command(() => 'before', {})
+    const question = requests.ask({ type: 'converged', withinMs: 1 })
     requests.end(new HearsayError('STOPPING', 'stopped'))
     answer(requests, asked[0]!.id, 'before')
-    await assert.rejects(before, { code: 'STOPPING' })
+    for (const request of [before, question, requests.write([])]) {
+      await assert.rejects(request, { code: 'STOPPING' })
+    }
     await assert.rejects(
       requests.command(() => 'after', {}),
       { code: 'STOPPING' },
     )
+  })
+
+  it('let a command tell the core that it must go on later', () => {
+    for (const signal of [new Unfinished(), new Again()]) {
+      const { requests, asked } = world()
+      void requests.command(() => {
+        throw signal
+      }, {})
+      assert.throws(
+        () => asked[0]!.run(undefined as never),
+        (thrown) => thrown === signal,
+      )
+    }
   })
 })

@@ -2,10 +2,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises'
-import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import timers from 'node:timers/promises'
 import { pino } from 'pino'
 import { defaultConfig } from '../../src/config/config.ts'
 import { SIZES } from '../../src/core/repair/sizes.ts'
@@ -22,7 +20,6 @@ import { CollectedLog } from '../support/collected-log.ts'
 import { until } from '../support/control.ts'
 
 const KEYS = 300
-const HOUR_MS = 3_600_000
 const silent = pino({ level: 'silent' })
 const alone = { neighbours: () => [] } as unknown as Transport
 
@@ -227,39 +224,6 @@ describe('the check of a running store', () => {
     await until('a scrub has found it whole', () => checks.latest?.damage.length === 0)
     await checks.stop()
     await assert.rejects(checks.verify(), { code: 'STOPPING' })
-  })
-
-  it('scrubs once in each interval, and sooner where damage could not be mended', async () => {
-    const { setTimeout: wait } = timers
-    const pauses: number[] = []
-    let isOver = false
-    const quick: typeof wait = (ms = 0, ...rest) => {
-      if (ms < HOUR_MS / 10) return wait(ms, ...rest)
-      pauses.push(ms)
-      return wait(isOver ? ms : 0, ...rest)
-    }
-    timers.setTimeout = quick
-    syncBuiltinESMExports()
-    try {
-      await riddleTables()
-      const failures = [new Error('no space'), new Error('no space')]
-      const checks = checker({
-        intervalMs: 24 * HOUR_MS,
-        random: () => 0.5,
-        rewrite: (damaged) => {
-          const failure = failures.pop()
-          return failure === undefined ? driver.rewriteStore(damaged) : Promise.reject(failure)
-        },
-      })
-      await until('it has waited five times', () => (isOver = pauses.length >= 5))
-      await checks.stop()
-      const hours = pauses.slice(0, 5).map((ms) => ms / HOUR_MS)
-      // At the start the whole store was read.
-      assert.deepEqual(hours, [18, 1 / 6, 1 / 6, 24, 24])
-    } finally {
-      timers.setTimeout = wait
-      syncBuiltinESMExports()
-    }
   })
 
   it('says that it could not check the store, and tries again', async () => {

@@ -1,5 +1,6 @@
 /** Version tokens: what they name, and that nothing else is accepted as a token. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { decodeToken, encodeToken, readToken } from '../../src/daemon/token.ts'
 
 const dot = (letter: string, counter: number) => ({ actor: letter.repeat(16), counter })
@@ -56,5 +57,30 @@ describe('a version token', () => {
       later[0] = 3
       assert.throws(() => readToken('k', later.toString('base64url')), BAD)
     }
+  })
+
+  it('is refused with a right checksum if its content is impossible', () => {
+    const sealed = (format: number, payload: number[]): string => {
+      const sum = createHash('sha256').update('k\0').update(Buffer.from(payload)).digest()
+      return Buffer.from([format, ...sum.subarray(0, 4), ...payload]).toString('base64url')
+    }
+    const actor = [...Buffer.from('a'.repeat(16))]
+    const dots = (count: number): number[] =>
+      Array.from({ length: count }, () => [...actor, 1]).flat()
+    assert.equal(readToken('k', sealed(2, [...dots(1), 0x80, 2, ...dots(256)])).gone.length, 256)
+    const wrong = {
+      'half an actor': sealed(1, actor.slice(8)),
+      'half a counter': sealed(1, [...actor, 0x81]),
+      'the counter 0': sealed(1, [...actor, 0]),
+      'an endless counter': sealed(1, [...actor, ...Buffer.alloc(20, 0x81), 1]),
+      '257 values': sealed(1, dots(257)),
+      'a delete without a dot': sealed(2, []),
+      'a delete with the counter 0': sealed(2, [...actor, 0, 0]),
+      'a delete of 257 values': sealed(2, [...dots(1), 0x81, 2, ...dots(257)]),
+      'a delete with fewer values than it says': sealed(2, [...dots(1), 2, ...dots(1)]),
+      'a delete with a byte too many': sealed(2, [...dots(1), 0, 1]),
+    }
+    for (const [what, token] of Object.entries(wrong))
+      assert.throws(() => readToken('k', token), BAD, what)
   })
 })

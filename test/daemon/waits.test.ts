@@ -9,6 +9,7 @@ import { Waits } from '../../src/daemon/waits.ts'
 import type { DotView, Written } from '../../src/daemon-api.ts'
 import { toHex } from '../../src/core/dots/bytes.ts'
 import { utf8 } from '../support/control.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 const KEY = utf8('k')
 const ACTOR = 'a'.repeat(16)
@@ -76,6 +77,14 @@ describe('a read of recent data', () => {
     )
   })
 
+  it('needs all known peers to be connected', async () => {
+    const peers = [{ peer: 'b', ageMs: 100 }]
+    const { waits } = world(() => ({ peers }), { expectsPeers: true })
+    assert.deepEqual(await waits.freshen(options), { ageMs: 100 })
+    const away = ['c', 'd', 'e', 'f', 'g', 'h']
+    assert.match(await refusal(peers, { away }), /ms: c is not connected; .*; and 1 more; if/)
+  })
+
   it('is refused with a message that does not grow with the fleet', async () => {
     const peers = Array.from({ length: 8 }, (_, i) => ({ peer: `p${i}` }))
     assert.match(await refusal(peers, {}), /p4 has not been compared yet; and 3 more$/)
@@ -102,6 +111,7 @@ describe('a read after a write of another daemon', () => {
 })
 
 describe('a write that other daemons confirm', () => {
+  const time = useStoppedTime()
   const options = { peers: 1, timeoutMs: 1_000 }
   const targetsOf = (asked: Question[]): Target[] =>
     asked.map((question) => ('target' in question ? question.target : assert.fail(question.type)))
@@ -126,11 +136,14 @@ describe('a write that other daemons confirm', () => {
     // One peer has saved each half first, and the other one later.
     const { waits, asked } = world((question) => {
       assert.ok(question.type === 'confirm')
+      time.tick(100)
       const isFirst = question.target.dots[0]?.counter === 1
       return { peers: (isFirst ? ['b', 'c'] : ['c', 'b']).slice(0, question.peers) }
     })
     waits.remember(written, { dots, gone: [] })
     assert.deepEqual((await waits.confirm(KEY, written, options)).sort(), ['b', 'c'])
+    const limits = asked.map((question) => 'withinMs' in question && question.withinMs)
+    assert.deepEqual(limits, [1_000, 1_000, 800, 800], 'later questions get the rest of the time')
     const targets = targetsOf(asked)
     assert.deepEqual(
       targets.slice(0, 2).flatMap((target) => target.dots),
@@ -144,5 +157,21 @@ describe('a write that other daemons confirm', () => {
     const { waits } = world(() => ({ peers: ['b'] }))
     const written: Written = { dot: view(3), token: encodeToken('k', [dot(3)]), superseded: 0 }
     assert.deepEqual(await waits.confirm(KEY, written, { ...options, peers: 2 }), ['b'])
+  })
+
+  it('waits for all that it removed, also if its token cannot name so many', async () => {
+    const { waits, asked } = world(() => ({ peers: ['b'] }))
+    const gone = Array.from({ length: 257 }, (_, i) => dot(i + 1))
+    const written: Written = {
+      dot: view(300),
+      token: encodeToken('k', [], { made: dot(300), gone }),
+      superseded: 257,
+    }
+    waits.remember(written, { dots: [dot(300)], gone })
+    await waits.confirm(KEY, written, options)
+    assert.deepEqual(
+      targetsOf(asked).flatMap((target) => target.gone),
+      gone,
+    )
   })
 })

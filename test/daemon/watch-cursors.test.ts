@@ -6,6 +6,8 @@ import { keysFrom } from '../../src/core/kinds/user-keys.ts'
 import { Watchers } from '../../src/daemon/watchers.ts'
 import type { WatchEvent } from '../../src/daemon-api.ts'
 import { Views } from '../../src/daemon/views.ts'
+import { boundAt } from '../../src/core/map/replica.ts'
+import { decodeCursor, encodeCursor } from '../../src/daemon/watch-cursor.ts'
 import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
 import type { SimNode } from '../support/fleet.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -194,5 +196,24 @@ describe('watches with cursors', () => {
     let anew = 0
     for (let seed = 1; seed <= SEEDS; seed++) anew += (await run(seed)).anew
     assert.ok(anew < SEEDS * 8, `${anew} times the whole map`)
+  })
+})
+
+describe('a cursor', () => {
+  const at = (ms: number) => ({ state: 'abcdefgh', expiredBefore: boundAt(1, ms) })
+
+  it('names a state of the map, and up to when expiries were told', () => {
+    assert.deepEqual(decodeCursor(encodeCursor(at(500)), at(501)), at(500))
+  })
+
+  it('covers its whole last millisecond if the clock is not past it', () => {
+    for (const now of [500, 100])
+      assert.deepEqual(decodeCursor(encodeCursor(at(500)), at(now)), at(501))
+  })
+
+  it('is none with another length', () => {
+    const cursor = encodeCursor(at(500))
+    for (const text of ['', cursor.slice(2), `${cursor}AA`])
+      assert.equal(decodeCursor(text, at(501)), undefined, text)
   })
 })

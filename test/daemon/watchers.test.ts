@@ -1,28 +1,36 @@
 /** What watchers keep for their readers, and which cursors they give them. */
 import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
 
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import type { Told } from '../../src/core/map/missed.ts'
 import { boundAt } from '../../src/core/map/replica.ts'
 import { Watchers } from '../../src/daemon/watchers.ts'
-import type { EntryView, WatchEvent } from '../../src/daemon-api.ts'
+import type { WatchEvent } from '../../src/daemon-api.ts'
+import { DATABASES } from '../../src/core/kinds/user-keys.ts'
+import { soon } from '../support/stopped-time.ts'
 
 /** A map in which commit number N leads to state N. Its log begins with `logFrom`. */
 class Numbered {
   readonly commits: string[][] = []
   logFrom = 0
+  /** How many commits the log gives at a time. */
+  logStep = Infinity
+  readonly deleted = new Set<string>()
   readonly watchers: Watchers
 
   constructor(watchKeys: number) {
     this.watchers = new Watchers(
       { watchKeys, watchersMax: 2 },
       {
-        read: (key) => ({ key: Buffer.from(key), siblings: [], token: '' }) satisfies EntryView,
+        read: (key) =>
+          this.deleted.has(key) ? undefined : { key: Buffer.from(key), siblings: [], token: '' },
         told: () => this.told(),
         missedSince: ({ state }) => {
           if (Number(state) < this.logFrom) return undefined
-          const keys = new Set(this.commits.slice(Number(state)).flat())
-          return { keys, told: this.told(), isAll: true }
+          const end = Math.min(Number(state) + this.logStep, this.commits.length)
+          const keys = new Set(this.commits.slice(Number(state), end).flat())
+          return { keys, told: this.told(end), isAll: end === this.commits.length }
         },
         keysFrom: (from) =>
           [...new Set(this.commits.flat())]
@@ -33,8 +41,8 @@ class Numbered {
     )
   }
 
-  told(): Told {
-    return { state: String(this.commits.length).padStart(8, '0'), expiredBefore: boundAt(1, 1) }
+  told(state = this.commits.length): Told {
+    return { state: String(state).padStart(8, '0'), expiredBefore: boundAt(1, 1) }
   }
 
   commit(...keys: string[]): void {
@@ -50,9 +58,10 @@ class Numbered {
 }
 
 /** The key or the notice, and the number of the state that the cursor names. */
-function textOf({ key, notice, cursor }: WatchEvent): string {
+function textOf({ key, entry, notice, cursor }: WatchEvent): string {
   const state = cursor && Number(Buffer.from(cursor, 'base64url').subarray(0, 8).toString())
-  return `${notice ?? toBinary(key)} ${state ?? '-'}`
+  const change = entry === undefined ? `no ${toBinary(key)}` : toBinary(key)
+  return `${notice ?? change} ${state ?? '-'}`
 }
 
 const cursorOf = (state: number): string =>
@@ -70,13 +79,68 @@ describe('watchers', () => {
     assert.deepEqual([await next(), await next(), await next()], ['a 0', 'b 1', 'c 3'])
   })
 
-  it('tell a reader that follows how far it is while only other keys change', async () => {
+  it('tell a reader that follows how far it is after each 1,024 changes of other keys, and no other reader', async () => {
     const map = new Numbered(10)
+    const plain = map.watch('nothing')()
     const next = map.watch('mine', 'now')
     assert.equal(await next(), 'caught-up 0')
-    const later = next()
-    for (let i = 0; i < 3_000; i++) map.commit('other')
-    assert.match(await later, /^caught-up [1-9]/)
+    map.commit('mine')
+    assert.equal(await next(), 'mine 1')
+    for (const state of [1_025, 2_049]) {
+      const later = next()
+      for (let i = 0; i < 1_023; i++) map.commit('other')
+      assert.equal(await soon(later), 'waits')
+      map.commit('other')
+      assert.equal(await soon(later), `caught-up ${state}`)
+    }
+    assert.equal(await soon(plain), 'waits')
+  })
+
+  it('keep as many keys as the limit says, each with the cursor from before its first change', async () => {
+    const map = new Numbered(2)
+    const next = map.watch('')
+    map.deleted.add('b')
+    for (const key of ['a', 'b', 'b']) map.commit(key)
+    assert.deepEqual([await next(), await next()], ['a 1', 'no b 3'])
+  })
+
+  it('wake their readers when one commit changes more keys than the limit', async () => {
+    const map = new Numbered(2)
+    const next = map.watch('', 'now')
+    await next()
+    const [follows, plain] = [next(), map.watch('')()]
+    map.commit('a', 'b', 'c', 'd')
+    await assert.rejects(soon(plain), { code: 'WATCH_OVERFLOW', message: /more than 2 keys/ })
+    assert.equal(await soon(follows), 'a 0')
+  })
+
+  it('read the log in steps, and let the daemon work in between', async () => {
+    const map = new Numbered(10)
+    map.logStep = 1
+    for (const key of ['a/old', 'a/1', 'b', 'a/2']) map.commit(key)
+    const next = map.watch('a/', cursorOf(1))
+    let hasWorked = false
+    setImmediate(() => (hasWorked = true))
+    assert.equal(await next(), 'a/1 2')
+    assert.ok(hasWorked)
+    // It keeps its place in the log.
+    map.watchers.reread()
+    assert.deepEqual([await next(), await next()], ['a/2 4', 'caught-up 4'])
+  })
+
+  it('tell the whole map, without deleted keys, for a text that is no cursor', async () => {
+    const map = new Numbered(10)
+    map.commit('a', 'b')
+    map.deleted.add('a')
+    const next = map.watch('', 'nonsense')
+    assert.deepEqual([await next(), await next(), await next()], ['anew -', 'b -', 'caught-up 1'])
+  })
+
+  it('tell keys of other Redis databases only to readers that ask for them', async () => {
+    const map = new Numbered(10)
+    const [all, database] = [map.watch(''), map.watch(DATABASES)]
+    map.commit(`${DATABASES}1k`, 'k')
+    assert.deepEqual([await soon(all()), await soon(database())], ['k 1', `${DATABASES}1k 1`])
   })
 
   it('let a slow reader that follows go on from the log, and end any other with WATCH_OVERFLOW', async () => {
@@ -153,6 +217,7 @@ describe('watchers', () => {
     watchers.changed(['k'], { state: '1', expiredBefore: boundAt(1, 1) })
     assert.equal((await change).done, false)
     await reader.return?.()
+    assert.deepEqual(getEventListeners(never, 'abort'), [])
     assert.equal(watchers.count, 0)
 
     const last = begin(never).next()

@@ -1,0 +1,156 @@
+/** What a driver does as time passes, and what it waits for. Its store is in memory. */
+import assert from 'node:assert/strict'
+import { mock } from 'node:test'
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { ITEM } from '../../src/core/map/record-layout.ts'
+import type { CoreDriver } from '../../src/daemon/core-driver.ts'
+import { processMemory } from '../../src/daemon/process-memory.ts'
+import type { Engine } from '../../src/core/engine.ts'
+import { CollectedLog } from '../support/collected-log.ts'
+import { dataWith, Drivers, engineOptions } from '../support/driver.ts'
+import { SETTINGS } from '../support/fleet.ts'
+import { MemoryData } from '../support/memory-data.ts'
+import { NOW } from '../support/status-fixture.ts'
+import { soon, useStoppedTime } from '../support/stopped-time.ts'
+import { liveNetwork } from '../support/sim-transport.ts'
+
+const put = (driver: CoreDriver, key: string, expiry = 0) =>
+  driver.write([{ op: 'put', key, expiry }])
+
+describe('a driver over time', () => {
+  const drivers = new Drivers()
+  afterEach(() => {
+    mock.reset()
+    return drivers.end()
+  })
+  const time = useStoppedTime()
+
+  it('tells of a key at the moment when it expires, also after a restart', async () => {
+    const data = new MemoryData()
+    const told: [string, number][] = []
+    const changed = (keys: Iterable<string>) => void told.push([[...keys].join(), Date.now() - NOW])
+    // Longer than one timer waits.
+    const settings = { ...SETTINGS, expiry: { ...SETTINGS.expiry, purgeInterval: 3_600_000 } }
+    const host = { data, changed, options: { ...engineOptions(), settings } }
+    const driver = await drivers.open(host)
+    await Promise.all([put(driver, 'a', NOW + 500), put(driver, 'b', NOW + 150_000)])
+    await time.pass(1_000)
+    await driver.stop()
+    await drivers.open(host)
+    await time.pass(150_000)
+    assert.deepEqual(told, [
+      ['a,b', 0],
+      ['a', 500],
+      ['b', 150_000],
+    ])
+  })
+
+  for (const enabled of [true, false]) {
+    it(`${enabled ? 'publishes' : 'without gossip does not publish'} the changes that still wait when it stops`, async () => {
+      const transport = liveNetwork().transport('a')
+      let published = ''
+      transport.publish = (bytes) => void (published += Buffer.from(bytes).toString())
+      const settings = { ...SETTINGS, gossip: { ...SETTINGS.gossip, enabled } }
+      const driver = await drivers.open({ transport, options: { ...engineOptions(), settings } })
+      driver.handle({ type: 'linkUp', peer: 'b' })
+      const keys = Array.from({ length: 30 }, (_, i) => `key ${i}.`)
+      for (const key of keys) await put(driver, key)
+      await driver.stop()
+      assert.deepEqual(
+        keys.filter((key) => published.includes(key)),
+        enabled ? keys : [],
+      )
+    })
+  }
+
+  it('has written the loser of a conflict when it has stopped', async () => {
+    const { path: directory } = await drivers.dataDirectory()
+    const driver = await drivers.open({
+      data: Object.assign(new MemoryData(), { path: directory }),
+    })
+    await put(driver, 'k')
+    const [item] = driver.map.siblings('k')
+    const twin = { type: 'twin', peer: 'b', kept: item, lost: item }
+    mock.method(driver.view as Engine, 'handleAll', () => [twin], { times: 1 })
+    driver.handle({ type: 'tick' })
+    await driver.stop()
+    assert.match(readFileSync(path.join(directory, 'conflicts.jsonl'), 'utf8'), /"key":"k"/)
+  })
+
+  it('stops when all writes are committed, begins no other, and leaves no timer', async () => {
+    const data = new MemoryData()
+    const driver = await drivers.open({ data })
+    await put(driver, 'a', NOW + 900)
+    const release = data.hold()
+    const first = put(driver, 'b', NOW + 500)
+    await time.pass(0)
+    const second = put(driver, 'c')
+    const stopped = driver.stop()
+    const late = assert.rejects(put(driver, 'late'), { code: 'STOPPING' })
+    const meanwhile = await soon(stopped)
+    release()
+    await Promise.all([first, second, stopped, late])
+    assert.deepEqual(
+      { meanwhile, keys: driver.map.keys, timers: time.timers() },
+      { meanwhile: 'waits', keys: 3, timers: 0 },
+    )
+  })
+
+  it('stops also if its last commit fails', async () => {
+    const data = new MemoryData()
+    const driver = await drivers.open({ data })
+    data.disk.full = true
+    await Promise.all([assert.rejects(put(driver, 'a'), { code: 'STORE_FAILED' }), driver.stop()])
+  })
+
+  it('writes a damaged store again only once, and does not stop in the middle', async () => {
+    const data = new MemoryData()
+    const driver = await drivers.open({ data })
+    const rewritten = Promise.all([
+      driver.rewriteStore(data.store),
+      driver.rewriteStore(data.store),
+    ])
+    await driver.stop()
+    assert.deepEqual(data.kept, ['store.damaged'])
+    assert.deepEqual(await rewritten, [true, false])
+  })
+
+  it('doubles the pause before each attempt to open a failed store, up to 30 seconds', async () => {
+    const data = await dataWith(['a', 'b'])
+    data.lose(ITEM)
+    const log = new CollectedLog()
+    const reread = mock.fn()
+    const driver = await drivers.open({ data, reread, log: log.logger })
+    data.disk.full = true
+    await assert.rejects(put(driver, 'c'), { code: 'STORE_FAILED' })
+    const { err } = log.take('error', /the store failed/)
+    assert.ok((err as Error).message.startsWith(driver.view.storeFailed!), driver.view.storeFailed)
+    assert.equal(await driver.rewriteStore(data.store), false, 'two write it again')
+    for (const ms of [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000]) {
+      await time.pass(ms - 1)
+      assert.ok(!log.has(/cannot be opened yet/), `an attempt before ${ms} ms`)
+      await time.pass(1)
+      log.take('error', /cannot be opened yet/)
+    }
+    data.disk.full = false
+    await driver.stop()
+    log.take('info', /the store is open again/)
+    assert.equal(reread.mock.callCount(), 1, 'watchers do not learn of the new map')
+    assert.equal(driver.loss?.items, 1, 'it has forgotten the loss of the start')
+    assert.equal(time.timers(), 0, 'a timer is left')
+  })
+
+  it('says "nearly full" after a write that was refused for memory, and after no other', async () => {
+    mock.method(processMemory, 'heapUsed', () => 0)
+    mock.method(processMemory, 'heapLimit', () => 10_000)
+    mock.method(processMemory, 'collect', () => undefined)
+    const driver = await drivers.open()
+    await assert.rejects(put(driver, ''), { code: 'EMPTY_KEY' })
+    assert.ok(!driver.room.nearlyFull)
+    await assert.rejects(driver.write([{ op: 'put', key: 'k', value: new Uint8Array(10_000) }]), {
+      code: 'MEMORY_FULL',
+    })
+    assert.ok(driver.room.nearlyFull)
+  })
+})

@@ -1,0 +1,28 @@
+/** What an operator is told when a new connection ends before the greeting. */
+import assert from 'node:assert/strict'
+import { greet } from '../../src/daemon/greet.ts'
+import type { Failure } from '../../src/net/contacts.ts'
+import { Drivers } from '../support/driver.ts'
+
+describe('a greeting that fails', () => {
+  const drivers = new Drivers()
+  afterEach(() => drivers.end())
+
+  it('names the reason of the refusal, and no older failure to connect', async () => {
+    const driver = await drivers.open()
+    const failures = (): Failure[] => [
+      { peer: 'b', kind: 'refused', reason: 'another map', at: 0, mono: 0 },
+      { peer: 'c', kind: 'unreachable', reason: 'nobody listens', at: 0, mono: 0 },
+    ]
+    const reasons = {
+      b: 'another map',
+      c: 'the connection was closed at once; see the logs of both daemons',
+    }
+    for (const [peer, reason] of Object.entries(reasons)) {
+      await assert.rejects(greet(driver, { failures }, peer), {
+        code: 'CONNECT_FAILED',
+        message: `connected to ${peer}, but disconnected again: ${reason}`,
+      })
+    }
+  })
+})

@@ -1,0 +1,52 @@
+/** A copy of the store for a backup is whole, or ends with an error. */
+import assert from 'node:assert/strict'
+import { ITEM } from '../../src/core/map/record-layout.ts'
+import { snapshot } from '../../src/daemon/snapshot.ts'
+import type { Origin } from '../../src/daemon/snapshot.ts'
+import { collect } from '../support/control.ts'
+import { dataWith } from '../support/driver.ts'
+import { hash } from '../support/fleet.ts'
+
+const ORIGIN: Origin = {
+  version: '1.0.0',
+  name: 'a',
+  peerId: 'a',
+  cluster: '0c',
+  map: '0d',
+  completeness: { state: 'complete' },
+}
+
+describe('a copy of the store', () => {
+  it('has all records and then the manifest, and lets the daemon work in between', async () => {
+    const { store, disk } = await dataWith(['a', 'b'])
+    let hasWorked = false
+    setImmediate(() => (hasWorked = true))
+    const [first, last] = await collect(snapshot(store, hash, ORIGIN))
+    assert.ok(hasWorked)
+    assert.deepEqual(first, { records: disk.records() })
+    assert.ok(last !== undefined && 'manifest' in last)
+    const counts = { records: disk.records().length, items: 2, dots: 2, actors: 1 }
+    assert.deepEqual(last.manifest, { ...last.manifest, ...ORIGIN, ...counts, format: 1 })
+  })
+
+  it('gets no manifest if a record is missing', async () => {
+    const data = await dataWith(['a', 'b', 'c'])
+    data.lose(ITEM)
+    await assert.rejects(collect(snapshot(data.store, hash, ORIGIN)), {
+      code: 'STORE_DAMAGED',
+      message: /2 items are intact, 3 were written.*"hearsay verify"/,
+    })
+  })
+
+  it('ends at the first place that the store cannot read', async () => {
+    const { store, disk } = await dataWith(['a'])
+    store.load = async function* (damaged) {
+      damaged('a bad block')
+      yield disk.records()
+    }
+    await assert.rejects(snapshot(store, hash, ORIGIN).next(), {
+      code: 'STORE_DAMAGED',
+      message: /\(a bad block\)/,
+    })
+  })
+})

@@ -1,0 +1,73 @@
+/** What readers see of the map: values with their writers, pages of keys, fields and members. */
+import assert from 'node:assert/strict'
+import { toBinary, toHex } from '../../src/core/dots/bytes.ts'
+import { addMember, setField, setLife } from '../../src/core/kinds/writing.ts'
+import { peerHash } from '../../src/daemon/cluster.ts'
+import type { CoreDriver } from '../../src/daemon/core-driver.ts'
+import { KindsView, Views } from '../../src/daemon/views.ts'
+import type { PartView, ScanOptions } from '../../src/daemon-api.ts'
+import { utf8 } from '../support/control.ts'
+import { Drivers, engineOptions } from '../support/driver.ts'
+import { NOW } from '../support/status-fixture.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+
+const [HASH, SET] = [utf8('hash'), utf8('set')]
+const text = ({ name, siblings }: PartView): string =>
+  [name, ...siblings.map(({ value }) => value)].map((bytes) => toBinary(bytes)).join('=')
+
+describe('the map for readers', () => {
+  const drivers = new Drivers()
+  let driver: CoreDriver
+  const kinds = new KindsView(new Views(), () => driver.map)
+  afterEach(() => drivers.end())
+  const time = useStoppedTime()
+
+  beforeEach(async () => {
+    driver = await drivers.open({ options: { ...engineOptions(), peerHash: peerHash('a') } })
+    await driver.write(['k', 'k1', 'k2'].map((key) => ({ op: 'put', key })))
+    await driver.command((draft) => {
+      for (const name of ['x', 'y', 'z']) {
+        setField(draft, 'hash', name, utf8(name.toUpperCase()))
+        addMember(draft, 'set', name)
+      }
+      for (const key of ['hash', 'set']) setLife(draft, key, NOW + 100, {})
+    })
+  })
+
+  it('has pages of keys', () => {
+    const scan = (options: ScanOptions): string[] =>
+      Array.from(new Views().scan(driver.map, options, NOW), ({ key }) => toBinary(key))
+    const prefix = utf8('k')
+    assert.deepEqual(scan({ limit: 2 }), ['hash', 'k'])
+    assert.deepEqual(scan({ limit: 9, prefix, after: prefix }), ['k1', 'k2'])
+    assert.deepEqual(scan({ limit: 9, prefix, after: utf8('a') }), ['k', 'k1', 'k2'])
+  })
+
+  it('has pages of fields with their values, and of members', () => {
+    assert.deepEqual(kinds.fields(HASH, { limit: 2 }).map(text), ['x=X', 'y=Y'])
+    assert.deepEqual(kinds.fields(HASH, { limit: 2, after: utf8('y') }).map(text), ['z=Z'])
+    assert.deepEqual(kinds.members(SET, { limit: 1, after: utf8('x') }).map(text), ['y'])
+  })
+
+  it('shows the expiry at a hash, and not at its fields', () => {
+    const [{ kind, size, expiresAt } = {}] = new Views().get(driver.map, 'hash', NOW)!.siblings
+    assert.deepEqual([kind, size, expiresAt], ['hash', 3, NOW + 100])
+    assert.ok(!('expiresAt' in kinds.field(HASH, utf8('x'))!.siblings[0]!))
+  })
+
+  it('has no part of a key that has expired', () => {
+    time.setWallClock(NOW + 100)
+    assert.deepEqual([kinds.fields(HASH, { limit: 9 }), kinds.members(SET, { limit: 9 })], [[], []])
+    assert.deepEqual([kinds.field(HASH, utf8('x')), kinds.has(SET, utf8('x'))], [undefined, false])
+  })
+
+  it('names the last 4,096 peers as writers, and others by a hash', () => {
+    const views = new Views()
+    const writer = () => views.get(driver.map, 'k', NOW)?.siblings[0]?.writer
+    views.knowPeer('a')
+    for (let i = 1; i < 4_096; i++) views.knowPeer(`peer ${i}`)
+    assert.equal(writer(), 'a')
+    views.knowPeer('one more')
+    assert.equal(writer(), toHex(toBinary(peerHash('a'))))
+  })
+})
