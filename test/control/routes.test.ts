@@ -219,6 +219,12 @@ describe('control: routes', () => {
     )
   })
 
+  it('take as many peers as an allow list may have in one request', async () => {
+    daemon.membership.changeAllowList = (change) => echo('add' in change && change.add?.length)
+    const add = Array.from({ length: 4096 }, (_, i) => String(i).padEnd(52, 'x'))
+    assert.deepEqual(await lines(`POST /v1/allow ${JSON.stringify({ add })}`), echoed(4096))
+  })
+
   it('take an empty body with a content type as no body', async () => {
     assert.deepEqual(await lines('POST /v1/repair', { 'content-type': 'application/json' }), [
       { receipts: [] },

@@ -2,6 +2,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { AllowChange } from '../../membership-api.ts'
 import type { ControlContext } from '../context.ts'
+import { reserveBody } from '../reserved-body.ts'
 import { ERRORS } from '../schemas.ts'
 import { ref } from '../schema-objects.ts'
 
@@ -9,6 +10,8 @@ import { ref } from '../schema-objects.ts'
 const PEER_ID_LENGTH_MAX = 128
 /** The largest number of peers in an allow list. */
 const PEERS_MAX = 4096
+/** Room for a whole list to add, and one to remove. */
+const CHANGE_BYTES_MAX = 2 * PEERS_MAX * PEER_ID_LENGTH_MAX
 
 const peer = { type: 'string', minLength: 1, maxLength: PEER_ID_LENGTH_MAX } as const
 const peers = { type: 'array', items: peer, maxItems: PEERS_MAX } as const
@@ -58,7 +61,8 @@ function addressBookRoutes(app: FastifyInstance, { daemon }: ControlContext): vo
   )
 }
 
-function allowRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
+function allowRoutes(app: FastifyInstance, context: ControlContext): void {
+  const { daemon } = context
   app.get(
     '/v1/allow',
     {
@@ -73,6 +77,9 @@ function allowRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
   app.post<{ Body: AllowChange }>(
     '/v1/allow',
     {
+      bodyLimit: CHANGE_BYTES_MAX,
+      onRequest: (request, reply, done) =>
+        done(reserveBody(context, request, reply, CHANGE_BYTES_MAX)),
       schema: {
         summary:
           'Adds peers to the allow list and removes others, in one step; disconnects peers that are not on it',
