@@ -11,6 +11,8 @@ import type { FileReach, TestReach } from './worker.ts'
 const PATIENCE_MS = 300_000
 /** What any test costs besides its own time. */
 const OVERHEAD_MS = 30
+/** Every daemon reaches some lines. Their own tests must not wait behind all tests that start one. */
+const NAMESAKE_WEIGHT = 20
 
 export interface Test extends TestReach {
   file: string
@@ -66,7 +68,8 @@ export class Survey {
   reaching({ id, file }: Fault): Test[] {
     const interest = this.#interest.get(file)!
     const promise = (test: Test): number =>
-      interest.get(test)! / Math.sqrt(test.ms + test.setupMs + OVERHEAD_MS)
+      ((isNamedAfter(test, file) ? NAMESAKE_WEIGHT : 1) * interest.get(test)!) /
+      Math.sqrt(test.ms + test.setupMs + OVERHEAD_MS)
     return this.#reaching.get(id)!.toSorted((a, b) => promise(b) - promise(a))
   }
 
@@ -74,4 +77,8 @@ export class Survey {
   upTo(last: Test): Test[] {
     return this.#tests.filter(({ file, index }) => file === last.file && index <= last.index)
   }
+}
+
+function isNamedAfter(test: Test, source: string): boolean {
+  return path.basename(test.file).startsWith(path.basename(source, '.ts'))
 }
