@@ -13,7 +13,7 @@ import { VERSION } from '../../src/version.ts'
 import { prompt, said } from '../support/prompt.ts'
 
 describe('a command', () => {
-  const { file, swap, type, shows, showsPeople } = prompt()
+  const { file, replace, type, shows, showsPeople } = prompt()
   let server: Server | undefined
 
   async function serve(status: number, answer: () => object): Promise<void> {
@@ -130,8 +130,8 @@ describe('a command', () => {
     })
 
     it('names the socket of the machine, too, if a user has named none', async () => {
-      swap(process, 'getuid', () => 1000)
-      swap(process, 'env', { XDG_RUNTIME_DIR: file(''), XDG_STATE_HOME: file('') })
+      replace(process, 'getuid', () => 1000)
+      replace(process, 'env', { XDG_RUNTIME_DIR: file(''), XDG_STATE_HOME: file('') })
       writeFileSync(file('hearsay.sock'), '')
       await assert.rejects(
         withClient({}, () => Promise.reject(failing('ENOENT'))),

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import { whenInterrupted } from '../../src/cli/interrupt.ts'
-import { swapsOfEachTest } from '../support/swaps.ts'
+import { useReplacements } from '../support/replacements.ts'
+import type { ReplaceTyped } from '../support/replacements.ts'
 
 describe('an interrupted command', () => {
-  const swap = swapsOfEachTest()
+  const replace: ReplaceTyped = useReplacements()
   const removers: (() => void)[] = []
   let signals: EventEmitter
   let events: string[]
@@ -14,9 +15,9 @@ describe('an interrupted command', () => {
   beforeEach(() => {
     signals = new EventEmitter()
     events = []
-    swap<EventEmitter, 'on'>(process, 'on', signals.on.bind(signals))
-    swap<EventEmitter, 'off'>(process, 'off', signals.off.bind(signals))
-    swap(process, 'kill', (_pid, signal) => {
+    replace<EventEmitter, 'on'>(process, 'on', signals.on.bind(signals))
+    replace<EventEmitter, 'off'>(process, 'off', signals.off.bind(signals))
+    replace(process, 'kill', (_pid, signal) => {
       events.push(`${signals.eventNames().length === 0 ? 'ended by' : 'ignored'} ${signal}`)
       return true
     })

@@ -2,16 +2,19 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { endQuietlyWhenNobodyReads, LineWriter, styleFor, table } from '../../src/cli/output.ts'
-import { Swaps } from '../support/swaps.ts'
+import { replacements } from '../support/replacements.ts'
+import type { ReplaceTyped } from '../support/replacements.ts'
 
 /** Mocha reports a test before `afterEach`, so it needs its streams back earlier. */
-function withSwaps(test: (swap: Swaps['swap']) => Promise<void> | void): () => Promise<void> {
+function withReplacements(
+  test: (replace: ReplaceTyped) => Promise<void> | void,
+): () => Promise<void> {
   return async () => {
-    const swaps = new Swaps()
+    const { replace, restore } = replacements()
     try {
-      await test(swaps.swap)
+      await test(replace)
     } finally {
-      swaps.undo()
+      restore()
     }
   }
 }
@@ -19,9 +22,9 @@ function withSwaps(test: (swap: Swaps['swap']) => Promise<void> | void): () => P
 describe('output', () => {
   it(
     'gathers lines into writes of 64 KiB',
-    withSwaps(async (swap) => {
+    withReplacements(async (replace) => {
       const sizes: number[] = []
-      swap(process.stdout, 'write', (text: string | Uint8Array) => sizes.push(text.length) > 0)
+      replace(process.stdout, 'write', (text: string | Uint8Array) => sizes.push(text.length) > 0)
       const writer = new LineWriter()
       for (let i = 0; i < 130; i++) await writer.write('x'.repeat(1023))
       await writer.flush()
@@ -32,12 +35,12 @@ describe('output', () => {
 
   it(
     'ends the program quietly if a pipe is closed, but not if the disk is full',
-    withSwaps((swap) => {
+    withReplacements((replace) => {
       const codes: unknown[] = []
       const error = (code: string) => Object.assign(new Error(code), { code })
-      swap(process, 'exit', (code) => codes.push(code ?? 'unchanged') as never)
+      replace(process, 'exit', (code) => codes.push(code ?? 'unchanged') as never)
       for (const name of ['stdout', 'stderr'] as const) {
-        swap<Record<typeof name, NodeJS.WritableStream>, typeof name>(
+        replace<Record<typeof name, NodeJS.WritableStream>, typeof name>(
           process,
           name,
           new PassThrough(),
@@ -53,9 +56,9 @@ describe('output', () => {
 
   it(
     'has colours only on a terminal that has them',
-    withSwaps((swap) => {
+    withReplacements((replace) => {
       // Node itself gives no colours if the output of the tests is a pipe.
-      swap(process, 'env', { FORCE_COLOR: '1' })
+      replace(process, 'env', { FORCE_COLOR: '1' })
       const red = (isTTY: boolean, colours: boolean) =>
         styleFor({ isTTY, hasColors: () => colours } as NodeJS.WriteStream)('red', 'x')
       assert.deepEqual(

@@ -5,14 +5,15 @@ import { setImmediate } from 'node:timers/promises'
 import { ServiceManager } from '../../src/cli/service-manager.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { NotifyShell } from '../support/notify-shell.ts'
-import { useReplacements, useStoppedTime } from '../support/replacements.ts'
+import { useReplacements } from '../support/replacements.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 const WATCHED = { WATCHDOG_USEC: '3000000' }
 const ALIVE = 'well | WATCHDOG=1'
 
 describe('messages to the service manager', () => {
   const replace = useReplacements()
-  const pass = useStoppedTime()
+  const { pass } = useStoppedTime(0)
   let shell: NotifyShell
   let log: CollectedLog
   let ailment: string | undefined

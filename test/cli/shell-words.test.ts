@@ -1,10 +1,10 @@
 /** A command in a hint can be pasted into a shell. */
 import assert from 'node:assert/strict'
 import { typed } from '../../src/cli/shell-words.ts'
-import { swapsOfEachTest } from '../support/swaps.ts'
+import { useReplacements } from '../support/replacements.ts'
 
 describe('the daemon is typed', () => {
-  const swap = swapsOfEachTest()
+  const replace = useReplacements()
   const cases: [directory: string, word: string][] = [
     ['/usr/bin', 'hearsayd'],
     ['/app/node_modules/.bin', 'npx hearsayd'],
@@ -14,9 +14,9 @@ describe('the daemon is typed', () => {
   ]
   for (const [directory, word] of cases) {
     it(`as ${word} in /app, if the programs are in ${directory}`, () => {
-      swap(process, 'argv', ['node', `${directory}/hearsay`])
-      swap(process, 'env', { PATH: '/bin:/usr/bin' })
-      swap(process, 'cwd', () => '/app')
+      replace(process, 'argv', ['node', `${directory}/hearsay`])
+      replace(process, 'env', { PATH: '/bin:/usr/bin' })
+      replace(process, 'cwd', () => '/app')
       assert.equal(typed('hearsayd'), word)
     })
   }

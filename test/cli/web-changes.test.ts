@@ -5,10 +5,10 @@ import { PassThrough } from 'node:stream'
 import type { Changes } from '../../src/cli/web/answers.ts'
 import { changesOf } from '../../src/cli/web/changes.ts'
 import type { ControlClient, FollowOptions } from '../../src/control/client.ts'
-import { useStoppedTime } from '../support/replacements.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 describe('the changes for the page', () => {
-  const pass = useStoppedTime()
+  const { pass } = useStoppedTime(0)
   let watch: PassThrough
   let page: AbortController
   let told: (Changes | string)[]

@@ -8,7 +8,8 @@ import type { ControlClient, FollowEvent, FollowOptions } from '../../src/contro
 import { HearsayError } from '../../src/errors.ts'
 import { utf8 } from '../support/control.ts'
 import * as view from '../support/entry-views.ts'
-import { steppedTime, turns } from '../support/stepped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { turns } from '../support/turns.ts'
 
 describe('the watch of the small client', () => {
   it('reports a change that is made while the existing keys are listed', async () => {
@@ -106,7 +107,7 @@ function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
 }
 
 describe('a program that watches with the small client', () => {
-  const clock = steppedTime()
+  const time = useStoppedTime()
   const away = (): Promise<never> => Promise.reject(new HearsayError('NO_DAEMON', 'away'))
 
   for (const [title, sent, seen] of [
@@ -134,10 +135,10 @@ describe('a program that watches with the small client', () => {
     daemon.ready = away
     assert.equal(await send('anew -early caught-up'), '-early')
     daemon.ready = async () => ({ ready: false })
-    clock().tick(500)
+    time.tick(500)
     assert.equal(await send('-late copied=2'), '-late copied=2')
     daemon.ready = async () => ({ ready: true })
-    clock().tick(500)
+    time.tick(500)
     assert.equal(await send(), '-gone')
     assert.equal(await send('caught-up'), '')
     assert.deepEqual(asked, ['arriving', 'gone'])
@@ -148,10 +149,7 @@ describe('a program that watches with the small client', () => {
     daemon.ready = away
     await send('a=1 anew caught-up')
     assert.equal(await send('b=leave'), 'end')
-    assert.deepEqual(
-      { open: !events.destroyed, timers: clock().countTimers() },
-      { open: false, timers: 0 },
-    )
+    assert.deepEqual({ open: !events.destroyed, timers: time.timers() }, { open: false, timers: 0 })
   })
 
   it('gets the error that ends the watch, but none for its own signal', async () => {
@@ -169,7 +167,7 @@ describe('a program that watches with the small client', () => {
     daemon.get = away
     await send('a=1 anew caught-up')
     stop.abort()
-    clock().tick(100)
+    time.tick(100)
     assert.equal(await send(), 'end')
   })
 })

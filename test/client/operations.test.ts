@@ -3,16 +3,17 @@ import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import { operationOf, type Write } from '../../src/client/operations.ts'
 import { utf8 } from '../support/control.ts'
-import { START, steppedTime } from '../support/stepped-time.ts'
+import { NOW } from '../support/status-fixture.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 const [key, value] = [utf8('k'), utf8('v')]
 const TAKEN: [Write, object][] = [
   [{ op: 'put', key: 'k', value }, { value }],
   [
     { op: 'put', key: 'k', value: 'v', ttlMs: 1 },
-    { value, expiresAt: START + 1 },
+    { value, expiresAt: NOW + 1 },
   ],
-  [{ op: 'expire', key: 'k', ttlMs: 500 }, { expiresAt: START + 500 }],
+  [{ op: 'expire', key: 'k', ttlMs: 500 }, { expiresAt: NOW + 500 }],
   [{ op: 'delete', key: 'k', value: undefined } as Write, {}],
   [{ op: 'incr', key: 'k' }, { by: 1n }],
   [
@@ -42,7 +43,7 @@ const REFUSED: [object, object][] = [
 ]
 
 describe('a batch of the small client', () => {
-  steppedTime()
+  useStoppedTime()
 
   for (const [write, rest] of TAKEN) {
     it(`takes ${inspect(write)}`, () => {

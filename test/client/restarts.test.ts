@@ -4,10 +4,11 @@ import { connect } from '../../src/client/index.ts'
 import { lasting, lastingRead } from '../../src/client/restarts.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { ScriptedSocket } from '../support/scripted-socket.ts'
-import { START, steppedTime } from '../support/stepped-time.ts'
+import { NOW } from '../support/status-fixture.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 describe('the small client, while its daemon is away,', () => {
-  const clock = steppedTime()
+  const time = useStoppedTime()
 
   for (const [what, call, code, times] of [
     ['a write', lasting, 'NO_DAEMON', [0, 100, 200]],
@@ -19,10 +20,10 @@ describe('the small client, while its daemon is away,', () => {
     it(`${times.length > 1 ? 'repeats' : 'does not repeat'} ${what} after ${code}`, async () => {
       const asked: number[] = []
       const ask = (): never => {
-        assert.ok(asked.push(Date.now() - START) < 10, 'it does not give up')
+        assert.ok(asked.push(Date.now() - NOW) < 10, 'it does not give up')
         throw new HearsayError(code, 'no')
       }
-      await Promise.all([assert.rejects(call(200, ask), { code }), clock().runAllAsync()])
+      await Promise.all([assert.rejects(call(200, ask), { code }), time.passAll()])
       assert.deepEqual(asked, times)
     })
   }

@@ -10,7 +10,7 @@ import { ControlClient } from '../../src/control/client.ts'
 import { ANSWER_BYTES_MAX } from '../../src/control/limits.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { ScriptedSocket } from '../support/scripted-socket.ts'
-import { turnsUntil } from '../support/stepped-time.ts'
+import { turnsUntil } from '../support/turns.ts'
 
 const [key, value] = [utf8('k'), utf8('v')]
 const BUSY = { code: 'BUSY', message: 'not now' }

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { ControlClient } from '../../src/control/client.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { ScriptedSocket } from '../support/scripted-socket.ts'
-import { turnsUntil } from '../support/stepped-time.ts'
+import { turnsUntil } from '../support/turns.ts'
 
 const key = utf8('k')
 const FOR_EVER = 0

@@ -7,7 +7,7 @@ import type { Operation } from '../../src/daemon-api.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { ScriptedSocket, type Exchange } from '../support/scripted-socket.ts'
-import { turns, turnsUntil } from '../support/stepped-time.ts'
+import { turns, turnsUntil } from '../support/turns.ts'
 
 const remove = (key: string): Operation => ({ op: 'delete', key: utf8(key) })
 const line = (key: string): string => `{"op":"delete","key":"${key}"}\n`

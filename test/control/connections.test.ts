@@ -11,7 +11,8 @@ import {
 } from '../../src/control/limits.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { collect, openControl, utf8, type Control } from '../support/control.ts'
-import { steppedTime, turns, turnsUntil } from '../support/stepped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { turns, turnsUntil } from '../support/turns.ts'
 
 const CHUNKED = 'transfer-encoding: chunked'
 const head = (request: string, ...headers: string[]): string =>
@@ -52,7 +53,7 @@ describe('control: the server', () => {
     control = await openControl({ log: log.logger })
     closing = undefined
   })
-  const clock = steppedTime()
+  const time = useStoppedTime()
   afterEach(() => {
     for (const { socket } of callers.splice(0)) socket.destroy()
     return close()
@@ -65,7 +66,7 @@ describe('control: the server', () => {
   }
 
   function pass(ms: number): Promise<void> {
-    clock().tick(ms)
+    time.tick(ms)
     return turns()
   }
 
@@ -88,7 +89,7 @@ describe('control: the server', () => {
       assert.deepEqual(caller.state, ['408', 'closed'])
       assert.match(caller.received, /arrived for 10 s, so the request was given up/)
     }
-    assert.equal(clock().countTimers(), 0, 'a timer is left')
+    assert.equal(time.timers(), 0, 'a timer is left')
   })
 
   it('does not give up a write that waits for the disk, or a stream that pauses', async () => {
@@ -96,7 +97,7 @@ describe('control: the server', () => {
     const put = await call(`${head('PUT /v1/keys/k', 'content-length: 1')}v`)
     const stream = await call(head('POST /v1/write', CHUNKED))
     await pass(3 * BODY_STALL_MS)
-    assert.equal(clock().countTimers(), 0, 'a timer is left')
+    assert.equal(time.timers(), 0, 'a timer is left')
     commit()
     await turns()
     for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
@@ -158,7 +159,7 @@ describe('control: the server', () => {
     await turns()
     for (const caller of all) assert.deepEqual(caller.state, ['200', 'closed'])
     await closed
-    assert.equal(clock().countTimers(), 0, 'a timer is left')
+    assert.equal(time.timers(), 0, 'a timer is left')
   })
 
   it('refuses new requests while it closes, and cuts those that take too long', async () => {
@@ -185,6 +186,6 @@ describe('control: the server', () => {
     }
     await assert.rejects(control.client.snapshot().then(collect), { code: 'STOPPING' })
     await close()
-    await turnsUntil('no timer was left', () => clock().countTimers() === 0)
+    await turnsUntil('no timer was left', () => time.timers() === 0)
   })
 })

@@ -6,7 +6,7 @@ import { follow } from '../../src/control/follow.ts'
 import type { FollowEvent } from '../../src/control/follow.ts'
 import type { WatchEvent } from '../../src/daemon-api.ts'
 import { HearsayError } from '../../src/errors.ts'
-import { steppedTime } from '../support/stepped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 type Answer = HearsayError | (WatchEvent | HearsayError)[]
 
@@ -130,7 +130,7 @@ describe('a watch that follows', () => {
 })
 
 describe('a watch that has lost its daemon', () => {
-  const clock = steppedTime()
+  const time = useStoppedTime()
   const broken = new HearsayError('STORE_FAILED', 'the disk is gone')
 
   const cases: [title: string, patienceMs: number, answers: Answer[], seen: string[]][] = [
@@ -162,10 +162,7 @@ describe('a watch that has lost its daemon', () => {
         for await (const event of await follow(watch, { after: 'C', patienceMs }))
           seen.push(textOf(event))
       }
-      await Promise.all([
-        read().catch((error: Error) => seen.push(error.message)),
-        clock().runAllAsync(),
-      ])
+      await Promise.all([read().catch((error: Error) => seen.push(error.message)), time.passAll()])
       assert.deepEqual({ seen, asked }, { seen: expected, asked: answers.map(() => 'C') })
     })
   }

@@ -4,7 +4,7 @@ import { checkExpiry } from '../../src/control/expiry.ts'
 import { LINE_BYTES_MAX } from '../../src/control/limits.ts'
 import { mutationJson, mutationsOfLines } from '../../src/control/mutation-json.ts'
 import { utf8 } from '../support/control.ts'
-import { steppedTime } from '../support/stepped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 const key = utf8('k')
 
@@ -46,7 +46,7 @@ describe('control: the lines of a batch', () => {
 })
 
 describe('control: an expiry time', () => {
-  const clock = steppedTime()
+  const time = useStoppedTime()
   const earliest = Date.UTC(2020, 0)
   const unit = 'in the year 1970: it must be in milliseconds since 1970'
 
@@ -63,9 +63,9 @@ describe('control: an expiry time', () => {
   })
 
   it('is not checked until the clock of the machine is set', () => {
-    clock().setSystemTime(earliest - 1)
+    time.setWallClock(earliest - 1)
     assert.equal(checkExpiry(30_000, 'end'), 30_000)
-    clock().tick(1)
+    time.tick(1)
     assert.throws(() => checkExpiry(30_000, 'end'), { code: 'BAD_REQUEST' })
   })
 })

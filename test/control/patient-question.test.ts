@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { WAIT_MS_MAX } from '../../src/control/limits.ts'
 import { askUntil } from '../../src/control/patient-question.ts'
-import { START, steppedTime } from '../support/stepped-time.ts'
+import { NOW } from '../support/status-fixture.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 
 describe('a patient question', () => {
-  const clock = steppedTime()
+  const time = useStoppedTime()
 
   /** Gives the answers one after the other, and notes how long each question may take. */
   function fleet(...answers: boolean[]) {
@@ -22,7 +23,7 @@ describe('a patient question', () => {
     const firstMs = WAIT_MS_MAX / 2 - 1
     const [answer] = await Promise.all([
       askUntil({ withinMs: 600_000, firstMs }, ask),
-      clock().runAllAsync(),
+      time.passAll(),
     ])
     assert.deepEqual(answer, { converged: true })
     assert.deepEqual(asked, [firstMs, 2 * firstMs, WAIT_MS_MAX])
@@ -39,8 +40,8 @@ describe('a patient question', () => {
 
   it('is asked twice a second until the time is over', async () => {
     const times: number[] = []
-    const ask = async () => ({ converged: times.push(Date.now() - START) > 5 })
-    await Promise.all([askUntil({ withinMs: 1000, firstMs: 1 }, ask), clock().runAllAsync()])
+    const ask = async () => ({ converged: times.push(Date.now() - NOW) > 5 })
+    await Promise.all([askUntil({ withinMs: 1000, firstMs: 1 }, ask), time.passAll()])
     assert.deepEqual(times, [0, 500, 1000])
   })
 })

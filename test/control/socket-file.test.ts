@@ -7,7 +7,7 @@ import net from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { listenOnSocket } from '../../src/control/socket-file.ts'
-import { turnsUntil } from '../support/stepped-time.ts'
+import { turnsUntil } from '../support/turns.ts'
 
 const { connect } = net
 const systemError = (code: string): Error => Object.assign(new Error(`it says ${code}`), { code })

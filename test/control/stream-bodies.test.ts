@@ -9,7 +9,8 @@ import type { Daemon, EntryView, PartView } from '../../src/daemon-api.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { entry, objectsOf, sibling, STAMP } from '../support/entry-views.ts'
 import { MapDaemon } from '../support/map-daemon.ts'
-import { steppedTime, turns } from '../support/stepped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { turns } from '../support/turns.ts'
 
 const STOPPED =
   '{"error":{"code":"STOPPING","message":"the daemon is stopping; ask again when it is up"}}\n'
@@ -168,7 +169,7 @@ describe('control: the lines of an export', () => {
 })
 
 describe('control: the lines of a watch', () => {
-  const clock = steppedTime()
+  const time = useStoppedTime()
   const options = { prefix: utf8(''), signal, heartbeatMs: 1000 }
 
   it('are a heartbeat after each silence, each change at once, and the reason of the end', async () => {
@@ -182,7 +183,7 @@ describe('control: the lines of a watch', () => {
       }
     })()
     const sentIn = async (ms: number): Promise<string> => {
-      await clock().tickAsync(ms)
+      await time.pass(ms)
       return sent.splice(0).join('')
     }
     assert.deepEqual([await sentIn(0), await sentIn(999), await sentIn(1)], ['\n', '', '\n'])
@@ -191,7 +192,7 @@ describe('control: the lines of a watch', () => {
     stop.abort(stopping())
     assert.equal(await sentIn(0), STOPPED)
     await reading
-    assert.equal(clock().countTimers(), 0, 'a timer is left')
+    assert.equal(time.timers(), 0, 'a timer is left')
   })
 
   it('end the watch of the daemon when their reader leaves', async () => {

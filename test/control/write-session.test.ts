@@ -15,7 +15,7 @@ import type { Daemon, Operation, Written } from '../../src/daemon-api.ts'
 import { utf8 } from '../support/control.ts'
 import { objectsOf, STAMP } from '../support/entry-views.ts'
 import { MapDaemon } from '../support/map-daemon.ts'
-import { turns } from '../support/stepped-time.ts'
+import { turns } from '../support/turns.ts'
 
 const DELETE = '{"op":"delete","key":"k"}'
 const LINE = `${DELETE}\n`

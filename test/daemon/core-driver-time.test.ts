@@ -12,7 +12,8 @@ import { dataWith, Drivers, engineOptions } from '../support/driver.ts'
 import { SETTINGS } from '../support/fleet.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { NOW } from '../support/status-fixture.ts'
-import { soon, useStoppedTime } from '../support/stopped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { soon } from '../support/turns.ts'
 import { liveNetwork } from '../support/sim-transport.ts'
 
 const put = (driver: CoreDriver, key: string, expiry = 0) =>

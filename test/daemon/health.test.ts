@@ -9,7 +9,8 @@ import type { PeerStatus } from '../../src/daemon-api.ts'
 import { peer } from '../support/status-fixture.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { MemoryData } from '../support/memory-data.ts'
-import { soon, useStoppedTime } from '../support/stopped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { soon } from '../support/turns.ts'
 
 describe('the health of a daemon', () => {
   const time = useStoppedTime()

@@ -12,7 +12,8 @@ import { CollectedLog } from '../support/collected-log.ts'
 import { dataWith, engineOptions } from '../support/driver.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { NOW } from '../support/status-fixture.ts'
-import { turns, useStoppedTime } from '../support/stopped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { turns } from '../support/turns.ts'
 
 function optionsOf({ map, hash, local }: Cluster): EngineOptions {
   return { ...engineOptions(), map, hash, keyless: local, hasPeers: false }

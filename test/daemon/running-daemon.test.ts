@@ -21,7 +21,8 @@ import { engineOptions as optionsOf } from '../support/driver.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { WireClient } from '../support/redis.ts'
 import { liveNetwork } from '../support/sim-transport.ts'
-import { soon, turns, useStoppedTime } from '../support/stopped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { soon, turns } from '../support/turns.ts'
 
 const [KEY, VALUE] = [utf8('k'), utf8('v')]
 

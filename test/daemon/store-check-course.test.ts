@@ -9,7 +9,8 @@ import { dataWith } from '../support/driver.ts'
 import { hash } from '../support/fleet.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { HOUR_MS, NOW } from '../support/status-fixture.ts'
-import { soon, useStoppedTime } from '../support/stopped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { soon } from '../support/turns.ts'
 
 const MiB = 1024 * 1024
 

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import type { RawBatch } from '../../src/core/map/raw-batch.ts'
 import { StoreWriter } from '../../src/daemon/store-writer.ts'
 import { MemoryData } from '../support/memory-data.ts'
-import { turns, useStoppedTime } from '../support/stopped-time.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
+import { turns } from '../support/turns.ts'
 
 const BATCH: RawBatch = { puts: [], deletes: [] }
 

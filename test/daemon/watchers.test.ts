@@ -8,7 +8,7 @@ import { boundAt } from '../../src/core/map/replica.ts'
 import { Watchers } from '../../src/daemon/watchers.ts'
 import type { WatchEvent } from '../../src/daemon-api.ts'
 import { DATABASES } from '../../src/core/kinds/user-keys.ts'
-import { soon } from '../support/stopped-time.ts'
+import { soon } from '../support/turns.ts'
 
 /** A map in which commit number N leads to state N. Its log begins with `logFrom`. */
 class Numbered {

@@ -14,7 +14,8 @@ import {
 } from '../../src/net/address-book.ts'
 import { notingLog, until } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
-import { HOUR_MS, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { HOUR_MS } from '../support/stopped-time.ts'
 
 const log = notingLog([])
 const at = (port: number): string => `/ip4/10.0.0.1/tcp/${port}`
@@ -205,7 +206,7 @@ describe('address book', () => {
   })
 
   describe('over time', () => {
-    const time = useFakeTime()
+    const time = useTimeAndChance()
     const ages = (book: AddressBook): [string, number][] =>
       Array.from(book.entries(), ({ peer, lastSeen }) => [peer, Date.now() - lastSeen])
 

@@ -17,7 +17,9 @@ import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { Upkeep } from '../../src/net/upkeep.ts'
 import { notingLog, SECRET } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
-import { follow, HOUR_MS, MINUTE_MS, settle, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { HOUR_MS, MINUTE_MS } from '../support/stopped-time.ts'
+import { follow, turns, stateOf } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 import { useMemoryLan } from './memory-lan.ts'
@@ -40,7 +42,7 @@ function tellingsOn(line: MemoryConnection): ReturnType<typeof decodeTelling>[] 
 }
 
 describe('the parts of a transport', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   const lan = useMemoryLan()
   let host: TransportHost
   let running: Running
@@ -117,7 +119,7 @@ describe('the parts of a transport', () => {
   async function peerOpens(line: MemoryConnection): Promise<Ends> {
     const ends = await line.peerOpens(LINK_PROTOCOL)
     running.links.streamOpened(ends.near, line.connection)
-    await settle()
+    await turns()
     return ends
   }
 
@@ -145,10 +147,10 @@ describe('the parts of a transport', () => {
     const line = connect(B)
     const { far } = await peerOpens(line)
     far.send(encodeFrame('control', true, Uint8Array.of(7)))
-    await settle()
+    await turns()
     line.abort(new Error('no cable'))
     assert.deepEqual(events.splice(0), [`up ${B} ${ADDRESS}`, `message ${B} 7`])
-    await settle()
+    await turns()
     assert.deepEqual(events, [`down ${B} no cable`])
     assert.deepEqual(logged, [
       { level: 'info', message: 'peer connected', fields: { peer: B, address: ADDRESS } },

@@ -6,7 +6,8 @@ import { OwnHandshakes } from '../../src/net/own-handshakes.ts'
 import { startNonce } from '../../src/net/start-nonce.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
-import { settle, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { turns, stateOf } from '../support/turns.ts'
 import { messagesOn } from './memory-connection.ts'
 import type { MemoryConnection } from './memory-connection.ts'
 import { MemoryLinks, ROLES, TUNING } from './memory-links.ts'
@@ -28,7 +29,7 @@ function refusalsOn(line: MemoryConnection): unknown[] {
 
 for (const role of ROLES) {
   describe(`a second process of a peer, for the ${role} of the link,`, () => {
-    const time = useFakeTime()
+    const time = useTimeAndChance()
     let net: MemoryLinks
 
     beforeEach(() => {
@@ -96,7 +97,7 @@ for (const role of ROLES) {
     it('is not disconnected together with the first one', async () => {
       await restart()
       net.links.hangUp('b', 'no gossip')
-      await settle()
+      await turns()
       assert.deepEqual(net.fates(), ['no gossip', 'linked'])
     })
 
@@ -117,7 +118,7 @@ for (const role of ROLES) {
     it('is not suspected behind a connection with the same nonce, or with none', async () => {
       await net.link()
       for (const nonce of [EARLIER, EARLIER, undefined]) net.connect(nonce)
-      await settle()
+      await turns()
       assert.deepEqual([net.fates(), net.log], [['linked', 'open', 'open', 'open'], []])
     })
 
@@ -134,7 +135,7 @@ for (const role of ROLES) {
         for (let count = 0; count < others; count++)
           net.links.shookHands(`p${count}`, address, LATER)
         net.connect()
-        await settle()
+        await turns()
         assert.equal(net.log.length, warnings, 'warnings of two processes')
       })
     }
@@ -159,7 +160,7 @@ describe('a handshake with the identity of this process', () => {
         duplicate: (address, startedLater) => reported.push({ address, startedLater }),
       })
       own.shook({ peer: 'self', address, nonce, direction }, nonce)
-      await settle()
+      await turns()
       assert.deepEqual([own.isOwn(address), reported], [isOwn, expected])
       assert.deepEqual(
         log.map(({ fields }) => fields),
@@ -170,7 +171,7 @@ describe('a handshake with the identity of this process', () => {
 })
 
 describe('the nonce of a process', () => {
-  useFakeTime()
+  useTimeAndChance()
 
   it('begins with the time, and differs from another of the same millisecond', () => {
     const nonce = startNonce()

@@ -6,7 +6,8 @@ import type { DialTuning } from '../../src/net/dialler.ts'
 import { ringNeighbours } from '../../src/net/neighbourhood.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
-import { HOUR_MS, MINUTE_MS, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { HOUR_MS, MINUTE_MS } from '../support/stopped-time.ts'
 import { peerId } from './peer-ids.ts'
 
 /** With a random number of 0.5, a pause is three quarters of its limit: 300, 600, 1200, 2400 ms. */
@@ -21,7 +22,7 @@ const at = (port: number): string => `/ip4/10.0.0.1/tcp/${port}`
 const peers = (count: number): string[] => Array.from({ length: count }, (_, i) => `peer${i}`)
 
 describe('the dial loop', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   let book: AddressBook
   let log: LogLine[]
   let linked: Set<string>

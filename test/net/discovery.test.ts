@@ -6,7 +6,8 @@ import { Multicast } from '../../src/net/multicast.ts'
 import type { Node } from '../../src/net/node.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
-import { settle, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { turns, stateOf } from '../support/turns.ts'
 import { QUIET } from './memory-connection.ts'
 import { useMemoryLan } from './memory-lan.ts'
 import { peerId } from './peer-ids.ts'
@@ -73,7 +74,7 @@ describe('multicast', () => {
 
 describe('discovery', () => {
   const INTERVAL_MS = 1_000
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   const lan = useMemoryLan()
   let search: Discovery
   let found: [peer: string, addresses: string[]][]
@@ -119,7 +120,7 @@ describe('discovery', () => {
     it(title, async () => {
       await search.start()
       lan.announce(service, peerId(1), announced)
-      await settle()
+      await turns()
       assert.deepEqual(found, used === undefined ? [] : [[peerId(1), used]])
     })
   }

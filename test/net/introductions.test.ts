@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import type { IdentifyResult } from '@libp2p/interface'
 import { addressesOf, askEveryone } from '../../src/net/introductions.ts'
-import { HOUR_MS, settle, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { HOUR_MS } from '../support/stopped-time.ts'
+import { turns } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 
 const LOOPBACK = '/ip4/127.0.0.1/tcp/4001'
@@ -25,7 +27,7 @@ describe('the addresses that a peer names', () => {
 })
 
 describe('the question where a peer listens', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
 
   /** A peer connects that answers the ninth question. */
   function connect(): { line: MemoryConnection; askedAt: number[] } {
@@ -51,9 +53,9 @@ describe('the question where a peer listens', () => {
   for (const moment of ['the question', 'a pause']) {
     it(`ends when its connection closes during ${moment}, and leaves no timer`, async () => {
       const { line, askedAt } = connect()
-      if (moment === 'a pause') await settle()
+      if (moment === 'a pause') await turns()
       await line.close()
-      await settle()
+      await turns()
       assert.deepEqual(askedAt, [0])
       time.assertNoTimers()
     })

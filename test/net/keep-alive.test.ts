@@ -1,13 +1,14 @@
 /** When a silent connection is pinged, and when it is closed. */
 import assert from 'node:assert/strict'
 import { KeepAlive, ping, PING_PROTOCOL } from '../../src/net/keep-alive.ts'
-import { follow, settle, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { follow, turns } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 
 const SILENCE_MS = 3_000
 
 describe('a silent connection', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   let line: MemoryConnection
   let pingedAt: number[]
   const watch = (): KeepAlive => new KeepAlive(() => [line.connection], SILENCE_MS)
@@ -46,7 +47,7 @@ describe('a silent connection', () => {
   it('has answered a ping when all 32 bytes are back; then the stream is closed', async () => {
     line.answersPings = false
     const pinging = follow(ping(line.connection, SILENCE_MS))
-    await settle()
+    await turns()
     const { far } = line.opened(PING_PROTOCOL)[0]!
     far.send(new Uint8Array(31))
     assert.equal(await pinging(), 'waiting')
@@ -57,7 +58,7 @@ describe('a silent connection', () => {
   it('has not answered a ping whose stream the peer closes', async () => {
     line.answersPings = false
     const pinging = follow(ping(line.connection, SILENCE_MS))
-    await settle()
+    await turns()
     await line.opened(PING_PROTOCOL)[0]!.far.close()
     assert.equal(await pinging(), 'the peer ended the ping')
   })

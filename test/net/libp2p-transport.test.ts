@@ -14,7 +14,9 @@ import { PEERS_PROTOCOL } from '../../src/net/peer-exchange.ts'
 import { MESSAGE_BYTES_MAX, zeroCounters } from '../../src/net/transport.ts'
 import { notingLog, SECRET, until } from '../contract/libp2p-world.ts'
 import { startNoting } from '../contract/transport.ts'
-import { HOUR_MS, MINUTE_MS, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { HOUR_MS, MINUTE_MS } from '../support/stopped-time.ts'
+import { stateOf } from '../support/turns.ts'
 import { linked, useLibp2p } from './libp2p-fixture.ts'
 import { useMemoryLan } from './memory-lan.ts'
 import { peerId } from './peer-ids.ts'
@@ -24,7 +26,7 @@ describe('a transport without sockets', () => {
   /** A dial to this fails before a socket is opened, because it is not TCP. */
   const NOWHERE = '/ip4/127.0.0.1/udp/1'
   const net = useLibp2p()
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   const lan = useMemoryLan()
   let addressBookFile: string
 

@@ -5,7 +5,8 @@ import { encodeFrame, PIECE_BYTES } from '../../src/net/frames.ts'
 import { Link, LINK_PROTOCOL } from '../../src/net/link.ts'
 import { SEND_QUEUE_BYTES_MAX, zeroCounters } from '../../src/net/transport.ts'
 import type { TransportCounters } from '../../src/net/transport.ts'
-import { settle, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { turns } from '../support/turns.ts'
 import { MemoryConnection, messagesOn } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 
@@ -15,7 +16,7 @@ const LARGE = Buffer.alloc(600_000)
 const frame = (text: string): Uint8ArrayList => encodeFrame('control', true, Buffer.from(text))
 
 describe('a link', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   let line: MemoryConnection
   let link: Link
   let counters: TransportCounters
@@ -58,7 +59,7 @@ describe('a link', () => {
       line.negotiate = () =>
         Promise.reject(Object.assign(new Error(), { name: 'UnsupportedProtocolError' }))
       link.open()
-      await settle()
+      await turns()
       assert.deepEqual(events, ['down: the peer does not speak /hearsay/1'])
       time.assertNoTimers()
     })
@@ -67,14 +68,14 @@ describe('a link', () => {
       const { near, far } = await line.peerOpens()
       link.accept(near)
       far.abort(new Error('test'))
-      await settle()
+      await turns()
       assert.deepEqual(events, ['down: the peer reset the link'])
     })
 
     it('resets a stream that opens after its end', async () => {
       link.open()
       link.end('enough')
-      await settle()
+      await turns()
       assert.equal(line.opened(LINK_PROTOCOL)[0]?.far.status, 'reset')
     })
   })
@@ -87,7 +88,7 @@ describe('a link', () => {
       theirs = await line.peerOpens()
       link.accept(theirs.near)
       link.open()
-      await settle()
+      await turns()
       ours = line.opened(LINK_PROTOCOL)[0]!
       assert.deepEqual(events.splice(0), ['up'])
     })
@@ -100,7 +101,7 @@ describe('a link', () => {
         assert.ok(!link.isTelling)
       }
       theirs.far.send(frame('back'))
-      await settle()
+      await turns()
       assert.deepEqual([messagesOn(ours).map(String), events], [['one', 'three'], ['back']])
       assert.equal(link.receivedAt, performance.now())
       assert.deepEqual(counters, {
@@ -128,7 +129,7 @@ describe('a link', () => {
 
     it('ends once, resets both streams, and delivers nothing more', async () => {
       theirs.far.send(new Uint8ArrayList(frame('stop'), frame('late')))
-      await settle()
+      await turns()
       link.end('again')
       assert.deepEqual(events, ['stop', 'down: it was told to'])
       assert.deepEqual([ours.far.status, theirs.far.status], ['reset', 'reset'])
@@ -138,7 +139,7 @@ describe('a link', () => {
       await theirs.near.close()
       theirs.far.send(frame('last'))
       await theirs.far.close()
-      await settle()
+      await turns()
       assert.deepEqual(events, ['last', 'down: the peer closed the link'])
     })
 
@@ -170,7 +171,7 @@ describe('a link', () => {
     for (const [when, happen, event] of ends) {
       it(`says why it ends when ${when}`, async () => {
         await happen()
-        await settle()
+        await turns()
         assert.deepEqual(events, [event])
       })
     }
@@ -180,14 +181,14 @@ describe('a link', () => {
       link.leave('enough', 1_000, () => events.push('left'))
       assert.ok(!link.isTelling)
       theirs.far.send(frame('late'))
-      await settle()
+      await turns()
       assert.deepEqual(events, ['down: enough'])
       assert.deepEqual(
         [messagesOn(ours).map(String), ours.far.remoteWriteStatus],
         [['why'], 'closed'],
       )
       await theirs.far.close()
-      await settle()
+      await turns()
       assert.deepEqual(events, ['down: enough', 'left'])
       time.assertNoTimers()
     })

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { encodeFrame } from '../../src/net/frames.ts'
 import { PING_PROTOCOL } from '../../src/net/keep-alive.ts'
 import { LINK_PROTOCOL } from '../../src/net/link.ts'
-import { follow, HOUR_MS, settle, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { HOUR_MS } from '../support/stopped-time.ts'
+import { follow, turns, stateOf } from '../support/turns.ts'
 import { MemoryConnection, messagesOn } from './memory-connection.ts'
 import { MemoryLinks, ROLES, TUNING } from './memory-links.ts'
 
@@ -13,13 +15,13 @@ const FOLLOWER_WAITS_MS = TUNING.linkSetupMs + 3_200
 const linkStreams = (line: MemoryConnection): number => line.opened(LINK_PROTOCOL).length
 
 describe('links', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   let net: MemoryLinks
 
   /** The peer resets the latest link of the connection. */
   async function reset(line: MemoryConnection): Promise<void> {
     line.opened(LINK_PROTOCOL).at(-1)!.far.abort(new Error('test'))
-    await settle()
+    await turns()
   }
 
   for (const role of ROLES) {
@@ -77,7 +79,7 @@ describe('links', () => {
       it('end with their connection after a bad frame, which is counted and logged', async () => {
         const { line, theirs } = await net.link()
         theirs.far.send(Uint8Array.of(0))
-        await settle()
+        await turns()
         const reason = 'the peer sent an empty frame'
         const fields = { peer: 'b', address: line.remoteAddr, reason }
         assert.deepEqual(net.log, [{ level: 'warn', message: 'bad frame', fields }])
@@ -184,7 +186,7 @@ describe('links', () => {
     it('move to a connection that opens later, also if the clock was set back', async () => {
       await net.link()
       await time.pass(5_001)
-      time.setClock(-HOUR_MS)
+      time.setWallClock(Date.now() - HOUR_MS)
       const second = net.connect()
       await time.pass(TUNING.settleMs + TUNING.reopenMs)
       await net.peerOpens(second)
@@ -252,7 +254,7 @@ describe('links', () => {
     function farewell(): Promise<void> {
       net.links.send('b', 'control', WHY)
       net.links.hangUp('b', 'enough')
-      return settle()
+      return turns()
     }
 
     it('close all connections at once if there is nothing to say', async () => {

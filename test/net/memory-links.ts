@@ -5,7 +5,7 @@ import { Links } from '../../src/net/links.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
-import { settle } from './fake-time.ts'
+import { turns } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 
@@ -49,7 +49,7 @@ export class MemoryLinks {
   async peerOpens(line: MemoryConnection): Promise<Ends> {
     const ends = await line.peerOpens(LINK_PROTOCOL)
     this.links.streamOpened(ends.near, line.connection)
-    await settle()
+    await turns()
     return ends
   }
 

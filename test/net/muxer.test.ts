@@ -1,11 +1,13 @@
 /** The packets that the muxer sends, and those that it saves. */
 import assert from 'node:assert/strict'
 import { muxer } from '../../src/net/muxer.ts'
-import { MINUTE_MS, settle, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { MINUTE_MS } from '../support/stopped-time.ts'
+import { turns } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 
 describe('the muxer', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   const connect = (): MemoryConnection => new MemoryConnection('b', muxer()())
 
   it('answers received bytes with one packet for each 32 KiB, and the sender never waits', async () => {
@@ -16,7 +18,7 @@ describe('the muxer', () => {
       await time.pass(1_000)
       const before = line.wire.packets
       assert.ok(far.send(new Uint8Array(bytes)), 'the sender must wait')
-      await settle()
+      await turns()
       return line.wire.packets - before
     }
     assert.equal(await receive(1), 1, 'the first answer accepts the stream')
@@ -41,7 +43,7 @@ describe('the muxer', () => {
     const { near, arrived } = await line.peerOpens()
     line.wire.status = 'closed'
     near.send(Uint8Array.of(1))
-    await settle()
+    await turns()
     assert.deepEqual(arrived, [])
   })
 })

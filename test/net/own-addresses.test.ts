@@ -5,7 +5,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { onLastPorts } from '../../src/net/last-ports.ts'
 import { toldAddresses } from '../../src/net/wires.ts'
-import { settle } from './fake-time.ts'
+import { turns } from '../support/turns.ts'
 import { peerId } from './peer-ids.ts'
 
 const at = (port: number): string => `/ip4/127.0.0.1/tcp/${port}`
@@ -22,7 +22,7 @@ describe('a daemon that listens', () => {
     it(title, async () => {
       const bound: Multiaddr[] = []
       const listen = async (address: Multiaddr): Promise<void> => {
-        await settle()
+        await turns()
         if (String(address) === at(TAKEN)) throw new Error('EADDRINUSE')
         bound.push(String(address) === at(0) ? multiaddr(at(FREE)) : address)
       }

@@ -7,7 +7,7 @@ import { patientSignal, patientTimeout } from '../../src/net/patience.ts'
 import { Proxy } from './libp2p-support.ts'
 import { libp2pWorld, TEST_TUNING, until } from '../contract/libp2p-world.ts'
 import type { Libp2pWorld } from '../contract/libp2p-world.ts'
-import { useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
 
 /** Stops the event loop of this thread, as a long computation does. */
 function stall(ms: number): void {
@@ -63,7 +63,7 @@ describe('patience', () => {
 })
 
 describe('a patient signal', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
 
   for (const [lateMs, leftMs] of [
     [499, 1_500],

@@ -14,7 +14,7 @@ import type { GossipVerdict, TransportCounters } from '../../src/net/transport.t
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
-import { settle } from './fake-time.ts'
+import { turns } from '../support/turns.ts'
 import { peerId } from './peer-ids.ts'
 
 /** What the tests need from gossipsub beyond its public interface. */
@@ -116,7 +116,7 @@ describe('a payload', () => {
         pubsub.publish = (to, data) => Promise.reject(new Error(`${data?.length} bytes to ${to}`))
         for (const size of [GOSSIP_BYTES_MAX, GOSSIP_BYTES_MAX + 1])
           payloads[send](new Uint8Array(size))
-        await settle()
+        await turns()
         const fields = { err: new Error(`65536 bytes to ${topic}`) }
         assert.deepEqual(log, [{ level: 'debug', message: 'gossip not published', fields }])
         assert.deepEqual(counters, {

@@ -8,7 +8,8 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import { AddressBook, TOLD_ADDRESSES_MAX } from '../../src/net/address-book.ts'
 import { decodeTelling, PeerExchange, PEERS_PROTOCOL } from '../../src/net/peer-exchange.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
-import { follow, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { follow, stateOf } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import { peerId } from './peer-ids.ts'
 
@@ -126,7 +127,7 @@ describe('what a peer hears of others', () => {
     peerId(4),
     peerId(5),
   ]
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   let book: AddressBook
   let line: MemoryConnection
   let exchange: PeerExchange

@@ -7,7 +7,8 @@ import type { Attempt } from '../../src/net/first-of.ts'
 import { hostsOf, reach } from '../../src/net/reach.ts'
 import type { Resolve } from '../../src/net/reach.ts'
 import type { DialOptions, Wires } from '../../src/net/wires.ts'
-import { follow, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { follow, stateOf } from '../support/turns.ts'
 
 const never = new AbortController().signal
 
@@ -119,7 +120,7 @@ describe('the attempts to reach a peer at three addresses', () => {
   const CONNECTED = { type: 'upgrader:encrypt-outbound-connection' }
   const ADDRESSES = [1, 2, 3].map((host) => `/ip4/10.0.0.${host}/tcp/1`)
   const FAILED = 'no address leads to the peer'
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   let attempts: (DialOptions & { ms: number; succeed(): void; fail(): void })[]
   let stop: AbortController
   let state: ReturnType<typeof follow>

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { read, send } from '../../src/net/streams.ts'
-import { follow, settle, stateOf, useFakeTime } from './fake-time.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { follow, turns, stateOf } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 
@@ -11,7 +12,7 @@ const STALL_MS = 3_000
 const bytes = (count: number): Uint8ArrayList => new Uint8ArrayList(new Uint8Array(count))
 
 describe('a stream', () => {
-  const time = useFakeTime()
+  const time = useTimeAndChance()
   let line: MemoryConnection
   let ends: Ends
 
@@ -72,7 +73,7 @@ describe('a stream', () => {
     it('fails when it is aborted just as it has room again', async () => {
       const sending = sendTooMuch()
       ends.near.addEventListener('drain', () => ends.near.abort(new Error('enough')))
-      await settle()
+      await turns()
       ends.far.resume()
       assert.equal(await sending(), 'the stream is closed for writing')
     })
@@ -110,7 +111,7 @@ describe('a stream', () => {
       const states: string[] = []
       for (let chunk = 0; chunk < 4; chunk++) {
         ends.far.send(bytes(64 * KIB))
-        await settle()
+        await turns()
         states.push(ends.near.readStatus)
       }
       assert.deepEqual(states.splice(0), ['readable', 'readable', 'readable', 'paused'])
@@ -125,7 +126,7 @@ describe('a stream', () => {
       const source = read(ends.near)
       for (const size of [200, 56, 10]) {
         ends.far.send(bytes(size * KIB))
-        await settle()
+        await turns()
       }
       await line.close()
       assert.deepEqual(await readAll(source)(), [266 * KIB, 'done'])

@@ -12,7 +12,8 @@ import { VERSION } from '../../src/version.ts'
 import { silent, until, utf8 } from './control.ts'
 import { MapDaemon } from './map-daemon.ts'
 import { NOW } from './status-fixture.ts'
-import { swapsOfEachTest } from './swaps.ts'
+import { useReplacements } from './replacements.ts'
+import type { ReplaceTyped } from './replacements.ts'
 import { printed, typingAt } from './typing.ts'
 import type { Shown, Streams } from './typing.ts'
 
@@ -40,6 +41,7 @@ export function prompt() {
       { line, ...(await type(line, streams)) },
       { line, code: 0, out: '', err: '', ...expected },
     )
+  const replace: ReplaceTyped = useReplacements()
   return {
     file,
     type,
@@ -50,11 +52,11 @@ export function prompt() {
     /** With `--json` a command shows nothing else, even on a terminal. */
     json: async <T>(line: string) =>
       JSON.parse(printed(await type(`${line} --json`, { terminals: ['out', 'err'] }))) as T,
-    swap: swapsOfEachTest(),
+    replace,
   }
 }
 
-/** For states that a real daemon is seldom in: a test swaps the answers of this one. The time is always `NOW`. */
+/** For states that a real daemon is seldom in: a test replaces the answers of this one. The time is always `NOW`. */
 export function promptAtMap() {
   const daemon: Daemon = new MapDaemon()
   let server: { close(): Promise<void> }
@@ -68,7 +70,7 @@ export function promptAtMap() {
       log: silent,
     })
   })
-  beforeEach(() => at.swap(Date, 'now', () => NOW))
+  beforeEach(() => at.replace(Date, 'now', () => NOW))
   return { ...at, daemon }
 }
 

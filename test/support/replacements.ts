@@ -1,9 +1,15 @@
-/** Replaces parts of Node for the length of one test. */
+/** Replaces a part of Node, or one answer of a daemon, for the length of one test. */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { install } from '@sinonjs/fake-timers'
 
 export type Replace = <T extends object>(owner: T, name: keyof T, value: unknown) => void
+
+/** The same, and the compiler checks the value. */
+export type ReplaceTyped = <T extends object, K extends keyof T>(
+  owner: T,
+  name: K,
+  value: T[K],
+) => void
 
 export function replacements(): { replace: Replace; restore: () => void } {
   const undo: (() => void)[] = []
@@ -35,21 +41,4 @@ export function useReplacements(): Replace {
 export function pretendFiles(replace: Replace, files: Record<string, boolean>): void {
   const { existsSync } = fs
   replace(fs, 'existsSync', (file: string) => files[file] ?? existsSync(file))
-}
-
-/** For a suite: time stands still, also for `node:timers/promises`. Returns a function that lets time pass. */
-export function useStoppedTime(now = 0): (ms: number) => Promise<void> {
-  let clock: ReturnType<typeof install>
-  beforeEach(() => {
-    clock = install({
-      now,
-      toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'],
-    })
-    syncBuiltinESMExports()
-  })
-  afterEach(() => {
-    clock.uninstall()
-    syncBuiltinESMExports()
-  })
-  return async (ms) => void (await clock.tickAsync(ms))
 }

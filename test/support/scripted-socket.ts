@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ControlClient } from '../../src/control/client.ts'
 import { VERSION } from '../../src/version.ts'
-import { turnsUntil } from './stepped-time.ts'
+import { turnsUntil } from './turns.ts'
 
 export interface Exchange {
   request: IncomingMessage

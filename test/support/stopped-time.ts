@@ -1,23 +1,29 @@
 /** Clocks and timers that move only when the test says so. Files, sockets and `setImmediate` work as always. */
+import assert from 'node:assert/strict'
 import { syncBuiltinESMExports } from 'node:module'
-import { setImmediate } from 'node:timers/promises'
 import { install } from '@sinonjs/fake-timers'
+import type { Clock } from '@sinonjs/fake-timers'
 import { NOW } from './status-fixture.ts'
+import { turns } from './turns.ts'
 
-/** More than any work in memory needs. */
-const TURNS = 20
-/** Not 0, so that a moment cannot pass for a duration. */
-const UPTIME_MS = 100 * 24 * 3_600_000
+export const MINUTE_MS = 60_000
+export const HOUR_MS = 60 * MINUTE_MS
 
-/** For each test of the current suite. The wall clock begins at `NOW`. */
-export function useStoppedTime() {
-  let clock: ReturnType<typeof install>
+/**
+ * For each test of the current suite. The wall clock begins at `NOW`.
+ *
+ * @param uptimeMs where the monotonic clock begins. Usually not 0, so that a moment cannot pass for a duration.
+ */
+export function useStoppedTime(uptimeMs = 2400 * HOUR_MS) {
+  let clock: Clock
   beforeEach(() => {
     clock = install({
-      now: NOW - UPTIME_MS,
+      now: NOW - uptimeMs,
       toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
+      shouldClearNativeTimers: true,
     })
-    clock.tick(UPTIME_MS)
+    clock.tick(uptimeMs)
+    // For modules that import from node:timers/promises.
     syncBuiltinESMExports()
   })
   afterEach(() => {
@@ -26,25 +32,18 @@ export function useStoppedTime() {
   })
   return {
     tick: (ms: number): void => void clock.tick(ms),
-    /** Also lets promises go on, before and after. */
-    async pass(ms: number): Promise<void> {
+    /** Also lets promises go on: before, between the timers, and after. */
+    pass: async (ms: number): Promise<void> => {
       await turns()
-      clock.tick(ms)
+      await clock.tickAsync(ms)
       await turns()
     },
+    /** Until no timer is left. */
+    passAll: async (): Promise<void> => void (await clock.runAllAsync()),
     /** The process stands still: timers fire at the end. */
     stall: (ms: number): void => void clock.jump(ms),
     setWallClock: (ms: number): void => clock.setSystemTime(ms),
     timers: (): number => clock.countTimers(),
+    assertNoTimers: (): void => assert.equal(clock.countTimers(), 0, 'a timer is still running'),
   }
-}
-
-/** Lets all work end that waits for no timer, file or socket. */
-export async function turns(): Promise<void> {
-  for (let turn = 0; turn < TURNS; turn++) await setImmediate()
-}
-
-/** The result, or `'waits'` if the promise waits for more than work in memory. */
-export function soon<T>(promise: Promise<T>): Promise<T | 'waits'> {
-  return Promise.race([promise, turns().then(() => 'waits' as const)])
 }

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { run } from '../../src/cli/run.ts'
-import { Swaps } from './swaps.ts'
+import { replacements } from './replacements.ts'
 
 export interface Shown {
   code: number
@@ -39,17 +39,17 @@ export function typingAt(socketPath: string, streams: Streams = {}): Typing {
 /** One command at a time: the streams of the process are shared. */
 async function shownBy(command: () => Promise<number>, streams: Streams = {}): Promise<Shown> {
   const { terminals = [], input, slowReader = false } = streams
-  const swaps = new Swaps()
+  const { replace, restore } = replacements()
   const shown = { out: '', err: '' }
   const reader = new SlowReader()
   for (const [to, stream] of [
     ['out', process.stdout],
     ['err', process.stderr],
   ] as const) {
-    swaps.swap(stream, 'isTTY', terminals.includes(to))
+    replace(stream, 'isTTY', terminals.includes(to))
     // A test may give the stream colours. The terminal that runs the tests must not.
-    if (!Object.hasOwn(stream, 'hasColors')) swaps.swap(stream, 'hasColors', () => false)
-    swaps.swap(stream, 'write', (bytes: string | Uint8Array) => {
+    if (!Object.hasOwn(stream, 'hasColors')) replace(stream, 'hasColors', () => false)
+    replace(stream, 'write', (bytes: string | Uint8Array) => {
       const text = typeof bytes === 'string' ? bytes : Buffer.from(bytes).toString()
       shown[to] += text
       reader.note(text)
@@ -60,7 +60,7 @@ async function shownBy(command: () => Promise<number>, streams: Streams = {}): P
   }
   if (input !== undefined) {
     const stdin = Object.assign(Readable.from(input), { isTTY: terminals.includes('in') })
-    swaps.swap(process, 'stdin', stdin as typeof process.stdin)
+    replace(process, 'stdin', stdin as typeof process.stdin)
   }
   try {
     const code = await command()
@@ -72,7 +72,7 @@ async function shownBy(command: () => Promise<number>, streams: Streams = {}): P
     return { code, ...shown }
   } finally {
     process.exitCode = undefined
-    swaps.undo()
+    restore()
   }
 }
 

@@ -13,14 +13,15 @@ const block = (value: string, written = `${JUST_NOW} by WRITER`, ...more: string
   lines(`value    ${value}`, `written  ${written}`, `dot      ${ACTOR}:7`, ...more, '')
 
 describe('reading one key', () => {
-  const { daemon, swap, type, shows, showsPeople, json } = promptAtMap()
-  const holds = (...siblings: SiblingView[]) => swap(daemon, 'get', () => entry('k', ...siblings))
+  const { daemon, replace, type, shows, showsPeople, json } = promptAtMap()
+  const holds = (...siblings: SiblingView[]) =>
+    replace(daemon, 'get', () => entry('k', ...siblings))
 
   function hasParts(...cities: string[]): void {
     const city = { name: utf8('city'), siblings: cities.map((name) => sibling(name)) }
-    swap(daemon.kinds, 'field', () => city)
-    swap(daemon.kinds, 'fields', (_key, { after }) => (after ? [] : [city]))
-    swap(daemon.kinds, 'members', (_key, { after }) =>
+    replace(daemon.kinds, 'field', () => city)
+    replace(daemon.kinds, 'fields', (_key, { after }) => (after ? [] : [city]))
+    replace(daemon.kinds, 'members', (_key, { after }) =>
       after ? [] : [{ name: utf8('anna'), siblings: [] }],
     )
   }
@@ -105,7 +106,7 @@ describe('reading one key', () => {
 
     it('gives people the name of the writer and the exact value, and a pipe the peer id', async () => {
       holds(sibling('a\nb'))
-      swap(daemon.membership, 'members', () => [
+      replace(daemon.membership, 'members', () => [
         { peer: 'WRITER', name: 'edge', state: 'linked', addresses: [] },
       ])
       await showsPeople('get k --all', { out: block("$'a\\nb'", `${JUST_NOW} by edge`) + TOKEN })
@@ -153,8 +154,8 @@ describe('reading one key', () => {
       const parts = names.map((name) => ({ name: utf8(name), siblings: [sibling('v')] }))
       const kinds = line.endsWith('--all') ? [HASH, SET] : [line === 'smembers k' ? SET : HASH]
       holds(...kinds)
-      swap(daemon.kinds, 'fields', (_key, { after }) => (after ? [] : parts))
-      swap(daemon.kinds, 'members', (_key, { after }) => (after ? [] : parts))
+      replace(daemon.kinds, 'fields', (_key, { after }) => (after ? [] : parts))
+      replace(daemon.kinds, 'members', (_key, { after }) => (after ? [] : parts))
       assert.deepEqual(
         (await type(line)).out.match(/part\w+/g),
         kinds.flatMap(() => names),
@@ -163,7 +164,7 @@ describe('reading one key', () => {
   }
 
   describe('while the daemon is syncing', () => {
-    beforeEach(() => swap(daemon, 'completeness', () => ({ state: 'syncing' })))
+    beforeEach(() => replace(daemon, 'completeness', () => ({ state: 'syncing' })))
 
     const reads: [line: string, held: SiblingView, out: string][] = [
       ['get k', sibling('v'), 'v'],
@@ -183,7 +184,7 @@ describe('reading one key', () => {
     it('sismember warns only with a no', async () => {
       holds(SET)
       await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
-      swap(daemon.kinds, 'has', () => true)
+      replace(daemon.kinds, 'has', () => true)
       await shows('sismember k anna', { out: 'yes\n' })
     })
 

@@ -111,7 +111,7 @@ const SESSIONS: Record<string, Step[]> = {
 }
 
 describe('commands for keys', () => {
-  const { daemon, swap, type: hearsay } = promptAtDaemon()
+  const { daemon, replace, type: hearsay } = promptAtDaemon()
   const onTerminal = (line: string) => hearsay(line, { terminals: ['out', 'err'] })
 
   for (const [what, steps] of Object.entries(SESSIONS)) {
@@ -142,9 +142,9 @@ describe('commands for keys', () => {
   it('warn that something may be missing', async () => {
     await hearsay('put k v')
     for (const line of ['get k', 'list', 'del nobody']) {
-      swap(daemon(), 'completeness', () => ({ state: 'complete-as-of', asOf: 0 }))
+      replace(daemon(), 'completeness', () => ({ state: 'complete-as-of', asOf: 0 }))
       assert.match((await hearsay(line)).err, /complete as of 1970-01-01T00:00:00.000Z/, line)
-      swap(daemon(), 'completeness', () => ({ state: 'syncing' }))
+      replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
       assert.match((await hearsay(line)).err, /still syncing/, line)
     }
   })

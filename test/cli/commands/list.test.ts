@@ -6,9 +6,9 @@ import { utf8 } from '../../support/control.ts'
 import { entry, lines, promptAtMap, said, sibling } from '../../support/prompt.ts'
 
 describe('list', () => {
-  const { daemon, swap, shows, showsPeople, json } = promptAtMap()
+  const { daemon, replace, shows, showsPeople, json } = promptAtMap()
   const holds = (...all: EntryView[]) =>
-    swap(daemon, 'scan', ({ after }) =>
+    replace(daemon, 'scan', ({ after }) =>
       all.filter(({ key }) => !after || Buffer.compare(key, after) > 0),
     )
 

@@ -24,8 +24,8 @@ const MEMBERS: Member[] = [
 ]
 
 describe('commands for members', () => {
-  const { daemon, swap, type, shows, showsPeople, json } = promptAtMap()
-  beforeEach(() => swap(daemon.membership, 'members', () => MEMBERS))
+  const { daemon, replace, type, shows, showsPeople, json } = promptAtMap()
+  beforeEach(() => replace(daemon.membership, 'members', () => MEMBERS))
 
   describe('allow', () => {
     const view: AllowView = {
@@ -39,7 +39,7 @@ describe('commands for members', () => {
     const summary = '2 peers may connect, and no others'
 
     it('lists peers with their names, and says what the configuration has', async () => {
-      swap(daemon.membership, 'allowList', () => view)
+      replace(daemon.membership, 'allowList', () => view)
       await shows('allow list', {
         out: lines(`${ANNA}  anna`, `${STRANGER}  (configuration)`),
         err: said(summary, `in the configuration, but removed with "hearsay allow remove": ${BEN}`),
@@ -51,7 +51,7 @@ describe('commands for members', () => {
       await shows('allow list', {
         err: said('there is no allow list: every peer that has the network key may connect'),
       })
-      swap(daemon.membership, 'allowList', () => ({ inForce: true, peers: [], removed: [] }))
+      replace(daemon.membership, 'allowList', () => ({ inForce: true, peers: [], removed: [] }))
       await shows('allow list', { err: said('the allow list is empty: no peer may connect') })
     })
 
@@ -65,7 +65,7 @@ describe('commands for members', () => {
     for (const [words, change] of changes) {
       it(`${words} asks for exactly this change, and reports the result`, async () => {
         const asked: AllowChange[] = []
-        swap(daemon.membership, 'changeAllowList', async (one) => {
+        replace(daemon.membership, 'changeAllowList', async (one) => {
           asked.push(one)
           return { ...view, hungUp: [BEN] }
         })
@@ -83,7 +83,7 @@ describe('commands for members', () => {
 
     function forgotten(): string[] {
       const peers: string[] = []
-      swap(daemon.membership, 'forget', (one) => void peers.push(one))
+      replace(daemon.membership, 'forget', (one) => void peers.push(one))
       return peers
     }
 
@@ -113,20 +113,20 @@ describe('commands for members', () => {
   })
 
   it('connect prints the peer id, and the name if it is known', async () => {
-    swap(daemon, 'connect', async () => ANNA)
+    replace(daemon, 'connect', async () => ANNA)
     await shows(`connect ${ADDRESS}`, { out: `connected to anna (${ANNA})\n` })
-    swap(daemon, 'connect', async () => STRANGER)
+    replace(daemon, 'connect', async () => STRANGER)
     await shows(`connect ${ADDRESS}`, { out: `connected to ${STRANGER}\n` })
   })
 
   it('JSON is one line for a pipe, and indented for people', async () => {
-    swap(daemon, 'connect', async () => ANNA)
+    replace(daemon, 'connect', async () => ANNA)
     await shows(`connect ${ADDRESS} --json`, { out: `{"peer":"${ANNA}"}\n` })
     await showsPeople(`connect ${ADDRESS} --json`, { out: `{\n  "peer": "${ANNA}"\n}\n` })
   })
 
   it('members and peers print a table, or JSON', async () => {
-    swap(daemon, 'peers', () => [peer])
+    replace(daemon, 'peers', () => [peer])
     assert.match(printed(await type('members')), /^NAME .*\nanna +connected .*\nben +away for 2h /)
     assert.match(printed(await type('peers')), /^PEER .*\nedge-8 .*\n$/)
     assert.deepEqual(await json('members'), MEMBERS)
@@ -134,12 +134,12 @@ describe('commands for members', () => {
   })
 
   it('peers shows the end of the id while the name is unknown', async () => {
-    swap(daemon, 'peers', () => [{ ...peer, name: '' }])
+    replace(daemon, 'peers', () => [{ ...peer, name: '' }])
     assert.match(printed(await type('peers')), /^PEER .*\n…BBBBBBBB /)
   })
 
   it('peers --known begins with the daemon that was seen last', async () => {
-    swap(daemon.membership, 'known', () => [
+    replace(daemon.membership, 'known', () => [
       { peer: 'old', addresses: ['/a', '/b'], lastSeen: NOW - HOUR_MS, linked: false },
       { peer: 'new', addresses: [], lastSeen: NOW, linked: true },
     ])
@@ -149,7 +149,7 @@ describe('commands for members', () => {
   })
 
   it('id prints the peer id, the addresses, or all as JSON', async () => {
-    swap(daemon, 'status', async () => status)
+    replace(daemon, 'status', async () => status)
     const { peerId, name, version, addresses, cluster } = status
     await shows('id', { out: lines(peerId) })
     await shows('id --addresses', { out: lines(...addresses) })

@@ -10,12 +10,13 @@ import type { Status } from '../../../src/daemon-api.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { VERSION } from '../../../src/version.ts'
 import { PretendedProcess } from '../../support/pretended-process.ts'
-import { useReplacements, useStoppedTime } from '../../support/replacements.ts'
+import { useReplacements } from '../../support/replacements.ts'
+import { useStoppedTime } from '../../support/stopped-time.ts'
 import { NOW, status } from '../../support/status-fixture.ts'
 
 describe('the command top', () => {
   const replace = useReplacements()
-  const pass = useStoppedTime(NOW)
+  const { pass } = useStoppedTime(0)
   let own: PretendedProcess
   let asked: number
   let answer: () => Promise<Status>

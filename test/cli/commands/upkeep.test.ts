@@ -7,9 +7,9 @@ import { HOUR_MS, NOW, status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'
 
 describe('commands for upkeep', () => {
-  const { daemon, swap, type, shows, json } = promptAtMap()
+  const { daemon, replace, type, shows, json } = promptAtMap()
   beforeEach(() =>
-    swap(daemon.membership, 'members', () => [
+    replace(daemon.membership, 'members', () => [
       { peer: 'A', name: 'anna', state: 'linked', addresses: [] },
     ]),
   )
@@ -28,7 +28,7 @@ describe('commands for upkeep', () => {
     }
     const done = '1 key changed, 2 items received, 3 items removed, 4 bytes, 5 rounds, 6ms'
     const ends = (...all: Partial<RepairReceipt>[]) =>
-      swap(daemon, 'repair', async () => all.map((one) => ({ ...receipt, ...one })))
+      replace(daemon, 'repair', async () => all.map((one) => ({ ...receipt, ...one })))
     const undone = 'repairs were not done; they are tried again by themselves'
 
     it('says what it did with each peer', async () => {
@@ -43,7 +43,7 @@ describe('commands for upkeep', () => {
     })
 
     it('asks only the peer that is named', async () => {
-      swap(daemon, 'repair', async (peer = 'all') => [{ ...receipt, peer }])
+      replace(daemon, 'repair', async (peer = 'all') => [{ ...receipt, peer }])
       assert.deepEqual(await json('repair anna'), [receipt])
     })
 
@@ -78,7 +78,7 @@ describe('commands for upkeep', () => {
     const read = '27 records, 2.0 KiB, read in 5ms'
 
     it('says how much it has checked', async () => {
-      swap(daemon, 'verify', async () => check)
+      replace(daemon, 'verify', async () => check)
       await shows('verify', { out: `OK: ${read}\n` })
       assert.deepEqual(await json('verify'), check)
     })
@@ -97,7 +97,7 @@ describe('commands for upkeep', () => {
     ]
     for (const [what, outcome, advice] of outcomes) {
       it(`lists the damage, fails, and says ${what}`, async () => {
-        swap(daemon, 'verify', async () => ({ ...check, damage: ['a wrong sum'], ...outcome }))
+        replace(daemon, 'verify', async () => ({ ...check, damage: ['a wrong sum'], ...outcome }))
         const { err, ...rest } = await type('verify')
         assert.deepEqual(rest, { code: 1, out: lines(`DAMAGED: ${read}`, '  a wrong sum') })
         assert.match(err, advice)
@@ -108,7 +108,7 @@ describe('commands for upkeep', () => {
   describe('removals', () => {
     const about = { peer: 'A', since: NOW - HOUR_MS, siblings: 1 }
     const holdsBack = (held: number) =>
-      swap(daemon, 'removals', () => ({
+      replace(daemon, 'removals', () => ({
         held,
         keys: Array.from({ length: held }, () => ({ key: utf8('k'), ...about })),
       }))
@@ -137,7 +137,7 @@ describe('commands for upkeep', () => {
     })
 
     it('says what follows from a decision', async () => {
-      swap(daemon, 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
+      replace(daemon, 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
       await shows('removals approve', { out: '2 keys being deleted\n' })
       await shows('removals refuse', {
         out: lines(
@@ -159,7 +159,7 @@ describe('commands for upkeep', () => {
     })
 
     it('fails with a no, and says how long it has waited', async () => {
-      swap(daemon.waits, 'converged', async () => ({ ...yes, converged: false }))
+      replace(daemon.waits, 'converged', async () => ({ ...yes, converged: false }))
       const no = { code: 1, out: 'no, as of 2026-01-02T03:00:00.000Z\n' }
       await shows('converged', { ...no, err: said('not converged (NOT_CONVERGED)') })
       await shows('converged --wait 1ms', {
@@ -174,13 +174,13 @@ describe('commands for upkeep', () => {
   })
 
   it('status prints text, or JSON', async () => {
-    swap(daemon, 'status', async () => status)
+    replace(daemon, 'status', async () => status)
     assert.match(printed(await type('status')), /^[^{\n]*edge-7/)
     assert.deepEqual(await json('status'), status)
   })
 
   it('metrics leaves out those that node_exporter has itself', async () => {
-    swap(daemon, 'metrics', async () => lines('process_open_fds 9', 'hearsay_keys 3'))
+    replace(daemon, 'metrics', async () => lines('process_open_fds 9', 'hearsay_keys 3'))
     await shows('metrics', { out: 'hearsay_keys 3\n' })
   })
 })

@@ -11,12 +11,12 @@ const GONE: WatchEvent = { key: utf8('gone'), cursor: 'c2' }
 const END = 'the end (WATCH_OVERFLOW)'
 
 describe('watch', () => {
-  const { daemon, swap, type, shows } = promptAtMap()
+  const { daemon, replace, type, shows } = promptAtMap()
 
   /** The daemon restarts between two runs. An error after the last one ends the command. Returns what the command asks for. */
   function sends(...runs: WatchEvent[][]): string[] {
     const asked: string[] = []
-    swap(daemon, 'watch', async function* (prefix, _signal, after) {
+    replace(daemon, 'watch', async function* (prefix, _signal, after) {
       asked.push(`"${Buffer.from(prefix).toString()}" after ${after}`)
       yield* runs.shift() ?? []
       throw new HearsayError(runs.length > 0 ? 'STOPPING' : 'WATCH_OVERFLOW', 'the end')
@@ -41,7 +41,7 @@ describe('watch', () => {
   })
 
   it('says when the daemon is syncing, and when it prints all keys again', async () => {
-    swap(daemon, 'completeness', () => ({ state: 'syncing' }))
+    replace(daemon, 'completeness', () => ({ state: 'syncing' }))
     const asked = sends([CAUGHT_UP, ANEW, CAUGHT_UP])
     const watching = 'watching keys that begin with g'
     const anew = 'the daemon does not know where this watch was; printing keys that begin with g'

@@ -9,7 +9,7 @@ import { lines, promptAtDaemon, said, SYNCING } from '../../support/prompt.ts'
 import { HOUR_MS } from '../../support/status-fixture.ts'
 
 describe('commands that write', () => {
-  const { daemon, file, swap, type, shows, showsPeople, json } = promptAtDaemon()
+  const { daemon, file, replace, type, shows, showsPeople, json } = promptAtDaemon()
   const tells = (line: string, ...messages: string[]) =>
     showsPeople(line, { err: said(...messages) })
   const put = (key: string, value = 'v') => daemon().put(utf8(key), utf8(value))
@@ -23,7 +23,7 @@ describe('commands that write', () => {
   describe('put', () => {
     it('tells people what it wrote, and who else saved it', async () => {
       await tells('put k hello', 'wrote k, 5 bytes')
-      swap(daemon().waits, 'confirm', async () => ['a', 'b'])
+      replace(daemon().waits, 'confirm', async () => ['a', 'b'])
       await tells(
         'put k v --ttl 1h --wait 2',
         'wrote k, 1 byte; it expires in 1h; saved by 2 other daemons, too',
@@ -201,7 +201,7 @@ describe('commands that write', () => {
   for (const line of ['put k v', 'del k', 'incr n']) {
     it(`${line} --wait ends with code 5 if no other daemon confirms it`, async () => {
       await put('k')
-      swap(daemon().waits, 'confirm', async () => [])
+      replace(daemon().waits, 'confirm', async () => [])
       const { err, ...rest } = await type(`${line} --wait 2 --timeout 3s`)
       assert.match(err, /only 0 of 2 peers confirmed it within 3000 ms.*\(TOO_FEW_PEERS\)/)
       assert.deepEqual(rest, { code: 5, out: '' })
@@ -209,7 +209,7 @@ describe('commands that write', () => {
   }
 
   it('warn that a key that they did not find may still arrive', async () => {
-    swap(daemon(), 'completeness', () => ({ state: 'syncing' }))
+    replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
     await shows('srem s a b', {
       code: 3,
       err: said(SYNCING, 'nothing to remove from s: a, b (NOT_FOUND)'),
@@ -222,8 +222,8 @@ describe('commands that write', () => {
 
     beforeEach(async () => {
       const written = { ...(await put('k')), clockDoubt }
-      swap(daemon(), 'put', async () => written)
-      swap(daemon(), 'write', async (all) => all.map(() => written))
+      replace(daemon(), 'put', async () => written)
+      replace(daemon(), 'write', async (all) => all.map(() => written))
     })
 
     it('put and expire warn', async () => {
