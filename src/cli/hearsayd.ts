@@ -1,7 +1,7 @@
 /** `hearsayd`: the daemon as a program. */
 import '../with-resolvers.ts'
-import './engine-flags.ts'
-import { runDaemon } from './run-daemon.ts'
+import './hearsayd/engine-flags.ts'
+import { runDaemon } from './hearsayd/run-daemon.ts'
 
 // The daemon must continue when its terminal or log reader closes.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)

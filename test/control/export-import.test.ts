@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { Import } from '../../src/cli/import-run.ts'
+import { Import } from '../../src/cli/import/import-run.ts'
 import { LeftOut } from '../../src/cli/import/file-key.ts'
 import { readKeys } from '../../src/cli/import/read-file.ts'
 import type { Mutation } from '../../src/daemon-api.ts'

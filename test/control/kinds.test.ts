@@ -1,7 +1,7 @@
 /** Counters, hashes and sets over the control socket, also when they are too large for one piece of an answer. */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
-import { Import } from '../../src/cli/import-run.ts'
+import { Import } from '../../src/cli/import/import-run.ts'
 import { LeftOut } from '../../src/cli/import/file-key.ts'
 import { readKeys } from '../../src/cli/import/read-file.ts'
 import { ControlClient } from '../../src/control/client.ts'

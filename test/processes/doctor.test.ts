@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { bytes, freePort, linked, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { Home } from '../support/cli.ts'
-import type { Finding } from '../../src/cli/doctor.ts'
+import type { Finding } from '../../src/cli/health/doctor.ts'
 
 const SIBLINGS_MAX = 5
 

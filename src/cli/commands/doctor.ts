@@ -5,7 +5,7 @@ import type { Status } from '../../daemon-api.ts'
 import { formatKey } from '../bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import type { Finding, Surroundings } from '../doctor.ts'
+import type { Finding, Surroundings } from '../health/doctor.ts'
 import { EXIT } from '../exit.ts'
 import { printJson, printLine, styleFor } from '../output.ts'
 import { count } from '../words.ts'
@@ -45,7 +45,7 @@ async function doctor(options: GlobalOptions): Promise<void> {
 export async function examine(client: ControlClient): Promise<Finding[]> {
   const status = await client.status()
   // Loaded only here: the parser of addresses takes longer to load than the other commands take to run.
-  const { diagnose, reachAll } = await import('../doctor.ts')
+  const { diagnose, reachAll } = await import('../health/doctor.ts')
   const [reach, crowded] = await Promise.all([reachAll(status), crowdedKeys(client, status)])
   return diagnose(status, { reach, crowded }, Date.now())
 }

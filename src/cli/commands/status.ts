@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printJson, styleFor } from '../output.ts'
-import { statusText } from '../status-text.ts'
+import { statusText } from '../health/status-text.ts'
 
 export function statusCommand(): Command {
   const command = new Command('status')

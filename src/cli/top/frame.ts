@@ -4,7 +4,7 @@
  * enough.
  */
 import type { PeerStatus, Status } from '../../daemon-api.ts'
-import { lookAt } from '../checks.ts'
+import { lookAt } from '../health/checks.ts'
 import { missingCount, namesIn } from '../names.ts'
 import { table } from '../output.ts'
 import type { Style } from '../output.ts'

@@ -1,7 +1,7 @@
 /** What `hearsay doctor` prints, its exit code, and how it finds keys with many siblings. */
 import assert from 'node:assert/strict'
 
-import type { Finding } from '../../../src/cli/doctor.ts'
+import type { Finding } from '../../../src/cli/health/doctor.ts'
 import type { Status } from '../../../src/daemon-api.ts'
 import { useCannedDaemon } from '../../support/canned-daemon.ts'
 import { status } from '../../support/status-fixture.ts'

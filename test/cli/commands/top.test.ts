@@ -12,7 +12,7 @@ import { VERSION } from '../../../src/version.ts'
 import { PretendedProcess } from '../../support/pretended-process.ts'
 import { useReplacements } from '../../support/replacements.ts'
 import { useStoppedTime } from '../../support/stopped-time.ts'
-import { NOW, status } from '../../support/status-fixture.ts'
+import { status } from '../../support/status-fixture.ts'
 
 describe('the command top', () => {
   const replace = useReplacements()

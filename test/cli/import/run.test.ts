@@ -1,6 +1,6 @@
 /** How an import sends its keys, and how it counts them when something fails. */
 import assert from 'node:assert/strict'
-import { Import } from '../../../src/cli/import-run.ts'
+import { Import } from '../../../src/cli/import/import-run.ts'
 import { BadLine } from '../../../src/cli/import/file-key.ts'
 import type { FileKey } from '../../../src/cli/import/file-key.ts'
 import { ControlClient } from '../../../src/control/client.ts'

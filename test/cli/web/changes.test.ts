@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 
-import type { Changes } from '../../src/cli/web/answers.ts'
-import { changesOf } from '../../src/cli/web/changes.ts'
-import type { ControlClient, FollowOptions } from '../../src/control/client.ts'
-import { useStoppedTime } from '../support/stopped-time.ts'
+import type { Changes } from '../../../src/cli/web/answers.ts'
+import { changesOf } from '../../../src/cli/web/changes.ts'
+import type { ControlClient, FollowOptions } from '../../../src/control/client.ts'
+import { useStoppedTime } from '../../support/stopped-time.ts'
 
 describe('the changes for the page', () => {
   const { pass } = useStoppedTime(0)

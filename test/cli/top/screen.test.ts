@@ -1,8 +1,8 @@
 /** How `hearsay top` takes the terminal, and gives it back. */
 import assert from 'node:assert/strict'
 
-import { Screen } from '../../src/cli/top/screen.ts'
-import { PretendedProcess } from '../support/pretended-process.ts'
+import { Screen } from '../../../src/cli/top/screen.ts'
+import { PretendedProcess } from '../../support/pretended-process.ts'
 
 /** The alternate screen, without cursor and line wrap. */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l'

@@ -1,11 +1,11 @@
 /** The folders of `hearsay web`: the pages together have each folder and each key exactly once, in order. */
 import assert from 'node:assert/strict'
-import { rowsOf } from '../../src/cli/web/rows.ts'
-import type { Row } from '../../src/cli/web/answers.ts'
-import type { ListOptions } from '../../src/control/client.ts'
-import type { ListedKey } from '../../src/control/entry-json.ts'
-import { percentDecode, percentEncode } from '../../src/control/percent.ts'
-import { Seeded } from '../support/seeded.ts'
+import { rowsOf } from '../../../src/cli/web/rows.ts'
+import type { Row } from '../../../src/cli/web/answers.ts'
+import type { ListOptions } from '../../../src/control/client.ts'
+import type { ListedKey } from '../../../src/control/entry-json.ts'
+import { percentDecode, percentEncode } from '../../../src/control/percent.ts'
+import { Seeded } from '../../support/seeded.ts'
 
 /** Lists keys as a daemon does. */
 function mapOf(names: Iterable<string>, ofEach: Partial<ListedKey> = {}) {

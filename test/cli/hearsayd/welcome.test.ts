@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { stripVTControlCharacters } from 'node:util'
 
-import { welcome } from '../../src/cli/welcome.ts'
-import { defaultConfig } from '../../src/config/config.ts'
-import { pretendFiles, useReplacements } from '../support/replacements.ts'
-import { status } from '../support/status-fixture.ts'
+import { welcome } from '../../../src/cli/hearsayd/welcome.ts'
+import { defaultConfig } from '../../../src/config/config.ts'
+import { pretendFiles, useReplacements } from '../../support/replacements.ts'
+import { status } from '../../support/status-fixture.ts'
 
 const LOOPBACK = '/ip4/127.0.0.1/tcp/4001/p2p/12D3KooWSelf'
 const LAN = '/ip4/10.0.0.7/tcp/4001/p2p/12D3KooWSelf'

@@ -1,9 +1,9 @@
 /** The checks of `status` and `doctor`: where each begins to report a problem, and what it says otherwise. */
 import assert from 'node:assert/strict'
 
-import { CHECKS, lookAt } from '../../src/cli/checks.ts'
-import type { Member, PeerStatus, Status } from '../../src/daemon-api.ts'
-import { differingPeer, NOW, peer, status } from '../support/status-fixture.ts'
+import { CHECKS, lookAt } from '../../../src/cli/health/checks.ts'
+import type { Member, PeerStatus, Status } from '../../../src/daemon-api.ts'
+import { differingPeer, NOW, peer, status } from '../../support/status-fixture.ts'
 
 const MINUTE_MS = 60_000
 

@@ -1,13 +1,13 @@
 /** `hearsay doctor` and the checks in `hearsay status`: every sentence, and when it appears. */
 import assert from 'node:assert/strict'
 
-import { CHECKS } from '../../src/cli/checks.ts'
-import { diagnose } from '../../src/cli/doctor.ts'
-import type { Finding, Surroundings } from '../../src/cli/doctor.ts'
-import type { Member, Status } from '../../src/daemon-api.ts'
-import { zeroCounters } from '../../src/net/transport.ts'
-import { VERSION } from '../../src/version.ts'
-import { NOW, peer, status } from '../support/status-fixture.ts'
+import { CHECKS } from '../../../src/cli/health/checks.ts'
+import { diagnose } from '../../../src/cli/health/doctor.ts'
+import type { Finding, Surroundings } from '../../../src/cli/health/doctor.ts'
+import type { Member, Status } from '../../../src/daemon-api.ts'
+import { zeroCounters } from '../../../src/net/transport.ts'
+import { VERSION } from '../../../src/version.ts'
+import { NOW, peer, status } from '../../support/status-fixture.ts'
 
 const MINUTE_MS = 60_000
 const NOTHING: Surroundings = { reach: [], crowded: [] }

@@ -2,8 +2,8 @@
 import pino from 'pino'
 import type { Logger } from 'pino'
 
-import type { DaemonConfig } from '../config/config.ts'
-import { HearsayError } from '../errors.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import { HearsayError } from '../../errors.ts'
 
 /** Writes synchronously, so that the last lines before an exit are not lost. */
 export async function createLogger(settings: DaemonConfig['log'], name: string): Promise<Logger> {

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import net from 'node:net'
 
-import { reachAll } from '../../src/cli/doctor.ts'
-import type { PeerStatus } from '../../src/daemon-api.ts'
-import { useReplacements } from '../support/replacements.ts'
-import { peer, status } from '../support/status-fixture.ts'
+import { reachAll } from '../../../src/cli/health/doctor.ts'
+import type { PeerStatus } from '../../../src/daemon-api.ts'
+import { useReplacements } from '../../support/replacements.ts'
+import { peer, status } from '../../support/status-fixture.ts'
 
 const reach = (address: string, ...peers: PeerStatus[]) =>
   reachAll({ ...status, bootstrap: [address], peers })

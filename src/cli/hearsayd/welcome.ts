@@ -1,13 +1,13 @@
 /** What a daemon prints at its start on a terminal: where its files are, and what to type next. */
 import path from 'node:path'
 
-import type { DaemonConfig } from '../config/config.ts'
-import { surroundings } from '../config/config.ts'
-import type { Status } from '../daemon-api.ts'
-import { isLoopback } from '../net/addresses.ts'
-import { styleFor, table } from './output.ts'
-import { quote, typed } from './shell-words.ts'
-import { findSocket } from '../config/find-socket.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import { surroundings } from '../../config/config.ts'
+import type { Status } from '../../daemon-api.ts'
+import { isLoopback } from '../../net/addresses.ts'
+import { styleFor, table } from '../output.ts'
+import { quote, typed } from '../shell-words.ts'
+import { findSocket } from '../../config/find-socket.ts'
 
 /** Every address of the machine; the system chooses the port. */
 const LISTEN_ON_ALL = '--listen /ip4/0.0.0.0/tcp/4001'

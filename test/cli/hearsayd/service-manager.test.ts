@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 
-import { ServiceManager } from '../../src/cli/service-manager.ts'
-import { CollectedLog } from '../support/collected-log.ts'
-import { NotifyShell } from '../support/notify-shell.ts'
-import { useReplacements } from '../support/replacements.ts'
-import { useStoppedTime } from '../support/stopped-time.ts'
+import { ServiceManager } from '../../../src/cli/hearsayd/service-manager.ts'
+import { CollectedLog } from '../../support/collected-log.ts'
+import { NotifyShell } from '../../support/notify-shell.ts'
+import { useReplacements } from '../../support/replacements.ts'
+import { useStoppedTime } from '../../support/stopped-time.ts'
 
 const WATCHED = { WATCHDOG_USEC: '3000000' }
 const ALIVE = 'well | WATCHDOG=1'

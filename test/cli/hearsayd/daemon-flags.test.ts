@@ -1,7 +1,7 @@
 /** Each flag of `hearsayd` changes the configuration that the daemon gets. */
 import assert from 'node:assert/strict'
-import { configOf, daemonCommand } from '../../src/cli/daemon-flags.ts'
-import type { Flags } from '../../src/cli/daemon-flags.ts'
+import { configOf, daemonCommand } from '../../../src/cli/hearsayd/daemon-flags.ts'
+import type { Flags } from '../../../src/cli/hearsayd/daemon-flags.ts'
 
 const VALUES: Record<string, string[]> = {
   '--data': ['/flags'],

@@ -4,15 +4,15 @@ import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { runDaemon } from '../../src/cli/run-daemon.ts'
+import { runDaemon } from '../../../src/cli/hearsayd/run-daemon.ts'
 // Its modules must see the real process while they are loaded.
-import '../../src/daemon.ts'
-import { VERSION } from '../../src/version.ts'
-import { parseLines } from '../support/cli.ts'
-import { until } from '../support/control.ts'
-import { NotifyShell } from '../support/notify-shell.ts'
-import { PretendedProcess } from '../support/pretended-process.ts'
-import { useReplacements } from '../support/replacements.ts'
+import '../../../src/daemon.ts'
+import { VERSION } from '../../../src/version.ts'
+import { parseLines } from '../../support/cli.ts'
+import { until } from '../../support/control.ts'
+import { NotifyShell } from '../../support/notify-shell.ts'
+import { PretendedProcess } from '../../support/pretended-process.ts'
+import { useReplacements } from '../../support/replacements.ts'
 
 describe('a run of hearsayd', () => {
   const replace = useReplacements()

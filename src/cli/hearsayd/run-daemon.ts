@@ -10,17 +10,17 @@ import path from 'node:path'
 import { CommanderError } from 'commander'
 import type { Logger } from 'pino'
 
-import type { DaemonConfig } from '../config/config.ts'
-import { environmentWarnings } from '../config/variables.ts'
-import type { Daemon } from '../daemon-api.ts'
-import { HearsayError } from '../errors.ts'
-import { VERSION } from '../version.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import { environmentWarnings } from '../../config/variables.ts'
+import type { Daemon } from '../../daemon-api.ts'
+import { HearsayError } from '../../errors.ts'
+import { VERSION } from '../../version.ts'
 import { configOf, daemonCommand } from './daemon-flags.ts'
 import { ServiceManager } from './service-manager.ts'
 import type { Condition } from './service-manager.ts'
 import { welcome } from './welcome.ts'
-import { count } from './words.ts'
-import { EXIT, exitCodeOf, refusalText } from './exit.ts'
+import { count } from '../words.ts'
+import { EXIT, exitCodeOf, refusalText } from '../exit.ts'
 import { createLogger } from './log.ts'
 
 /** Exit code of a process that was ended by a second signal: the one that shells show for SIGINT. */
@@ -29,7 +29,7 @@ const EXIT_AT_ONCE = 130
 async function start(config: DaemonConfig, log: Logger): Promise<Daemon> {
   makeSocketDirectory(config)
   // Loaded only now, because --help and errors in settings do not need it.
-  const { createDaemon } = await import('../daemon.ts')
+  const { createDaemon } = await import('../../daemon.ts')
   return createDaemon(config, { log, onFatal: () => process.exit(EXIT.failed) })
 }
 

@@ -5,11 +5,11 @@
  * `hearsay status` shows the problems, `hearsay doctor` every check.
  */
 import type { Check } from './check.ts'
-import type { EventLoop, PeerStatus, Status } from '../daemon-api.ts'
+import type { EventLoop, PeerStatus, Status } from '../../daemon-api.ts'
 import { memberChecks, otherKey } from './member-checks.ts'
-import { namesIn } from './names.ts'
-import { clockIsOff, isSilent } from './peer-lines.ts'
-import { bytesInWords, count, instant, span } from './words.ts'
+import { namesIn } from '../names.ts'
+import { clockIsOff, isSilent } from '../peer-lines.ts'
+import { bytesInWords, count, instant, span } from '../words.ts'
 
 const MINUTE_MS = 60_000
 const MiB = 1024 * 1024

@@ -1,11 +1,11 @@
 /** The command line of `hearsayd`, and the settings that its flags are for. */
 import { Command, Option } from 'commander'
 
-import { LOG_LEVELS } from '../config/config.ts'
-import type { DaemonConfig } from '../config/config.ts'
-import { resolveConfig } from '../config/resolve.ts'
-import type { Statement } from '../config/resolve.ts'
-import { VERSION } from '../version.ts'
+import { LOG_LEVELS } from '../../config/config.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import { resolveConfig } from '../../config/resolve.ts'
+import type { Statement } from '../../config/resolve.ts'
+import { VERSION } from '../../version.ts'
 
 export interface Flags {
   config?: string

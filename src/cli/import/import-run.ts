@@ -11,14 +11,14 @@
  * a bad line are always answered and counted. After a refused line some more may have been sent already: they are written,
  * so they are counted too.
  */
-import type { ControlClient } from '../control/client.ts'
-import type { ImportedKey } from '../control/import-json.ts'
-import type { Operation } from '../daemon-api.ts'
-import { HearsayError } from '../errors.ts'
-import { BadLine } from './import/file-key.ts'
-import type { FileKey } from './import/file-key.ts'
-import { warnOfClock } from './output.ts'
-import { count } from './words.ts'
+import type { ControlClient } from '../../control/client.ts'
+import type { ImportedKey } from '../../control/import-json.ts'
+import type { Operation } from '../../daemon-api.ts'
+import { HearsayError } from '../../errors.ts'
+import { BadLine } from './file-key.ts'
+import type { FileKey } from './file-key.ts'
+import { warnOfClock } from '../output.ts'
+import { count } from '../words.ts'
 
 /** A mutation that was sent: its line, and whether it is the last of its key. */
 interface Sent {

@@ -4,10 +4,10 @@
  */
 import { connect } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
-import type { PeerStatus, Status } from '../daemon-api.ts'
-import { VERSION } from '../version.ts'
+import type { PeerStatus, Status } from '../../daemon-api.ts'
+import { VERSION } from '../../version.ts'
 import { CHECKS } from './checks.ts'
-import { count } from './words.ts'
+import { count } from '../words.ts'
 
 export interface Finding {
   check: string

@@ -1,9 +1,9 @@
 /** The form of the daemon's log. Each line is written at once, so an exit cannot lose it. */
 import assert from 'node:assert/strict'
 
-import { createLogger } from '../../src/cli/log.ts'
-import { HearsayError } from '../../src/errors.ts'
-import { PretendedProcess } from '../support/pretended-process.ts'
+import { createLogger } from '../../../src/cli/hearsayd/log.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { PretendedProcess } from '../../support/pretended-process.ts'
 
 const JSON_LINE =
   /^\{"level":40,"time":"[\d-]+T[\d:.]+Z","pid":\d+,"name":"a","keys":2,"msg":"look"\}\n$/
