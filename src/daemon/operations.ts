@@ -7,12 +7,12 @@ import { writesAsCommand } from '../core/kinds/plain-writes.ts'
 import { addMember, increment, removeCell, setField, setLife } from '../core/kinds/writing.ts'
 import { refuseBySize } from '../core/map/writes.ts'
 import type { Dot } from '../core/map/item.ts'
-import type { LocalMutation, LocalResult, WriteLimits } from '../core/map/writes.ts'
+import type { LocalMutation, WriteLimits } from '../core/map/writes.ts'
 import type { KindMutation, KindWritten, Mutation, Operation } from '../daemon-api.ts'
 
 interface Step extends KindWritten {
-  /** The result of a put or a delete. */
-  plain?: LocalResult
+  /** After a put or a delete: the values of the key, which the next write with its token replaces. */
+  held?: readonly Dot[]
 }
 
 export interface Operated extends Step {
@@ -71,7 +71,7 @@ function plainStep(mutation: LocalMutation, limits: WriteLimits): Command<Step> 
   const command = writesAsCommand([mutation])
   return (draft) => {
     check(mutation, limits)
-    return { plain: command(draft)[0]! }
+    return { held: command(draft)[0]!.held }
   }
 }
 

@@ -90,14 +90,10 @@ async function operate(
 function operatedView(
   key: string,
   { dots, removed }: { dots: readonly Dot[]; removed: readonly Dot[] },
-  { value, added, plain }: Operated,
+  { value, added, held }: Operated,
 ): Written {
-  if (plain !== undefined) return plainView(key, plain)
   const made = dots.at(-1)
-  const token =
-    made === undefined
-      ? encodeToken(key, [])
-      : encodeToken(key, dots.slice(0, -1), { made, gone: removed })
+  const token = encodeToken(key, held ?? dots.slice(0, -1), made && { made, gone: removed })
   return {
     ...(made === undefined ? {} : { dot: dotView(made) }),
     token,

@@ -59,11 +59,9 @@ describe('writes of clients', () => {
   ] as const) {
     it(`answer a put ${where} with a token that replaces its value`, async () => {
       const written = await write(PUT, ...beside)
-      assert.deepEqual(written, {
-        dot: entry()?.siblings[0]?.dot,
-        token: entry()?.token,
-        superseded: 0,
-      })
+      const dot = entry()?.siblings[0]?.dot
+      const token = readToken('k', written.token).observed.map(dotView)
+      assert.deepEqual({ ...written, token }, { dot, token: [dot], superseded: 0 })
       await write({ ...PUT, token: written.token }, ...beside)
       assert.equal(entry()?.siblings.length, 1, 'the old value is still there')
     })
@@ -80,6 +78,12 @@ describe('writes of clients', () => {
       )
     })
   }
+
+  it('answer a put beside a counter with a token that also names what it removed', async () => {
+    const added = await write(add('m'))
+    const { token } = await write(PUT, COUNT)
+    assert.deepEqual(readToken('k', token).gone.map(dotView), [added.dot])
+  })
 
   it('answer a change of a set with a token that names it', async () => {
     const added = await write(add('m'))
