@@ -36,6 +36,7 @@ export function nodeRoutes(app: FastifyInstance, context: ControlContext): void 
             description: 'syncing (or an error)',
             anyOf: [ref('Readiness'), ref('ErrorBody')],
           },
+          ...ERRORS,
         },
       },
     },
