@@ -189,7 +189,8 @@ export function isInstalled(program: string): boolean {
 
 async function run(program: string, args: string[], input: Buffer | string = ''): Promise<string> {
   const child = spawn(program, args)
-  child.stdin.end(input)
+  // A program that needs no input may have ended already.
+  child.stdin.on('error', () => undefined).end(input)
   return text(child.stdout)
 }
 
