@@ -10,5 +10,5 @@ module.exports = {
   // For --parallel: test files side by side, one for each processor.
   jobs: Math.min(availableParallelism(), JOBS_MAX),
   'node-option': ['enable-source-maps'],
-  require: ['./dist/src/with-resolvers.js'],
+  require: ['./dist/src/with-resolvers.js', './dist/test/support/failures.js'],
 }

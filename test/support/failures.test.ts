@@ -1,0 +1,31 @@
+/** What a maintainer reads when an assertion fails. */
+import assert from 'node:assert/strict'
+import { explain } from './failures.ts'
+
+function messageOf(failing: () => void): string {
+  try {
+    failing()
+    return 'it did not fail'
+  } catch (error) {
+    explain(error)
+    return (error as Error).message
+  }
+}
+
+describe('a failed assertion', () => {
+  const peers = ['anna']
+
+  it('says what was compared', () => {
+    const message = messageOf(() => {
+      assert.equal(peers.length, 5)
+    })
+    assert.match(message, /^assert\.equal\(peers\.length, 5\)\nExpected.*1 !== 5/s)
+  })
+
+  it('keeps a message of its own', () => {
+    assert.match(
+      messageOf(() => assert.equal(peers.length, 5, 'peers are missing')),
+      /^peers are missing/,
+    )
+  })
+})
