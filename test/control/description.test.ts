@@ -73,10 +73,10 @@ describe('control: the API description', () => {
     ])
   })
 
-  it('has the errors of every request, except the one whose 503 is an answer', () => {
+  it('has the errors of every request', () => {
     assert.deepEqual(
       requestsWith(({ responses }) => !('4XX' in responses && '5XX' in responses)),
-      ['get /v1/ready'],
+      [],
     )
   })
 
