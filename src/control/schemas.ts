@@ -202,3 +202,10 @@ export const TIMEOUT = {
 } as const
 
 export const EXPIRY = { type: 'integer', minimum: 1, maximum: 2 ** 48 - 1 } as const
+
+export const KEY_PARAMS = {
+  type: 'object',
+  properties: { key: { type: 'string', description: 'the key, percent-encoded bytes' } },
+}
+
+export const ETAG = { ETag: { type: 'string', description: 'version token of the key' } }

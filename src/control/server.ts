@@ -8,8 +8,6 @@
  * - No caller can make the daemon keep more in memory than `limits.ts` allows: input is counted before it is kept, and
  *   output is made only as fast as it is read.
  */
-import type { ServerResponse } from 'node:http'
-import type { Socket } from 'node:net'
 import swagger from '@fastify/swagger'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Daemon } from '../daemon-api.ts'
@@ -19,9 +17,9 @@ import { ControlContext, overloaded, stopping } from './context.ts'
 import { badParameter } from './bad-parameter.ts'
 import { BYTES, COMPLETENESS_HEADER, VERSION_HEADER, completenessHeader } from './headers.ts'
 import { whenOver } from './departures.ts'
-import { errorBody, httpError } from './http-errors.ts'
+import { httpError } from './http-errors.ts'
 import { parseJson as parseJsonText } from './json.ts'
-import { KEY_ROUTE, pathOf, rewriteKeyPath } from './key-path.ts'
+import { KEY_ROUTE, rewriteKeyPath } from './key-path.ts'
 import {
   BODY_STALL_MS,
   CLOSE_GRACE_MS,
@@ -36,7 +34,8 @@ import {
 } from './limits.ts'
 import { batchRoute } from './routes/batch.ts'
 import { convergedRoutes } from './routes/converged.ts'
-import { keyRoutes } from './routes/keys.ts'
+import { keyReadRoute } from './routes/key-read.ts'
+import { keyWriteRoutes } from './routes/key-write.ts'
 import { membershipRoutes } from './routes/membership.ts'
 import { removalRoutes } from './routes/removals.ts'
 import { nodeRoutes } from './routes/node.ts'
@@ -46,6 +45,7 @@ import { WRITE_ROUTE, writeRoute } from './routes/write.ts'
 import { giveUpWhenStalled } from './stalled-body.ts'
 import { SHARED_SCHEMAS } from './schemas.ts'
 import { listenOnSocket } from './socket-file.ts'
+import { notFound, refuseMalformed } from './no-route.ts'
 
 declare module 'fastify' {
   interface FastifySchema {
@@ -188,7 +188,8 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     scope.get('/v1/openapi.json', { schema: { hide: true } }, () => Promise.resolve(app.swagger()))
     done()
   })
-  for (const routes of [keyRoutes, streamRoutes, storeRoutes, writeRoute, batchRoute]) {
+  const ofMap = [keyReadRoute, keyWriteRoutes, streamRoutes, storeRoutes, writeRoute, batchRoute]
+  for (const routes of ofMap) {
     app.register((scope, _options, done) => {
       // The first hook, so that errors have the header as well.
       scope.addHook('onRequest', (_request, reply, next) => {
@@ -240,64 +241,4 @@ function tooLarge(error: unknown, request: FastifyRequest): unknown {
   return new HearsayError('VALUE_TOO_LARGE', `the value is larger than ${VALUE_BYTES_MAX} bytes`, {
     cause: error,
   })
-}
-
-function methodsOf(methodsByRoute: Map<string, string[]>, path: string): string[] | undefined {
-  const exact = methodsByRoute.get(path)
-  if (exact !== undefined) return exact
-  const parts = path.split('/')
-  const takes = (route: string): boolean => {
-    const named = route.split('/')
-    return (
-      named.length === parts.length &&
-      named.every((one, at) => (one.startsWith(':') ? parts[at] !== '' : one === parts[at]))
-    )
-  }
-  return [...methodsByRoute].find(([route]) => takes(route))?.[1]
-}
-
-function notFound(
-  methodsByRoute: Map<string, string[]>,
-  request: FastifyRequest,
-  reply: FastifyReply,
-): void {
-  const [path = ''] = request.url.split('?', 1)
-  const methods = methodsOf(methodsByRoute, path)
-  const [asked = ''] = pathOf(request.originalUrl).split('?', 1)
-  if (methods === undefined) {
-    // As Consul and others have it.
-    const keys = /^\/v1\/(?:kv|key)\//.test(path) ? '; keys are at /v1/keys/KEY' : ''
-    const message = `there is no ${asked}${keys}; GET /v1/openapi.json describes all requests`
-    void reply.code(404).send({ code: 'BAD_REQUEST', message })
-    return
-  }
-  const message = `${asked} does not accept ${request.method}; it accepts ${methods.join(', ')}`
-  void reply.code(405).header('allow', methods.join(', ')).send({ code: 'BAD_REQUEST', message })
-}
-
-/** If the input is not HTTP, there is no request that could be answered, so the answer is written by hand. */
-function refuseMalformed(version: string, error: Error & { code?: string }, socket: Socket): void {
-  if (error.code === 'ECONNRESET' || !socket.writable) {
-    socket.destroy()
-    return
-  }
-  // A response that is being sent cannot be interrupted by another one.
-  const underWay = (socket as Socket & { _httpMessage?: ServerResponse })._httpMessage
-  if (underWay?.headersSent === true) {
-    socket.destroy()
-    return
-  }
-  const [status, message] =
-    error.code === 'HPE_HEADER_OVERFLOW'
-      ? [
-          '431 Request Header Fields Too Large',
-          `request line and headers are larger than ${HEADER_BYTES_MAX} bytes`,
-        ]
-      : ['400 Bad Request', `not HTTP/1.1: ${error.message}`]
-  const body = JSON.stringify(errorBody(new HearsayError('BAD_REQUEST', message)))
-  socket.end(
-    `HTTP/1.1 ${status}\r\n${VERSION_HEADER}: ${version}\r\ncontent-type: application/json; charset=utf-8\r\n` +
-      `content-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,
-    () => socket.destroy(),
-  )
 }

@@ -1,58 +1,27 @@
 /**
- * One key, with its value as raw bytes.
+ * Reads one key, with its value as raw bytes.
  *
  * A key may be any bytes. In a path it is everything after `/v1/keys/`, percent-encoded; slashes may be escaped or not.
  * `key-path.ts` gets it past the router.
  *
- * ETag is the version token of what was read. If-Match on a write names the values that the writer has seen, and the write
- * replaces exactly those. It is no precondition: a write never fails because the key has changed since, and a value that
- * was written meanwhile stays as a sibling. Without If-Match a write replaces all values that this daemon has of the key.
- *
- * A write with `wait=N` is answered when N peers have saved it. If too few have saved it in time, the answer is
- * TOO_FEW_PEERS, with the ETag of the write: it is saved here, and stays. A read with `after` or `max-staleness` waits,
- * too: for the write that gave a token, or until the data here is known to be recent enough.
+ * ETag is the version token of what was read. A read with `after` or `max-staleness` waits: for the write that gave a token,
+ * or until the data here is known to be recent enough.
  */
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type {
-  Completeness,
-  Daemon,
-  EntryView,
-  SiblingView,
-  WriteOptions,
-  Written,
-} from '../../daemon-api.ts'
+import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { Completeness, Daemon, EntryView, SiblingView } from '../../daemon-api.ts'
 import { HearsayError } from '../../errors.ts'
-import { confirm, WAIT } from '../confirm.ts'
-import type { WaitQuery } from '../confirm.ts'
 import type { ControlContext } from '../context.ts'
-import { checkExpiry } from '../expiry.ts'
 import * as header from '../headers.ts'
-import { reserveBody } from '../reserved-body.ts'
 import { entryJsonPieces } from '../entry-json.ts'
 import { KEY_ROUTE, keyOf } from '../key-path.ts'
-import { VALUE_BYTES_MAX, WAIT_TIMEOUT_MS } from '../limits.ts'
+import { WAIT_TIMEOUT_MS } from '../limits.ts'
 import { partLines } from '../parts.ts'
 import type { PartsOf } from '../parts.ts'
 import { queryBytes } from '../percent.ts'
-import { COMPLETENESS_HEADERS, ERRORS, EXPIRY, KINDS, TIMEOUT } from '../schemas.ts'
+import { COMPLETENESS_HEADERS, ERRORS, ETAG, KEY_PARAMS, KINDS, TIMEOUT } from '../schemas.ts'
 import { ref } from '../schema-objects.ts'
 import { sendNdjson } from './streams.ts'
 
-const key = {
-  type: 'object',
-  properties: { key: { type: 'string', description: 'the key, percent-encoded bytes' } },
-}
-const ifMatch = {
-  type: 'object',
-  properties: {
-    'if-match': {
-      type: 'string',
-      description:
-        'the version token that was read; the write replaces the values that it names. It is no precondition',
-    },
-  },
-}
-const ETAG = { ETag: { type: 'string', description: 'version token of the key' } }
 const WINNER_HEADERS = {
   ...COMPLETENESS_HEADERS,
   ...ETAG,
@@ -62,20 +31,7 @@ const WINNER_HEADERS = {
   'Hearsay-Kind': { type: 'string', enum: KINDS },
   'Hearsay-Writer': { type: 'string' },
 }
-const WRITTEN = {
-  200: {
-    description: 'written, and on disk',
-    headers: { ...COMPLETENESS_HEADERS, ...ETAG },
-    ...ref('Written'),
-  },
-  ...ERRORS,
-}
 const RAW = { content: { [header.BYTES]: { schema: { type: 'string', format: 'binary' } } } }
-
-interface PutQuery extends WaitQuery {
-  ttl?: number
-  'expires-at'?: number
-}
 
 interface GetQuery {
   all?: boolean
@@ -85,18 +41,7 @@ interface GetQuery {
   timeout?: number
 }
 
-export function keyRoutes(app: FastifyInstance, context: ControlContext): void {
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser(
-    '*',
-    { parseAs: 'buffer', bodyLimit: VALUE_BYTES_MAX },
-    (_request, body, done) => done(null, body),
-  )
-  readRoute(app, context)
-  writeRoutes(app, context)
-}
-
-function readRoute(app: FastifyInstance, context: ControlContext): void {
+export function keyReadRoute(app: FastifyInstance, context: ControlContext): void {
   const { daemon } = context
   app.get<{ Querystring: GetQuery }>(
     KEY_ROUTE,
@@ -107,7 +52,7 @@ function readRoute(app: FastifyInstance, context: ControlContext): void {
         description:
           'Of a hash its fields, of a set its members, one a line; Hearsay-Size has their number. With `field` the value of one field; with `member` an empty answer if ' +
           'the set has it, and 404 if not.',
-        params: key,
+        params: KEY_PARAMS,
         querystring: {
           type: 'object',
           properties: {
@@ -258,86 +203,4 @@ function absent(completeness: Completeness): HearsayError {
     'NOT_FOUND',
     'the key is not here, but this daemon is still syncing: the key may still arrive',
   )
-}
-
-async function sendWritten(
-  { daemon }: ControlContext,
-  request: FastifyRequest<{ Querystring: WaitQuery }>,
-  reply: FastifyReply,
-  written: Written,
-): Promise<FastifyReply> {
-  // Also if the answer will be an error: the write is done.
-  void reply.header('etag', header.etag(written.token))
-  const { clockDoubt } = written
-  if (clockDoubt !== undefined) void reply.header(header.CLOCK_DOUBT_HEADER, clockDoubt)
-  const durableOn = await confirm(daemon, keyOf(request), written, request.query)
-  return reply.send(durableOn === undefined ? written : { ...written, durableOn })
-}
-
-function writeRoutes(app: FastifyInstance, context: ControlContext): void {
-  const { daemon } = context
-  app.put<{ Body?: Buffer; Querystring: PutQuery }>(
-    KEY_ROUTE,
-    {
-      onRequest: (request, reply, done) =>
-        done(reserveBody(context, request, reply, VALUE_BYTES_MAX)),
-      schema: {
-        summary: 'Writes raw bytes; answers when they are on disk',
-        consumes: [header.BYTES],
-        sent: { type: 'string', format: 'binary', description: 'the value; any bytes' },
-        params: key,
-        headers: ifMatch,
-        querystring: {
-          type: 'object',
-          properties: {
-            ttl: { ...EXPIRY, description: 'time to live from now on, milliseconds' },
-            'expires-at': { ...EXPIRY, description: 'wall clock, milliseconds since 1970' },
-            ...WAIT,
-          },
-          additionalProperties: false,
-        },
-        response: WRITTEN,
-      },
-    },
-    async (request, reply) => {
-      const options = { ...tokenOf(request), ...expiryOf(request.query) }
-      const value = request.body ?? Buffer.alloc(0)
-      const written = await daemon.put(keyOf(request), value, options)
-      return sendWritten(context, request, reply, written)
-    },
-  )
-
-  app.delete<{ Querystring: WaitQuery }>(
-    KEY_ROUTE,
-    {
-      // A body has no meaning here, but the framework reads it.
-      onRequest: (request, reply, done) =>
-        done(reserveBody(context, request, reply, VALUE_BYTES_MAX)),
-      schema: {
-        summary: 'Deletes a key; the answer has no dot when there was nothing to delete',
-        params: key,
-        headers: ifMatch,
-        querystring: { type: 'object', properties: WAIT, additionalProperties: false },
-        response: WRITTEN,
-      },
-    },
-    async (request, reply) => {
-      const written = await daemon.delete(keyOf(request), tokenOf(request))
-      return sendWritten(context, request, reply, written)
-    },
-  )
-}
-
-function tokenOf(request: FastifyRequest): { token?: string } {
-  header.refuseConditions(request.headers)
-  return header.tokenOfIfMatch(request.headers['if-match'])
-}
-
-function expiryOf(query: PutQuery): WriteOptions {
-  const { ttl, 'expires-at': expiresAt } = query
-  if (ttl === undefined) {
-    return expiresAt === undefined ? {} : { expiresAt: checkExpiry(expiresAt, 'expires-at') }
-  }
-  if (expiresAt === undefined) return { expiresAt: Date.now() + ttl }
-  throw new HearsayError('BAD_REQUEST', 'ttl and expires-at are both given; give one')
 }
