@@ -1,0 +1,104 @@
+/** Checks of what the machine gives to the daemon: clock, processor and memory. */
+import type { Check } from './check.ts'
+import type { EventLoop, Status } from '../../daemon-api.ts'
+import { clockIsOff } from '../peer-lines.ts'
+import { bytesInWords, count, span } from '../words.ts'
+
+const MiB = 1024 * 1024
+
+/**
+ * Every daemon doubts its clock after its start. Without peers this lasts ten minutes, and is not reported earlier,
+ * milliseconds.
+ */
+const CLOCK_TRUSTED_AFTER_MS = 15 * 60_000
+
+export const clock: Check = {
+  name: 'clock',
+  problem({ clock: { doubt, reason }, peers, startedAt, upMs }, now) {
+    const apart = peers.some((peer) => clockIsOff(peer.clockOffsetMs))
+    if (!doubt || (!apart && (upMs ?? now - startedAt) < CLOCK_TRUSTED_AFTER_MS)) return undefined
+    return (
+      `The clock is in doubt: ${reason ?? 'no reason given'}. Expired values are hidden, but not deleted until the clock ` +
+      'is trusted again. Compare the clocks ("hearsay peers", CLOCK), and set the wrong one. Is NTP running?'
+    )
+  },
+  fine: ({ clock: { doubt }, peers }) => {
+    if (doubt) return 'not trusted yet: it must be compared for longer'
+    return peers.length === 0 ? 'no jump was seen' : 'agrees with the clocks of peers'
+  },
+}
+
+/**
+ * A single pause that is over needs nobody: a process or virtual machine that was paused just continues. Repeated pauses
+ * are reported if users and peers feel them: when they take this much of ten minutes.
+ */
+const STALLS_RECENT_MIN = 3
+const STALLED_RECENT_MS_MIN = 30_000
+
+const CAUSES: Record<NonNullable<EventLoop['last']>['cause'], string> = {
+  busy: 'It was busy. Are there very large values or batches, or is the heap nearly full?',
+  'not-scheduled':
+    'It did not get the processor. Was the machine paused, swapping (vmstat 1), or overloaded (top)?',
+}
+
+export const loop: Check = {
+  name: 'event loop',
+  problem({ eventLoop: { recent, last } }) {
+    if (recent === undefined || last === undefined) return undefined
+    const { stalls, stalledMs } = recent
+    if (stalls < STALLS_RECENT_MIN || stalledMs < STALLED_RECENT_MS_MIN) return undefined
+    return (
+      `The daemon often stands still: ${count(stalls, 'time')} in the last ten minutes, for ${span(stalledMs)} in ` +
+      `total, and for ${span(last.ms)} the last time. ${CAUSES[last.cause]}`
+    )
+  },
+  fine: ({ eventLoop: { stalls, stalledMs } }) =>
+    stalls === 0
+      ? 'has not stood still'
+      : `stood still ${count(stalls, 'time')} since the start, ${span(stalledMs)} in total`,
+}
+
+/** When a larger share of the heap is in use, garbage collection takes more and more time, until the daemon fails. */
+const HEAP_SHARE_MAX = 0.85
+
+export const heap: Check = {
+  name: 'memory',
+  problem({ memory }) {
+    const { heapUsedBytes, heapLimitBytes, nearlyFull, mapBytes = 0, mapBytesMax = 0 } = memory
+    const refused = 'Writes that make the map larger are refused, or will be soon.'
+    if (nearlyFull === true) {
+      return (
+        `The memory is nearly full: the map has ${bytesInWords(mapBytes)}, and there is room for ${bytesInWords(mapBytesMax)}. ` +
+        `${refused} ${moreMemory(memory)}`
+      )
+    }
+    if (heapUsedBytes < HEAP_SHARE_MAX * heapLimitBytes) return undefined
+    return (
+      `The heap is nearly full: ${bytesInWords(heapUsedBytes)} of ${bytesInWords(heapLimitBytes)}. ` +
+      `${refused} ${moreMemory({ heapLimitBytes })}`
+    )
+  },
+  note({ memory, counters }) {
+    const refused = counters['writesRefusedForMemory'] ?? 0
+    const leftOut = counters['itemsLeftOut'] ?? 0
+    if (refused + leftOut === 0) return undefined
+    return (
+      `Since its start the daemon has refused ${count(refused, 'write')} and left out ${count(leftOut, 'value')} of peers, ` +
+      `because its memory was nearly full. ${moreMemory(memory)}`
+    )
+  },
+  fine: ({ memory: { rssBytes, heapUsedBytes, heapLimitBytes } }) =>
+    `${bytesInWords(rssBytes)}, heap ${bytesInWords(heapUsedBytes)} of ${bytesInWords(heapLimitBytes)}`,
+}
+
+function moreMemory({
+  heapLimitBytes,
+  boundBy = 'heap',
+}: Pick<Status['memory'], 'heapLimitBytes' | 'boundBy'>): string {
+  const ways = {
+    heap: `Restart the daemon with more memory (NODE_OPTIONS=--max-old-space-size=${Math.ceil((2 * heapLimitBytes) / MiB)})`,
+    'limits.memory': 'Raise limits.memory and restart the daemon',
+    machine: 'Give the machine or container more memory',
+  }
+  return `${ways[boundBy]}, or delete keys.`
+}

@@ -1,0 +1,179 @@
+/** Checks of the exchange with peers: do their changes arrive, and can this daemon believe them? */
+import type { Check } from './check.ts'
+import type { PeerStatus, Status } from '../../daemon-api.ts'
+import { otherKey } from './member-checks.ts'
+import { namesIn } from '../names.ts'
+import { isSilent } from '../peer-lines.ts'
+import { count, instant, span } from '../words.ts'
+
+const MINUTE_MS = 60_000
+const NOBODY = 'no peer is connected'
+
+export const removals: Check = {
+  name: 'removals',
+  problem({ doubts: { removalsHeld } }) {
+    if (removalsHeld === 0) return undefined
+    return (
+      `Peers say that ${count(removalsHeld, 'key was', 'keys were')} deleted, but nothing proves it, so they are kept for now. Did you delete so ` +
+      'many? "hearsay removals" shows them, and approves or refuses the deletion.'
+    )
+  },
+  fine: () => 'none is held back',
+}
+
+export const doubts: Check = {
+  name: 'doubts',
+  problem({ doubts: { actorsDoubted } }) {
+    if (actorsDoubted === 0) return undefined
+    return (
+      `A peer reports far more changes of ${count(actorsDoubted, 'writer')} than all others. They are ignored until a second ` +
+      'peer reports them, too. The log names them (RANGE_DOUBTED).'
+    )
+  },
+  fine: () => 'no suspicious changes from peers',
+}
+
+export const completeness: Check = {
+  name: 'completeness',
+  problem: (status, now) => completenessProblem(status, now),
+  fine: () => 'complete: a missing key was deleted, or never written',
+}
+
+function completenessProblem(status: Status, now: number): string | undefined {
+  const { completeness: state, peers } = status
+  if (state.state === 'complete') return undefined
+  if (state.state === 'complete-as-of') {
+    const then =
+      peers.length === 0
+        ? nobodyConnected(status)
+        : 'This ends when a complete peer confirms the data again.'
+    return (
+      `Complete as of ${instant(state.asOf, now)}, when a complete peer last confirmed it. Later writes from other ` +
+      `machines may be missing here. ${then}`
+    )
+  }
+  return `Syncing: data is still being copied, so missing keys may arrive soon. ${peers.length === 0 ? nobodyConnected(status) : copying(status)}`
+}
+
+function nobodyConnected(status: Status): string {
+  const nobody = 'No peer is connected'
+  // A person who starts a separate fleet now would have two.
+  if (otherKey(status).length > 0) return `${nobody}, because of the network key.`
+  const hint = `${nobody}: look at the network and the log, or connect to a daemon with "hearsay connect ADDRESS".`
+  if (status.completeness.state !== 'syncing') return hint
+  return `${hint} Only if no other daemon of this fleet exists yet, start this one with --first.`
+}
+
+function copying(status: Status): string {
+  const source = status.peers.find((peer) => peer.complete === true)
+  if (source === undefined) {
+    return (
+      'None of the connected peers is complete. In a new fleet start exactly one daemon with --first; in an existing one, ' +
+      'connect to a daemon that is complete.'
+    )
+  }
+  return `${namesIn(status)(source)} is complete, and this daemon is copying from it${toGo(source.dotsBehind)}.`
+}
+
+function toGo(dots: number | undefined): string {
+  return dots === undefined || dots === 0 ? '' : `, ${count(dots, 'change')} left`
+}
+
+export const silence: Check = {
+  name: 'answers',
+  problem(status) {
+    const silent = status.peers.filter(isSilent)
+    if (silent.length === 0) return undefined
+    return (
+      `No answer from ${namesOf(silent, status)}. Check that it is running, reachable and not overloaded. ` +
+      'It catches up when it answers again.'
+    )
+  },
+  fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'every connected peer answers'),
+}
+
+/** How long a pull of many changes may take without bringing one. Longer than every timeout and retry in it. */
+const STUCK_MS = 3 * MINUTE_MS
+
+export const lag: Check = {
+  name: 'lag',
+  problem(status) {
+    const nameOf = namesIn(status)
+    const stuck = status.peers.filter(({ stuckMs = 0 }) => stuckMs >= STUCK_MS)
+    if (stuck.length === 0) return undefined
+    const each = stuck.map((peer) => {
+      const { dotsBehind = 0, behindMs = 0, stuckMs = 0, lastReceipt } = peer
+      const why = lastReceipt?.outcome === 'failed' ? ` (${lastReceipt.reason ?? 'failed'})` : ''
+      return `${count(dotsBehind, 'change')} of ${nameOf(peer)} missing for ${span(behindMs)}, none came for ${span(stuckMs)}${why}`
+    })
+    return (
+      `Repair is stuck: ${each.join('; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
+      'daemons. On a slow connection, raise repair.sessionTimeout.'
+    )
+  },
+  fine: ({ peers }) => {
+    const dots = peers.reduce((most, peer) => Math.max(most, peer.dotsBehind ?? 0), 0)
+    if (dots > 0) return `${count(dots, 'change')} behind; they are being copied`
+    return peers.length === 0 ? NOBODY : 'up to date with all peers'
+  },
+}
+
+/** After the last change, everything has arrived within this time, and was compared twice. */
+const QUIET_MS = 30_000
+const DIFFERS_QUIET_MS = 2 * MINUTE_MS
+/** During writes a comparison often differs, because changes are still arriving. But not every comparison for this long. */
+const DIFFERS_BUSY_MS = 60 * MINUTE_MS
+
+export const difference: Check = {
+  name: 'agreement',
+  problem(status) {
+    const { peers, quietMs } = status
+    const nameOf = namesIn(status)
+    const patienceMs = quietMs >= QUIET_MS ? DIFFERS_QUIET_MS : DIFFERS_BUSY_MS
+    const differing = peers.filter(
+      (peer) => (peer.differsMs ?? 0) >= patienceMs && (peer.dotsBehind ?? 0) === 0,
+    )
+    if (differing.length === 0) return undefined
+    const each = differing.map((peer) => `${nameOf(peer)} for ${span(peer.differsMs ?? 0)}`)
+    return (
+      `The data differs, although no change is known to be missing here: ${each.join(', ')}. The other daemon may be behind: run ` +
+      '"hearsay status" there. Then run "hearsay repair" on both. If the data still differs, keep the logs of both for a bug report.'
+    )
+  },
+  fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'no peer has had different data for long'),
+}
+
+export const lost: Check = {
+  name: 'lost changes',
+  problem({ context: { dotsLost } }) {
+    if (dotsLost === 0) return undefined
+    return (
+      `No connected peer has ${count(dotsLost, 'change')} that are missing here. If a daemon is away, start it again: it may ` +
+      'have them. If its disk is lost, they are lost, too.'
+    )
+  },
+  fine: () => 'no change is known to be lost',
+}
+
+/** A new connection has no gossip for a moment. It is reported only if this lasts longer, milliseconds. */
+const GOSSIP_EXPECTED_AFTER_MS = 15_000
+
+export const gossip: Check = {
+  name: 'gossip',
+  problem(status, now) {
+    const silent = status.peers.filter(
+      ({ gossip: hasGossip, connectedAt, linkedMs = now - connectedAt }) =>
+        !hasGossip && linkedMs > GOSSIP_EXPECTED_AFTER_MS,
+    )
+    if (silent.length === 0) return undefined
+    return (
+      `No gossip with ${namesOf(silent, status)}: changes arrive only by repair, some seconds later. Is gossip.enabled the ` +
+      'same on all daemons?'
+    )
+  },
+  fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'works with every peer'),
+}
+
+function namesOf(peers: readonly PeerStatus[], status: Status): string {
+  return peers.map(namesIn(status)).join(', ')
+}

@@ -1,0 +1,93 @@
+/** Checks of the store and its disk. */
+import type { Check } from './check.ts'
+import { bytesInWords, count, instant, span } from '../words.ts'
+
+export const store: Check = {
+  name: 'store',
+  problem({ store: { failing, commitMs = 0 }, dataDir }) {
+    if (failing !== undefined) {
+      return (
+        `The store has failed: ${failing}. Writes are refused; reads go on. Check the disk of ${dataDir} ` +
+        '(full? read-only? broken?). No restart is needed: the daemon tries again at least every half a minute.'
+      )
+    }
+    if (commitMs < COMMIT_SLOW_MS) return undefined
+    return (
+      `The disk of ${dataDir} has been writing for ${span(commitMs)}, and all writes wait for it. Check the disk ` +
+      '(dmesg, iostat -x 1): is it overloaded or broken?'
+    )
+  },
+  fine: ({ store: { sizeBytes }, dataDir }) => `works, ${bytesInWords(sizeBytes)} in ${dataDir}`,
+}
+
+/** A disk answers within milliseconds. After this time the check reports it. */
+const COMMIT_SLOW_MS = 5_000
+
+/** Reported until the loss is repaired, and after that for a while, because the damage had a cause. */
+export const damage: Check = {
+  name: 'damage',
+  problem({ store: { loss }, dataDir }, now) {
+    if (loss === undefined) return undefined
+    const items = loss.items ?? 0
+    const lost = items === 0 ? 'Records' : count(items, 'value')
+    const state = loss.madeUp
+      ? 'All connected peers have sent what they have.'
+      : 'Peers are sending back what they have; until then, missing keys are not deleted.'
+    return (
+      `${lost} of the store were damaged when it was read, ${instant(loss.at, now)}. ${state} Changes made here that no ` +
+      `peer had received are lost. Check the disk. The damaged store is kept in ${dataDir}/store.damaged.`
+    )
+  },
+  fine: () => 'the store was intact when the daemon read it',
+}
+
+/** Damage that was found while the whole map was in memory. Even if it was repaired, the disk may cause more. */
+export const storeCheck: Check = {
+  name: 'store check',
+  problem({ store: { check }, dataDir }, now) {
+    if (check === undefined || check.damage.length === 0) return undefined
+    const found = `The store was damaged, ${instant(check.at, now)}`
+    if (check.rewritten) {
+      return (
+        `${found}. The daemon has written it again from memory, and nothing is lost. The damaged store is kept in ${dataDir}/store.damaged. ` +
+        'Check the disk.'
+      )
+    }
+    return (
+      `${found}, and could not be written again: ${check.failure ?? 'no reason given'}. Everything is still in memory. Correct the ` +
+      'cause, and run "hearsay verify" before you restart hearsayd.'
+    )
+  },
+  fine: ({ store: { check }, startedAt }) =>
+    `intact when last checked, ${new Date(check?.at ?? startedAt).toISOString()}`,
+}
+
+export const rollback: Check = {
+  name: 'rollback',
+  problem({ store: { rolledBack } }, now) {
+    if (rolledBack === undefined) return undefined
+    return (
+      `The store was an old copy: ${count(rolledBack.dots, 'change')} that this daemon had made came back from ` +
+      `peers, ${instant(rolledBack.at, now)}. If you restored a backup, nothing has to be done. If not, check the disk: ` +
+      'changes that no peer had received are lost.'
+    )
+  },
+  fine: () => 'no sign that this is an old copy of the data',
+}
+
+/** Smallest free space that the store needs, whatever its size: for its journal and one batch of the largest values. */
+const FREE_BYTES_MIN = 64 * 1024 * 1024
+
+export const space: Check = {
+  name: 'disk space',
+  problem({ store: { freeBytes, sizeBytes }, dataDir }) {
+    // The store rewrites its files: for a while, the old and the new file both exist.
+    const wanted = Math.max(FREE_BYTES_MIN, sizeBytes / 2)
+    if (freeBytes >= wanted) return undefined
+    return (
+      `Only ${bytesInWords(freeBytes)} are free for ${dataDir}, but the store needs ${bytesInWords(wanted)} to rewrite its files. ` +
+      'Make room before it fails: delete old logs or other data (df -h), or use a larger disk.'
+    )
+  },
+  fine: ({ store: { freeBytes } }) => `${bytesInWords(freeBytes)} free`,
+}
