@@ -47,7 +47,7 @@ async function copy(client: ControlClient, dir: string, options: Options): Promi
   warnIfIncomplete(completeness)
   const identity = options.withIdentity === true ? await readIdentity(dataDir) : undefined
   // Loaded only here: no other command opens a store.
-  const { writeBackup } = await import('../../store/backup-dir.ts')
+  const { writeBackup } = await import('../../store/backup-writer.ts')
   return writeBackup(dir, await client.snapshot(), identity)
 }
 

@@ -23,7 +23,8 @@ import type { Refusal } from '../map/refusal.ts'
 import { CellNames, cellPrefix, isCell } from './cells.ts'
 import type { Letter } from './cells.ts'
 import type { Emptiness, MapView } from './map-view.ts'
-import { encodeCounts, peerOf } from './tallies.ts'
+import { peerOf } from './tallies.ts'
+import { encodeCounts } from './tally-codec.ts'
 import type { Counts } from './tallies.ts'
 
 /** How many cells of a key one commit changes. Further ones follow in the next commits. */

@@ -11,20 +11,13 @@
  *
  * Rules: docs/kinds.md#the-rules
  */
-import { fromBinary, toBinary } from '../dots/bytes.ts'
-import type { ActorId } from '../dots/bytes.ts'
-import { ACTOR_BYTES, isCounter } from '../dots/dot.ts'
-import { Tallies } from '../wire/messages.ts'
-import type { Lane as WireLane } from '../wire/messages.ts'
 
 /** For how long a daemon may be cut off, or how old a restored disk may be, while counters stay exact. */
 export const MEMORY_MS = 7 * 24 * 60 * 60_000
 /** A lane that ended this long ago becomes part of the past. */
 const PAST_AFTER_MS = 2 * MEMORY_MS
 /** The part of an actor id that names the daemon. Alone it names the past of that daemon. */
-const PEER_BYTES = 8
-/** In one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
-const LANES_MAX = 65_536
+export const PEER_BYTES = 8
 /** Lanes of one daemon. With more it does not count, so that an item can still be read after a reset of those of several daemons. */
 export const OWN_LANES_MAX = 4_096
 
@@ -200,53 +193,4 @@ export function isWithinBounds(sum: bigint): boolean {
 export function clamp(value: bigint): bigint {
   if (value > SUM_MAX) return SUM_MAX
   return value < SUM_MIN ? SUM_MIN : value
-}
-
-/** `actor` is that of the item, and is left out. */
-export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
-  return Tallies.encode({ plus: toWire(plus, actor), minus: toWire(minus, actor) })
-}
-
-function toWire(tally: Tally, actor: ActorId): WireLane[] {
-  return Array.from(tally.values(), (lane) => {
-    const { start, at, sum, ms } = lane
-    const wire: WireLane = { start, at, sum: zigzag(sum), ms: ms === Infinity ? 0 : ms }
-    if (lane.actor !== actor) wire.actor = fromBinary(lane.actor)
-    return wire
-  })
-}
-
-/** `undefined` if they cannot be decoded: then this version does not know the item. */
-export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefined {
-  try {
-    const limits = { plus: LANES_MAX, minus: LANES_MAX }
-    const wire = Tallies.decode(bytes, { limits })
-    const plus = fromWire(wire.plus, actor)
-    const minus = fromWire(wire.minus, actor)
-    return plus && minus && { plus, minus }
-  } catch {
-    return undefined
-  }
-}
-
-function fromWire(lanes: readonly WireLane[], itemActor: ActorId): Tally | undefined {
-  const tally = new Map<string, Lane>()
-  for (const { actor: name, start, at, sum, ms } of lanes) {
-    const actor = name === undefined ? itemActor : toBinary(name)
-    const isRun = actor.length === ACTOR_BYTES && isCounter(start) && isCounter(at)
-    const isOfPast = actor.length === PEER_BYTES && start === 0 && Number.isSafeInteger(at)
-    if (!isRun && !isOfPast) return undefined
-    const lane = { actor, start, at, sum: unzigzag(sum), ms: ms === 0 ? Infinity : ms }
-    tally.set(laneId(lane), lane)
-  }
-  return tally
-}
-
-/** Signs in the form of sint64, in which small numbers need few bytes. */
-function zigzag(sum: bigint): bigint {
-  return sum < 0n ? -2n * sum - 1n : 2n * sum
-}
-
-function unzigzag(wire: bigint): bigint {
-  return (wire & 1n) === 1n ? -(wire >> 1n) - 1n : wire >> 1n
 }

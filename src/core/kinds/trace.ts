@@ -1,7 +1,8 @@
 /** What one item tells of a counter. The replica needs this, too, to count its keys. */
 import { KIND_PART } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { decodeCounts, isCounted, NO_COUNTS, together } from './tallies.ts'
+import { isCounted, NO_COUNTS, together } from './tallies.ts'
+import { decodeCounts } from './tally-codec.ts'
 import type { Counts } from './tallies.ts'
 
 export function countsOf(item: Item): Counts {

@@ -6,13 +6,8 @@ import type { Ranges } from '../wire/messages.ts'
 import type { Conversation } from './conversation.ts'
 import { scopeOf } from './digest.ts'
 import type { PeerView } from './peer-view.ts'
-import {
-  decodeRangeClaims,
-  encodeRangeClaims,
-  firstClaims,
-  nextClaims,
-  RANGES_MAX,
-} from './ranges.ts'
+import { firstClaims, nextClaims, RANGES_MAX } from './ranges.ts'
+import { decodeRangeClaims, encodeRangeClaims } from './range-codec.ts'
 import type { Range, RangeClaim } from './ranges.ts'
 import type { Taken } from './taken.ts'
 

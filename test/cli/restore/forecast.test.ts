@@ -1,7 +1,7 @@
 /** What `hearsay restore --dry-run` says about the values of a backup. */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/kinds/cells.ts'
-import { writeBackup } from '../../../src/store/backup-dir.ts'
+import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { said, useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'
 import { snapshotOf } from './backups.ts'

@@ -1,14 +1,8 @@
 /** The counts of a counter, as they are stored and sent. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import {
-  decodeCounts,
-  encodeCounts,
-  includes,
-  join,
-  laneId,
-  NO_TALLY,
-} from '../../../src/core/kinds/tallies.ts'
+import { includes, join, laneId, NO_TALLY } from '../../../src/core/kinds/tallies.ts'
+import { decodeCounts, encodeCounts } from '../../../src/core/kinds/tally-codec.ts'
 import type { Lane, Tally } from '../../../src/core/kinds/tallies.ts'
 
 describe('tallies in an item', () => {

@@ -1,0 +1,105 @@
+/** Makes a backup. `backup-dir.ts` has the format. */
+import { readdir, rm } from 'node:fs/promises'
+import path from 'node:path'
+import type { BackupManifest, SnapshotPart } from '../daemon-api.ts'
+import { HearsayError } from '../errors.ts'
+import { makeDirectory, syncDirectory, writeFileAtomic } from './durable-files.ts'
+import { openLevelStore } from './level-store.ts'
+import type { StoreRecord } from './store.ts'
+import { IDENTITY_FILE, MANIFEST_FILE, RecordsChecksum, STORE_DIRECTORY } from './backup-dir.ts'
+
+const DIRECTORY_MODE = 0o700
+const FILE_MODE = 0o600
+/** Records in one batch, and bytes of them. It ends with the record that exceeds either. */
+const BATCH_RECORDS_MAX = 1024
+const BATCH_BYTES_MAX = 1024 * 1024
+
+/**
+ * Writes a backup into `directory`, which must be new or empty. If it cannot be finished, everything that was written is
+ * removed again. `identity`: the contents of the identity file.
+ */
+export async function writeBackup(
+  directory: string,
+  parts: AsyncIterable<SnapshotPart>,
+  identity: Uint8Array | undefined,
+): Promise<BackupManifest> {
+  const isNew = await prepare(directory)
+  const file = (name: string): string => path.join(directory, name)
+  try {
+    const manifest = await writeRecords(file(STORE_DIRECTORY), parts)
+    if (identity !== undefined) await writeFileAtomic(file(IDENTITY_FILE), identity, FILE_MODE)
+    await writeFileAtomic(file(MANIFEST_FILE), `${JSON.stringify(manifest, null, 2)}\n`, FILE_MODE)
+    return manifest
+  } catch (error) {
+    const written = isNew ? [directory] : [file(STORE_DIRECTORY), file(IDENTITY_FILE)]
+    for (const one of written) await rm(one, { recursive: true, force: true })
+    throw error
+  }
+}
+
+async function prepare(directory: string): Promise<boolean> {
+  try {
+    if (await makeDirectory(path.resolve(directory), DIRECTORY_MODE)) return true
+    if ((await readdir(directory)).length === 0) return false
+  } catch (error) {
+    throw new HearsayError(
+      'BAD_ARGUMENT',
+      `${directory} cannot be used: ${(error as Error).message}`,
+      {
+        cause: error,
+      },
+    )
+  }
+  throw new HearsayError(
+    'BAD_ARGUMENT',
+    `${directory} is not empty: a backup needs a directory of its own`,
+  )
+}
+
+async function writeRecords(
+  at: string,
+  parts: AsyncIterable<SnapshotPart>,
+): Promise<BackupManifest> {
+  const store = await openLevelStore(at)
+  let manifest: BackupManifest | undefined
+  try {
+    const checksum = new RecordsChecksum()
+    for await (const puts of batches(parts, (end) => (manifest = end))) {
+      for (const record of puts) checksum.add(record)
+      await store.commit({ puts, deletes: [] }, { sync: true })
+    }
+    if (manifest?.checksum !== checksum.digest()) {
+      throw new HearsayError(
+        'DAEMON_FAILED',
+        'the data from the daemon is damaged or incomplete: make the backup again',
+      )
+    }
+  } finally {
+    await store.close()
+  }
+  await syncDirectory(at)
+  return manifest
+}
+
+async function* batches(
+  parts: AsyncIterable<SnapshotPart>,
+  onManifest: (manifest: BackupManifest) => void,
+): AsyncGenerator<StoreRecord[]> {
+  let batch: StoreRecord[] = []
+  let bytes = 0
+  for await (const part of parts) {
+    if ('manifest' in part) {
+      onManifest(part.manifest)
+      continue
+    }
+    for (const record of part.records) {
+      batch.push(record)
+      bytes += record.key.length + record.value.length
+      if (batch.length < BATCH_RECORDS_MAX && bytes < BATCH_BYTES_MAX) continue
+      yield batch
+      batch = []
+      bytes = 0
+    }
+  }
+  if (batch.length > 0) yield batch
+}
