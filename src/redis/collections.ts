@@ -1,5 +1,5 @@
 /** The common parts of hashes and sets: their entries, scans, and random choices. */
-import { entriesOf } from '../core/kinds/reading.ts'
+import { entriesInOrder } from '../core/kinds/reading.ts'
 import type { CellValue } from '../core/kinds/reading.ts'
 import { removeCell } from '../core/kinds/writing.ts'
 import type { Arguments } from './arguments.ts'
@@ -23,14 +23,7 @@ type Letter = keyof typeof KINDS
 
 /** None if the key does not exist. Throws WRONGTYPE for a key of another kind. */
 export function entriesAt(look: Look, key: string, letter: Letter): Iterable<Entry> {
-  return isKind(look, key, KINDS[letter]) ? inOrder(look, key, letter) : []
-}
-
-/** The core lists entries that are not on the disk yet after all others. A scan would skip them. */
-function inOrder(look: Look, key: string, letter: Letter, after?: string): Iterable<Entry> {
-  const entries = entriesOf(look, key, letter, look.wall, after)
-  if (look.changed(key, letter).every(({ size }) => size === 0)) return entries
-  return [...entries].sort((a, b) => (a.field < b.field ? -1 : 1))
+  return isKind(look, key, KINDS[letter]) ? entriesInOrder(look, key, letter, look.wall) : []
 }
 
 export function sizeAt(look: WholeLook, key: string, letter: Letter): number {
@@ -100,7 +93,7 @@ export function scanEntries(
   const after = cursors.after(cursor, of)
   const found: Reply[] = []
   let seen = 0
-  for (const entry of inOrder(look, key, letter, after)) {
+  for (const entry of entriesInOrder(look, key, letter, look.wall, after)) {
     if (matches(entry.field)) found.push(...show(entry))
     if (++seen >= count) return [cursors.add(of, entry.field), found]
   }

@@ -38,14 +38,44 @@ export function viewOf(replica: Replica): MapView {
 /** So many items are skipped for each key that is read: this takes several times as long as to read an expiry. */
 const SKIPPED_MAX = 100
 
+/** The cells of a key with one letter, after the name `after`. */
+interface CellRange {
+  key: string
+  letter: Letter
+  after?: string | undefined
+}
+
+type Wanted = (item: Item) => boolean
+
 /**
- * Names of the key's cells with one letter, after `after`: those with an item that is wanted, and all that the view has changed.
- * A key can have a million cells of which few are wanted. So this reads as little as possible of the others.
+ * Names of the cells with an item that is wanted, and of all that the view has changed. New ones come last, in any order: a write
+ * often needs only the first name, and to sort them for each write of a commit would take quadratic time.
  */
-export function* cellsWith(
+export function* cellsWith(view: MapView, range: CellRange, isWanted: Wanted): Generator<string> {
+  yield* committedCells(view, range, isWanted)
+  yield* newCells(view, range)
+}
+
+/** The same names, all in the order of their bytes. */
+export function* cellsInOrder(
   view: MapView,
-  { key, letter, after = '' }: { key: string; letter: Letter; after?: string | undefined },
-  isWanted: (item: Item) => boolean,
+  range: CellRange,
+  isWanted: Wanted,
+): Generator<string> {
+  const added = [...newCells(view, range)].sort()
+  let next = 0
+  for (const name of committedCells(view, range, isWanted)) {
+    while (next < added.length && added[next]! < name) yield added[next++]!
+    yield name
+  }
+  yield* added.slice(next)
+}
+
+/** A key can have a million cells of which few are wanted. So this reads as little as possible of the others. */
+function* committedCells(
+  view: MapView,
+  { key, letter, after = '' }: CellRange,
+  isWanted: Wanted,
 ): Generator<string> {
   const { committed } = view
   const prefix = cellPrefix(key, letter)
@@ -64,11 +94,15 @@ export function* cellsWith(
     last = name
     yield name
   }
+}
+
+function* newCells(view: MapView, { key, letter, after = '' }: CellRange): Generator<string> {
+  const changed = view.changed(key, letter)
   for (const [at, names] of changed.entries()) {
     for (const name of names) {
       const isNew =
         name > after && !changed.some((others, before) => before < at && others.has(name))
-      if (isNew && committed.siblings(name).length === 0) yield name
+      if (isNew && view.committed.siblings(name).length === 0) yield name
     }
   }
 }

@@ -8,7 +8,7 @@ import { KIND_REGISTER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
 import { cellName, cellPrefix } from './cells.ts'
 import { ofThisLife, stateOf, withName } from './life.ts'
-import { cellsWith } from './map-view.ts'
+import { cellsInOrder, cellsWith } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { clamp, isCounted, NO_COUNTS, together, valueOf } from './tallies.ts'
 import type { Counts } from './tallies.ts'
@@ -132,23 +132,30 @@ function searchShown(view: MapView, key: string, letter: 'f' | 'm', wallMs: numb
   return held > 0 && shows(nextAfter())
 }
 
-/** The fields of a hash, or the members of a set, in the order of their bytes, after the given one. */
-export function* entriesOf(
-  view: MapView,
-  key: string,
-  letter: 'f' | 'm',
-  wallMs: number,
-  after?: string,
-): Generator<{ field: string; value: CellValue }, undefined> {
-  const last = after === undefined ? undefined : cellName(key, letter, after)
-  const start = cellPrefix(key, letter).length
-  const { hidden } = stateOf(view, key, wallMs)
-  const mayShow = (item: Item): boolean => isVisible(item, wallMs) && !withName(item, hidden)
-  for (const name of cellsWith(view, { key, letter, after: last }, mayShow)) {
-    const value = readCell(ofThisLife(view.siblings(name), hidden), wallMs)
-    if (value !== undefined) yield { field: name.slice(start), value }
+/** The fields of a hash, or the members of a set, after the given one. Those that are not on the disk yet come last, in any order. */
+export const entriesOf = entriesBy(cellsWith)
+
+/** The same, all in the order of their bytes, as a scan needs them. */
+export const entriesInOrder = entriesBy(cellsInOrder)
+
+function entriesBy(cells: typeof cellsWith) {
+  return function* (
+    view: MapView,
+    key: string,
+    letter: 'f' | 'm',
+    wallMs: number,
+    after?: string,
+  ): Generator<{ field: string; value: CellValue }, undefined> {
+    const last = after === undefined ? undefined : cellName(key, letter, after)
+    const start = cellPrefix(key, letter).length
+    const { hidden } = stateOf(view, key, wallMs)
+    const mayShow = (item: Item): boolean => isVisible(item, wallMs) && !withName(item, hidden)
+    for (const name of cells(view, { key, letter, after: last }, mayShow)) {
+      const value = readCell(ofThisLife(view.siblings(name), hidden), wallMs)
+      if (value !== undefined) yield { field: name.slice(start), value }
+    }
+    return undefined
   }
-  return undefined
 }
 
 /** The text of a string or a field: the number of a counter, or the bytes of the register that is shown. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { RefusedWrite } from '../../../src/core/kinds/draft.ts'
 import type { Draft } from '../../../src/core/kinds/draft.ts'
-import { entriesOf, kindOf } from '../../../src/core/kinds/reading.ts'
+import { entriesInOrder, entriesOf, kindOf } from '../../../src/core/kinds/reading.ts'
 import { addMember, removeCell, setField, setLife } from '../../../src/core/kinds/writing.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
@@ -101,5 +101,39 @@ describe('the kind of a key', () => {
       if (random.chance(0.5)) fleet.pass(100)
     }
     assert.equal(seen.size, 2)
+  })
+})
+
+describe('the members of a set while a write adds some', () => {
+  const membersAfter = (draft: Draft, after?: string) =>
+    entriesInOrder(draft, KEY, 'm', draft.wall, after)
+
+  function withSaved<T>(members: readonly string[], command: (draft: Draft) => T): T | undefined {
+    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const [node] = fleet.nodes as [SimNode]
+    fleet.startAll()
+    fleet.command(node, addMembers(members))
+    fleet.pass(1_000)
+    return fleet.command(node, command)[0]
+  }
+
+  it('come in order, from wherever a scan goes on', () => {
+    const found = withSaved(['b', 'e', 'f'], (draft) => {
+      addMembers(['g', 'd', 'a', 'c', 'b'])(draft)
+      removeCell(draft, KEY, 'm', 'e')
+      return [undefined, 'c', 'g'].map((after) =>
+        Array.from(membersAfter(draft, after), ({ field }) => field).join(''),
+      )
+    })
+    assert.deepEqual(found, ['abcdfg', 'dfg', ''])
+  })
+
+  it('are read only as far as a scan goes', () => {
+    const saved = Array.from({ length: 1_000 }, (_, n) => `m${n}`)
+    const reads = withSaved(saved, (draft) => {
+      addMember(draft, KEY, 'new')
+      return readsOf(draft, () => membersAfter(draft).next())
+    })
+    assert.ok(reads! < 50, `${reads} reads`)
   })
 })
