@@ -123,6 +123,10 @@ print -r -- found`
         assert.deepEqual(complete(`hearsay ${socket()} rm col`), ['color'])
       })
 
+      it('completes each of several keys', () => {
+        assert.deepEqual(complete(`hearsay ${socket()} del a b col`), ['color'])
+      })
+
       it('says nothing, and nothing bad, without a daemon', () => {
         assert.deepEqual(complete(`hearsay --socket ${dir}/none get co`), [])
       })
@@ -141,5 +145,6 @@ print -r -- found`
     await zsh('hearsay help sib', 'siblings')
     await zsh('hearsay put --tt', '--ttl')
     await zsh(`hearsay --socket ${daemon.socket} get col`, 'color')
+    await zsh(`hearsay --socket ${daemon.socket} del a b col`, 'color')
   })
 })

@@ -83,13 +83,13 @@ function flagsOf(...of: CommandWords[]): string[] {
   return [...new Set(of.flatMap(({ options }) => options.map(({ flag }) => flag)))]
 }
 
-function placeCases({ name, aliases, places, commands }: CommandWords): string[] {
+function placeCases({ name, aliases, places, repeated, commands }: CommandWords): string[] {
   const first = commands.length > 0 ? [commands.map((one) => one.name)] : places
-  return first.flatMap((place, i) =>
-    place === 'any'
-      ? []
-      : [`    ${[name, ...aliases].map((one) => `${one}:${i}`).join(' | ')}) ${fill(place)} ;;`],
-  )
+  return first.flatMap((place, i) => {
+    if (place === 'any') return []
+    const patterns = [name, ...aliases].map((one) => `${one}:${i === repeated ? '*' : i}`)
+    return [`    ${patterns.join(' | ')}) ${fill(place)} ;;`]
+  })
 }
 
 function fill(place: Exclude<Place, 'any'>): string {

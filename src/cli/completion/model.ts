@@ -25,6 +25,8 @@ export interface CommandWords {
   options: OptionWords[]
   /** One for each argument, in order. */
   places: Place[]
+  /** The index of the argument that may be given many times; -1 if there is none. */
+  repeated: number
   commands: CommandWords[]
 }
 
@@ -44,6 +46,7 @@ export function wordsOf(command: Command): CommandWords {
     about: firstLine(command.description()),
     options: command.createHelp().visibleOptions(command).map(optionWords),
     places: command.registeredArguments.map((argument) => placeOf(argument, root)),
+    repeated: command.registeredArguments.findIndex(({ variadic }) => variadic),
     commands: visible.map(wordsOf),
   }
 }

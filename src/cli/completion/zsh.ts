@@ -58,7 +58,7 @@ function commandCase(command: CommandWords, program: CommandWords): string {
     command.commands.length > 0 ? [command.commands.map(({ name }) => name)] : command.places
   const specs = [
     ...options.map(optionSpec),
-    ...places.map((place, i) => quote(`${i + 1}: :${fill(place)}`)),
+    ...places.map((place, i) => quote(`${i === command.repeated ? '*' : i + 1}: :${fill(place)}`)),
   ]
   return `        ${[command.name, ...command.aliases].join(' | ')}) _arguments ${specs.join(' ')} && ret=0 ;;`
 }
