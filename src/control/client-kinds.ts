@@ -1,5 +1,6 @@
 /** The client's side of counters, hashes and sets. */
 import type { Completeness, PartView, SiblingView } from '../daemon-api.ts'
+import { HearsayError } from '../errors.ts'
 import type { Found } from './found.ts'
 import type { Stream } from './stream.ts'
 import { fieldOfJson, fieldPartOfJson, memberOfJson } from './parts.ts'
@@ -35,7 +36,13 @@ export class KindsClient {
   }
 
   async about(key: Uint8Array): Promise<About> {
-    return this.#keys.get(key, {}, 'HEAD')
+    try {
+      return await this.#keys.get(key, {}, 'HEAD')
+    } catch (error) {
+      if (!(error instanceof HearsayError) || error.code !== 'DAEMON_FAILED') throw error
+      // The answer to HEAD has no body, so a refusal has no reason. With `all` a hash or a set is answered without its parts.
+      return this.#keys.get(key, { all: true })
+    }
   }
 
   /** One field of a hash. */

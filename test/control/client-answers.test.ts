@@ -109,6 +109,16 @@ describe('control: a client', () => {
     })
   })
 
+  it('learns why a question without a body was refused', async () => {
+    const refused = assert.rejects(daemon.client.kinds.about(key), BUSY)
+    for (const method of ['HEAD', 'GET']) {
+      const { request, response } = await daemon.next()
+      assert.equal(request.method, method)
+      response.writeHead(503).end(JSON.stringify(BUSY))
+    }
+    await refused
+  })
+
   it('skips heartbeats, and reads a last line without a line feed', async () => {
     assert.deepEqual(await daemon.answer(exported(), '\none\n\ntwo'), ['one', 'two'])
   })
