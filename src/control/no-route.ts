@@ -1,7 +1,7 @@
 /** Answers to input that reaches no route: an unknown path, a wrong method, or something that is not HTTP. */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import { HearsayError } from '../errors.ts'
 import { VERSION_HEADER } from './headers.ts'
 import { errorBody } from './http-errors.ts'
