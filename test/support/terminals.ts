@@ -249,7 +249,9 @@ scp() { to=\${2#127.0.0.}; mkdir -p "${parent}/\${to%:}"; cp -p "$1" "${parent}/
     await until(`a daemon: ${command}`, () => {
       const said = readFileSync(log, 'utf8')
       assert.doesNotMatch(said, /^hearsayd: /m)
-      return Promise.resolve(said.includes('hearsayd is ready') || undefined)
+      // It may have dialled before its peer listened. A person types the next command after the second try.
+      const hasJoined = !command.includes('--bootstrap') || said.includes('peer connected')
+      return Promise.resolve((said.includes('hearsayd is ready') && hasJoined) || undefined)
     })
   }
 
