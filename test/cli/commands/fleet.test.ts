@@ -19,12 +19,12 @@ describe('commands for the fleet', () => {
     assert.equal(shown.code, code, line)
   }
 
-  before(async () => {
+  beforeEach(async () => {
     world = await daemonWorld()
     hearsay = typingAt(world.socketPath)
     await until('the map is complete', () => world.daemon.completeness().state === 'complete')
   })
-  after(() => world.close())
+  afterEach(() => world.close())
 
   it('of a daemon that is alone', async () => {
     assert.equal(steady(printed(await hearsay('id'))), 'PEER\n')
@@ -78,6 +78,7 @@ describe('commands for the fleet', () => {
   })
 
   it('that choose who may connect', async () => {
+    printed(await hearsay(`connect ${world.farAddress}`))
     const all = 'there is no allow list: every peer that has the network key may connect\n'
     assert.equal((await hearsay('allow list')).err, `hearsay: ${all}`)
     const stranger = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
@@ -102,6 +103,10 @@ describe('commands for the fleet', () => {
   })
 
   it('that forget who is gone', async () => {
+    printed(await hearsay(`connect ${world.farAddress}`))
+    // A daemon that runs would dial again, and be known again.
+    await world.far.stop()
+    await until('far has left', () => world.daemon.peers().length === 0)
     await refused('forget nobody', 1, 'no daemon is known by the name "nobody"')
     assert.match((await hearsay('forget --away 7d')).err, /no daemon has been away for 7d/)
     assert.deepEqual(JSON.parse((await hearsay('forget --away 7d --json')).out), [])
