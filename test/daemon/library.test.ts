@@ -5,6 +5,7 @@ import { defaultConfig, HearsayError } from '../../src/index.ts'
 import type { Operation, ScanOptions, SnapshotPart } from '../../src/index.ts'
 import { until } from '../support/daemons.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
+import { freePort } from '../support/free-port.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value)
@@ -41,12 +42,16 @@ describe('the library', () => {
   })
 
   it('takes addresses as people write them', async () => {
+    const ports = [await freePort(), await freePort()]
     const [first, other] = [
       await daemons.start('a'),
-      await daemons.start('b', { bootstrap: ['127.0.0.1:1', 'localhost:2'] }),
+      await daemons.start('b', { bootstrap: [`127.0.0.1:${ports[0]}`, `localhost:${ports[1]}`] }),
     ]
     const { bootstrap } = await other.status()
-    assert.deepEqual(bootstrap, ['/ip4/127.0.0.1/tcp/1', '/ip4/127.0.0.1/tcp/2'])
+    assert.deepEqual(
+      bootstrap,
+      ports.map((one) => `/ip4/127.0.0.1/tcp/${one}`),
+    )
     const port = /tcp\/(\d+)/.exec((await first.status()).addresses[0]!)?.[1]
     assert.equal(await other.connect(`127.0.0.1:${port}`), (await first.status()).peerId)
     await assert.rejects(daemons.start('c', { bootstrap: ['nowhere:99999'] }), {

@@ -14,6 +14,7 @@ import { VERSION } from '../../src/version.ts'
 import { until, utf8 } from '../support/control.ts'
 import { peer as linkedPeer, status as daemonThatIsWell } from '../support/status-fixture.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
+import { deadAddress } from '../support/free-port.ts'
 
 describe('the status of a daemon', () => {
   const daemons = new EmbeddedDaemons()
@@ -120,7 +121,7 @@ describe('the status of a daemon', () => {
     const { since, intervalMs } = b.lastHour()
     assert.ok(since >= startedAfter && since <= Date.now(), `since ${since}`)
     assert.equal(intervalMs, 10_000)
-    const lonely = await daemons.start('lonely', { bootstrap: ['/ip4/127.0.0.1/tcp/1'] })
+    const lonely = await daemons.start('lonely', { bootstrap: [await deadAddress()] })
     assert.equal(lonely.lastHour().settled, false)
   })
 })

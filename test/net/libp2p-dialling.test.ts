@@ -16,6 +16,7 @@ import type { FleetPeer } from './libp2p-fixture.ts'
 import { freePort, notingLog, SECRET, until } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
 import { isUp } from '../contract/transport.ts'
+import { deadAddress } from '../support/free-port.ts'
 
 const isDuplicate = (fields: object): boolean =>
   'code' in fields && fields.code === 'DUPLICATE_IDENTITY'
@@ -344,7 +345,7 @@ describe('libp2p transport', () => {
         '{}',
         JSON.stringify([{ peer: 'x', addresses: ['y'] }]),
         telling({ peer: 'x', addresses: ['y'] }),
-        telling({ peer: raw.self, addresses: Array(100).fill('/ip4/127.0.0.1/tcp/1') }),
+        telling({ peer: raw.self, addresses: Array(100).fill(await deadAddress()) }),
         telling({ peer: a.self, addresses: [a.address] }),
         telling({ peer: 'x'.repeat(10_000), addresses: [] }),
         JSON.stringify({ links: -1, accepts: [], peers: [] }),

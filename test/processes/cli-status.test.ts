@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline'
 
 import type { PeerStatus, RepairReceipt, Status } from '../../src/daemon-api.ts'
 import { Home, RunningDaemon, homeWithDaemon, until } from '../support/cli.ts'
+import { deadAddress } from '../support/free-port.ts'
 
 describe('commands for a daemon and its peers', function () {
   const { home, daemon } = homeWithDaemon(this)
@@ -78,8 +79,7 @@ describe('commands for a daemon and its peers', function () {
 
     before(async () => {
       syncing = new Home()
-      // Nothing listens there.
-      await RunningDaemon.start(syncing, ['--bootstrap', '/ip4/127.0.0.1/tcp/1'])
+      await RunningDaemon.start(syncing, ['--bootstrap', await deadAddress()])
     })
 
     after(() => syncing.close())
@@ -103,9 +103,16 @@ describe('commands for a daemon and its peers', function () {
 
     it('is complete with --first', async () => {
       const first = new Home()
-      await RunningDaemon.start(first, ['--bootstrap', '/ip4/127.0.0.1/tcp/1', '--first'])
-      assert.equal((await first.hearsay('list')).err, '')
-      await first.close()
+      await RunningDaemon.start(first, ['--bootstrap', await deadAddress(), '--first'])
+      try {
+        // It tries its addresses first.
+        await until(
+          'a list without a warning',
+          async () => (await first.hearsay('list')).err === '' || undefined,
+        )
+      } finally {
+        await first.close()
+      }
     })
   })
 })

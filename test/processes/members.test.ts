@@ -6,6 +6,7 @@ import type { Member } from '../../src/membership-api.ts'
 import { Home } from '../support/cli.ts'
 import { bytes, linked, until, useFleet, WAIT_MS } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
+import { deadAddress } from '../support/free-port.ts'
 
 const DAY_MS = 24 * 3600 * 1000
 
@@ -117,7 +118,7 @@ describe('members', function () {
     const b = await fleet().start()
     await b.stop()
     const a = await fleet().start({ settings: { bootstrap: [b.bootstrap] } })
-    await assert.rejects(a.client.connect('/ip4/127.0.0.1/tcp/1'), { code: 'CONNECT_FAILED' })
+    await assert.rejects(a.client.connect(await deadAddress()), { code: 'CONNECT_FAILED' })
     const missing = await until('the missing one', async () => {
       const { named } = (await a.client.status()).members!
       return named.length > 0 && named

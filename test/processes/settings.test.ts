@@ -10,6 +10,7 @@ import type { Status } from '../../src/daemon-api.ts'
 import { bytes, Fleet, freePort, PROJECT_ROOT, until } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { WireClient } from '../support/redis.ts'
+import { deadAddress } from '../support/free-port.ts'
 
 /** Their effect needs a fleet, little memory or a key file. */
 const ELSEWHERE: Record<string, string> = {
@@ -33,7 +34,6 @@ function isOfCore(setting: string): boolean {
 }
 
 const GROUP = process.getuid?.() === 0 ? 1 : process.getgid?.()
-const ANNOUNCED = '/ip4/127.0.0.1/tcp/9'
 const VALUE_BYTES = 1024
 const PASSWORD = 'of-Redis-clients'
 /** With the default of 1 minute, so many dials take two minutes; with 1 second some seconds. */
@@ -46,12 +46,14 @@ describe('the setting', function () {
   let redisPort: number
   let redisSocket: string
   let bootstrap: string
+  let announced: string
 
   before(async () => {
     fleet = new Fleet()
     redisPort = await freePort()
     redisSocket = path.join(fleet.dir, 'redis')
-    bootstrap = `/ip4/127.0.0.1/tcp/${await freePort()}`
+    bootstrap = await deadAddress()
+    announced = await deadAddress()
     const passwordFile = path.join(fleet.dir, 'password')
     writeFileSync(passwordFile, `${PASSWORD}\n`, { mode: 0o600 })
     daemon = await fleet.start({
@@ -64,7 +66,7 @@ describe('the setting', function () {
           passwordFile,
           allowFlush: true,
         },
-        announce: [ANNOUNCED],
+        announce: [announced],
         bootstrap: [bootstrap],
         log: { level: 'debug', pretty: true },
         limits: {
@@ -122,7 +124,7 @@ describe('the setting', function () {
     announce: async () => {
       const { addresses } = await status()
       assert.ok(
-        addresses.every((one) => one.startsWith(ANNOUNCED)),
+        addresses.every((one) => one.startsWith(announced)),
         addresses.join(' '),
       )
     },

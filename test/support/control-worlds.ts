@@ -8,6 +8,7 @@ import type { DaemonConfig } from '../../src/config/config.ts'
 import type { Daemon } from '../../src/daemon-api.ts'
 import { createDaemon } from '../../src/daemon.ts'
 import { openControl } from './control.ts'
+import { deadAddress } from './free-port.ts'
 import { MapDaemon } from './map-daemon.ts'
 
 export interface ControlWorld {
@@ -50,7 +51,7 @@ export async function daemonWorld(settings: Partial<DaemonConfig> = {}): Promise
       { log: pino({ level: 'silent' }) },
     )
   }
-  const nobodyAddress = '/ip4/127.0.0.1/tcp/1'
+  const nobodyAddress = await deadAddress()
   // Two daemons that know no peer have maps of their own, and would refuse each other once there is something in them.
   const daemon = await start('near', { bootstrap: [nobodyAddress], first: true, ...settings })
   const far = await start('far')

@@ -31,3 +31,8 @@ export async function freePort(): Promise<number> {
     return port
   }
 }
+
+/** An address where nothing listens. A fixed port could belong to another program of this machine. */
+export async function deadAddress(): Promise<string> {
+  return `/ip4/127.0.0.1/tcp/${await freePort()}`
+}

@@ -1,6 +1,5 @@
 /** Redis clients made of nothing but a socket, the server of a lone daemon's core, and the real redis-server where it is installed. */
 import { spawn, spawnSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
@@ -195,13 +194,16 @@ export class RedisWorld {
     const dir = await this.directory()
     const socket = path.join(dir, 'redis.sock')
     const settings = ['--port', '0', '--unixsocket', socket, '--save', '', '--dir', dir]
-    const process = spawn('redis-server', settings, { stdio: 'ignore' })
+    const process = spawn('redis-server', settings, { stdio: ['ignore', 'pipe', 'ignore'] })
+    let log = ''
+    process.stdout.on('data', (chunk: Buffer) => (log += String(chunk)))
     const exited = new Promise((resolve) => process.once('exit', resolve))
     this.#ends.push(async () => {
       process.kill()
       await exited
     })
-    await until('redis-server listens', () => existsSync(socket))
+    // The file of the socket is there before the server listens.
+    await until('redis-server listens', () => /ready to accept connections/i.test(log))
     return socket
   }
 
