@@ -73,9 +73,11 @@ describe('control: the API description', () => {
     ])
   })
 
-  it('has the errors of every request', () => {
+  it('has the answer and the errors of every request', () => {
     assert.deepEqual(
-      requestsWith(({ responses }) => !('4XX' in responses && '5XX' in responses)),
+      requestsWith(
+        ({ responses }) => !['200', '4XX', '5XX'].every((status) => status in responses),
+      ),
       [],
     )
   })

@@ -198,20 +198,6 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
     } else check(media.schema, text, what)
   }
 
-  it('describes the errors of every route, and says more of an answer than that it is JSON', () => {
-    const gaps = Object.entries(description.paths).flatMap(([route, methods]) =>
-      Object.entries(methods).flatMap(([method, { responses }]) =>
-        ['200', '4XX', '5XX'].flatMap((status) => {
-          const media = Object.values(responses[status]?.content ?? {})
-          const isBare = ({ schema }: Media) =>
-            Object.keys(schema).every((key) => key === 'description')
-          return media.length === 0 || media.some(isBare) ? [`${method} ${route} ${status}`] : []
-        }),
-      ),
-    )
-    assert.deepEqual(gaps, [])
-  })
-
   for (const [route, method, target, status, body] of cases) {
     it(`is true of ${method} ${target}: ${status}`, async () => {
       const { daemon, far, socketPath, farAddress, nobodyAddress } = world

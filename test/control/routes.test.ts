@@ -11,7 +11,7 @@ const HASH = entry('k', sibling('', { kind: 'hash', size: 1, expiresAt }))
 const SET = entry('k', sibling('', { kind: 'set', size: 1 }))
 const STRING = entry('k', sibling('v'), sibling('', { kind: 'hash', size: 1 }))
 const FIELD = { name, siblings: [sibling('new'), sibling('old')] }
-const FOUND = { found: true, completeness: { state: 'complete' }, token: 'T', ...STAMP }
+const FOUND = { found: true, completeness: { state: 'complete' }, token: 'TOKEN', ...STAMP }
 const ALL = 'GET /v1/openapi.json describes all requests'
 
 const REFUSED: [request: string, status: number, message: string | RegExp][] = [
@@ -112,7 +112,7 @@ describe('control: routes', () => {
     show(SET)
     assert.deepEqual(await lines('GET /v1/keys/k?parts=members'), [{ member: 'f' }])
     const { headers, body } = await control.raw('GET', '/v1/keys/k?member=f')
-    assert.deepEqual([headers.etag, headers['hearsay-kind'], String(body)], ['"T"', 'set', ''])
+    assert.deepEqual([headers.etag, headers['hearsay-kind'], String(body)], ['"TOKEN"', 'set', ''])
     assert.deepEqual(await lines('GET /v1/keys/k?member=x'), [
       { code: 'NOT_FOUND', message: 'the set does not have this member' },
     ])
@@ -137,7 +137,7 @@ describe('control: routes', () => {
   })
 
   it('list the kind of a key unless it is a string', async () => {
-    const listed = { key, token: 'T', ...STAMP }
+    const listed = { key, token: 'TOKEN', ...STAMP }
     show(HASH)
     assert.deepEqual(await collect(await control.client.list()), [
       { ...listed, siblingCount: 1, kind: 'hash', size: 1, expiresAt },
@@ -154,7 +154,7 @@ describe('control: routes', () => {
     daemon.waits.arrival = async () => {
       control.daemon.completenessNow = { state: 'complete' }
     }
-    const { completeness } = await control.client.get(key, { after: 'T' })
+    const { completeness } = await control.client.get(key, { after: 'TOKEN' })
     assert.deepEqual(completeness, { state: 'complete' })
   })
 
@@ -170,7 +170,7 @@ describe('control: routes', () => {
   })
 
   it('wait for the last write of a batch that changed something', async () => {
-    const nothing = { token: 'T', superseded: 0 }
+    const nothing = { token: 'TOKEN', superseded: 0 }
     const done = [{ ...nothing, dot: STAMP.dot }, { ...nothing, dot: STAMP.dot }, nothing]
     daemon.write = () => Promise.resolve(done)
     daemon.waits.confirm = (of) => Promise.resolve([`has ${Buffer.from(of).toString()}`])
@@ -182,7 +182,7 @@ describe('control: routes', () => {
   })
 
   it('say who has confirmed a write, or that nobody has', async () => {
-    const written = { token: 'T', superseded: 0, dot: STAMP.dot }
+    const written = { token: 'TOKEN', superseded: 0, dot: STAMP.dot }
     daemon.write = () => Promise.resolve([written])
     daemon.waits.confirm = () => Promise.resolve(['far'])
     assert.deepEqual(await lines('PUT /v1/keys/k?wait=1'), [{ ...written, durableOn: ['far'] }])

@@ -56,7 +56,7 @@ export function useFileCommands() {
 }
 
 /** A command that ends with this code, prints nothing, and says these lines. */
-export function said(code: number, ...lines: string[]): Shown {
+export function ended(code: number, ...lines: string[]): Shown {
   return { code, out: '', err: lines.map((line) => `hearsay: ${line}\n`).join('') }
 }
 

@@ -6,10 +6,10 @@ import path from 'node:path'
 import { pino } from 'pino'
 import { defaultConfig } from '../../src/config/config.ts'
 import { startControlServer } from '../../src/control/server.ts'
-import type { Daemon, EntryView, SiblingView } from '../../src/daemon-api.ts'
+import type { Daemon } from '../../src/daemon-api.ts'
 import { createDaemon } from '../../src/daemon.ts'
 import { VERSION } from '../../src/version.ts'
-import { silent, until, utf8 } from './control.ts'
+import { silent, until } from './control.ts'
 import { MapDaemon } from './map-daemon.ts'
 import { NOW } from './status-fixture.ts'
 import { useReplacements } from './replacements.ts'
@@ -87,21 +87,4 @@ export function promptAtDaemon() {
   })
   beforeEach(() => Promise.all(daemon.scan({ limit: 1000 }).map(({ key }) => daemon.delete(key))))
   return { ...at, daemon: () => daemon }
-}
-
-export const ACTOR = 'a'.repeat(32)
-
-export function sibling(value: string | Uint8Array, more: Partial<SiblingView> = {}): SiblingView {
-  return {
-    kind: 'register',
-    value: Buffer.from(value),
-    dot: { actor: ACTOR, counter: 7 },
-    time: { ms: NOW, tick: 0 },
-    writer: 'WRITER',
-    ...more,
-  }
-}
-
-export function entry(key: string, ...siblings: SiblingView[]): EntryView {
-  return { key: utf8(key), siblings, token: 'TOKEN' }
 }

@@ -1,7 +1,7 @@
 /** What `hearsay backup` copies, and what it tells the user. */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { said, useFileCommands } from '../../support/file-commands.ts'
+import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'
 import { snapshotOf } from '../restore/backups.ts'
 
@@ -23,7 +23,7 @@ describe('hearsay backup', () => {
     control().daemon.completenessNow = { state: 'syncing' }
     assert.deepEqual(
       await hearsay('backup ~/backup'),
-      said(
+      ended(
         0,
         'this daemon is still syncing: missing keys may arrive soon',
         '2 values and 3 changes seen, as of 1970-01-01T00:00:00.000Z, are in ~/backup',

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { utf8 } from '../../support/control.ts'
-import { said, useFileCommands } from '../../support/file-commands.ts'
+import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'
 
 describe('hearsay export', () => {
@@ -14,7 +14,7 @@ describe('hearsay export', () => {
   it('writes one line for each key, to standard output or to a file', async () => {
     const lines = printed(await hearsay('export'))
     assert.match(lines, /^\{"key":"a",.*\}\n\{"key":"b",.*\}\n$/)
-    assert.deepEqual(await hearsay('export ~/file'), said(0, 'exported 2 keys to ~/file'))
+    assert.deepEqual(await hearsay('export ~/file'), ended(0, 'exported 2 keys to ~/file'))
     assert.equal(readFileSync(disk.at('file'), 'utf8'), lines)
   })
 
@@ -22,7 +22,7 @@ describe('hearsay export', () => {
     disk.fail(/^appendFile/, 'ENOSPC')
     assert.deepEqual(
       await hearsay('export ~/file'),
-      said(1, '~/file: no space left on device (BAD_REQUEST)'),
+      ended(1, '~/file: no space left on device (BAD_REQUEST)'),
     )
     assert.deepEqual(disk.names(), [])
   })

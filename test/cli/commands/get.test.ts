@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import type { SiblingView } from '../../../src/daemon-api.ts'
 import { utf8 } from '../../support/control.ts'
-import { ACTOR, entry, lines, promptAtMap, said, sibling, SYNCING } from '../../support/prompt.ts'
+import { ACTOR, entry, sibling } from '../../support/entry-views.ts'
+import { lines, promptAtMap, said, SYNCING } from '../../support/prompt.ts'
 import { HOUR_MS, NOW } from '../../support/status-fixture.ts'
 
 const HASH = sibling('', { kind: 'hash', size: 1 })
@@ -94,7 +95,7 @@ describe('reading one key', () => {
     it('prints each value with its time, writer, dot and expiry', async () => {
       holds(
         sibling('new', { expiresAt: NOW + HOUR_MS }),
-        sibling('old', { time: { ms: NOW - HOUR_MS, tick: 0 } }),
+        sibling('old', { time: { ms: NOW - HOUR_MS, tick: 2 } }),
       )
       await shows('get k --all', {
         out:
@@ -115,7 +116,7 @@ describe('reading one key', () => {
 
     it('prints a time that no calendar has as a number', async () => {
       const ms = NOW + 100_000_000 * 24 * HOUR_MS
-      holds(sibling('v', { time: { ms, tick: 0 } }))
+      holds(sibling('v', { time: { ms, tick: 2 } }))
       await shows('get k --all', { out: block('v', `${ms} ms (in 100000000d) by WRITER`) + TOKEN })
     })
 

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { prefixOf } from '../../../src/core/kinds/databases.ts'
 import type { EntryView } from '../../../src/daemon-api.ts'
 import { utf8 } from '../../support/control.ts'
-import { entry, lines, promptAtMap, said, sibling } from '../../support/prompt.ts'
+import { entry, sibling } from '../../support/entry-views.ts'
+import { lines, promptAtMap, said } from '../../support/prompt.ts'
 
 describe('list', () => {
   const { daemon, replace, shows, showsPeople, json } = promptAtMap()

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import type { WatchEvent } from '../../../src/daemon-api.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { utf8 } from '../../support/control.ts'
-import { entry, lines, promptAtMap, said, sibling, SYNCING } from '../../support/prompt.ts'
+import { entry, sibling } from '../../support/entry-views.ts'
+import { lines, promptAtMap, said, SYNCING } from '../../support/prompt.ts'
 
 const CAUGHT_UP: WatchEvent = { key: utf8(''), notice: 'caught-up', cursor: 'c1' }
 const ANEW: WatchEvent = { key: utf8(''), notice: 'anew' }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import FakeTimers from '@sinonjs/fake-timers'
-import { said, useFileCommands } from '../../support/file-commands.ts'
+import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { hangUp } from '../../support/hang-up.ts'
 import { printed } from '../../support/typing.ts'
 
@@ -18,7 +18,7 @@ describe('hearsay import', () => {
 
   it('writes the keys of a file, and names its format', async () => {
     file(A, B)
-    assert.deepEqual(await hearsay('import ~/file'), said(0, `imported ${TWO_KEYS}`))
+    assert.deepEqual(await hearsay('import ~/file'), ended(0, `imported ${TWO_KEYS}`))
     assert.deepEqual(map(), { a: '1', b: '2' })
   })
 
@@ -36,7 +36,7 @@ describe('hearsay import', () => {
   it('only prints the keys with --dry-run', async () => {
     file(A, B)
     assert.deepEqual(await hearsay('import ~/file --dry-run'), {
-      ...said(0, `would import ${TWO_KEYS}`),
+      ...ended(0, `would import ${TWO_KEYS}`),
       out: 'a\nb\n',
     })
     assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --dry-run --json'))), {
@@ -56,7 +56,7 @@ describe('hearsay import', () => {
       assert.equal((await hearsay('import ~/file --dry-run')).out, 'b\n')
       assert.deepEqual(
         await hearsay('import ~/file'),
-        said(
+        ended(
           0,
           'left out: 2 concurrent values, which "list" does not write; 1 expired value',
           'imported 1 key, read as JSON of hearsay',
@@ -74,12 +74,12 @@ describe('hearsay import', () => {
     file(A, 5, B)
     const reason = '~/file:2: not a JSON object, but a number'
     assert.deepEqual(await hearsay('import ~/file --dry-run'), {
-      ...said(1, `${reason}; before it: 1 key (BAD_IMPORT_LINE)`),
+      ...ended(1, `${reason}; before it: 1 key (BAD_IMPORT_LINE)`),
       out: 'a\n',
     })
     assert.deepEqual(
       await hearsay('import ~/file'),
-      said(
+      ended(
         1,
         `${reason}; imported before this line: 1 key. To go on, correct the line and import again with --from-line 2 (BAD_IMPORT_LINE)`,
       ),
@@ -93,7 +93,7 @@ describe('hearsay import', () => {
     try {
       assert.deepEqual(
         await hearsay('import -'),
-        said(1, 'standard input:2: not NAME=value; nothing was imported (BAD_IMPORT_LINE)'),
+        ended(1, 'standard input:2: not NAME=value; nothing was imported (BAD_IMPORT_LINE)'),
       )
     } finally {
       Object.defineProperty(process, 'stdin', stdin)
@@ -104,9 +104,9 @@ describe('hearsay import', () => {
     it(`${command} refuses a missing file and a directory`, async () => {
       assert.deepEqual(
         await hearsay(`${command} ~/file`),
-        said(1, '~/file: no such file or directory (BAD_REQUEST)'),
+        ended(1, '~/file: no such file or directory (BAD_REQUEST)'),
       )
-      assert.deepEqual(await hearsay(`${command} ~`), said(1, '~: is a directory (BAD_REQUEST)'))
+      assert.deepEqual(await hearsay(`${command} ~`), ended(1, '~: is a directory (BAD_REQUEST)'))
     })
   }
 
@@ -147,7 +147,7 @@ describe('hearsay import', () => {
     const over = { ...set, key: 'over', siblings: [{ kind: 'set', expiresAt: Date.UTC(2020, 0) }] }
     file(set, { ...set, continued: true }, over, { ...over, continued: true })
     assert.deepEqual(await hearsay('import ~/file --dry-run'), {
-      ...said(0, 'left out: 1 expired value', 'would import 1 key, read as JSON of hearsay'),
+      ...ended(0, 'left out: 1 expired value', 'would import 1 key, read as JSON of hearsay'),
       out: 's\n',
     })
   })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/kinds/cells.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
-import { said, useFileCommands } from '../../support/file-commands.ts'
+import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'
 import { snapshotOf } from './backups.ts'
 import type { Write } from './backups.ts'
@@ -76,7 +76,7 @@ and 3 values of the map are not in the backup: they stay
     control().daemon.completenessNow = { state: 'syncing' }
     assert.deepEqual(
       await hearsay('restore ~/backup --dry-run'),
-      said(
+      ended(
         1,
         'this daemon is still syncing: missing keys may arrive soon',
         "~/backup is a backup of another fleet than this daemon's (STORE_OF_OTHER_CLUSTER)",

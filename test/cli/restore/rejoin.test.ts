@@ -7,12 +7,12 @@ import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { contentOf, put } from '../../contract/store-model.ts'
 import { manifestOf, sent } from '../../store/snapshots.ts'
-import { said, useFileCommands } from '../../support/file-commands.ts'
+import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { hangUp } from '../../support/hang-up.ts'
 import { printed } from '../../support/typing.ts'
 
 const RESTORE = 'restore ~/backup --data ~/data'
-const DONE = said(
+const DONE = ended(
   0,
   '~/data now has the backup of 1970-01-01T00:00:00.005Z, 2 values. Start hearsayd: its peers send what was written since, and it deletes what they have deleted since',
 )
@@ -54,7 +54,7 @@ describe('hearsay restore into a data directory', () => {
   it('refuses --overwrite', async () => {
     assert.deepEqual(
       await hearsay(`${RESTORE} --overwrite`),
-      said(2, '--overwrite goes with --revive (BAD_ARGUMENT)'),
+      ended(2, '--overwrite goes with --revive (BAD_ARGUMENT)'),
     )
   })
 
@@ -97,7 +97,7 @@ describe('hearsay restore into a data directory', () => {
     await backUp()
     assert.deepEqual(
       await hearsay(`${RESTORE} --with-identity`),
-      said(2, '--with-identity: ~/backup does not have the private key (BAD_ARGUMENT)'),
+      ended(2, '--with-identity: ~/backup does not have the private key (BAD_ARGUMENT)'),
     )
   })
 

@@ -7,7 +7,7 @@ import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { until, utf8 } from '../../support/control.ts'
 import { daemonWorld } from '../../support/control-worlds.ts'
 import type { ControlWorld } from '../../support/control-worlds.ts'
-import { said, useFileCommands } from '../../support/file-commands.ts'
+import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { hangUp } from '../../support/hang-up.ts'
 import { printed, steady } from '../../support/typing.ts'
 import { snapshotOf } from './backups.ts'
@@ -25,12 +25,12 @@ describe('hearsay restore --revive', () => {
     await control().daemon.put(utf8('b'), utf8('new'))
     assert.deepEqual(
       await hearsay(REVIVE),
-      said(0, '1 key written again; 1 key skipped because it exists; 0 expired values skipped'),
+      ended(0, '1 key written again; 1 key skipped because it exists; 0 expired values skipped'),
     )
     assert.deepEqual(map(), { a: '1|2', b: 'new' })
     assert.deepEqual(
       await hearsay(`${REVIVE} --overwrite`),
-      said(0, '2 keys written again; 0 keys skipped because they exist; 0 expired values skipped'),
+      ended(0, '2 keys written again; 0 keys skipped because they exist; 0 expired values skipped'),
     )
     assert.deepEqual(map(), { a: '1|2', b: '3' })
   })
@@ -85,7 +85,7 @@ describe('hearsay restore --revive', () => {
     control().daemon.write = () => Promise.reject(new HearsayError('VALUE_TOO_LARGE', 'too large'))
     assert.deepEqual(
       await hearsay(`${REVIVE} --overwrite`),
-      said(1, '~/backup:1: too large; imported before this key: 0 keys (VALUE_TOO_LARGE)'),
+      ended(1, '~/backup:1: too large; imported before this key: 0 keys (VALUE_TOO_LARGE)'),
     )
   })
 
