@@ -1,6 +1,6 @@
 /** What a maintainer reads when an assertion fails. */
 import assert from 'node:assert/strict'
-import { explain } from './failures.ts'
+import { explain, makeSendable } from './failures.ts'
 
 function messageOf(failing: () => void): string {
   try {
@@ -20,6 +20,13 @@ describe('a failed assertion', () => {
       assert.equal(peers.length, 5)
     })
     assert.match(message, /^assert\.equal\(peers\.length, 5\)\nExpected.*1 !== 5/s)
+  })
+
+  it('can be sent by a worker when it has compared counters', () => {
+    const error = new assert.AssertionError({ actual: 1n, expected: 5n, operator: 'strictEqual' })
+    makeSendable(error)
+    assert.doesNotThrow(() => JSON.stringify(error))
+    assert.match(error.message, /1n !== 5n/)
   })
 
   it('keeps a message of its own', () => {

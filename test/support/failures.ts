@@ -1,11 +1,13 @@
-/** `1 !== 5` does not say what was counted. So an assertion without a message of its own is shown with its source. */
+/** Makes failures of tests readable. Mocha loads this before all tests. */
 import { AssertionError } from 'node:assert'
 import { existsSync, readFileSync } from 'node:fs'
+import Mocha from 'mocha'
 
 /** Source maps give the places in the TypeScript files. */
 const FRAME = /^ +at (?:.*\()?(.+\.ts):(\d+):\d+\)?$/m
 const LINES_MAX = 8
 
+/** `1 !== 5` does not say what was counted. So an assertion without a message of its own is shown with its source. */
 export function explain(error: unknown): void {
   if (!(error instanceof AssertionError) || !error.generatedMessage) return
   const { stack = '', message } = error
@@ -23,8 +25,25 @@ export function explain(error: unknown): void {
   error.stack = stack.replace(message, () => error.message)
 }
 
-export const mochaHooks = {
-  afterEach(this: Mocha.Context): void {
-    explain(this.currentTest?.err)
-  },
+/**
+ * Workers of mocha send their results as JSON, which has no BigInt. One compared counter would lose all results of its file. The
+ * message has both values, too.
+ */
+export function makeSendable(error: unknown): void {
+  if (!(error instanceof AssertionError)) return
+  try {
+    JSON.stringify([error.actual, error.expected])
+  } catch {
+    error.actual = error.expected = undefined
+  }
+}
+
+// No hook sees the error of a test that is tried again, or that of another hook.
+const run = Reflect.get(Mocha.Runnable.prototype, 'run')
+Mocha.Runnable.prototype.run = function (done) {
+  run.call(this, (error: unknown) => {
+    explain(error)
+    makeSendable(error)
+    done(error)
+  })
 }
