@@ -17,7 +17,6 @@ import { canMakeTerminals, CTRL_C, Terminal } from '../support/terminal.ts'
 
 describe('export and import, as a shell sees them', function () {
   const { home, daemon } = homeWithDaemon(this)
-  this.timeout(18000)
   let terminal: Terminal | undefined
 
   before(() => home.ok('put', 'greeting', 'hello'))

@@ -1,7 +1,6 @@
 /** Redis connections to a real core, without a disk and a network. The test decides when time passes and when a client reads. */
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { install } from '@sinonjs/fake-timers'
 import type { Clock } from '@sinonjs/fake-timers'
 import type { CoreDriver } from '../../src/daemon/core-driver.ts'
 import { Connection } from '../../src/redis/connection.ts'
@@ -12,13 +11,14 @@ import type { DataDirectory } from '../../src/store/data-dir.ts'
 import { Drivers } from './driver.ts'
 import { encodeCommand, readReply, shown } from './redis.ts'
 import { liveNetwork } from './sim-transport.ts'
+import { stopTimers } from './stopped-time.ts'
 
 /** Nothing waits for the system here. So all work is done when the core was idle for some turns of the event loop. */
 const IDLE_TURNS = 6
 
 /** Stops the clocks at 2,000,000,000 seconds after 1970. The event loop still runs. */
 export function stoppedClock(): Clock {
-  return install({
+  return stopTimers({
     now: 2_000_000_000_000,
     toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout'],
   })

@@ -10,6 +10,22 @@ export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
 
 /**
+ * A libp2p node of an earlier test saves its addresses up to a second after its stop. Its queue then sets timers of one
+ * millisecond. They stay real, so that the test that runs by then does not count them as its own.
+ */
+export function stopTimers(options: Parameters<typeof install>[0]): Clock {
+  const real = setTimeout
+  const clock = install({ ...options, shouldClearNativeTimers: true })
+  globalThis.setTimeout = new Proxy(setTimeout, {
+    apply(stopped, _this, args: Parameters<typeof setTimeout>) {
+      const isOfQueue = args[1] === 1 && new Error().stack?.includes('/it-queue/') === true
+      return (isOfQueue ? real : stopped)(...args)
+    },
+  })
+  return clock
+}
+
+/**
  * For each test of the current suite. The wall clock begins at `NOW`.
  *
  * @param uptimeMs where the monotonic clock begins. Usually not 0, so that a moment cannot pass for a duration.
@@ -17,10 +33,9 @@ export const HOUR_MS = 60 * MINUTE_MS
 export function useStoppedTime(uptimeMs = 2400 * HOUR_MS) {
   let clock: Clock
   beforeEach(() => {
-    clock = install({
+    clock = stopTimers({
       now: NOW - uptimeMs,
       toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
-      shouldClearNativeTimers: true,
     })
     clock.tick(uptimeMs)
     // For modules that import from node:timers/promises.
