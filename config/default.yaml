@@ -82,6 +82,10 @@ name:
 # and the first one has no other to copy from. Later it changes nothing.                              Flag: --first
 first: false
 
+# A stopping daemon refuses writes, and waits until a peer has stored what only it has. This is the longest wait. Give the daemon
+# some seconds more before it is killed: Docker allows 10s by default, Kubernetes 30s. 0s: do not wait. At most 1h.
+drainTimeout: 20s
+
 log:
   # trace, debug, info, warn, error, fatal or silent.                                          Flag: --log-level LEVEL
   level: info

@@ -246,6 +246,6 @@ export interface Daemon {
   snapshot(): AsyncIterable<SnapshotPart>
   /** Prometheus text exposition. */
   metrics(): Promise<string>
-  /** Commits what is in progress, leaves the fleet, closes the store. */
+  /** Refuses new writes, waits until a peer has stored the last ones (`drainTimeout`), disconnects, and closes the store. */
   stop(): Promise<void>
 }

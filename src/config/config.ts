@@ -55,6 +55,8 @@ export interface DaemonConfig extends CoreSettings {
   name: string
   /** Whether this daemon is the first of a new fleet: it may then call itself complete although it has bootstrap peers. */
   first: boolean
+  /** How long a stopping daemon waits until a peer has stored its last writes. If absent, 20 seconds. */
+  drainTimeout?: number
   log: {
     level: LogLevel
     /** `auto`: readable on a terminal, JSON lines otherwise. */
@@ -90,6 +92,9 @@ const MiB = 1024 * KiB
 const SECOND_MS = 1000
 const MINUTE_MS = 60 * SECOND_MS
 const HOUR_MS = 60 * MINUTE_MS
+
+// Defaults of the settings that a program may leave out.
+export const DRAIN_TIMEOUT_MS = 20 * SECOND_MS
 
 /** What decides the default paths: the user and the environment. */
 export interface Surroundings {
@@ -156,6 +161,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     adopt: false,
     name: at.hostname,
     first: false,
+    drainTimeout: DRAIN_TIMEOUT_MS,
     log: { level: 'info', pretty: 'auto' },
     repair: {
       interval: 5 * SECOND_MS,

@@ -251,6 +251,7 @@ export function settingsSchema(base: PathBase) {
       new RegExp(`^[\\p{L}\\p{N}._-]{1,${NAME_CHARACTERS_MAX}}$`, 'u'),
     ),
     first: flag(),
+    drainTimeout: duration('20s', 0, HOUR),
     log: section({
       level: knob(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
         LOG_LEVELS.find((level) => level === String(found).toLowerCase()),

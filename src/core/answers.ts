@@ -94,3 +94,15 @@ export interface PeerFreshness {
   /** This replica has everything that the peer had this long before the question. Absent if that was never shown on this link. */
   ageMs?: number
 }
+
+export interface DrainResult {
+  /**
+   * `stored`: a running peer has everything, or there is nothing. `exchanged`: all peers are stopping too, and have everything.
+   * `no-peer`, `timeout`: nobody has confirmed it.
+   */
+  outcome: 'stored' | 'exchanged' | 'no-peer' | 'timeout'
+  /** Those that have everything; after a timeout, those that were waited for. */
+  peers: string[]
+  /** At most this many changes of this run are only here. */
+  unconfirmed: number
+}

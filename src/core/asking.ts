@@ -10,6 +10,7 @@ interface Answers {
   confirm: 'confirmed'
   await: 'awaited'
   fresh: 'freshness'
+  drain: 'drained'
 }
 
 type Asked = keyof Answers

@@ -130,6 +130,8 @@ export class Engine extends EngineView {
         return questions.confirmations.await(event.id, event.target, event.withinMs)
       case 'fresh':
         return questions.freshness.ask(event.id, event.staleMs, event.withinMs)
+      case 'drain':
+        return questions.drain.begin(event.id, event.withinMs)
       case 'removals':
         return this.#decide(event.decision)
       case 'searched':

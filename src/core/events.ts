@@ -3,7 +3,13 @@
  *
  * Rules: docs/protocol.md#the-rules
  */
-import type { Convergence, FleetConvergence, PeerFreshness, Target } from './answers.ts'
+import type {
+  Convergence,
+  DrainResult,
+  FleetConvergence,
+  PeerFreshness,
+  Target,
+} from './answers.ts'
 import type { Told } from './map/missed.ts'
 import type { Command } from './kinds/draft.ts'
 import type { Dot, Item } from './map/item.ts'
@@ -44,6 +50,8 @@ export type CoreEvent =
   | { type: 'await'; id: number; target: Target; withinMs: number }
   /** A client wants to know how old the data here may be, and that it is not older; answered by `freshness`. */
   | { type: 'fresh'; id: number; staleMs: number; withinMs: number }
+  /** The daemon stops, and takes no more writes; answered by `drained` when others have its data, or after this time. */
+  | { type: 'drain'; id: number; withinMs: number }
   /** An operator's decision about removals that are held back (R13). */
   | { type: 'removals'; decision: 'approve' | 'refuse' }
   /** Each address that was known at the start was dialled once, with any result. */
@@ -79,6 +87,7 @@ export type CoreEffect =
   /** How much of the write is still missing here. */
   | { type: 'awaited'; id: number; missing: number }
   | { type: 'freshness'; id: number; peers: PeerFreshness[] }
+  | { type: 'drained'; id: number; result: DrainResult }
   /** Of two contents of one dot (R14), the second is not held any more. It must be saved for people. */
   | { type: 'twin'; peer: string; kept: Item; lost: Item }
   /** This process must not go on. */

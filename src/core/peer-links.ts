@@ -239,7 +239,7 @@ export class PeerLinks {
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
     if (!this.greeting.onHello(peer, hello)) return
     this.#host.completeness.peerSeen()
-    this.questions.confirmations.linked(peer)
+    this.questions.linked(peer)
     const now = this.#host.now()
     this.#neighbours.changed(now.mono)
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0

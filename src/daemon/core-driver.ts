@@ -38,6 +38,8 @@ const READ_TOLD_MS = 100
 /** Node's timers take at most 31 bits of milliseconds. */
 const TIMER_MAX_MS = 60_000
 
+export const stopping = (): HearsayError => new HearsayError('STOPPING', 'the daemon is stopping')
+
 export interface CoreDriverHost {
   data: DataDirectory
   /** `limits.memory`: see `MemoryWatchHost`. `gossip.enabled`: if false, nothing is published. */
@@ -169,6 +171,11 @@ export class CoreDriver {
     return this.#requests.ask(question)
   }
 
+  /** Refuses further writes with STOPPING. Resolves when the earlier ones have their answers. */
+  endWrites(): Promise<void> {
+    return this.#requests.endWrites(stopping())
+  }
+
   handle(event: CoreEvent): void {
     if (this.#stopped && event.type !== 'committed' && event.type !== 'commitFailed') return
     this.#handleAll([...this.#takeWrites(), event])
@@ -206,7 +213,7 @@ export class CoreDriver {
     this.#publish()
     await this.#conflicts.flushed()
     await this.#writer.settled
-    this.#requests.end(new HearsayError('STOPPING', 'the daemon is stopping'))
+    this.#requests.end(stopping())
   }
 
   #carryOut(effect: CoreEffect): void {
@@ -232,6 +239,7 @@ export class CoreDriver {
       case 'confirmed':
       case 'awaited':
       case 'freshness':
+      case 'drained':
         return this.#requests.answered(effect)
       case 'changed':
         return this.#host.changed(effect.keys, effect.told)

@@ -35,6 +35,8 @@ export class Requests {
   readonly #host: RequestsHost
   readonly #questions = new Map<number, Waiting<Answer>>()
   #end: HearsayError | undefined
+  #endOfWrites: HearsayError | undefined
+  #allWritten: (() => void) | undefined
   #nextQuestion = 1
   /**
    * By their numbers. A number that is free again is used again. A Map that is filled and emptied with every write would leave
@@ -49,7 +51,7 @@ export class Requests {
 
   write(mutations: LocalMutation[]): Promise<LocalResult[]> {
     return new Promise((resolve, reject) => {
-      if (this.#end !== undefined) return reject(this.#end)
+      if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
       const take = ({ outcome }: Written): void => {
         if (outcome.ok) resolve(outcome.results)
         else reject(this.#host.refused(outcome.refusal))
@@ -64,7 +66,7 @@ export class Requests {
     { bytes = 0, isWhole = false }: { bytes?: number; isWhole?: boolean },
   ): Promise<Commanded<T>> {
     return new Promise((resolve, reject) => {
-      if (this.#end !== undefined) return reject(this.#end)
+      if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
       let mistake: Error | undefined
       const take = ({ outcome }: CommandDone): void => {
         // Its value is what `run` has returned.
@@ -108,6 +110,14 @@ export class Requests {
     this.#writes[reply.id] = undefined
     this.#free.push(reply.id)
     waiting.take(reply)
+    if (this.#free.length === this.#writes.length) this.#allWritten?.()
+  }
+
+  /** Fails writes that come later. Resolves when the earlier ones have their answers. */
+  async endWrites(error: HearsayError): Promise<void> {
+    this.#endOfWrites = error
+    if (this.#free.length === this.#writes.length) return
+    await new Promise<void>((resolve) => (this.#allWritten = resolve))
   }
 
   answered(reply: Answer): void {
@@ -118,6 +128,7 @@ export class Requests {
   /** Fails all requests, also those that come later. */
   end(error: HearsayError): void {
     this.#end = error
+    this.#endOfWrites = error
     this.failQuestions(error)
     for (const waiting of this.#writes) waiting?.fail(error)
     this.#writes.fill(undefined)

@@ -2,17 +2,20 @@
  * A running daemon: what clients ask of it, its start and its end.
  *
  * Its parts start in this order: the network, the socket for Redis clients, the control socket. So if the control socket
- * answers, everything runs. They stop in this order: the sockets (no new work), the engine (work in progress is committed),
- * the network, the store.
+ * answers, everything runs. They stop in this order: the sockets (no new work), the drain (peers get the last writes),
+ * the engine (work in progress is committed), the network, the store.
  */
 import type { Logger } from 'pino'
+import { DRAIN_TIMEOUT_MS } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import { startControlServer } from '../control/server.ts'
 import type { ControlServer } from '../control/server.ts'
+import type { DrainResult } from '../core/answers.ts'
 import { toBinary, toHex } from '../core/dots/bytes.ts'
 import { keysFrom } from '../core/kinds/user-keys.ts'
 import type { EngineOptions } from '../core/settings.ts'
-import { CoreDriver } from './core-driver.ts'
+import { CoreDriver, stopping } from './core-driver.ts'
+import { drain } from './drain.ts'
 import { nowOfProcess } from './now.ts'
 import type { Cluster } from './cluster.ts'
 import { everySecond } from './every-second.ts'
@@ -96,7 +99,7 @@ export class RunningDaemon implements Daemon {
   #endSearch: () => void = () => undefined
   #stopping: Promise<void> | undefined
   #isStarted = false
-  /** Why the start must fail. */
+  /** Why it must not run. */
   #failure: HearsayError | undefined
 
   constructor(parts: DaemonParts) {
@@ -194,6 +197,7 @@ export class RunningDaemon implements Daemon {
   }
 
   write(operations: readonly Operation[]): Promise<Written[]> {
+    if (this.#stopping !== undefined) return Promise.reject(stopping())
     return writeAll(this.#driver, operations, this.#parts.engineOptions.settings.limits, this.waits)
   }
 
@@ -330,12 +334,24 @@ export class RunningDaemon implements Daemon {
     await this.#checker.stop()
     await Promise.all([this.#control?.close(), this.#redis?.close()])
     this.#watchers.close()
+    // A daemon that must not run has nothing to say to its peers.
+    if (this.#isStarted && this.#failure === undefined) await this.#drain()
     this.#endLooking()
     this.#health.stop()
     await this.membership.stop()
     await this.#driver.stop()
     await transport.close()
     await data.close()
+  }
+
+  #drain(): Promise<DrainResult> {
+    const { config, options } = this.#parts
+    return drain({
+      driver: this.#driver,
+      timeoutMs: config.drainTimeout ?? DRAIN_TIMEOUT_MS,
+      hasFleet: config.bootstrap.length > 0 || this.membership.members().length > 1,
+      log: options.log,
+    })
   }
 
   #read(key: string): EntryView | undefined {
@@ -350,11 +366,8 @@ export class RunningDaemon implements Daemon {
   #fatal(error: HearsayError): void {
     const { log, onFatal } = this.#parts.options
     log.fatal({ code: error.code }, error.message)
-    if (!this.#isStarted) {
-      this.#failure ??= error
-      return
-    }
-    void this.stop().then(() => onFatal?.(error))
+    this.#failure ??= error
+    if (this.#isStarted) void this.stop().then(() => onFatal?.(error))
   }
 }
 

@@ -166,12 +166,12 @@ describe('the parts of a running daemon', () => {
   })
 
   it('closes its sockets first, and network and store when the last write is committed', async () => {
-    const { daemon, data, open, files } = await started()
+    const { daemon, data, open } = await started()
     assert.deepEqual(open(), ['hearsay-redis.sock', 'hearsay.sock', 'network', 'store'])
     const release = data.hold()
     ends.push(release)
     const all = Promise.all([daemon.put(KEY, VALUE), daemon.stop()])
-    await until('the members are saved', () => files().includes('members.json'))
+    await until('the sockets are closed', () => open().length === 2)
     assert.equal(await soon(all), 'waits')
     assert.deepEqual(open(), ['network', 'store'])
     release()

@@ -63,6 +63,7 @@ const EVENT_CODES: Record<CoreEvent['type'], number> = {
   searched: 18,
   command: 19,
   greet: 20,
+  drain: 21,
 }
 
 export interface ShellHost {
@@ -247,6 +248,7 @@ export class SimShell {
       case 'confirmed':
       case 'awaited':
       case 'freshness':
+      case 'drained':
       case 'changed':
         return undefined
     }

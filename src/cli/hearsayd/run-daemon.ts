@@ -1,7 +1,7 @@
 /**
  * Makes a configuration from flags, environment and file, and runs one daemon in the foreground.
  *
- * SIGTERM and SIGINT stop it cleanly, with exit code 0. A second signal ends it at once, and no acknowledged write is lost.
+ * SIGTERM and SIGINT drain and stop it, with exit code 0. A second signal ends it at once; its disk has every acknowledged write.
  * SIGHUP makes it read its key file again. If it cannot start, it ends with one line and exit code 1. Exit code 2 is wrong
  * usage, 70 a defect of the program.
  */

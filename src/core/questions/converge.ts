@@ -250,7 +250,7 @@ function wireId(query: number, index: number): number {
   return (query * 65_537 + index) >>> 0
 }
 
-function sideOf(wire: LinkBodies['convergeAnswer']): Side {
+export function sideOf(wire: LinkBodies['convergeAnswer']): Side {
   const standing = wire.proven ? 'has-all' : wire.why
   const known = STANDINGS.has(standing) && (wire.proven || standing !== 'has-all')
   const told = wire.lacking

@@ -1,8 +1,9 @@
 /**
  * Questions of clients and peers besides the map itself: which daemons have which changes (`converge`, `fleet-wave`,
- * `confirmations`, `freshness`).
+ * `confirmations`, `freshness`, `drain`).
  */
 import { Converge } from './converge.ts'
+import { Drain } from './drain.ts'
 import { WriteConfirmations } from './write-confirmations.ts'
 import { FleetWaves } from './fleet-wave.ts'
 import type { WaveHost } from './fleet-wave.ts'
@@ -20,6 +21,7 @@ export class Questions {
   readonly waves: FleetWaves
   readonly confirmations: WriteConfirmations
   readonly freshness: Freshness
+  readonly drain: Drain
 
   constructor(host: QuestionsHost) {
     this.proofs = new Proofs(host)
@@ -28,12 +30,16 @@ export class Questions {
     this.waves = new FleetWaves(withProofs)
     this.confirmations = new WriteConfirmations(withProofs)
     this.freshness = new Freshness(withProofs)
+    this.drain = new Drain(withProofs)
   }
 
   /** `unknown`: not one of these messages. */
   message(peer: Peer, message: LinkMessage): 'done' | 'malformed' | 'unknown' {
     if (message.type === 'convergeAsk') this.converge.onAsk(peer, message.body)
-    else if (message.type === 'convergeAnswer') this.converge.onAnswer(peer, message.body)
+    else if (message.type === 'convergeAnswer') {
+      this.converge.onAnswer(peer, message.body)
+      this.drain.onAnswer(peer, message.body)
+    } else if (message.type === 'stopping') this.drain.onStopping(peer, message.body)
     else if (message.type === 'coverAnswer') this.confirmations.onAnswer(peer, message.body)
     else if (message.type === 'tourReport') this.waves.onReport(peer, message.body)
     else if (message.type === 'tourSpread') this.waves.onSpread(peer, message.body)
@@ -45,10 +51,17 @@ export class Questions {
     return 'done'
   }
 
+  /** A peer has just said hello. */
+  linked(peer: Peer): void {
+    this.confirmations.linked(peer)
+    this.drain.linked(peer)
+  }
+
   linkLost(peer: Peer): void {
     this.proofs.linkLost(peer)
     this.waves.linkLost(peer)
     this.confirmations.linkLost(peer)
+    this.drain.linkLost(peer)
   }
 
   tick(): void {
@@ -56,16 +69,18 @@ export class Questions {
     this.converge.tick()
     this.waves.tick()
     this.confirmations.tick()
+    this.drain.advance()
   }
 
   deadline(): number {
-    const { proofs, converge, waves, confirmations } = this
+    const { proofs, converge, waves, confirmations, drain } = this
     // Without a list: this runs after every event.
     return Math.min(
       proofs.deadline(),
       converge.deadline(),
       waves.deadline(),
       confirmations.deadline(),
+      drain.deadline(),
     )
   }
 }

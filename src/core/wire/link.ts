@@ -26,6 +26,7 @@
  * | tourAsk        | both     | has the whole fleet converged? (`fleet-wave.ts`)                           |
  * | tourSpread     | both     | now come to have what I have, and then those behind you                    |
  * | tourReport     | both     | already asked; gathered; done, and who lags                                |
+ * | stopping       | both     | the sender drains, or has drained (`drain.ts`)                             |
  *
  * An unknown type is ignored, because it comes from a later version. If a known one cannot be decoded, this is a protocol
  * violation.
@@ -58,6 +59,7 @@ export interface LinkBodies {
   tourAsk: messages.TourAsk
   tourSpread: messages.TourSpread
   tourReport: messages.TourReport
+  stopping: messages.Stopping
 }
 
 export type LinkType = keyof LinkBodies
@@ -90,6 +92,7 @@ const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } }
   tourAsk: { byte: 21, codec: messages.TourAsk.codec() },
   tourSpread: { byte: 22, codec: messages.TourSpread.codec() },
   tourReport: { byte: 23, codec: messages.TourReport.codec() },
+  stopping: { byte: 24, codec: messages.Stopping.codec() },
 }
 
 const TYPE_OF_BYTE = new Map(

@@ -4981,6 +4981,95 @@ export namespace ConvergeAnswer {
   }
 }
 
+export interface Stopping {
+  drained: boolean
+}
+
+export namespace Stopping {
+  let _codec: Codec<Stopping>
+
+  export const codec = (): Codec<Stopping> => {
+    if (_codec == null) {
+      _codec = message<Stopping>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.drained != null && obj.drained !== false)) {
+          w.uint32(8)
+          w.bool(obj.drained)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          drained: false
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.drained = reader.bool()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.drained`,
+                value: reader.bool()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface StoppingDrainedFieldEvent {
+    field: '$.drained'
+    value: boolean
+  }
+
+  export function encode (obj: Partial<Stopping>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, Stopping.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Stopping>): Stopping {
+    return decodeMessage(buf, Stopping.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Stopping>): Generator<StoppingDrainedFieldEvent> {
+    return streamMessage(buf, Stopping.codec(), opts)
+  }
+}
+
 export interface CoverAsk {
   id: number
   withinMs: number

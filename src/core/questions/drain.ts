@@ -1,0 +1,203 @@
+/**
+ * Drain: before a daemon stops, another one must have stored what only this one has. Its disk may go with it.
+ *
+ * The daemon says `stopping`, and asks its running peers to prove that they have everything (`convergeAsk`, which every
+ * release answers). The first yes is enough. If all its peers are stopping too, it asks each of them instead.
+ *
+ * A peer says `stopping` on the same lane as its answers. So a yes either comes after that word and does not count as one
+ * of a running peer, or comes before it, and then the peer's own drain covers this daemon's writes.
+ *
+ * A daemon stays until its stopping peers have drained, because it may be their only way to a running one. What they
+ * bring meanwhile is handed on.
+ */
+import type { DrainResult, Side } from '../answers.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { LinkBodies } from '../wire/link.ts'
+import { sideOf } from './converge.ts'
+import type { ConvergeHost } from './converge.ts'
+
+/** Pause after a no. */
+const ASK_AGAIN_MS = 250
+/** A peer that had everything at the last comparison need not answer. It gets this long to say that it stops, too. */
+const SILENT_PEER_MS = 500
+/** Share of the remaining time that a peer gets. Its no must arrive before the limit, to say how much it lacks. */
+const ANSWER_PART = 0.9
+/** Apart from the numbers of `converge.ts`, which count up from 0. */
+const FIRST_ID = 0xffff_ffff
+
+interface Ask {
+  id: number
+  /** How many dots this replica had when it asked. */
+  dots: number
+  /** Monotonic time of the next question; infinite while one is open, and after a yes. */
+  againAt: number
+  answer: Side | undefined
+}
+
+interface Run {
+  id: number
+  /** Monotonic times. */
+  silentAt: number
+  by: number
+  asks: Map<Peer, Ask>
+  /** Who has confirmed, and how many dots this replica had then. */
+  stored: { outcome: 'stored' | 'exchanged'; peers: string[]; dots: number } | undefined
+  /** Whether peers were told that it has drained. */
+  isDrained: boolean
+}
+
+export class Drain {
+  readonly #host: ConvergeHost
+  #run: Run | undefined
+  /** Dots that are not from this run, or that some peer was seen to have. */
+  #sharedDots: number
+  #nextId = FIRST_ID
+
+  constructor(host: ConvergeHost) {
+    this.#host = host
+    this.#sharedDots = host.replica.context.dots
+  }
+
+  /** The shell accepts no more writes, and has had the answers to all earlier ones. */
+  begin(id: number, withinMs: number): void {
+    const { mono } = this.#host.now()
+    this.#run = {
+      id,
+      silentAt: mono + SILENT_PEER_MS,
+      by: mono + withinMs,
+      asks: new Map(),
+      stored: undefined,
+      isDrained: false,
+    }
+    for (const peer of this.#host.peers.values()) this.#announce(peer)
+    this.advance()
+  }
+
+  /** A peer has just said hello. */
+  linked(peer: Peer): void {
+    this.#announce(peer)
+    this.advance()
+  }
+
+  linkLost(peer: Peer): void {
+    this.#noteShared(peer)
+    this.#run?.asks.delete(peer)
+    this.advance()
+  }
+
+  onStopping(peer: Peer, { drained }: LinkBodies['stopping']): void {
+    const isNews = drained && peer.stopping !== 'drained'
+    peer.stopping = drained ? 'drained' : 'draining'
+    const run = this.#run
+    if (run !== undefined && isNews && this.#running().length > 0) {
+      // The peer may rely on this daemon for what it has brought since the last question.
+      const { dots } = this.#host.replica.context
+      for (const [other, ask] of run.asks) if (ask.dots !== dots) run.asks.delete(other)
+      if (run.stored?.dots !== dots) run.stored = undefined
+    }
+    this.advance()
+  }
+
+  onAnswer(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
+    const ask = this.#run?.asks.get(peer)
+    if (ask?.id !== wire.id) return
+    ask.answer = sideOf(wire)
+    if (!wire.proven) ask.againAt = this.#host.now().mono + ASK_AGAIN_MS
+    this.advance()
+  }
+
+  deadline(): number {
+    const run = this.#run
+    if (run === undefined) return Infinity
+    const asks = run.stored === undefined ? this.#receivers().map((peer) => run.asks.get(peer)) : []
+    return Math.min(run.by, run.silentAt, ...asks.map((ask) => ask?.againAt ?? Infinity))
+  }
+
+  advance(): void {
+    const run = this.#run
+    if (run === undefined) return
+    const { mono } = this.#host.now()
+    if (mono >= run.silentAt) run.silentAt = Infinity
+    run.stored ??= this.#stored(run)
+    const peers = [...this.#host.peers.values()]
+    const isDone = run.stored !== undefined || this.#host.replica.context.dots === 0
+    if (isDone && !run.isDrained) {
+      run.isDrained = true
+      for (const peer of peers) this.#announce(peer)
+    }
+    const isNeeded = peers.some(({ stopping }) => stopping === 'draining')
+    if (peers.length === 0 || mono >= run.by || (isDone && !isNeeded)) return this.#end(run)
+    if (isDone) return
+    for (const peer of this.#receivers()) {
+      if (mono >= (run.asks.get(peer)?.againAt ?? mono)) this.#ask(run, peer)
+    }
+  }
+
+  #running(): Peer[] {
+    return [...this.#host.peers.values()].filter(({ stopping }) => stopping === undefined)
+  }
+
+  /** The peers that should get the data. */
+  #receivers(): Peer[] {
+    const running = this.#running()
+    const peers = running.length > 0 ? running : [...this.#host.peers.values()]
+    return peers.filter(({ hello }) => hello !== undefined)
+  }
+
+  #stored(run: Run): Run['stored'] {
+    const { dots } = this.#host.replica.context
+    const hasAll = (peer: Peer): boolean =>
+      run.asks.get(peer)?.answer?.standing === 'has-all' ||
+      (run.silentAt === Infinity && agreedDots(peer) === dots)
+    const running = this.#running()
+    const one = running.find(hasAll)
+    if (one !== undefined) {
+      return { outcome: 'stored', peers: [one.id], dots: run.asks.get(one)?.dots ?? dots }
+    }
+    const peers = [...this.#host.peers.values()]
+    if (running.length > 0 || peers.length === 0 || !peers.every(hasAll)) return undefined
+    return { outcome: 'exchanged', peers: peers.map(({ id }) => id), dots }
+  }
+
+  #ask(run: Run, peer: Peer): void {
+    const id = this.#nextId--
+    const { dots } = this.#host.replica.context
+    run.asks.set(peer, { id, dots, againAt: Infinity, answer: run.asks.get(peer)?.answer })
+    const withinMs = Math.ceil((run.by - this.#host.now().mono) * ANSWER_PART)
+    this.#host.send(peer, 'convergeAsk', { id, withinMs })
+  }
+
+  #announce(peer: Peer): void {
+    if (this.#run === undefined || peer.hello === undefined) return
+    this.#host.send(peer, 'stopping', { drained: this.#run.isDrained })
+  }
+
+  #noteShared(peer: Peer): void {
+    this.#sharedDots = Math.max(this.#sharedDots, agreedDots(peer))
+  }
+
+  #end(run: Run): void {
+    this.#run = undefined
+    this.#host.emit({ type: 'drained', id: run.id, result: this.#result(run) })
+  }
+
+  #result({ stored, asks }: Run): DrainResult {
+    const { dots } = this.#host.replica.context
+    if (stored !== undefined || dots === 0) {
+      return { outcome: stored?.outcome ?? 'stored', peers: stored?.peers ?? [], unconfirmed: 0 }
+    }
+    const peers = [...this.#host.peers.values()]
+    for (const peer of peers) this.#noteShared(peer)
+    const lacking = [...asks.values()].flatMap(({ answer }) => answer?.lacking ?? [])
+    return {
+      outcome: peers.length === 0 ? 'no-peer' : 'timeout',
+      peers: peers.map(({ id }) => id),
+      unconfirmed: lacking.length > 0 ? Math.min(...lacking) : dots - this.#sharedDots,
+    }
+  }
+}
+
+/** How many dots both had at their last comparison, if they agreed. */
+function agreedDots({ lastDigest, dots }: Peer): number {
+  return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0
+}

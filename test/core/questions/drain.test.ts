@@ -1,0 +1,137 @@
+/** A stopping daemon hands its writes over. Gossip loses everything here, so only the drain can bring them. */
+import assert from 'node:assert/strict'
+import type { DrainResult } from '../../../src/core/answers.ts'
+import { binary, Fleet } from '../../support/fleet.ts'
+import type { FleetOptions, SimNode } from '../../support/fleet.ts'
+
+const LIMIT_MS = 20_000
+const chain = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) === 1
+
+class World extends Fleet {
+  readonly ends = new Map<SimNode, DrainResult & { ms: number }>()
+  #stoppedAt = 0
+
+  constructor(options: Partial<FleetOptions> & { nodes: number }) {
+    super({ seed: 1, ...options, faults: { gossipLoss: 1, ...options.faults } })
+    this.observers.push({
+      after: (node, _event, effects) => {
+        for (const effect of effects) {
+          if (effect.type !== 'drained') continue
+          this.ends.set(node, { ...effect.result, ms: this.time - this.#stoppedAt })
+          // What it has sent still arrives.
+          this.schedule(0, () => this.stop(node))
+          this.schedule(10, () => this.crash(node))
+        }
+      },
+    })
+    this.startAll()
+    this.pass(5_000)
+  }
+
+  put(node: SimNode, key: string, bytes = 10): void {
+    this.write(node, [{ op: 'put', key: binary(key), value: new Uint8Array(bytes) }])
+    this.until(() => node.live.idle, 1_000)
+  }
+
+  drain(...nodes: SimNode[]): (DrainResult & { ms: number })[] {
+    this.#stoppedAt = this.time
+    for (const node of nodes) this.ask(node, (id) => ({ type: 'drain', id, withinMs: LIMIT_MS }))
+    assert.ok(this.until(() => nodes.every((node) => this.ends.has(node)), LIMIT_MS + 1))
+    return nodes.map((node) => this.ends.get(node)!)
+  }
+
+  /** The keys after a loss of power. */
+  keysOnDisk(node: SimNode): string[] {
+    this.pass(20)
+    this.crash(node, node.disk.durable)
+    this.start(node)
+    return Array.from(node.live.replica.fromDot('', 0), ({ key }) => key).sort()
+  }
+}
+
+describe('a drain', () => {
+  it('ends when a peer has synced the last writes, large values and deletes too', () => {
+    const world = new World({ nodes: 2 })
+    const [a, b] = world.nodes as [SimNode, SimNode]
+    world.put(a, 'deleted')
+    world.pass(10_000)
+    world.put(a, 'small')
+    world.put(a, 'large', 3_000_000)
+    world.write(a, [{ op: 'delete', key: 'deleted' }])
+    world.until(() => a.live.idle, 1_000)
+    const [end] = world.drain(a)
+    assert.deepEqual([end?.outcome, end?.peers], ['stored', [b.id]])
+    assert.deepEqual(world.keysOnDisk(b), ['large', 'small'])
+  })
+
+  it('needs one peer only', () => {
+    const world = new World({ nodes: 3 })
+    const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
+    world.stop(b)
+    world.put(a, 'k')
+    const [end] = world.drain(a)
+    assert.deepEqual(end?.peers, [c.id])
+    assert.ok(end.ms < 1_000)
+  })
+
+  it('ends at once without a peer, and counts what only it has', () => {
+    const world = new World({ nodes: 2 })
+    const [a, b] = world.nodes as [SimNode, SimNode]
+    world.put(a, 'shared')
+    world.pass(20_000)
+    world.crash(b)
+    world.pass(5_000)
+    for (const key of ['x', 'y']) world.put(a, key)
+    assert.deepEqual(world.drain(a), [{ outcome: 'no-peer', peers: [], unconfirmed: 2, ms: 0 }])
+  })
+
+  it('waits for a silent peer up to the limit, but only if that lacks something', () => {
+    for (const lacks of [false, true]) {
+      const world = new World({ nodes: 2 })
+      const [a, b] = world.nodes as [SimNode, SimNode]
+      world.put(a, 'shared')
+      world.pass(20_000)
+      b.stopped = []
+      if (lacks) world.put(a, 'k')
+      const [end] = world.drain(a)
+      assert.deepEqual([end?.outcome, end?.unconfirmed], lacks ? ['timeout', 1] : ['stored', 0])
+      assert.equal(end!.ms < 1_000, !lacks)
+    }
+  })
+
+  it('does not rely on a peer that stops at the same moment', () => {
+    const world = new World({ nodes: 3 })
+    const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
+    c.stopped = []
+    world.put(a, 'k')
+    world.pass(12_000)
+    world.schedule(3_000, () => world.resume(c))
+    assert.deepEqual(
+      world.drain(a, b).map(({ peers }) => peers),
+      [[c.id], [c.id]],
+    )
+    assert.deepEqual(world.keysOnDisk(c), ['k'])
+  })
+
+  for (const seed of [1, 2, 3, 4, 5]) {
+    it(`passes writes on through a hub that stops too (seed ${seed})`, () => {
+      const world = new World({ seed, nodes: 3, topology: chain })
+      const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
+      world.put(b, 'b')
+      world.put(a, 'a', 1_000_000)
+      world.drain(a, b)
+      assert.deepEqual(world.keysOnDisk(c), ['a', 'b'])
+    })
+
+    it(`exchanges the last writes of a fleet that stops together (seed ${seed})`, () => {
+      const world = new World({ seed, nodes: 5 })
+      for (const node of world.nodes) world.put(node, node.id)
+      for (const { outcome, ms } of world.drain(...world.nodes)) {
+        assert.equal(outcome, 'exchanged')
+        assert.ok(ms < LIMIT_MS / 4, `${ms} ms`)
+      }
+      const all = world.nodes.map(({ id }) => id)
+      for (const node of world.nodes) assert.deepEqual(world.keysOnDisk(node), all)
+    })
+  }
+})
