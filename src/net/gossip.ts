@@ -59,6 +59,8 @@ function copyId({ from = NONE, seqno = NONE }: WireMessage): string {
 export interface GossipTuning {
   /** The heartbeat of gossipsub. */
   heartbeatIntervalMs: number
+  /** Above this number of connections, new incoming ones are refused. */
+  connectionsMax: number
 }
 
 /** If more bytes than this wait for one peer, its stream is reset. */
@@ -68,6 +70,9 @@ const ANSWER_BYTES_MAX = OUTBOUND_BYTES_MAX / 2
 /** Payloads are put into one message up to this size. Every version accepts 4 MiB. */
 const RPC_BYTES_MAX = 1024 * 1024
 const RPC_BYTES_TAKEN_MAX = 4 * 1024 * 1024
+
+/** The limit of gossipsub itself, which leaves room above the size of mesh that it aims at. */
+const MESH_MAX_USUAL = 12
 
 /** For how many heartbeats payloads are kept. Neighbours are told about them for `HEARTBEATS_TOLD`. */
 const HEARTBEATS_KEPT = 6
@@ -108,6 +113,8 @@ export function gossipService(
     floodPublish: true,
     batchPublish: true,
     doPX: false,
+    // A peer asks to join the mesh only while its own is too small. A hub is all that its spokes have, so it turns none away.
+    Dhi: tuning.connectionsMax + MESH_MAX_USUAL,
     heartbeatInterval: tuning.heartbeatIntervalMs,
     mcacheLength: HEARTBEATS_KEPT,
     mcacheGossip: HEARTBEATS_TOLD,

@@ -4,7 +4,7 @@
  * - A publisher sends to every linked subscriber (flood publish). A receiver hands the payload to the core, and passes it
  *   on to its mesh, without the one it came from, only when the core says that it may be news to a neighbour (the
  *   validator's *ignore*). What is malformed is refused and does not travel on.
- * - The mesh is kept between 4 and 12 peers, 6 wanted, at each heartbeat of a second.
+ * - A mesh of fewer than 4 peers is filled up to 6, at each heartbeat of a second. Nobody who asks is turned away.
  * - At each heartbeat what was published or passed on in the last four is offered by name to six peers outside the mesh, or
  *   a quarter of them if that is more; who lacks it asks for it.
  * - Payloads of 512 bytes and more are not passed on to who has said already that it has them. Who passes nothing on
@@ -42,7 +42,6 @@ export interface Payload<Node extends Station> {
 
 const MESH_MIN = 4
 const MESH_WANTED = 6
-const MESH_MAX = 12
 const OFFERED_TO_MIN = 6
 const OFFERED_TO_PART = 0.25
 const HEARTBEAT_MS = 1_000
@@ -187,9 +186,6 @@ export class SimGossip<Node extends Station> {
     if (mesh.size < MESH_MIN) {
       for (const peer of random.some(others, MESH_WANTED - mesh.size)) this.#graft(node, peer)
     }
-    if (mesh.size > MESH_MAX) {
-      for (const peer of random.some([...mesh], mesh.size - MESH_WANTED)) this.#prune(node, peer)
-    }
     if (cache.size > 0) this.#offer(node, subscriber)
     const starved = mesh.size < MESH_MIN && others.some((peer) => !mesh.has(peer))
     if (cache.size > 0 || starved) this.#beatLater(node)
@@ -199,12 +195,6 @@ export class SimGossip<Node extends Station> {
     if (!this.#links.hears(a, b) || !this.#links.hears(b, a) || !b.awake) return
     this.#of(a).mesh.add(b)
     this.#of(b).mesh.add(a)
-    if (this.#of(b).mesh.size > MESH_MAX) this.#beatLater(b)
-  }
-
-  #prune(a: Node, b: Node): void {
-    this.#of(a).mesh.delete(b)
-    this.#of(b).mesh.delete(a)
   }
 
   #offer(node: Node, { mesh, cache, random }: Subscriber<Node>): void {
