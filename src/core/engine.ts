@@ -111,6 +111,10 @@ export class Engine extends EngineView {
         return links.up(event.peer, event.dialled === true)
       case 'linkDown':
         return links.down(event.peer)
+      case 'linkProgress':
+        return links.progress(event.peer)
+      case 'linkSuspect':
+        return links.suspect(event.peer, event.isSuspect)
       case 'message':
         return links.message(event.peer, event.bytes)
       case 'gossip':

@@ -35,6 +35,10 @@ export type CoreEvent =
   /** `dialled`: by this side. */
   | { type: 'linkUp'; peer: string; dialled?: boolean }
   | { type: 'linkDown'; peer: string }
+  /** A part of a large message from or to the peer has arrived. */
+  | { type: 'linkProgress'; peer: string }
+  /** What is sent to the peer may not arrive, or arrives again. */
+  | { type: 'linkSuspect'; peer: string; isSuspect: boolean }
   | { type: 'message'; peer: string; bytes: Uint8Array }
   | { type: 'gossip'; author: string; deltas: Delta[]; bytes: number }
   /** Someone waits until a linked peer has said hello; answered by `greeted`. */

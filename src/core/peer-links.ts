@@ -115,6 +115,18 @@ export class PeerLinks {
     this.#host.clock.peerGone(id)
   }
 
+  /** Timeouts of repair measure the lack of progress, not how long one message takes. */
+  progress(id: string): void {
+    this.peers.get(id)?.restartTimeouts(this.#host.now().mono)
+  }
+
+  suspect(id: string, isSuspect: boolean): void {
+    const peer = this.peers.get(id)
+    if (peer === undefined) return
+    peer.isSuspect = isSuspect
+    this.#neighbours.changed(this.#host.now().mono)
+  }
+
   message(id: string, bytes: Uint8Array): void {
     const peer = this.peers.get(id)
     if (peer === undefined) return

@@ -29,6 +29,8 @@ export function networkEvents(host: NetworkEventsHost): TransportHandlers {
     },
     linkDown: (peer) => driver.handle({ type: 'linkDown', peer }),
     message: (peer, bytes) => driver.handle({ type: 'message', peer, bytes }),
+    progress: (peer) => driver.handle({ type: 'linkProgress', peer }),
+    suspect: (peer, isSuspect) => driver.handle({ type: 'linkSuspect', peer, isSuspect }),
     gossip: (author, bytes, from) => {
       if (!gossips) return 'ignore'
       const deltas = decodeGossip(bytes, host.hash)

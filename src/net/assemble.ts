@@ -7,7 +7,7 @@ import { discovery } from './discovery.ts'
 import type { Discovery } from './discovery.ts'
 import { Gossip } from './gossip.ts'
 import { KeepAlive } from './keep-alive.ts'
-import { LINK_PROTOCOL, LINK_STREAMS_MAX } from './link.ts'
+import { LINK_PROTOCOLS, LINK_STREAMS_MAX } from './link.ts'
 import { LinkChanges } from './link-changes.ts'
 import { Links } from './links.ts'
 import { createNode } from './node.ts'
@@ -33,10 +33,12 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     counters,
     allows: (peer) => gate.allows(peer),
     guard: (name, call) => host.guard(name, call),
+    heard: (peer) => links.heard(peer),
+    published: () => links.probe(),
     log,
   })
   const changes = new LinkChanges(host, handlers)
-  const links = new Links({
+  const links: Links = new Links({
     self,
     connections: (peer) => node.getConnections(peerIdFromString(peer)),
     tuning,
@@ -78,7 +80,7 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     log,
   })
   const silent = (forMs: number): Connection[] => links.silent(node.getConnections(), forMs)
-  const keepAlive = new KeepAlive(silent, tuning.pingAfterMs)
+  const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (ms) => links.checkLiveness(ms))
   const overLinks = { links, exchange, tellings, keepAlive }
   const lan = searched(host, node, dialler)
   return { node, book, gossip, payloads, dialler, ...overLinks, discovery: lan, handlers }
@@ -98,10 +100,14 @@ export async function listen(
   { tuning }: TransportHost,
   { node, links, exchange }: Running,
 ): Promise<void> {
-  await node.handle(LINK_PROTOCOL, (stream, connection) => links.streamOpened(stream, connection), {
-    maxInboundStreams: LINK_STREAMS_MAX,
-    maxOutboundStreams: LINK_STREAMS_MAX,
-  })
+  await node.handle(
+    LINK_PROTOCOLS,
+    (stream, connection) => links.streamOpened(stream, connection),
+    {
+      maxInboundStreams: LINK_STREAMS_MAX,
+      maxOutboundStreams: LINK_STREAMS_MAX,
+    },
+  )
   if (tuning.exchangePeers) {
     const receive = (stream: Stream, { remotePeer }: Connection): Promise<void> =>
       exchange.receive(stream, remotePeer.toString())

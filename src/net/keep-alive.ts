@@ -1,9 +1,9 @@
 /**
  * Finds connections whose other end has disappeared without closing them, and closes them.
  *
- * If nothing has arrived on a connection for a while, it is pinged. If no answer comes for as long again, it is closed. A
- * ping needs its own stream, some thirty packets. So none is sent while other messages arrive: daemons compare every few
- * seconds.
+ * A link with acknowledgements does that itself (`failure-detector.ts`), and only gets its checks from here. Any other
+ * connection is pinged if nothing has arrived for a while. If nothing comes for as long again, it is closed. This ping needs
+ * its own stream, some thirty packets. So none is sent while other messages arrive.
  *
  * libp2p has such a monitor, but it closes healthy connections after a stall of this process: its deadline ends before the
  * answer is read (`patience.ts`).
@@ -28,10 +28,17 @@ export class KeepAlive {
   readonly #notBefore = new WeakMap<Connection, number>()
 
   /** `silent` returns the connections on which nothing except answers to pings has arrived for this long. */
-  constructor(silent: (forMs: number) => Connection[], silenceMs: number) {
+  constructor(
+    silent: (forMs: number) => Connection[],
+    silenceMs: number,
+    checkLinks: (stepMs: number) => void = () => undefined,
+  ) {
     this.#silent = silent
     this.#silenceMs = silenceMs
-    this.#timer = setInterval(() => this.#look(), silenceMs / LOOKS)
+    this.#timer = setInterval(() => {
+      checkLinks(silenceMs / LOOKS)
+      this.#look()
+    }, silenceMs / LOOKS)
   }
 
   stop(): void {
@@ -47,6 +54,9 @@ export class KeepAlive {
       ping(connection, this.#silenceMs).then(
         () => this.#notBefore.set(connection, performance.now() + this.#silenceMs),
         (error: unknown) => {
+          this.#notBefore.delete(connection)
+          // On a slow line the answer may wait behind data that is still arriving.
+          if (!this.#silent(this.#silenceMs).includes(connection)) return
           connection.abort(error instanceof Error ? error : new Error(String(error)))
         },
       )

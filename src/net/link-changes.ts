@@ -40,7 +40,7 @@ export class LinkChanges implements LinksEvents {
     void running.tellings.tell(peer)
   }
 
-  down(peer: PeerId, reason: string, stable: boolean): void {
+  down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void {
     const running = this.#host.running()
     running?.dialler.linkDown(peer, stable)
     running?.exchange.gone(peer, !this.#host.contacts.hasFailure(peer))
@@ -49,12 +49,22 @@ export class LinkChanges implements LinksEvents {
     // A link may end during a call of `send` or `disconnect`. Handlers must not be called from there.
     queueMicrotask(() => {
       if (this.#host.running() === undefined) return
-      this.#host.guard('linkDown', () => this.#handlers.linkDown(peer, reason))
+      this.#host.guard('linkDown', () => this.#handlers.linkDown(peer, reason, silentMs))
     })
   }
 
   message(peer: PeerId, bytes: Uint8Array): void {
     this.#host.guard('message', () => this.#handlers.message(peer, bytes))
+  }
+
+  progress(peer: PeerId): void {
+    this.#host.guard('progress', () => this.#handlers.progress?.(peer))
+  }
+
+  suspect(peer: PeerId, isSuspect: boolean): void {
+    const message = isSuspect ? 'peer answers late; gossip goes around it' : 'peer answers again'
+    this.#host.log.info({ peer }, message)
+    this.#host.guard('suspect', () => this.#handlers.suspect?.(peer, isSuspect))
   }
 
   /** The closed connection may have carried the gossip streams. */

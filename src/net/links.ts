@@ -10,7 +10,7 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import { Copies } from './copies.ts'
 import { PING_PROTOCOL } from './keep-alive.ts'
-import { Link, LINK_PROTOCOL } from './link.ts'
+import { Link, LINK_PROTOCOLS } from './link.ts'
 import type { LinkTuning } from './link.ts'
 import type { Log } from './log.ts'
 import { patientTimeout } from './patience.ts'
@@ -35,13 +35,15 @@ const LEAVE_MS = 5_000
  * Streams that stay open until then. If a ping failed, whoever sent it would take the connection for dead and close it. A stream without
  * a protocol is still being opened, and may become a ping.
  */
-const KEPT_PROTOCOLS = new Set([LINK_PROTOCOL, PING_PROTOCOL, ''])
+const KEPT_PROTOCOLS = new Set([...LINK_PROTOCOLS, PING_PROTOCOL, ''])
 
 export interface LinksEvents {
   up(peer: PeerId, connection: Connection): void
-  /** `stable`: it lasted longer than LINK_STABLE_MS. */
-  down(peer: PeerId, reason: string, stable: boolean): void
+  /** `stable`: it lasted longer than LINK_STABLE_MS. `silentMs`: see `Link`. */
+  down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void
   message(peer: PeerId, bytes: Uint8Array): void
+  progress?(peer: PeerId): void
+  suspect?(peer: PeerId, isSuspect: boolean): void
   /** One of several connections to a peer was closed. */
   connectionsChanged(peer: PeerId): void
 }
@@ -117,13 +119,27 @@ export class Links {
     return link?.state === 'up' ? link.connection : undefined
   }
 
-  /** Of the given connections, those on which no link has received anything for this long. */
+  /** Of the given connections, those on which nothing has arrived for this long, and that no link watches by itself. */
   silent(connections: readonly Connection[], forMs: number): Connection[] {
     const since = performance.now() - forMs
     return connections.filter((connection) => {
       const link = this.#peers.get(connection.remotePeer.toString())?.link
-      return link?.connection !== connection || link.receivedAt < since
+      return link?.connection !== connection || (!link.hasDetector && link.receivedAt < since)
     })
+  }
+
+  /** Gossip has arrived from the peer. */
+  heard(peer: PeerId): void {
+    this.#peers.get(peer)?.link?.heard()
+  }
+
+  checkLiveness(stepMs: number): void {
+    for (const [, link] of this.entries()) link.checkLiveness(stepMs)
+  }
+
+  /** Something was published. With a single link there is no way around it. */
+  probe(): void {
+    if (this.#peers.size > 1) for (const [, link] of this.entries()) link.probe()
   }
 
   send(peer: PeerId, lane: Lane, bytes: Uint8Array): boolean {
@@ -296,6 +312,8 @@ export class Links {
         state.waiters.clear()
       },
       message: (bytes) => this.#events.message(peer, bytes),
+      progress: () => this.#events.progress?.(peer),
+      suspect: (isSuspect) => this.#events.suspect?.(peer, isSuspect),
       down: (reason, violation) => this.#lost(peer, state, link, reason, violation),
     })
     state.link = link
@@ -313,7 +331,7 @@ export class Links {
       this.#log.warn({ peer, address: String(link.connection.remoteAddr), reason }, 'bad frame')
     }
     if (this.#closed) return
-    if (wasUp) this.#events.down(peer, reason, stable)
+    if (wasUp) this.#events.down(peer, reason, stable, link.silentMs)
     else this.#log.debug({ peer, reason }, 'link not opened')
     if (this.#leads(peer)) this.#reopenLater(peer, state)
     else this.#expectLeader(peer, state)

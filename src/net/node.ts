@@ -20,8 +20,6 @@ import type { Wires } from './wires.ts'
 export type Node = Libp2p<{ identify: Identify; ping: Ping; pubsub: GossipService; wires: Wires }>
 
 export interface NodeTuning extends GossipTuning {
-  /** If nothing arrives on a connection for this long, it is pinged. It is closed if no answer comes for as long again. */
-  pingAfterMs: number
   /** How long an address may take to answer at all. */
   connectTimeoutMs: number
   /**
@@ -31,8 +29,6 @@ export interface NodeTuning extends GossipTuning {
    */
   dialTimeoutMs: number
   addressDialTimeoutMs: number
-  /** Above this number of connections, new incoming ones are refused. */
-  connectionsMax: number
 }
 
 /** Connections that wait to be accepted or are in their handshake. In a fleet that restarts, all dial at once. */

@@ -10,6 +10,9 @@ export interface PayloadsHost {
   allows: (peer: PeerId) => boolean
   /** Calls a handler; undefined where it throws. */
   guard: (name: string, call: () => GossipVerdict) => GossipVerdict | undefined
+  /** A payload has come from this connected peer. */
+  heard?: (peer: PeerId) => void
+  published?: () => void
   log: Log
 }
 
@@ -23,11 +26,11 @@ export class Payloads {
   subscribe(handlers: TransportHandlers): void {
     const { gossip } = this.#host
     gossip.subscribe((author, bytes, from) =>
-      this.#take(author, bytes, () => handlers.gossip(author, bytes, from)),
+      this.#take(author, from, bytes, () => handlers.gossip(author, bytes, from)),
     )
     if (handlers.post === undefined) return
     gossip.subscribeToPosts((author, bytes, from) =>
-      this.#take(author, bytes, () => handlers.post?.(author, bytes, from) ?? 'ignore'),
+      this.#take(author, from, bytes, () => handlers.post?.(author, bytes, from) ?? 'ignore'),
     )
   }
 
@@ -40,18 +43,26 @@ export class Payloads {
   }
 
   #send({ byteLength }: Uint8Array, send: (gossip: Gossip) => Promise<void>): void {
-    const { counters, gossip, log } = this.#host
+    const { counters, gossip, published, log } = this.#host
     if (byteLength > GOSSIP_BYTES_MAX) {
       counters.messagesDropped++
       return
     }
     counters.gossipPublished++
     counters.gossipBytesPublished += byteLength
-    send(gossip).catch((error: unknown) => log.debug({ err: error }, 'gossip not published'))
+    send(gossip)
+      .then(published)
+      .catch((error: unknown) => log.debug({ err: error }, 'gossip not published'))
   }
 
-  #take(author: PeerId, { byteLength }: Uint8Array, take: () => GossipVerdict): GossipVerdict {
-    const { counters, allows, guard } = this.#host
+  #take(
+    author: PeerId,
+    from: PeerId,
+    { byteLength }: Uint8Array,
+    take: () => GossipVerdict,
+  ): GossipVerdict {
+    const { counters, allows, guard, heard } = this.#host
+    heard?.(from)
     counters.gossipReceived++
     counters.gossipBytesReceived += byteLength
     // The peer that passed it on may have another list, and has done nothing wrong.

@@ -30,6 +30,7 @@ export interface Chunk {
   payloadBytes: number
   /** Messages that are complete with it. */
   messages: number
+  frames: number
 }
 
 export class SendQueue {
@@ -56,23 +57,31 @@ export class SendQueue {
     return true
   }
 
-  /** The next chunk to send. A message counts towards the limit until its last piece is taken. */
-  take(): Chunk | undefined {
-    const chunk: Chunk = { bytes: new Uint8ArrayList(), payloadBytes: 0, messages: 0 }
-    while (chunk.bytes.byteLength < CHUNK_BYTES && this.messages > 0) this.#takeFrame(chunk)
-    return chunk.bytes.byteLength === 0 ? undefined : chunk
+  /**
+   * The next chunk to send. A message counts towards the limit until its last piece is taken. While the window is not open,
+   * only control messages of one piece are taken.
+   */
+  take({ isOpen = true, pieceBytes = PIECE_BYTES } = {}): Chunk | undefined {
+    const chunk: Chunk = { bytes: new Uint8ArrayList(), payloadBytes: 0, messages: 0, frames: 0 }
+    const mayGo = (): boolean =>
+      isOpen ? this.messages > 0 : (this.#lanes.control.first?.byteLength ?? Infinity) <= pieceBytes
+    while (chunk.bytes.byteLength < Math.min(CHUNK_BYTES, pieceBytes) && mayGo()) {
+      this.#takeFrame(chunk, pieceBytes)
+    }
+    return chunk.frames === 0 ? undefined : chunk
   }
 
-  #takeFrame(chunk: Chunk): void {
+  #takeFrame(chunk: Chunk, pieceBytes: number): void {
     const lane: Lane = this.#lanes.control.length > 0 ? 'control' : 'bulk'
     const fifo = this.#lanes[lane]
     const message = fifo.first
     if (message === undefined) return
-    const end = Math.min(fifo.offset + PIECE_BYTES, message.byteLength)
+    const end = Math.min(fifo.offset + pieceBytes, message.byteLength)
     const piece = message.subarray(fifo.offset, end)
     const last = end === message.byteLength
     chunk.bytes.append(encodeFrame(lane, last, piece))
     chunk.payloadBytes += piece.byteLength
+    chunk.frames++
     if (last) {
       fifo.shift()
       this.#bytes -= message.byteLength + OVERHEAD_BYTES

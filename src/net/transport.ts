@@ -43,8 +43,13 @@ export type GossipVerdict = 'forward' | 'ignore' | 'reject'
 
 export interface TransportHandlers {
   linkUp(peer: PeerId, address: string): void
-  linkDown(peer: PeerId, reason: string): void
+  /** `silentMs`: the link has ended because nothing came for this long. */
+  linkDown(peer: PeerId, reason: string, silentMs?: number): void
   message(peer: PeerId, bytes: Uint8Array): void
+  /** A large message from or to the peer is on its way, and a further part has arrived. */
+  progress?(peer: PeerId): void
+  /** What is sent to the peer may not arrive, or arrives again. The link stays up. */
+  suspect?(peer: PeerId, isSuspect: boolean): void
   /** `from` is the connected peer that sent it here: the author itself, or another one. */
   gossip(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict
   /** The same for what an application says to all daemons, which is no part of the map (`FleetTransport.post`). */

@@ -10,7 +10,7 @@ import { turns } from '../support/turns.ts'
 import { MemoryConnection, messagesOn } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 
-const TUNING = { linkSetupMs: 2_000, sendStallMs: 3_000 }
+const TUNING = { linkSetupMs: 2_000, sendStallMs: 3_000, pingAfterMs: 15_000 }
 /** More than the window of a stream. */
 const LARGE = Buffer.alloc(600_000)
 const frame = (text: string): Uint8ArrayList => encodeFrame('control', true, Buffer.from(text))
@@ -42,7 +42,7 @@ describe('a link', () => {
       link.open()
       await time.pass(100)
       assert.deepEqual([events, link.hasInbound, link.send('control', LARGE)], [[], false, false])
-      link.accept((await line.peerOpens()).near)
+      link.accept((await line.peerOpens(LINK_PROTOCOL)).near)
       assert.deepEqual([events, link.hasInbound, link.state], [['up'], true, 'up'])
       assert.deepEqual([link.upAt, link.connectedAt], [performance.now(), Date.now()])
       time.assertNoTimers()
@@ -51,7 +51,7 @@ describe('a link', () => {
     it('ends if the peer does not open its stream in time, and stays down', async () => {
       link.open()
       await time.pass(TUNING.linkSetupMs)
-      link.accept((await line.peerOpens()).near)
+      link.accept((await line.peerOpens(LINK_PROTOCOL)).near)
       assert.deepEqual(events, ['down: the peer did not open its side of the link'])
     })
 
@@ -65,7 +65,7 @@ describe('a link', () => {
     })
 
     it('ends at once if the peer resets its stream', async () => {
-      const { near, far } = await line.peerOpens()
+      const { near, far } = await line.peerOpens(LINK_PROTOCOL)
       link.accept(near)
       far.abort(new Error('test'))
       await turns()
@@ -85,7 +85,7 @@ describe('a link', () => {
     let theirs: Ends
 
     beforeEach(async () => {
-      theirs = await line.peerOpens()
+      theirs = await line.peerOpens(LINK_PROTOCOL)
       link.accept(theirs.near)
       link.open()
       await turns()

@@ -27,12 +27,22 @@ class Wire extends EventTarget {
   direction = 'outbound'
   other: EventTarget | undefined
   packets = 0
+  /** Without it, bytes arrive at once. At a rate of 0 they never do. */
+  line: { bytesPerSecond: number; delayMs: number } | undefined
+  #freeAt = 0
 
   send(data: Uint8Array | Uint8ArrayList): boolean {
     if (this.status !== 'open') throw new Error('the socket is closed')
     this.packets++
     const event = new StreamMessageEvent(data.subarray())
-    queueMicrotask(() => this.other?.dispatchEvent(event))
+    const arrive = (): void => void this.other?.dispatchEvent(event)
+    if (this.line === undefined) queueMicrotask(arrive)
+    else if (this.line.bytesPerSecond > 0) {
+      const now = performance.now()
+      this.#freeAt =
+        Math.max(this.#freeAt, now) + (data.byteLength / this.line.bytesPerSecond) * 1000
+      setTimeout(arrive, Math.ceil(this.#freeAt - now) + this.line.delayMs)
+    }
     return true
   }
 
@@ -55,6 +65,8 @@ export class MemoryConnection extends EventTarget {
   /** `open`, `closed`, or the reason why it was aborted. */
   fate = 'open'
   answersPings = true
+  /** Whether the peer speaks only the oldest of the protocols that it is offered. */
+  isReleased = true
   /** `newStream` waits for this, and fails with it. */
   negotiate: (protocol: string) => Promise<unknown> = () => Promise.resolve()
   readonly wire = new Wire()
@@ -70,6 +82,11 @@ export class MemoryConnection extends EventTarget {
     this.#far = muxers.createStreamMuxer(this.wire.other as MessageStream)
   }
 
+  /** In both directions. */
+  throttle(bytesPerSecond: number, delayMs: number): void {
+    for (const wire of [this.wire, this.wire.other as Wire]) wire.line = { bytesPerSecond, delayMs }
+  }
+
   get connection(): Connection {
     return this as unknown as Connection
   }
@@ -83,7 +100,11 @@ export class MemoryConnection extends EventTarget {
     return this.#opened.filter(({ near }) => near.protocol === protocol)
   }
 
-  async newStream(protocol: string, { signal }: { signal?: AbortSignal } = {}): Promise<Stream> {
+  async newStream(
+    offered: string | string[],
+    { signal }: { signal?: AbortSignal } = {},
+  ): Promise<Stream> {
+    const protocol = [offered].flat().at(this.isReleased ? -1 : 0)!
     await new Promise((resolve, reject) => {
       signal?.addEventListener('abort', () => reject(signal.reason as Error))
       this.negotiate(protocol).then(resolve, reject)
@@ -135,7 +156,7 @@ async function openStream(from: StreamMuxer, to: StreamMuxer): Promise<[Stream, 
 
 function endsOf(protocol: string, near: Stream, far: Stream): Ends {
   const arrived: Uint8Array[] = []
-  near.protocol = protocol
+  near.protocol = far.protocol = protocol
   far.addEventListener('message', ({ data }) => arrived.push(data.subarray()))
   return { near, far, arrived }
 }

@@ -9,7 +9,13 @@ import { turns } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 
-export const TUNING = { linkSetupMs: 4_000, sendStallMs: 30_000, settleMs: 1_000, reopenMs: 100 }
+export const TUNING = {
+  linkSetupMs: 4_000,
+  sendStallMs: 30_000,
+  pingAfterMs: 15_000,
+  settleMs: 1_000,
+  reopenMs: 100,
+}
 export const ROLES = ['leader', 'follower'] as const
 
 export class MemoryLinks {

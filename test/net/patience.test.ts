@@ -114,29 +114,23 @@ describe('keep-alive', function () {
     }
   })
 
-  it('pings a connection only when nothing else arrives on it', async () => {
-    const asksNobody = { tuning: { ...TEST_TUNING, pingAfterMs: 60_000 } }
-    const [b, c] = [await world.peer('b', asksNobody), await world.peer('c', asksNobody)]
+  it('keeps a connection that talks, and pings one that is quiet', async () => {
+    const [b, c] = [await world.peer('b', { tuning }), await world.peer('c', { tuning })]
     const a = await world.peer('a', { tuning })
     const [talking, quiet] = [await Proxy.start(b.address), await Proxy.start(c.address)]
-    // Often enough to count as fresh, but so seldom that acknowledging it takes fewer bytes than pings.
-    const talk = setInterval(() => b.transport.send(a.self, 'control', Uint8Array.of(1)), 400)
+    const talk = setInterval(() => {
+      a.transport.send(b.self, 'control', Uint8Array.of(1))
+      b.transport.send(a.self, 'control', Uint8Array.of(1))
+    }, 400)
     try {
       await a.transport.connect(talking.address)
       await a.transport.connect(quiet.address)
-      const pings = async (proxy: Proxy, bytes: number): Promise<void> => {
-        const from = proxy.bytesToTarget
-        await until('pings', () => proxy.bytesToTarget > from + bytes)
+      await until('gossip', () => a.transport.neighbours().every(({ gossip }) => gossip))
+      for (let ping = 0; ping < 3; ping++) {
+        const before = quiet.bytesToTarget
+        await until('a ping', () => quiet.bytesToTarget > before)
       }
-      // By then, the effects of a new connection are over.
-      await pings(quiet, 600)
-      const [before, beforeQuiet] = [talking.bytesToTarget, quiet.bytesToTarget]
-      await pings(quiet, 1_200)
-      const asked = (talking.bytesToTarget - before) / (quiet.bytesToTarget - beforeQuiet)
-      // Received data is acknowledged with fewer bytes than a ping takes. A machine that is slow may let one ping through.
-      assert.ok(asked < 0.7, `${asked} of the bytes to the silent one`)
-      clearInterval(talk)
-      await pings(talking, 500)
+      assert.equal(a.transport.neighbours().length, 2)
     } finally {
       clearInterval(talk)
       await talking.close()

@@ -116,7 +116,14 @@ describe('strangers', function () {
 
   it('learn the label of the network key, whatever they ask for, and nothing about the map', async () => {
     const label = `/noise/hearsay/${labelOf(key.secrets[0])}`
-    const asked = ['/noise', '/tls/1.0.0', '/plaintext/2.0.0', '/hearsay/1', '/hearsay/peers/1']
+    const asked = [
+      '/noise',
+      '/tls/1.0.0',
+      '/plaintext/2.0.0',
+      '/hearsay/1',
+      '/hearsay/link/2',
+      '/hearsay/peers/1',
+    ]
     asked.push('/ipfs/id/1.0.0', '/ipfs/ping/1.0.0', '/meshsub/1.2.0', '/yamux/1.0.0')
     const answers = await Promise.all([
       say(),

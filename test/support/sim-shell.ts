@@ -64,6 +64,8 @@ const EVENT_CODES: Record<CoreEvent['type'], number> = {
   command: 19,
   greet: 20,
   drain: 21,
+  linkProgress: 22,
+  linkSuspect: 23,
 }
 
 export interface ShellHost {

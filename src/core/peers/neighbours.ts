@@ -4,6 +4,8 @@
  * The author of a payload sends it to all of its own neighbours. So a receiver need not forward it to a neighbour that is
  * also the author's. In a fleet where all are linked, each payload then crosses each link once, not once for each pair of
  * neighbours. If the information is outdated and a payload is missed, repair brings it.
+ *
+ * A suspect link is not reported. So the other neighbours forward around it before it is known to be dead.
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { Peer } from './peer.ts'
@@ -30,7 +32,9 @@ export class NeighbourWatch {
   /** The message that must be sent now. */
   take(): { nonces: Uint8Array<ArrayBuffer> } {
     this.tellAt = Infinity
-    const nonces = [...this.#peers.values()].map((peer) => peer.hello?.nonce ?? '').join('')
+    const nonces = [...this.#peers.values()]
+      .map(({ hello, isSuspect }) => (isSuspect ? '' : (hello?.nonce ?? '')))
+      .join('')
     return { nonces: fromBinary(nonces) }
   }
 

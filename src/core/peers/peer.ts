@@ -75,6 +75,8 @@ export class Peer {
   readonly #linkedAt: number
   /** Nonces of the peers with which this peer says that it is linked. */
   neighbours: ReadonlySet<string> = new Set()
+  /** What is sent to it may not arrive. */
+  isSuspect = false
   /** Absent unless it has said that it stops. */
   stopping: 'draining' | 'drained' | undefined
   session: RepairSession | undefined

@@ -4,7 +4,7 @@ import type { Receipt } from '../../../src/core/repair/receipt.ts'
 import type { LocalMutation } from '../../../src/core/map/writes.ts'
 import { binary, Fleet, SETTINGS, START_WALL_MS } from '../../support/fleet.ts'
 import { summaryOf } from '../../support/fleet-text.ts'
-import type { FleetOptions } from '../../support/fleet.ts'
+import type { FleetOptions, SimNode } from '../../support/fleet.ts'
 
 function puts(count: number, bytes: number, more: Partial<LocalMutation> = {}): LocalMutation[] {
   return Array.from({ length: count }, (_, i) => ({
@@ -185,5 +185,33 @@ describe('liveness', function () {
     assert.ok(!before.some(({ type }) => type === 'disconnect'))
     const effects = engine.handle({ type: 'tick' }, { wall, mono: due })
     assert.ok(effects.some((effect) => effect.type === 'disconnect' && effect.peer === 'mute'))
+  })
+})
+
+describe('what the transport reports of a link', () => {
+  it('keeps a repair alive while one large value takes longer than its timeout', () => {
+    const arrives = (reportsProgress: boolean): boolean => {
+      const fleet = new Fleet({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })
+      const [a, b] = fleet.nodes as [SimNode, SimNode]
+      fleet.startAll()
+      fleet.write(a, [{ op: 'put', key: 'large', value: new Uint8Array(400_000) }])
+      for (let second = 0; second < 55; second++) {
+        fleet.pass(1_000)
+        if (reportsProgress) fleet.dispatch(b, { type: 'linkProgress', peer: a.id })
+      }
+      return b.live.replica.size === 1
+    }
+    assert.deepEqual([arrives(true), arrives(false)], [true, false])
+  })
+
+  it('makes others forward gossip around a suspect link, until it is trusted again', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 3 })
+    const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    fleet.startAll()
+    for (const isSuspect of [false, true, false]) {
+      fleet.dispatch(a, { type: 'linkSuspect', peer: c.id, isSuspect })
+      fleet.pass(1_000)
+      assert.equal(b.live.needsForwarding(a.id), isSuspect)
+    }
   })
 })

@@ -1,0 +1,96 @@
+/**
+ * Flow control of a link: how many bytes may be sent before the peer has acknowledged them.
+ *
+ * TCP and yamux accept hundreds of kilobytes at once. On a slow line that is a queue of minutes, and gossip and pings wait
+ * behind it. So the window follows the delay, as in LEDBAT: it doubles in each round trip while acknowledgements come
+ * nearly as fast as on an empty line, and shrinks while they come later.
+ *
+ * Positions count the bytes of all frames of one direction, without their length prefixes. Times are monotonic.
+ */
+import { PIECE_BYTES } from './frames.ts'
+
+/** A receiver acknowledges when this much has arrived. Small messages so cost no extra packet. */
+const ACK_EVERY_BYTES = 2 * 1024
+/** One second at 64 kbit/s. */
+const WINDOW_BYTES_MIN = 4 * ACK_EVERY_BYTES
+const WINDOW_BYTES_FIRST = 2 * WINDOW_BYTES_MIN
+/** More than yamux allows. */
+const WINDOW_BYTES_MAX = 4 * 1024 * 1024
+const PIECES_PER_WINDOW = 4
+/** How long the queue on the line may be. */
+const QUEUE_MS = 500
+/** After this time without a transfer the line may have changed, so the window starts again. */
+const IDLE_MS = 30_000
+/** Send times that are kept. Beyond it, frames share one. */
+const MARKS_MAX = 4096
+
+export class FlowControl {
+  #sent = 0
+  #acked = 0
+  #received = 0
+  /** The position that the peer was last told. */
+  #told = 0
+  #window = WINDOW_BYTES_FIRST
+  #windowUsedAt = -Infinity
+  #roundTripMs = Infinity
+  /** When the unacknowledged bytes up to each position were sent. */
+  readonly #marks: { end: number; at: number }[] = []
+
+  get sent(): number {
+    return this.#sent
+  }
+
+  get acked(): number {
+    return this.#acked
+  }
+
+  /** Whether the window is open, and the size of the next piece of a large message. */
+  allowance(now: number): { isOpen: boolean; pieceBytes: number } {
+    if (now - this.#windowUsedAt > IDLE_MS) this.#window = WINDOW_BYTES_FIRST
+    return {
+      isOpen: this.#sent - this.#acked < this.#window,
+      pieceBytes: Math.min(Math.floor(this.#window / PIECES_PER_WINDOW), PIECE_BYTES),
+    }
+  }
+
+  sending(bytes: number, now: number): void {
+    this.#sent += bytes
+    if (this.#marks.length < MARKS_MAX) this.#marks.push({ end: this.#sent, at: now })
+    else this.#marks.at(-1)!.end = this.#sent
+  }
+
+  /** The peer has received everything up to `position`. False if that was never sent. */
+  acknowledged(position: number, now: number): boolean {
+    if (position > this.#sent) return false
+    if (position <= this.#acked) return true
+    const at = this.#marks.findIndex(({ end }) => end >= position)
+    const delayMs = now - this.#marks[at]!.at
+    this.#marks.splice(0, at)
+    this.#adapt(position - this.#acked, delayMs, now)
+    this.#acked = position
+    return true
+  }
+
+  #adapt(bytes: number, delayMs: number, now: number): void {
+    this.#roundTripMs = Math.min(this.#roundTripMs, delayMs)
+    const inFlight = this.#sent - this.#acked
+    if (inFlight >= WINDOW_BYTES_MIN) this.#windowUsedAt = now
+    if (delayMs > this.#roundTripMs + QUEUE_MS) {
+      this.#window = Math.max(Math.min(this.#window, inFlight) - bytes / 2, WINDOW_BYTES_MIN)
+    } else if (inFlight >= this.#window / 2) {
+      // A window that is not used says nothing about the line.
+      this.#window = Math.min(this.#window + bytes, WINDOW_BYTES_MAX)
+    }
+  }
+
+  /** Returns whether an acknowledgement is due. */
+  received(bytes: number): boolean {
+    this.#received += bytes
+    return this.#received - this.#told >= ACK_EVERY_BYTES
+  }
+
+  /** The position for an acknowledgement that is sent now. */
+  acknowledge(): number {
+    return (this.#told = this.#received)
+  }
+}
