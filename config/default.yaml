@@ -51,7 +51,7 @@ announce: []
 # Addresses of daemons through which this one finds the fleet. It tries them for as long as it runs. Two or three that are
 # usually up are enough, because daemons remember each other. With bootstrap peers, a daemon is complete after it has copied the
 # map from a complete peer. Without any, and if it remembers none, it waits until others connect, and is complete from the
-# start.                                                                                     Flag: --bootstrap MULTIADDR
+# start. A DNS name stands for all its addresses.                                            Flag: --bootstrap MULTIADDR
 bootstrap: []
 
 # Ways to find the fleet without bootstrap addresses.
@@ -82,9 +82,22 @@ name:
 # and the first one has no other to copy from. Later it changes nothing.                              Flag: --first
 first: false
 
+# Instead of first, for identical daemons such as pods behind one DNS name. A new fleet becomes complete when this many new daemons
+# have met, this one included, and every bootstrap address has answered. A daemon that finds an existing fleet copies it. From 1 to
+# 1000. Default: none.                                                                       Flag: --bootstrap-expect N
+bootstrapExpect:
+
 # A stopping daemon refuses writes, and waits until a peer has stored what only it has. This is the longest wait. Give the daemon
 # some seconds more before it is killed: Docker allows 10s by default, Kubernetes 30s. 0s: do not wait. At most 1h.
 drainTimeout: 20s
+
+# Who is expected to be running (docs/fleets.md).
+members:
+  # true: every stop is a "hearsay leave", so the others do not wait for this daemon's return. For disks that go with their pod.
+  leaveOnStop: false
+  # How long a silent member is remembered. Until then it is missing, is dialled, and blocks reads with --max-staleness. After
+  # a longer partition the two sides meet again only through bootstrap addresses or mDNS. From 10s to 3650d.
+  forgetAfter: 14d
 
 log:
   # trace, debug, info, warn, error, fatal or silent.                                          Flag: --log-level LEVEL
@@ -107,8 +120,8 @@ repair:
   # The same for a change of which a later one has already arrived: then it was probably lost. Less repairs faster; more avoids
   # questions for changes that only arrive in another order. Choose less than pullDelay.
   gapDelay: 300ms
-  # A repair without progress for this long is given up; the changes that it has brought stay. Choose enough time for windowBytes
-  # over the slowest connection: 1MiB in 30s is 280 kbit/s.
+  # A repair without progress for this long is given up; the changes that it has brought stay. Each piece of a large value counts
+  # as progress, so a transfer may take any time.
   sessionTimeout: 30s
   # How much data of a pull is sent to a peer before it confirms. Needs up to sessionsMax times as much memory. At most this much
   # is sent in each round trip. So a distance of 200ms limits a pull to 5 MiB/s with 1MiB, and to 10 MiB/s with 2MiB, which is all
@@ -177,10 +190,17 @@ connections:
   # chosen at random; they pass changes on, and each change arrives about five times. Connections beyond 5/3 of this are closed.
   # More connections need more memory, and a change that is written here is sent once to each. From 6 to 1000.
   wanted: 24
-  # Largest number of connections to other daemons, in both directions. Each needs about 150 KiB of memory. From 2 to 10000.
+  # Largest number of connections to other daemons, in both directions. A hub needs one for each spoke; further ones are refused,
+  # and both sides say why. Each needs about 150 KiB of memory. From 2 to 10000.
   max: 100
   # If a peer does not answer, the daemon tries again after 1s, 2s, 4s and so on, up to this time, for as long as it runs.
+  # Bootstrap names are resolved again at least this often.
   dialBackoffMax: 1m
+  # A silent connection is pinged after this time, and closed if nothing arrives for as long again. Of the two ends of a
+  # connection, the longer time counts. From 1s to 1h.
+  pingAfter: 15s
+  # true: this daemon pays for its bytes. Its peers then compare with it no more often than its own repair.interval says.
+  metered: false
 
 # The copy of the map on the disk. The daemon also has the whole map in memory, and answers from there.
 store:

@@ -20,7 +20,7 @@ repair:
   pullDelay: 500ms
   # Changes that take different ways arrive only some milliseconds apart.
   gapDelay: 100ms
-  # 1MiB in 15s is 560 kbit/s. Every LAN is faster, so a shorter timeout is safe, and a stopped peer is noticed sooner.
+  # A LAN never stands still for this long, so a shorter timeout is safe, and a stopped peer is noticed sooner.
   sessionTimeout: 15s
   # A quarter of 1 Gbit/s: while a new daemon copies the map, the network stays usable for others.
   bytesPerSecond: 32MiB

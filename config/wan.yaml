@@ -19,7 +19,7 @@ repair:
   pullDelay: 3s
   # When a packet is lost, later changes arrive a round trip earlier than the lost one.
   gapDelay: 1s
-  # Enough time for windowBytes over the slowest line: 4MiB in 3m is 190 kbit/s.
+  # A distant line may stand still for a minute or two, and a new session would send the current value again.
   sessionTimeout: 3m
   # More than the 2MiB that a connection carries per round trip, so that the sender need not wait for the disk of the receiver.
   windowBytes: 4MiB

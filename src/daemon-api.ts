@@ -11,7 +11,7 @@ import type { KindMutation, KindWritten } from './kinds-api.ts'
 import type { Membership } from './membership-api.ts'
 import type { PeerId } from './net/transport.ts'
 import type { LastHour, PeerStatus, RepairReceipt, Status, StoreCheck } from './status-api.ts'
-import type { Converged, ConvergedFleet, Freshness, WaitOptions } from './waits-api.ts'
+import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from './waits-api.ts'
 
 export type { Completeness } from './core/self/completeness.ts'
 export type * from './kinds-api.ts'
@@ -248,4 +248,9 @@ export interface Daemon {
   metrics(): Promise<string>
   /** Refuses new writes, waits until a peer has stored the last ones (`drainTimeout`), disconnects, and closes the store. */
   stop(): Promise<void>
+  /**
+   * Drains like `stop`, and tells the fleet not to expect this daemon any more. Resolves with the result of the drain. The
+   * daemon then stops; `stop` waits for that.
+   */
+  leave(): Promise<Drained>
 }

@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto'
 import path from 'node:path'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import pino from 'pino'
+import { FORGET_AFTER_MS } from './config/config.ts'
 import type { DaemonConfig } from './config/config.ts'
 import { readKeyFile } from './config/key-file.ts'
 import { toBinary, toHex } from './core/dots/bytes.ts'
@@ -15,6 +16,7 @@ import { AllowList } from './daemon/allow-list.ts'
 import { loadEngine } from './daemon/load-engine.ts'
 import { clusterOf, peerHash, serviceName } from './daemon/cluster.ts'
 import type { Cluster } from './daemon/cluster.ts'
+import { isFounding } from './daemon/formation.ts'
 import { Members } from './daemon/members.ts'
 import { FleetMembership } from './daemon/membership.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
@@ -61,19 +63,33 @@ export async function createDaemon(
       'discovery.mdns: without a network key, only programs on the same machine can reach a daemon, so finding others on the network is useless; set networkKey, or turn discovery.mdns off'
     throw new HearsayError('BAD_CONFIG', message)
   }
+  const expectsFleet = config.bootstrapExpect !== undefined
+  if (expectsFleet && config.first) {
+    const message =
+      'first and bootstrapExpect exclude each other: with first, this daemon founds the fleet alone; with bootstrapExpect, it waits for the others'
+    throw new HearsayError('BAD_CONFIG', message)
+  }
   const data = await openDataDirectory(config.data)
   try {
     const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
     if (config.adopt) await adoptStore(data, cluster, options.log)
     const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
-    const hasPeers = config.bootstrap.length > 0 || book.size > 0 || config.discovery.mdns
+    const hasPeers =
+      config.bootstrap.length > 0 || book.size > 0 || config.discovery.mdns || expectsFleet
     await book.close()
     const peerId = peerIdFromPrivateKey(data.identity).toString()
     // If there are two copies of a process, the core and the transport must tell the same one to stop.
     const nonce = startNonce()
-    const engineOptions = { ...engineOptionsOf(config, cluster, peerId, hasPeers), nonce }
+    const self = { peer: peerId, name: config.name, release: VERSION }
+    const forgetAfterMs = config.members?.forgetAfter ?? FORGET_AFTER_MS
+    const listOptions = { self, hash: cluster.hash, forgetAfterMs }
+    const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
+    const engineOptions = {
+      ...engineOptionsOf(config, cluster, peerId, hasPeers),
+      nonce,
+      members: members.list,
+    }
     const loaded = await loadEngine(data, engineOptions, options.log)
-    const members = await Members.open(path.join(data.path, MEMBERS_FILE), options.log)
     const transport = createLibp2pTransport({
       privateKey: data.identity,
       nonce,
@@ -84,7 +100,8 @@ export async function createDaemon(
       topic: `/hearsay/1/${toHex(toBinary(cluster.map))}`,
       admission: key?.secrets ?? [],
       allows: (peer) => allow.allows(peer),
-      about: (peer) => members.about(peer),
+      members,
+      needsAllBootstrap: () => expectsFleet && isFounding([...members.list.entries()]),
       log: options.log,
       addressBookFile: path.join(data.path, ADDRESS_BOOK_FILE),
       tuning: networkTuning(config),
@@ -128,6 +145,9 @@ function engineOptionsOf(
     hasPeers,
     first: config.first,
     searches: true,
+    expectsFleet: config.bootstrapExpect !== undefined,
+    peersMax: config.connections.max,
+    metered: config.connections.metered === true,
     keyless: cluster.local,
   }
 }

@@ -12,10 +12,10 @@ export interface KnownPeer {
 }
 
 /**
- * `linked`: connected to this daemon. `known`: not connected to this daemon, and nothing says that it is missing, as in a
- * large fleet, where not all are connected with each other. `away`: it was there, and no daemon is connected to it now.
+ * `linked`: connected to this daemon. `known`: reached through other daemons, as behind a hub or in a
+ * large fleet. `away`: it was there, and no path leads to it now.
  * `refused`: it is there, but it refuses this daemon, or this daemon refuses it. `unreached`: no daemon has ever answered
- * at this configured address. `replaced`: it is away, and a later daemon has its name.
+ * at this configured address. `replaced`: it is away, and a later daemon has its name. A daemon that has left is not listed.
  */
 export type MemberState =
   'self' | 'linked' | 'known' | 'away' | 'refused' | 'unreached' | 'replaced'
@@ -55,6 +55,17 @@ export interface MemberSummary {
   tooOld?: Member[]
 }
 
+/** What a new fleet waits for before it is complete (`bootstrapExpect`). */
+export interface Formation {
+  expected: number
+  /** New daemons that have met, this one included. */
+  met: number
+  /** Bootstrap addresses where no member has answered, with the reason for people. */
+  unanswered: { address: string; reason: string }[]
+  /** Names of members that have had the whole map. This daemon copies from one of them, and founds no fleet. */
+  existing: string[]
+}
+
 export interface AllowView {
   /** False: there is no list, and every peer with a secret may connect. */
   inForce: boolean
@@ -79,6 +90,8 @@ export interface NetworkKeyView {
   labels: string[]
   /** What connected peers accept, by their latest reports; `labels` is absent without a report. */
   peers: { peer: PeerId; labels?: string[] }[]
+  /** The same for daemons that are reached through others; absent if there are none. Up to 0.2.0 they report no `labels`. */
+  others?: { peer: PeerId; labels?: string[] }[]
 }
 
 /** Peers that were disconnected by a change. */
@@ -90,8 +103,8 @@ export interface Membership {
   known(): KnownPeer[]
   /** Every known daemon, missing ones first. */
   members(): Member[]
-  /** Disconnects the peer, and forgets it and its addresses. Throws UNKNOWN_PEER. */
-  forget(peer: PeerId): void
+  /** Disconnects the peer, and forgets it and its addresses. `fleet`: every member does. Throws UNKNOWN_PEER. */
+  forget(peer: PeerId, options?: { fleet?: boolean }): void
   allowList(): AllowView
   /** On disk when it resolves. Throws BAD_ARGUMENT, ALLOW_LIST_NOT_IN_FORCE. */
   changeAllowList(change: AllowChange): Promise<AllowView & HungUp>

@@ -4,7 +4,7 @@ import type { ClockState } from './core/self/clock.ts'
 import type { Completeness } from './core/self/completeness.ts'
 import type { RolledBack } from './core/self/rollback.ts'
 import type { CoreStatus } from './core/status.ts'
-import type { MemberSummary } from './membership-api.ts'
+import type { Formation, MemberSummary } from './membership-api.ts'
 import type { Neighbour, PeerId, TransportCounters } from './net/transport.ts'
 
 /** The result of one repair. */
@@ -150,6 +150,8 @@ export interface Status {
   peers: PeerStatus[]
   /** Who is in the fleet, and who is missing. Absent for daemons of version 0.1.0. */
   members?: MemberSummary
+  /** Only with `bootstrapExpect`, while the daemon is syncing. */
+  formation?: Formation
   counters: Record<string, number>
   transport: TransportCounters
 }

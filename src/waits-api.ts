@@ -8,6 +8,8 @@ import type {
 } from './core/answers.ts'
 import type { PeerId } from './net/transport.ts'
 
+export type { DrainResult as Drained } from './core/answers.ts'
+
 export interface WaitOptions {
   /** How long to wait for other daemons, milliseconds. */
   timeoutMs: number

@@ -24,6 +24,7 @@ import { hsetCommand } from './commands/hset.ts'
 import { idCommand } from './commands/id.ts'
 import { importCommand } from './commands/import.ts'
 import { incrCommand } from './commands/incr.ts'
+import { leaveCommand } from './commands/leave.ts'
 import { listCommand } from './commands/list.ts'
 import { membersCommand } from './commands/members.ts'
 import { metricsCommand } from './commands/metrics.ts'
@@ -84,6 +85,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     convergedCommand,
     peersCommand,
     connectCommand,
+    leaveCommand,
     forgetCommand,
     allowCommand,
     idCommand,

@@ -55,8 +55,16 @@ export interface DaemonConfig extends CoreSettings {
   name: string
   /** Whether this daemon is the first of a new fleet: it may then call itself complete although it has bootstrap peers. */
   first: boolean
+  /** A new fleet becomes complete when this many new daemons have met, and every bootstrap address has answered. */
+  bootstrapExpect?: number
   /** How long a stopping daemon waits until a peer has stored its last writes. If absent, 20 seconds. */
   drainTimeout?: number
+  members?: {
+    /** Whether every stop is a `leave`. */
+    leaveOnStop?: boolean
+    /** How long a silent member is remembered. If absent, 14 days. */
+    forgetAfter?: number
+  }
   log: {
     level: LogLevel
     /** `auto`: readable on a terminal, JSON lines otherwise. */
@@ -80,6 +88,10 @@ export interface DaemonConfig extends CoreSettings {
     wanted: number
     max: number
     dialBackoffMax: number
+    /** A silent connection is pinged after this time, and closed after twice this time. If absent, 15 seconds. */
+    pingAfter?: number
+    /** Whether peers are asked to compare no more often than this daemon does. */
+    metered?: boolean
   }
   store: {
     /** Time between two checks of the whole store in the background; 0 for none. */
@@ -95,6 +107,8 @@ const HOUR_MS = 60 * MINUTE_MS
 
 // Defaults of the settings that a program may leave out.
 export const DRAIN_TIMEOUT_MS = 20 * SECOND_MS
+export const FORGET_AFTER_MS = 14 * 24 * HOUR_MS
+export const PING_AFTER_MS = 15 * SECOND_MS
 
 /** What decides the default paths: the user and the environment. */
 export interface Surroundings {
@@ -162,6 +176,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     name: at.hostname,
     first: false,
     drainTimeout: DRAIN_TIMEOUT_MS,
+    members: { leaveOnStop: false, forgetAfter: FORGET_AFTER_MS },
     log: { level: 'info', pretty: 'auto' },
     repair: {
       interval: 5 * SECOND_MS,
@@ -185,7 +200,13 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
       watchersMax: 256,
     },
     expiry: { skew: MINUTE_MS, grace: 10 * MINUTE_MS, purgeInterval: 30 * SECOND_MS },
-    connections: { wanted: 24, max: 100, dialBackoffMax: MINUTE_MS },
+    connections: {
+      wanted: 24,
+      max: 100,
+      dialBackoffMax: MINUTE_MS,
+      pingAfter: PING_AFTER_MS,
+      metered: false,
+    },
     store: { scrubInterval: 24 * HOUR_MS },
   }
 }

@@ -9,7 +9,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import * as z from 'zod'
 
-import { meantAddress, readAddress } from '../net/address-text.ts'
+import { meantAddress, readAddress, ZONE } from '../net/address-text.ts'
 import { isPeerId } from '../net/addresses.ts'
 import { LOG_LEVELS } from './config.ts'
 import { pathFault } from './environment.ts'
@@ -168,6 +168,7 @@ const addresses = (example: string) =>
   list(
     'addresses',
     knob(`an address such as ${example}`, toMultiaddr, (found) => {
+      if (ZONE.test(found)) return 'zones are not supported: use an address that is not link-local'
       const meant = meantAddress(found)
       return meant === undefined ? undefined : `did you mean ${meant}?`
     }),
@@ -251,7 +252,12 @@ export function settingsSchema(base: PathBase) {
       new RegExp(`^[\\p{L}\\p{N}._-]{1,${NAME_CHARACTERS_MAX}}$`, 'u'),
     ),
     first: flag(),
+    bootstrapExpect: count(1, 1_000),
     drainTimeout: duration('20s', 0, HOUR),
+    members: section({
+      leaveOnStop: flag(),
+      forgetAfter: duration('14d', 10 * SECOND, 3650 * DAY),
+    }),
     log: section({
       level: knob(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
         LOG_LEVELS.find((level) => level === String(found).toLowerCase()),
@@ -293,6 +299,8 @@ export function settingsSchema(base: PathBase) {
       wanted: count(6, 1_000),
       max: count(2, 10_000),
       dialBackoffMax: duration('1m', SECOND, HOUR),
+      pingAfter: duration('15s', SECOND, HOUR),
+      metered: flag(),
     }),
     store: section({
       scrubInterval: duration('24h', 0, 30 * DAY),

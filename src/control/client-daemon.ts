@@ -2,6 +2,7 @@
 import type {
   Converged,
   ConvergedFleet,
+  Drained,
   HeldRemovals,
   Identity,
   LastHour,
@@ -28,6 +29,9 @@ import type { JsonObject } from './json.ts'
 import { CLIENT_NETWORK_TIMEOUT_MS } from './limits.ts'
 import { queryOf } from './percent.ts'
 import { snapshotOfJson } from './snapshot-json.ts'
+
+/** The longest `drainTimeout`. */
+const DRAIN_MS_MAX = 3_600_000
 
 export class DaemonClient {
   readonly #requests: Requests
@@ -83,9 +87,17 @@ export class DaemonClient {
     return (await this.#requests.json({ method: 'GET', path: '/v1/members' })).members as Member[]
   }
 
-  /** Disconnects a peer and removes it from the address book. Throws UNKNOWN_PEER. */
-  async forget(peer: PeerId): Promise<void> {
-    await this.#requests.json({ method: 'DELETE', path: `/v1/peers/${encodeURIComponent(peer)}` })
+  /** Disconnects a peer and removes it from the address book. `fleet`: every member does. Throws UNKNOWN_PEER. */
+  async forget(peer: PeerId, { fleet = false }: { fleet?: boolean } = {}): Promise<void> {
+    const path = `/v1/peers/${encodeURIComponent(peer)}${fleet ? '?fleet=true' : ''}`
+    await this.#requests.json({ method: 'DELETE', path })
+  }
+
+  /** The daemon drains, tells the fleet that it leaves, answers, and stops. */
+  async leave(): Promise<Drained> {
+    const timeoutMs = this.#requests.timeoutMs + DRAIN_MS_MAX
+    const answer = await this.#requests.json({ method: 'POST', path: '/v1/leave', timeoutMs })
+    return answer as unknown as Drained
   }
 
   async allowList(): Promise<AllowView> {

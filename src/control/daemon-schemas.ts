@@ -8,6 +8,7 @@ import type {
   ConvergedSide,
   DigestView,
   Doubts,
+  Drained,
   EventLoop,
   FleetLaggard,
   HeldRemovals,
@@ -230,6 +231,14 @@ const Status = object<Status>({
       tooOld: optional(listOf(ref('Member'))),
     }),
   ),
+  formation: optional(
+    object<NonNullable<Status['formation']>>({
+      expected: count,
+      met: count,
+      unanswered: listOf(object({ address: text, reason: text })),
+      existing: texts,
+    }),
+  ),
   counters: numbers,
   transport: numbers,
 })
@@ -284,10 +293,10 @@ const allowed = {
   ),
   removed: texts,
 }
-const keyView = {
-  labels,
-  peers: listOf(object<NetworkKeyView['peers'][number]>({ peer: text, labels: optional(labels) })),
-}
+const acceptedBy = listOf(
+  object<NetworkKeyView['peers'][number]>({ peer: text, labels: optional(labels) }),
+)
+const keyView = { labels, peers: acceptedBy, others: optional(acceptedBy) }
 
 const Side = object<ConvergedSide>({
   standing: text,
@@ -359,6 +368,16 @@ export const DAEMON_SCHEMAS = {
     ),
   }),
   Forgotten: object({ peer: text }),
+  Drained: object<Drained>({
+    outcome: choice<Drained['outcome']>({
+      stored: true,
+      exchanged: true,
+      'no-peer': true,
+      timeout: true,
+    }),
+    peers: texts,
+    unconfirmed: count,
+  }),
   Converged,
   ConvergedFleet,
   HeldRemovals,

@@ -22,7 +22,8 @@ import type { Replica } from './map/replica.ts'
 import { connectParts } from './parts.ts'
 import type { EngineParts } from './parts.ts'
 import type { PeerLinks } from './peer-links.ts'
-import type { EngineOptions, Now } from './settings.ts'
+import type { Now } from './now.ts'
+import type { EngineOptions } from './settings.ts'
 import { applyRemovals } from './trust/removal-decision.ts'
 import { EngineView } from './view.ts'
 
@@ -110,7 +111,7 @@ export class Engine extends EngineView {
       case 'linkUp':
         return links.up(event.peer, event.dialled === true)
       case 'linkDown':
-        return links.down(event.peer)
+        return links.down(event.peer, event.silentMs)
       case 'linkProgress':
         return links.progress(event.peer)
       case 'linkSuspect':
@@ -135,6 +136,8 @@ export class Engine extends EngineView {
       case 'fresh':
         return questions.freshness.ask(event.id, event.staleMs, event.withinMs)
       case 'drain':
+        // First, so that a peer that confirms the drain has also heard whether this daemon leaves.
+        links.members?.hurry()
         return questions.drain.begin(event.id, event.withinMs)
       case 'removals':
         return this.#decide(event.decision)
@@ -158,6 +161,7 @@ export class Engine extends EngineView {
       changed: (keys) => this.#changed(keys),
     })
     if (completeness.mayClaim && links.hasAllOfPeers()) completeness.claim(now.wall, now.mono)
+    links.members?.advance()
     own.keep()
     while (this.#host.commits.mayBegin) this.#beginCommit(now)
   }

@@ -34,7 +34,8 @@ export type CoreEvent =
   | { type: 'commitFailed'; message: string }
   /** `dialled`: by this side. */
   | { type: 'linkUp'; peer: string; dialled?: boolean }
-  | { type: 'linkDown'; peer: string }
+  /** `silentMs`: it has ended because nothing came for this long. */
+  | { type: 'linkDown'; peer: string; silentMs?: number }
   /** A part of a large message from or to the peer has arrived. */
   | { type: 'linkProgress'; peer: string }
   /** What is sent to the peer may not arrive, or arrives again. */
@@ -58,7 +59,7 @@ export type CoreEvent =
   | { type: 'drain'; id: number; withinMs: number }
   /** An operator's decision about removals that are held back (R13). */
   | { type: 'removals'; decision: 'approve' | 'refuse' }
-  /** Each address that was known at the start was dialled once, with any result. */
+  /** Each address that was known at the start was dialled once, with any result; or the expected fleet has met. */
   | { type: 'searched' }
   /** An operator will connect this daemon to another one now. */
   | { type: 'joining' }

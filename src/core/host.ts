@@ -1,7 +1,7 @@
 /** What the engine gives to each of its parts: the time, a way out for effects, counters, and a place in the next commit. */
 import { Commits } from './commits.ts'
 import type { CoreEffect } from './events.ts'
-import type { Now } from './settings.ts'
+import type { Now } from './now.ts'
 import type { Work } from './work.ts'
 
 export class EngineHost {

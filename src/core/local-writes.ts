@@ -19,7 +19,8 @@ import type { Dot } from './map/item.ts'
 import type { Replica } from './map/replica.ts'
 import { applyWrite, refuseBySize } from './map/writes.ts'
 import type { LocalMutation, LocalResult, Writer } from './map/writes.ts'
-import type { EngineOptions, Now } from './settings.ts'
+import type { Now } from './now.ts'
+import type { EngineOptions } from './settings.ts'
 import type { Work } from './work.ts'
 
 /**

@@ -1,12 +1,13 @@
 /**
  * The links to peers: brings each event and message to the part that handles it. Those are the greeting, the sessions with
- * their schedule (`peers/`), the answers to peers that repair (`repair/answerer.ts`), and the questions.
+ * their schedule (`peers/`), the answers to peers that repair (`repair/answerer.ts`), the questions, and the member list.
  *
  * Rules: docs/protocol.md#the-rules
  */
 import type { Delta } from './map/delta.ts'
 import type { RecentDots } from './gossip/recent-dots.ts'
 import { isFollowed } from './map/item.ts'
+import { MemberGossip } from './members/member-gossip.ts'
 import { Greeting, REFUSED_RETRY_MS } from './peers/greeting.ts'
 import { NeighbourWatch } from './peers/neighbours.ts'
 import { Peer } from './peers/peer.ts'
@@ -19,7 +20,7 @@ import { Budget } from './repair/budget.ts'
 import { PullScheduler } from './repair/pull-scheduler.ts'
 import { CatchUp } from './peers/catch-up.ts'
 import type { MapIdentity } from './self/map-identity.ts'
-import type { Now } from './settings.ts'
+import type { Now } from './now.ts'
 import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
 import type { LinkBodies, LinkType } from './wire/link.ts'
 
@@ -38,6 +39,10 @@ export class PeerLinks {
   readonly questions: Questions
   readonly pulls: PullScheduler
   readonly sessions: Sessions
+  /** Absent if the shell keeps no member list. */
+  readonly members: MemberGossip | undefined
+  /** The shortest time that any peer wants between two comparisons. */
+  idleMs = 0
   readonly #host: PeerLinksHost
   readonly #schedule: Schedule
   readonly #neighbours = new NeighbourWatch(this.peers)
@@ -75,10 +80,16 @@ export class PeerLinks {
     this.greeting = new Greeting(options, host.identity, {
       emit: (effect) => host.emit(effect),
       count: (name, by) => host.count(name, by),
+      greeted: () => this.#greeted().length,
       send,
       disconnect: (peer, reason) => this.#disconnect(peer, reason),
       violation: (peer, what) => this.#violation(peer, what),
     })
+    const isNew = (): boolean => !host.complete()
+    const { peers } = this
+    this.members =
+      options.members &&
+      new MemberGossip(options.members, { peers, hash: options.hash, now, isNew, send })
     const answerers = (): Answerer[] => [...this.peers.values()].map(({ answerer }) => answerer)
     this.pulls = new PullScheduler(new Budget(repair, now().mono), repair.sessionsMax, answerers)
   }
@@ -103,15 +114,17 @@ export class PeerLinks {
     for (const peer of this.peers.values()) this.greeting.tellIdentity(peer)
   }
 
-  down(id: string): void {
+  /** `silentMs`: for how long nothing had come. */
+  down(id: string, silentMs = 0): void {
     const peer = this.peers.get(id)
     if (peer === undefined) return
     this.peers.delete(id)
     this.greeting.ended(peer, false)
     this.#catchUp.left(peer, this.#host.replica.context)
     peer.session?.fail('the link was lost', this.#host.now())
+    this.members?.linkLost(peer, silentMs)
     this.questions.linkLost(peer)
-    this.#neighbours.changed(this.#host.now().mono)
+    this.#peersChanged()
     this.#host.clock.peerGone(id)
   }
 
@@ -140,6 +153,11 @@ export class PeerLinks {
     if (message.type === 'neighbours') {
       if (this.#neighbours.reported(peer, message.body.nonces)) return
       return this.#violation(peer, 'malformed neighbours')
+    }
+    if (message.type === 'memberUpdates') return this.members?.onUpdates(peer, message.body)
+    if (message.type === 'memberDigest') {
+      if (this.members?.onDigest(peer, message.body) !== false) return
+      return this.#violation(peer, 'a malformed digest of members')
     }
     const question = this.questions.message(peer, message)
     if (question === 'malformed') return this.#violation(peer, `a malformed ${message.type}`)
@@ -206,7 +224,11 @@ export class PeerLinks {
   }
 
   deadline(): number {
-    const others = Math.min(this.questions.deadline(), this.pulls.dueAt())
+    const others = Math.min(
+      this.questions.deadline(),
+      this.pulls.dueAt(),
+      this.members?.deadline() ?? Infinity,
+    )
     let deadline = Math.min(this.#schedule.deadline(), this.#neighbours.tellAt, others)
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
@@ -251,18 +273,27 @@ export class PeerLinks {
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
     if (!this.greeting.onHello(peer, hello)) return
     this.#host.completeness.peerSeen()
+    this.members?.linked(peer)
     this.questions.linked(peer)
+    this.#peersChanged()
     const now = this.#host.now()
-    this.#neighbours.changed(now.mono)
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0
     if (isDue && peer.session === undefined) this.sessions.compare(peer)
   }
 
+  #greeted(): Peer[] {
+    return [...this.peers.values()].filter(({ hello }) => hello !== undefined)
+  }
+
+  #peersChanged(): void {
+    this.#neighbours.changed(this.#host.now().mono)
+    const wanted = this.#greeted().map(({ idleMs }) => idleMs)
+    this.idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
+  }
+
   #tellNeighbours(): void {
     const message = this.#neighbours.take()
-    for (const peer of this.peers.values()) {
-      if (peer.hello !== undefined) this.#send(peer, 'neighbours', message)
-    }
+    for (const peer of this.#greeted()) this.#send(peer, 'neighbours', message)
   }
 
   #violation(peer: Peer, what: string): void {

@@ -1,4 +1,5 @@
 import type { Hash } from './map/item.ts'
+import type { MemberList } from './members/member-list.ts'
 import type { RepairSizes } from './repair/sizes.ts'
 
 /** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
@@ -45,14 +46,6 @@ export interface CoreSettings {
   }
 }
 
-/** The time, given with every event. The core reads no clock. */
-export interface Now {
-  /** Wall clock, milliseconds since 1970: for people, timestamps and expiry. It may jump. */
-  wall: number
-  /** Monotonic clock, milliseconds from any origin: for timers and durations. It never jumps. */
-  mono: number
-}
-
 /** The only randomness of the core; seeded in tests. */
 export interface Random {
   bytes(count: number): Uint8Array
@@ -84,4 +77,12 @@ export interface EngineOptions {
   searches?: boolean
   /** Whether there is no network key. Then an identity must tell this map from others (`map-identity.ts`). */
   keyless?: boolean
+  /** The member list to exchange with peers. After changing it, the shell gives the engine a `tick`. */
+  members?: MemberList
+  /** Whether it founds a new fleet together with others. The event `searched` then says that they have met. */
+  expectsFleet?: boolean
+  /** Peers that connect beyond this number are refused. */
+  peersMax?: number
+  /** Whether peers are asked to compare no more often than `repair.interval` of this daemon. */
+  metered?: boolean
 }

@@ -9,7 +9,7 @@ import type { EngineParts } from './parts.ts'
 import { makeDigest } from './repair/digest.ts'
 import type { ClockState } from './self/clock.ts'
 import type { Completeness } from './self/completeness.ts'
-import type { Now } from './settings.ts'
+import type { Now } from './now.ts'
 import { stateOfPeer } from './status.ts'
 import type { CoreStatus, PeerState } from './status.ts'
 import type { HeldBackKey } from './trust/removal-guard.ts'
@@ -21,12 +21,12 @@ const CONFIRMED_INTERVALS = 3
 export class EngineView {
   readonly #parts: EngineParts
   readonly #host: EngineHost
-  readonly #confirmedMs: number
+  readonly #repairIntervalMs: number
 
   constructor(parts: EngineParts, host: EngineHost, repairIntervalMs: number) {
     this.#parts = parts
     this.#host = host
-    this.#confirmedMs = CONFIRMED_INTERVALS * repairIntervalMs
+    this.#repairIntervalMs = repairIntervalMs
   }
 
   status(now: Now): CoreStatus {
@@ -72,8 +72,10 @@ export class EngineView {
 
   /** As of `now`, not of the latest event: a replica that is cut off may have none for long. */
   completeness(now: Now): Completeness {
-    const { clock, completeness } = this.#parts
-    return completeness.state(now.mono, clock.hasSlept(now) ? -Infinity : this.#confirmedMs)
+    const { clock, completeness, links } = this.#parts
+    // A hub of metered spokes hears from them only as often as they allow.
+    const confirmedMs = CONFIRMED_INTERVALS * Math.max(this.#repairIntervalMs, links.idleMs)
+    return completeness.state(now.mono, clock.hasSlept(now) ? -Infinity : confirmedMs)
   }
 
   clock(now: Now): ClockState {

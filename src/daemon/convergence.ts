@@ -7,12 +7,12 @@ import type { KnownPeer } from '../membership-api.ts'
 const UNLINKED_NAMED_MAX = 100
 
 /**
- * @param known the address book
+ * @param known the other members
  * @param expected whether peers are configured
  */
 export function convergedView(
   result: Convergence,
-  known: readonly KnownPeer[],
+  known: readonly Pick<KnownPeer, 'peer' | 'linked'>[],
   expected: boolean,
 ): Converged {
   const unlinked = known.filter(({ linked }) => !linked).map(({ peer }) => peer)
@@ -30,10 +30,10 @@ export function convergedView(
   }
 }
 
-/** @param known the address book */
+/** @param known the other members */
 export function convergedFleetView(
   result: FleetConvergence,
-  known: readonly KnownPeer[],
+  known: readonly Pick<KnownPeer, 'peer' | 'linked'>[],
   expected: boolean,
 ): ConvergedFleet {
   const { converged, asOf, durationMs, count, members, laggards } = result

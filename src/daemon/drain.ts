@@ -41,7 +41,10 @@ function report({ outcome, peers, unconfirmed }: DrainResult, log: Log): void {
   }
   const why =
     outcome === 'no-peer' ? 'no peer is connected' : 'no peer confirmed within drainTimeout'
-  const what = unconfirmed === 0 ? 'the latest changes' : `up to ${unconfirmed} changes`
+  const what =
+    unconfirmed === 0
+      ? 'the latest changes'
+      : `up to ${unconfirmed} change${unconfirmed === 1 ? '' : 's'}`
   log.warn(
     { code: 'NOT_DRAINED', unconfirmed, peers },
     `not handed over: ${what} may be only on this disk, because ${why}. Start the daemon with this data directory again to pass them on`,

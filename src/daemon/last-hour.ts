@@ -2,7 +2,7 @@
  * How the last hour was, for people who look only afterwards: a sample every ten seconds, and since when the fleet has been
  * settled or not. It is kept in memory, and begins with the daemon.
  */
-import type { Now } from '../core/settings.ts'
+import type { Now } from '../core/now.ts'
 import type { HourSample, LastHour, Member, Status } from '../daemon-api.ts'
 import { isMissing } from './member-states.ts'
 

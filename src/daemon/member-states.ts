@@ -1,45 +1,37 @@
 /**
- * The members of the fleet, and which of them are missing, as far as one daemon can know. A pure function of what it
- * remembers, sees and was told.
+ * How each member is shown: a pure function of the member list and of what this daemon sees itself.
  *
- * In a fleet of more than 25 daemons, not all are linked with each other. So it means nothing by itself that a daemon is
- * not linked here. It is *missing* only if no linked daemon says that it is linked with it, and if there is a sign: its
- * link was lost, here or at a linked daemon, or it was dialled and did not answer.
+ * A member is *missing* if the list has no path to it. But daemons up to 0.2.0 keep no list, and report only their own
+ * neighbours. While one of them runs, another may be out of sight behind it. That one is missing only if there is a sign:
+ * a neighbour has lost it, or it was dialled and did not answer.
  */
+import type { MemberEntry } from '../core/members/member-list.ts'
+import type { Now } from '../core/now.ts'
 import type { Member, MemberSummary } from '../membership-api.ts'
 import type { BookEntry } from '../net/address-book.ts'
 import { endpointOf, hostOf, isLoopback } from '../net/addresses.ts'
 import type { Failure } from '../net/contacts.ts'
 import type { About } from '../net/fleet-transport.ts'
 import type { Neighbour, PeerId } from '../net/transport.ts'
-import type { Remembered } from './member-file.ts'
+import type { Notes } from './member-file.ts'
 
 /** A linked daemon that has said hello. */
 export interface LinkedMember extends Neighbour, About {
-  /** For how long it has not answered. A machine that lost its network stays linked for half a minute. */
-  silentMs?: number
   /** How many changes it had seen at the last comparison, and how many of the changes here it lacked. */
   dots?: number
   lacks?: number
 }
 
-/** Signs of life in this run; monotonic times. */
-export interface Signs {
-  /** When it was last linked here. */
-  linked: number
-  /** When a linked daemon last reported that it is linked with it. */
-  told: number
-}
-
 export interface Knowledge {
-  self: { peer: PeerId; addresses: string[] } & Required<About>
+  self: PeerId
+  addresses: string[]
+  now: Now
   /** Changes seen here. */
   dots: number
-  remembered: ReadonlyMap<PeerId, Remembered>
-  signs: ReadonlyMap<PeerId, Signs>
+  /** The member list, with this daemon. */
+  entries: readonly MemberEntry[]
+  notes: ReadonlyMap<PeerId, Notes>
   linked: ReadonlyMap<PeerId, LinkedMember>
-  /** Daemons that are linked with those that are linked here. */
-  told: ReadonlyMap<PeerId, About>
   /** Daemons that are lost according to those that are linked here. */
   lost: ReadonlySet<PeerId>
   failures: readonly Failure[]
@@ -47,24 +39,51 @@ export interface Knowledge {
   allows(peer: PeerId): boolean
 }
 
+/** When a link ends, the list needs a moment to find another path. */
+const REROUTE_MS = 2_000
+
 /** Missing ones first, then by name. */
 export function membersOf(knowledge: Knowledge): Member[] {
-  const { self, remembered, linked, told, book } = knowledge
+  const { self, linked, book, addresses } = knowledge
+  const entries = new Map(knowledge.entries.map((entry) => [entry.record.peer, entry]))
   const failures = failuresByPeer(knowledge)
-  const ids = new Set([...linked.keys(), ...told.keys(), ...remembered.keys(), ...book.keys()])
-  ids.delete(self.peer)
-  const others = [...ids]
-    .filter((peer) => knowledge.allows(peer))
-    .map((peer) => memberOf(peer, knowledge, failures.get(peer)))
-  const { peer, name, release, addresses } = self
+  const hasBlindSpot = knowledge.entries.some(
+    ({ record, isReachable }) => isReachable && record.isProxy,
+  )
+  const ids = new Set([...linked.keys(), ...entries.keys(), ...book.keys()])
+  const shown = [...ids].filter((peer) => {
+    const entry = entries.get(peer)
+    const isThere = linked.has(peer) || entry === undefined || !isHidden(entry)
+    return peer !== self && isThere && knowledge.allows(peer)
+  })
   const members: Member[] = [
-    { peer, name, release, addresses, state: 'self', behind: 0 },
-    ...others,
-    ...neverMet(knowledge, ids),
+    { peer: self, ...aboutOf(entries.get(self)), addresses, state: 'self', behind: 0 },
+    ...shown.map((peer) =>
+      memberOf(peer, knowledge, {
+        entry: entries.get(peer),
+        failure: failures.get(peer),
+        hasBlindSpot,
+      }),
+    ),
+    ...neverMet(knowledge, new Set([...shown, ...goneOf(knowledge)])),
   ]
-  return withReplaced(members, remembered).sort(
+  return withReplaced(members, entries).sort(
     (a, b) => +isMissing(b) - +isMissing(a) || nameOf(a).localeCompare(nameOf(b)),
   )
+}
+
+/** It has left or was forgotten, and has not returned. */
+export function isHidden({ record, isReachable, isForgotten }: MemberEntry): boolean {
+  return !isReachable && (isForgotten || (record.isGone && record.replacedBy === undefined))
+}
+
+function goneOf({ entries }: Knowledge): PeerId[] {
+  return entries.flatMap(({ record }) => (record.isGone ? [record.peer] : []))
+}
+
+export function aboutOf(entry: MemberEntry | undefined): About {
+  const { name = '', release } = entry?.record ?? {}
+  return { ...(name === '' ? {} : { name }), ...(release === undefined ? {} : { release }) }
 }
 
 export function isMissing({ state }: Member): boolean {
@@ -92,52 +111,66 @@ function isOfFirstRelease({ name, release }: Member): boolean {
   return name !== undefined && release === undefined
 }
 
-export const NO_SIGNS: Signs = { linked: -Infinity, told: -Infinity }
-
 const nameOf = ({ name, peer, addresses }: Member): string => name ?? peer ?? addresses[0] ?? ''
 
-function memberOf(peer: PeerId, knowledge: Knowledge, failure: Failure | undefined): Member {
-  const { remembered, linked, told, book, dots, signs } = knowledge
+interface Signs {
+  /** Absent for a peer of which only the address is known. */
+  entry: MemberEntry | undefined
+  failure: Failure | undefined
+  hasBlindSpot: boolean
+}
+
+function memberOf(peer: PeerId, knowledge: Knowledge, signs: Signs): Member {
+  const { notes, linked, book, dots } = knowledge
+  const { entry } = signs
   const link = linked.get(peer)
-  const known = remembered.get(peer)
-  const entry = book.get(peer)
-  const name = link?.name ?? told.get(peer)?.name ?? known?.name
-  const release = link?.release ?? told.get(peer)?.release ?? known?.release
+  const { configuredAt, dots: theirDots } = notes.get(peer) ?? {}
   const member = {
     peer,
-    ...(name === undefined ? {} : { name }),
-    ...(release === undefined ? {} : { release }),
-    addresses: entry?.addresses ?? [],
-    ...(known?.configuredAt === undefined ? {} : { configuredAt: known.configuredAt }),
+    ...aboutOf(entry),
+    ...(link?.name === undefined ? {} : { name: link.name }),
+    ...(link?.release === undefined ? {} : { release: link.release }),
+    addresses: book.get(peer)?.addresses ?? [],
+    ...(configuredAt === undefined ? {} : { configuredAt }),
   }
   if (link !== undefined) {
     const addresses = member.addresses.length > 0 ? member.addresses : [link.address]
     const behind = link.lacks === undefined ? {} : { behind: link.lacks }
     return { ...member, addresses, state: 'linked', ...behind }
   }
-  const lastSeen = known?.lastSeen ?? entry?.lastSeen
-  const gone = {
+  // It gets the changes through others, so the last comparison says nothing.
+  if (entry?.isReachable === true)
+    return { ...member, state: 'known', lastSeen: knowledge.now.wall }
+  const lastSeen = entry?.lastSeen ?? book.get(peer)?.lastSeen
+  return {
     ...member,
     ...(lastSeen === undefined ? {} : { lastSeen }),
-    ...(known?.dots === undefined ? {} : { behind: Math.max(0, dots - known.dots) }),
+    ...(theirDots === undefined ? {} : { behind: Math.max(0, dots - theirDots) }),
+    ...absenceOf(signs, knowledge.lost.has(peer), knowledge.now.mono),
   }
-  if (told.has(peer)) return { ...gone, state: 'known' }
-  const { linked: linkedAt, told: toldAt } = signs.get(peer) ?? NO_SIGNS
-  const isOld = failure === undefined || failure.mono < Math.max(linkedAt, toldAt)
-  if (isOld || failure.kind === 'parted') {
-    // Its link was lost, and no daemon has reported it since.
-    const isLost = knowledge.lost.has(peer) || (isOld && linkedAt > toldAt)
-    return { ...gone, state: isLost ? 'away' : 'known' }
+}
+
+function absenceOf(
+  { entry, failure, hasBlindSpot }: Signs,
+  isLost: boolean,
+  mono: number,
+): Pick<Member, 'state' | 'reason' | 'cause' | 'replacedBy'> {
+  const replacedBy = entry?.record.replacedBy
+  if (replacedBy !== undefined) return { state: 'replaced', replacedBy }
+  const isRerouted = entry === undefined || mono - entry.unreachableAt >= REROUTE_MS
+  if (failure !== undefined && failure.kind !== 'parted' && failure.mono >= (entry?.seenAt ?? 0)) {
+    const why = { reason: failure.reason, cause: failure.kind }
+    if (failure.kind !== 'unreachable') return { ...why, state: 'refused' }
+    if (isRerouted) return { ...why, state: 'away' }
   }
-  const why = { reason: failure.reason, cause: failure.kind }
-  if (failure.kind !== 'unreachable') return { ...gone, ...why, state: 'refused' }
-  return { ...gone, ...why, state: 'away' }
+  const mayBeUnseen = entry === undefined || (entry.record.isProxy && hasBlindSpot)
+  return { state: isRerouted && (isLost || !mayBeUnseen) ? 'away' : 'known' }
 }
 
 /** The latest failure of each. A failure at a configured address belongs to the daemon that answered there before. */
-function failuresByPeer({ failures, remembered }: Knowledge): Map<PeerId, Failure> {
+function failuresByPeer({ failures, notes }: Knowledge): Map<PeerId, Failure> {
   const answered = new Map<string, PeerId>()
-  for (const { peer, configuredAt = [] } of remembered.values()) {
+  for (const [peer, { configuredAt = [] }] of notes) {
     for (const address of configuredAt) answered.set(address, peer)
   }
   const byPeer = new Map<PeerId, Failure>()
@@ -151,11 +184,11 @@ function failuresByPeer({ failures, remembered }: Knowledge): Map<PeerId, Failur
 
 /** Configured addresses where no daemon was met yet, or only one that was forgotten. */
 function neverMet(
-  { failures, remembered, book, linked }: Knowledge,
+  { failures, notes, book, linked }: Knowledge,
   members: ReadonlySet<PeerId>,
 ): Member[] {
   const met = new Set([
-    ...[...remembered.values()].flatMap(({ configuredAt = [] }) => configuredAt),
+    ...[...notes.values()].flatMap(({ configuredAt = [] }) => configuredAt),
     ...[...book.values()].flatMap(({ addresses }) => addresses),
   ])
   // A daemon that dialled this one did so from any port, and may not be reachable from here.
@@ -175,18 +208,26 @@ function neverMet(
     })
 }
 
-/** A missing daemon whose name a later one has: its disk or its data directory was replaced. */
+/**
+ * A missing daemon whose name a later one has: its disk or its pod was replaced. If several running daemons share a name,
+ * as those of one machine do by default, the successor must have its address, too.
+ */
 function withReplaced(
   members: readonly Member[],
-  remembered: ReadonlyMap<PeerId, Remembered>,
+  entries: ReadonlyMap<PeerId, MemberEntry>,
 ): Member[] {
-  const present = members.filter(({ state }) => state === 'linked' || state === 'known')
+  const present = members.filter(
+    ({ state, peer = '' }) => state === 'linked' || entries.get(peer)?.isReachable === true,
+  )
   return members.map((member) => {
     const { name, lastSeen, cause: _cause, reason: _reason, ...rest } = member
     if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
-    const successor = present.find(
-      (other) =>
-        other.name === name && (remembered.get(other.peer ?? '')?.firstSeen ?? 0) > lastSeen,
+    const namesakes = present.filter((other) => other.name === name)
+    const successor = namesakes.find(
+      ({ peer = '', addresses }) =>
+        (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
+        (namesakes.length === 1 ||
+          addresses.some((one) => member.addresses.includes(endpointOf(one)))),
     )
     if (successor?.peer === undefined) return member
     return { ...rest, name, lastSeen, state: 'replaced', replacedBy: successor.peer }

@@ -1,6 +1,7 @@
 /** Who belongs to the fleet: the key file, the allow list and the address book of a running daemon. */
 import { readKeyFile } from '../config/key-file.ts'
 import type { NetworkKey } from '../config/key-file.ts'
+import type { MemberEntry } from '../core/members/member-list.ts'
 import type { PeerState } from '../core/status.ts'
 import { HearsayError } from '../errors.ts'
 import type {
@@ -13,12 +14,12 @@ import type {
   MemberSummary,
   NetworkKeyView,
 } from '../membership-api.ts'
-import { endpointOf } from '../net/addresses.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Log } from '../net/log.ts'
 import type { Neighbour, PeerId } from '../net/transport.ts'
 import type { AllowList } from './allow-list.ts'
 import type { CoreDriver } from './core-driver.ts'
+import { isHidden } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import type { Members } from './members.ts'
 
@@ -33,6 +34,7 @@ export interface MembershipParts {
 
 export class FleetMembership implements Membership {
   readonly #parts: MembershipParts
+  #changed: () => void = () => undefined
 
   constructor(parts: MembershipParts) {
     this.#parts = parts
@@ -47,15 +49,12 @@ export class FleetMembership implements Membership {
   }
 
   /** From now on it is noted who is there; the transport must run until `stop`. */
-  start(
-    self: { name: string; release: string },
-    bootstrap: readonly string[],
-    driver: Pick<CoreDriver, 'peers' | 'dots'>,
-  ): void {
+  start(bootstrap: readonly string[], driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>): void {
     const { members, allow, transport, log } = this.#parts
+    this.#changed = () => driver.handle({ type: 'tick' })
+    members.list.describe({ secrets: transport.labels() })
     members.start({
       transport,
-      self,
       bootstrap,
       allows: (peer) => allow.allows(peer),
       linked: () => {
@@ -63,8 +62,19 @@ export class FleetMembership implements Membership {
         return transport.neighbours().flatMap((one) => linkedMember(one, peers.get(one.peer)))
       },
       dots: () => driver.dots,
+      changed: this.#changed,
       log,
     })
+  }
+
+  /** The drain begins. `leaves`: the fleet is told not to expect this daemon any more. */
+  stopping(leaves: boolean): void {
+    this.#parts.members.stopping(leaves)
+  }
+
+  /** The member list, with this daemon. */
+  entries(): MemberEntry[] {
+    return [...this.#parts.members.list.entries()]
   }
 
   stop(): Promise<void> {
@@ -72,19 +82,29 @@ export class FleetMembership implements Membership {
   }
 
   members(): Member[] {
-    return this.#parts.members.list()
+    return this.#parts.members.all()
   }
 
   summary(hasKinds: boolean): MemberSummary {
     return this.#parts.members.summary(hasKinds)
   }
 
-  forget(peer: PeerId): void {
-    const { members, transport } = this.#parts
-    const [met, remembered] = [transport.forget(peer), members.forget(peer)]
-    if (met || remembered) return
-    const message = `peer ${peer} is not known; \`members\` lists who is`
-    throw new HearsayError('UNKNOWN_PEER', message)
+  forget(peer: PeerId, { fleet = false }: { fleet?: boolean } = {}): void {
+    const { members, transport, log } = this.#parts
+    if (peer === transport.self) {
+      throw new HearsayError(
+        'UNKNOWN_PEER',
+        'that is this daemon itself; to take it out of the fleet: "hearsay leave"',
+      )
+    }
+    const entry = members.list.get(peer)
+    // What was forgotten here may still be missed elsewhere.
+    const isListed = entry !== undefined && (fleet || !isHidden(entry))
+    if (!transport.forget(peer) && !isListed) {
+      throw new HearsayError('UNKNOWN_PEER', `peer ${peer} is not known; \`members\` lists who is`)
+    }
+    members.forget(peer, fleet)
+    log.info({ peer, fleet }, 'member forgotten')
   }
 
   allowList(): AllowView {
@@ -101,8 +121,16 @@ export class FleetMembership implements Membership {
   }
 
   networkKey(): NetworkKeyView {
-    const { transport } = this.#parts
+    const { transport, members } = this.#parts
+    const others = this.members().flatMap(({ peer = '', state }) => {
+      if (state !== 'known') return []
+      const { record, isReachable = false } = members.list.get(peer) ?? {}
+      return [
+        isReachable && record?.isProxy === false ? { peer, labels: [...record.secrets] } : { peer },
+      ]
+    })
     return {
+      ...(others.length === 0 ? {} : { others }),
       labels: transport.labels(),
       peers: this.#linked().map((peer) => {
         const labels = transport.labelsOf(peer)
@@ -112,7 +140,7 @@ export class FleetMembership implements Membership {
   }
 
   reloadNetworkKey(): NetworkKeyView & HungUp {
-    const { key, transport, log } = this.#parts
+    const { key, transport, members, log } = this.#parts
     if (key === undefined) {
       const message = 'this daemon was started without a network key, so there is none to reload'
       throw new HearsayError('BAD_KEY_FILE', message)
@@ -129,6 +157,8 @@ export class FleetMembership implements Membership {
       )
     }
     const hungUp = transport.admit(secrets)
+    members.list.describe({ secrets: transport.labels() })
+    this.#changed()
     log.info({ labels: transport.labels(), hungUp }, 'network key reloaded')
     return { ...this.networkKey(), hungUp }
   }
@@ -141,23 +171,12 @@ export class FleetMembership implements Membership {
 /** One that has said hello; others may be refused yet. */
 function linkedMember(neighbour: Neighbour, peer: PeerState | undefined): LinkedMember[] {
   if (peer?.hello === undefined) return []
-  const { dots, dotsBehind = 0, lastDigest, unansweredMs: silentMs = 0 } = peer
+  const { dots, dotsBehind = 0, lastDigest } = peer
   const { name, release } = peer.hello
-  const member = { ...neighbour, name, silentMs, ...(release === undefined ? {} : { release }) }
+  const member = { ...neighbour, name, ...(release === undefined ? {} : { release }) }
   if (dots === undefined) return [member]
   // What is here and not there is the difference in numbers, and what is there and not here.
   const missing = dots.behind + dotsBehind
   const lacks = lastDigest?.agreed === true ? 0 : Math.max(0, missing)
   return [{ ...member, dots: dots.seen, lacks }]
-}
-
-/** Known peers, without those whose name and address a newer daemon has: their disks are gone, and nobody waits for them. */
-export function mayReturn(membership: Membership): KnownPeer[] {
-  const members = new Map(membership.members().map((member) => [member.peer ?? '', member]))
-  const isReplaced = ({ peer, addresses }: KnownPeer): boolean => {
-    const heir = members.get(members.get(peer)?.replacedBy ?? '')
-    const taken = new Set(heir?.addresses.map(endpointOf))
-    return addresses.map(endpointOf).some((address) => taken.has(address))
-  }
-  return membership.known().filter((one) => one.linked || !isReplaced(one))
 }

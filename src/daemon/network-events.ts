@@ -27,7 +27,8 @@ export function networkEvents(host: NetworkEventsHost): TransportHandlers {
       driver.handle({ type: 'linkUp', peer, dialled: link?.direction === 'outbound' })
       host.redis()?.met()
     },
-    linkDown: (peer) => driver.handle({ type: 'linkDown', peer }),
+    linkDown: (peer, _reason, silentMs = 0) =>
+      driver.handle({ type: 'linkDown', peer, ...(silentMs === 0 ? {} : { silentMs }) }),
     message: (peer, bytes) => driver.handle({ type: 'message', peer, bytes }),
     progress: (peer) => driver.handle({ type: 'linkProgress', peer }),
     suspect: (peer, isSuspect) => driver.handle({ type: 'linkSuspect', peer, isSuspect }),

@@ -1,4 +1,5 @@
 /** What the settings say about the network, as the transport takes it. */
+import { FORGET_AFTER_MS, PING_AFTER_MS } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import type { Libp2pTransportTuning } from '../net/tuning.ts'
 
@@ -8,20 +9,36 @@ import type { Libp2pTransportTuning } from '../net/tuning.ts'
  */
 const LINKS_MAX_FACTOR = 5 / 3
 
+/** Connections beyond the limit are accepted for a moment, so that the greeting can say why they are refused. */
+const REFUSED_AT_ONCE_MAX = 16
+
 type Settable =
-  'heartbeatIntervalMs' | 'connectionsMax' | 'linksWanted' | 'linksMax' | 'dialBackoffMaxMs'
+  | 'heartbeatIntervalMs'
+  | 'connectionsMax'
+  | 'linksWanted'
+  | 'linksMax'
+  | 'dialBackoffMaxMs'
+  | 'pingAfterMs'
+  | 'forgetAfterMs'
 
 export function networkTuning({
   gossip,
-  connections: { max, wanted, dialBackoffMax },
-}: Pick<DaemonConfig, 'gossip' | 'connections'>): Pick<Libp2pTransportTuning, Settable> {
+  members,
+  connections: { max, wanted, dialBackoffMax, pingAfter = PING_AFTER_MS },
+}: Pick<DaemonConfig, 'gossip' | 'members' | 'connections'>): Pick<
+  Libp2pTransportTuning,
+  Settable
+> {
   const linksWanted = Math.min(wanted, max)
   return {
     heartbeatIntervalMs: gossip.heartbeat,
-    connectionsMax: max,
+    connectionsMax: max + REFUSED_AT_ONCE_MAX,
     linksWanted,
     // Leaves room for new peers, below the limit at which connections are refused.
     linksMax: Math.min(max, Math.ceil(linksWanted * LINKS_MAX_FACTOR)),
     dialBackoffMaxMs: dialBackoffMax,
+    pingAfterMs: pingAfter,
+    // The member list removes addresses earlier, if the setting says so.
+    forgetAfterMs: Math.max(members?.forgetAfter ?? 0, FORGET_AFTER_MS),
   }
 }

@@ -1,4 +1,4 @@
-import type { Now } from '../core/settings.ts'
+import type { Now } from '../core/now.ts'
 
 export function nowOfProcess(): Now {
   return { wall: Date.now(), mono: performance.now() }

@@ -10,7 +10,6 @@ import { DRAIN_TIMEOUT_MS } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import { startControlServer } from '../control/server.ts'
 import type { ControlServer } from '../control/server.ts'
-import type { DrainResult } from '../core/answers.ts'
 import { toBinary, toHex } from '../core/dots/bytes.ts'
 import { keysFrom } from '../core/kinds/user-keys.ts'
 import type { EngineOptions } from '../core/settings.ts'
@@ -19,11 +18,12 @@ import { drain } from './drain.ts'
 import { nowOfProcess } from './now.ts'
 import type { Cluster } from './cluster.ts'
 import { everySecond } from './every-second.ts'
+import { awaitFormation, formationOf } from './formation.ts'
 import { greet } from './greet.ts'
 import { Health, storeAilment } from './health.ts'
 import { HourWatch } from './last-hour.ts'
 import type { Facts } from './last-hour.ts'
-import { FleetMembership, mayReturn } from './membership.ts'
+import { FleetMembership } from './membership.ts'
 import { search } from './search.ts'
 import { snapshot } from './snapshot.ts'
 import { StoreChecker } from './store-check.ts'
@@ -37,7 +37,9 @@ import { writeAll } from './writes.ts'
 import type {
   Completeness,
   Daemon,
+  Drained,
   EntryView,
+  Formation,
   HeldRemovals,
   LastHour,
   Operation,
@@ -66,6 +68,8 @@ export interface DaemonOptions {
   log: Logger
   /** Called after the daemon has stopped because it must not continue. During its start, the start fails instead. */
   onFatal?: (error: HearsayError) => void
+  /** Called after the daemon has stopped because of `leave`. */
+  onLeft?: () => void
 }
 
 /** What `daemon.ts` has opened. */
@@ -96,8 +100,11 @@ export class RunningDaemon implements Daemon {
   #endLooking: () => void = () => undefined
   #control: ControlServer | undefined
   #redis: RedisServer | undefined
+  #redisClosed: Promise<void> | undefined
   #endSearch: () => void = () => undefined
   #stopping: Promise<void> | undefined
+  #leaving: Promise<Drained> | undefined
+  #draining: Promise<Drained> | undefined
   #isStarted = false
   /** Why it must not run. */
   #failure: HearsayError | undefined
@@ -108,7 +115,7 @@ export class RunningDaemon implements Daemon {
     this.membership = parts.membership
     this.waits = new Waits({
       driver: () => this.#driver,
-      known: () => mayReturn(parts.membership),
+      members: () => parts.membership.members(),
       expectsPeers: parts.config.bootstrap.length > 0,
     })
     this.#hour = new HourWatch(parts.config.repair.interval, nowOfProcess())
@@ -165,8 +172,7 @@ export class RunningDaemon implements Daemon {
         }),
       )
       this.#refuseAfterFailure()
-      const self = { name: config.name, release: VERSION }
-      this.membership.start(self, config.bootstrap, this.#driver)
+      this.membership.start(config.bootstrap, this.#driver)
       this.#endLooking = everySecond(() => this.lastHour())
       this.#redis = await startRedisServer({
         driver: this.#driver,
@@ -185,9 +191,11 @@ export class RunningDaemon implements Daemon {
         version: VERSION,
         log,
       })
-      this.#endSearch = search(transport, config.bootstrap, () =>
-        this.#driver.handle({ type: 'searched' }),
-      )
+      const searched = (): void => this.#driver.handle({ type: 'searched' })
+      this.#endSearch =
+        config.bootstrapExpect === undefined
+          ? search(transport, config.bootstrap, searched)
+          : awaitFormation(() => this.#formation(), searched)
       this.#refuseAfterFailure()
       this.#isStarted = true
     } catch (error) {
@@ -197,7 +205,8 @@ export class RunningDaemon implements Daemon {
   }
 
   write(operations: readonly Operation[]): Promise<Written[]> {
-    if (this.#stopping !== undefined) return Promise.reject(stopping())
+    if (this.#stopping !== undefined || this.#leaving !== undefined)
+      return Promise.reject(stopping())
     return writeAll(this.#driver, operations, this.#parts.engineOptions.settings.limits, this.waits)
   }
 
@@ -240,7 +249,16 @@ export class RunningDaemon implements Daemon {
       startedAt: this.#startedAt,
       watchers: this.#watchers.count,
     })
-    return { ...status, members: this.membership.summary(this.#driver.map.hasKinds) }
+    const members = this.membership.summary(this.#driver.map.hasKinds)
+    const formation = this.#formation()
+    return { ...status, members, ...(formation === undefined ? {} : { formation }) }
+  }
+
+  #formation(): Formation | undefined {
+    const { config, transport } = this.#parts
+    if (config.bootstrapExpect === undefined || this.completeness().state !== 'syncing')
+      return undefined
+    return formationOf(config.bootstrapExpect, this.membership.entries(), transport.bootstrapped())
   }
 
   lastHour(): LastHour {
@@ -328,11 +346,30 @@ export class RunningDaemon implements Daemon {
     return (this.#stopping ??= this.#stop())
   }
 
+  leave(): Promise<Drained> {
+    if (this.#stopping !== undefined) return this.#leaving ?? Promise.reject(stopping())
+    return (this.#leaving ??= this.#leave())
+  }
+
+  /** The control socket stays open until the drain has ended, so that the caller gets its result. */
+  async #leave(): Promise<Drained> {
+    const { log, onLeft } = this.#parts.options
+    log.info('leaving the fleet')
+    await this.#closeRedis()
+    const result = await this.#drain()
+    void this.stop().then(onLeft)
+    return result
+  }
+
+  #closeRedis(): Promise<void> {
+    return (this.#redisClosed ??= this.#redis?.close() ?? Promise.resolve())
+  }
+
   async #stop(): Promise<void> {
     const { data, transport } = this.#parts
     this.#endSearch()
     await this.#checker.stop()
-    await Promise.all([this.#control?.close(), this.#redis?.close()])
+    await Promise.all([this.#control?.close(), this.#closeRedis()])
     this.#watchers.close()
     // A daemon that must not run has nothing to say to its peers.
     if (this.#isStarted && this.#failure === undefined) await this.#drain()
@@ -344,14 +381,15 @@ export class RunningDaemon implements Daemon {
     await data.close()
   }
 
-  #drain(): Promise<DrainResult> {
+  #drain(): Promise<Drained> {
     const { config, options } = this.#parts
-    return drain({
+    this.membership.stopping(this.#leaving !== undefined || config.members?.leaveOnStop === true)
+    return (this.#draining ??= drain({
       driver: this.#driver,
       timeoutMs: config.drainTimeout ?? DRAIN_TIMEOUT_MS,
       hasFleet: config.bootstrap.length > 0 || this.membership.members().length > 1,
       log: options.log,
-    })
+    }))
   }
 
   #read(key: string): EntryView | undefined {

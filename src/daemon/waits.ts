@@ -1,5 +1,5 @@
 /** What clients wait for on other daemons: writes that they save, writes that they made, fresh data, convergence. */
-import type { Target } from '../core/answers.ts'
+import type { FleetConvergence, Target } from '../core/answers.ts'
 import { toBinary } from '../core/dots/bytes.ts'
 import { AWAITED_DOTS_MAX } from '../core/questions/write-confirmations.ts'
 import type {
@@ -11,16 +11,18 @@ import type {
   Written,
 } from '../daemon-api.ts'
 import { HearsayError } from '../errors.ts'
-import type { KnownPeer } from '../membership-api.ts'
+import type { Member } from '../membership-api.ts'
 import type { PeerId } from '../net/transport.ts'
 import { convergedFleetView, convergedView } from './convergence.ts'
 import type { CoreDriver } from './core-driver.ts'
+import { ageOf, FleetFreshness } from './fleet-freshness.ts'
+import { isMissing } from './member-states.ts'
+import { nowOfProcess } from './now.ts'
 import { DOTS_MAX, readToken } from './token.ts'
 
 export interface WaitsHost {
   driver(): CoreDriver
-  /** The address book. */
-  known(): KnownPeer[]
+  members(): Member[]
   /** Whether peers are configured. */
   expectsPeers: boolean
 }
@@ -29,9 +31,13 @@ export class Waits {
   readonly #host: WaitsHost
   /** What writes changed that may have more to wait for than their tokens name. */
   readonly #changes = new WeakMap<Written, Target>()
+  readonly #fleet: FleetFreshness
 
   constructor(host: WaitsHost) {
     this.#host = host
+    this.#fleet = new FleetFreshness(
+      async (withinMs) => (await host.driver().ask({ type: 'fleetConverged', withinMs })).result,
+    )
   }
 
   remember(written: Written, target: Target): void {
@@ -42,14 +48,14 @@ export class Waits {
   async converged({ timeoutMs }: WaitOptions): Promise<Converged> {
     const asked = { type: 'converged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedView(result, this.#host.known(), this.#host.expectsPeers)
+    return convergedView(result, this.#others(), this.#host.expectsPeers)
   }
 
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
     const { expectsPeers } = this.#host
     const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedFleetView(result, this.#host.known(), expectsPeers)
+    return convergedFleetView(result, this.#others(), expectsPeers)
   }
 
   /** The peers that have saved the write. Resolves when there are enough of them, or when the time is over. */
@@ -91,17 +97,55 @@ export class Waits {
   }
 
   /** Resolves when this replica is known to be recent enough. Throws TOO_STALE. */
-  async freshen({ staleMs, timeoutMs }: WaitOptions & { staleMs: number }): Promise<Freshness> {
-    const asked = { type: 'fresh', staleMs, withinMs: timeoutMs } as const
-    const { peers } = await this.#host.driver().ask(asked)
-    const unlinked = this.#host.known().filter(({ linked }) => !linked)
-    const stale = peers.filter(({ ageMs }) => ageMs === undefined || ageMs > staleMs)
-    const ages = peers.map(({ ageMs = Infinity }) => ageMs)
-    const ageMs = Math.ceil(Math.max(0, ...ages))
-    const isMissed = peers.length === 0 && this.#host.expectsPeers
-    if (stale.length === 0 && unlinked.length === 0 && !isMissed) return { ageMs }
-    throw new HearsayError('TOO_STALE', tooStale(staleMs, stale, unlinked))
+  async freshen(options: WaitOptions & { staleMs: number }): Promise<Freshness> {
+    const { staleMs, timeoutMs } = options
+    const asked = nowOfProcess()
+    const { peers } = await this.#host.driver().ask({ type: 'fresh', staleMs, withinMs: timeoutMs })
+    const others = this.#others()
+    const names = new Map(others.map(({ peer, name }) => [peer, name]))
+    const refuse = (reasons: [PeerId, string][], hint = ''): never => {
+      const texts = reasons.map(([peer, why]) => `${called(peer, names.get(peer))} ${why}`)
+      throw new HearsayError('TOO_STALE', tooStale(staleMs, texts) + hint)
+    }
+    const stale = peers.flatMap(({ peer, ageMs }): [PeerId, string][] => {
+      if (ageMs === undefined) return [[peer, 'has not been compared yet']]
+      return ageMs > staleMs ? [[peer, `was last compared ${Math.ceil(ageMs)} ms ago`]] : []
+    })
+    const away = others
+      .filter(isMissing)
+      .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
+    if (away.length > 0) refuse([...stale, ...away], FORGET_HINT)
+    if (stale.length > 0 || (peers.length === 0 && this.#host.expectsPeers)) refuse(stale)
+    const ageMs = Math.max(0, ...peers.map((one) => one.ageMs ?? 0))
+    const near = new Set(peers.map(({ peer }) => peer))
+    const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
+    if (far.length === 0) return { ageMs: Math.ceil(ageMs) }
+    const wave = await this.#fleet.since(asked, options, (one) => unproven(far, one).length === 0)
+    if (wave === undefined) return refuse(far.map((peer) => [peer, 'has not been compared yet']))
+    const open = unproven(far, wave.result)
+    if (open.length > 0) refuse(open)
+    return { ageMs: Math.ceil(Math.max(ageMs, ageOf(wave, asked))) }
   }
+
+  /** The members that may have writes: not this daemon, and none that was replaced. */
+  #others(): (Member & { peer: PeerId; linked: boolean })[] {
+    return this.#host.members().flatMap((member) => {
+      const { peer, state } = member
+      if (peer === undefined || state === 'self' || state === 'replaced') return []
+      return [{ ...member, peer, linked: state === 'linked' }]
+    })
+  }
+}
+
+/** Why a wave does not show that the writes of these members are here. */
+function unproven(members: readonly PeerId[], result: FleetConvergence): [PeerId, string][] {
+  // Everything behind a laggard is unproven too, but it is the one to look at.
+  if (!result.converged)
+    return result.laggards.map(({ peer, why }) => [peer, `did not confirm (${why})`])
+  // One answer names only so many.
+  if (result.members.length < result.count && result.count > members.length) return []
+  const reached = new Set(result.members)
+  return members.filter((peer) => !reached.has(peer)).map((peer) => [peer, 'is not connected'])
 }
 
 function targetOf(key: Uint8Array, { actor, counter }: DotView, token: string): Target {
@@ -119,23 +163,18 @@ function partsOf({ dots, gone }: Target): Target[] {
   return parts
 }
 
-function tooStale(
-  staleMs: number,
-  stale: readonly { peer: PeerId; ageMs?: number }[],
-  unlinked: readonly KnownPeer[],
-): string {
-  const known = stale.map(({ peer, ageMs }) => {
-    if (ageMs === undefined) return `${peer} has not been compared yet`
-    return `what ${peer} wrote in the last ${Math.ceil(ageMs)} ms may be missing`
-  })
-  const away = unlinked.map(({ peer }) => `${peer} is not connected`)
-  const why = [...known, ...away].slice(0, REASONS_MAX)
-  if (why.length === 0) why.push('no peer is connected, although some are configured')
-  const more = known.length + away.length - why.length
-  if (more > 0) why.push(`and ${more} more`)
-  const hint = away.length > 0 ? '; if one of them will not return: "hearsay forget NAME"' : ''
-  return `the data here may be older than ${staleMs} ms: ${why.join('; ')}${hint}`
+function called(peer: PeerId, name: string | undefined): string {
+  return name === undefined ? peer : `${name} (${peer})`
 }
+
+function tooStale(staleMs: number, reasons: readonly string[]): string {
+  const why = reasons.slice(0, REASONS_MAX)
+  if (why.length === 0) why.push('no peer is connected, although some are configured')
+  if (reasons.length > REASONS_MAX) why.push(`and ${reasons.length - REASONS_MAX} more`)
+  return `the data here may be older than ${staleMs} ms: ${why.join('; ')}`
+}
+
+const FORGET_HINT = '; if one of them will not return: "hearsay forget --fleet NAME"'
 
 /** How many peers one error message names. */
 const REASONS_MAX = 5

@@ -24,7 +24,7 @@ export const MET_ADDRESSES_MAX = 4
 export const TOLD_ADDRESSES_MAX = 8
 /** More than any daemon listens on. */
 const PORTS_MAX = 16
-/** A peer that was not seen for this long is forgotten. */
+/** A peer that was not seen for this long is forgotten, unless the book is told another time. */
 export const FORGET_AFTER_MS = 14 * 24 * 3600 * 1000
 /** How often a lasting connection is noted, so that it is in the file if the process ends suddenly. */
 const SEEN_EVERY_MS = 3600 * 1000
@@ -69,20 +69,26 @@ interface Known {
 export class AddressBook {
   readonly #file: string | undefined
   readonly #log: Log
+  readonly #forgetAfterMs: number
   /** In the order in which they were last seen, the oldest first. */
   readonly #entries = new Map<PeerId, Known>()
   readonly #ports = new Map<string, number>()
   #saveTimer: NodeJS.Timeout | undefined
   #saving: Promise<void> = Promise.resolve()
 
-  private constructor(file: string | undefined, log: Log) {
+  private constructor(file: string | undefined, log: Log, forgetAfterMs: number) {
+    this.#forgetAfterMs = forgetAfterMs
     this.#file = file
     this.#log = log
   }
 
   /** Reads the file if it exists. Never fails. */
-  static async open(file: string | undefined, log: Log): Promise<AddressBook> {
-    const book = new AddressBook(file, log)
+  static async open(
+    file: string | undefined,
+    log: Log,
+    forgetAfterMs = FORGET_AFTER_MS,
+  ): Promise<AddressBook> {
+    const book = new AddressBook(file, log, forgetAfterMs)
     if (file !== undefined) await book.#load(file)
     return book
   }
@@ -107,7 +113,7 @@ export class AddressBook {
         const { peer, addresses, more = [], met = 0, lastSeen } = entry
         const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
         const seenAt = now - (latest - lastSeen)
-        if (seenAt < now - FORGET_AFTER_MS) continue
+        if (seenAt < now - this.#forgetAfterMs) continue
         this.#put({ peer, met: all.slice(0, met), told: all.slice(met), seenAt, offMs })
       }
     } catch (error) {
@@ -150,7 +156,10 @@ export class AddressBook {
     const old = new Set(known === undefined ? [] : [...known.met, ...known.told])
     if (addresses.every((address) => old.has(address))) return false
     // A peer that was never met is forgotten after half the time.
-    const { seenAt, offMs } = known ?? { seenAt: performance.now() - FORGET_AFTER_MS / 2, offMs: 0 }
+    const { seenAt, offMs } = known ?? {
+      seenAt: performance.now() - this.#forgetAfterMs / 2,
+      offMs: 0,
+    }
     this.#entries.set(peer, { peer, ...this.#merged(peer, [], addresses), seenAt, offMs })
     this.#saveSoon()
     return true
@@ -190,12 +199,12 @@ export class AddressBook {
     return known
   }
 
-  /** Forgets peers that were not seen for long, at the monotonic time `now`. Connected peers are kept. */
-  age(now: number, isLinked: (peer: PeerId) => boolean): void {
+  /** Forgets peers that were not seen for long, at the monotonic time `now`. Peers that are there are kept. */
+  age(now: number, isThere: (peer: PeerId) => boolean): void {
     // A copy, because a peer that is seen again moves to the end.
     for (const known of Array.from(this.#entries.values())) {
-      if (!isLinked(known.peer)) {
-        if (known.seenAt < now - FORGET_AFTER_MS) this.forget(known.peer)
+      if (!isThere(known.peer)) {
+        if (known.seenAt < now - this.#forgetAfterMs) this.forget(known.peer)
       } else if (known.seenAt < now - SEEN_EVERY_MS) {
         this.#put({ ...known, seenAt: now, offMs: 0 })
         this.#saveSoon()

@@ -13,9 +13,18 @@ const NAME = /^(?!-)[\w-]{1,63}(?:\.[\w-]{1,63})*\.?$/
 /** Digits and dots are an IP address, or a mistake in one. */
 const DIGITS = /^[\d.]+$/
 
+export const ZONE = /:[\da-f]*%\w|^\/ip6zone\//i
+
 /** The multiaddr for `text`. Throws BAD_ADDRESS, with a proposal if the mistake can be guessed. */
 export function readAddress(text: string): string {
   const trimmed = text.trim()
+  if (ZONE.test(trimmed)) {
+    throw badAddress(
+      text,
+      'zones are not supported',
+      'an address of that machine that is not link-local',
+    )
+  }
   const address = trimmed.startsWith('/') ? trimmed : fromHostAndPort(trimmed)
   if (address === undefined)
     throw badAddress(text, 'it is not a host with a port', meantAddress(text))

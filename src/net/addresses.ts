@@ -83,6 +83,13 @@ export function isLoopback(address: string): boolean {
   return /^\/(?:ip4\/127\.|ip6\/::1\/)/.test(address)
 }
 
+export const LINK_LOCAL =
+  'a link-local address needs a zone such as %eth0, which hearsay does not support. Use another address of that machine.'
+
+export function isLinkLocal(address: string): boolean {
+  return /^\/ip6\/fe[89ab][0-9a-f]:/i.test(address)
+}
+
 const PRIVATE = new BlockList()
 for (const [network, bits] of [
   ['10.0.0.0', 8],

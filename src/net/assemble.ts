@@ -2,6 +2,7 @@
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { Connection, Stream } from '@libp2p/interface'
 import { AddressBook } from './address-book.ts'
+import { Bootstrap } from './bootstrap.ts'
 import { Dialler } from './dialler.ts'
 import { discovery } from './discovery.ts'
 import type { Discovery } from './discovery.ts'
@@ -22,7 +23,7 @@ import type { PeerId, TransportHandlers } from './transport.ts'
 /** The parts do not listen or dial yet. */
 export async function assemble(host: TransportHost, handlers: TransportHandlers): Promise<Running> {
   const { self, options, tuning, counters, gate, own, contacts, log } = host
-  const book = await AddressBook.open(options.addressBookFile, log)
+  const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
   const { privateKey, listen, announce = [], topic } = options
   const { encrypters } = gate
   const addresses = { listen, announce, ports: book }
@@ -50,12 +51,22 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
   node.addEventListener('connection:close', ({ detail }) => links.connectionClosed(detail))
   node.addEventListener('peer:identify', ({ detail }) => changes.identified(detail))
   const linkedPeers = (): PeerId[] => [...links.entries()].map(([peer]) => peer)
-  const dialler = new Dialler(options.bootstrap, {
+  const { members, needsAllBootstrap = () => false } = options
+  const bootstrap = new Bootstrap(options.bootstrap, {
+    listed: (endpoints) => dialler.setBootstrap(endpoints),
+    isOwn: (address) => own.isOwn(address),
+    isUrgent: needsAllBootstrap,
+    tuning,
+    log,
+  })
+  const dialler: Dialler = new Dialler(bootstrap.addresses(), {
     self,
     dial: (to) => host.dial(to),
     linked: () => new Set(linkedPeers()),
     allows: (peer) => gate.allows(peer),
     isOwn: (address) => own.isOwn(address),
+    isGone: (peer) => members?.isGone(peer) === true,
+    needsAllBootstrap,
     book,
     tuning,
     log,
@@ -67,7 +78,8 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     book,
     accepts: () => gate.labels(),
     allows: (peer) => gate.allows(peer),
-    about: (peer) => options.about?.(peer) ?? {},
+    about: (peer) => members?.about(peer) ?? {},
+    members,
     learned: (peers) => dialler.learned(peers),
     leaving: (peer) => {
       dialler.pause(peer, GIVEN_UP_FOR_MS)
@@ -83,7 +95,17 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
   const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (ms) => links.checkLiveness(ms))
   const overLinks = { links, exchange, tellings, keepAlive }
   const lan = searched(host, node, dialler)
-  return { node, book, gossip, payloads, dialler, ...overLinks, discovery: lan, handlers }
+  return {
+    node,
+    book,
+    gossip,
+    payloads,
+    dialler,
+    bootstrap,
+    ...overLinks,
+    discovery: lan,
+    handlers,
+  }
 }
 
 /** The search of the local network, if there is one. */

@@ -1,11 +1,14 @@
 /** The probable cause of a failed attempt to connect or to listen, in words that help the reader. */
 import { HearsayError } from '../errors.ts'
+import { isLinkLocal, LINK_LOCAL } from './addresses.ts'
 
 /**
  * `network-key`: the other daemon has another network key. `refused`: it does not accept this daemon, or this daemon does
  * not accept it. `unreachable`: nothing answers.
  */
 export type FailureKind = 'network-key' | 'refused' | 'unreachable'
+
+const NO_FAMILY = 'this machine does not have that IP version.'
 
 /** Parts of the messages of libp2p, with the probable cause. The first match is used, so answers come before silence. */
 const CAUSES: [RegExp, string, FailureKind?][] = [
@@ -15,6 +18,10 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
     'network-key',
   ],
   [/ECONNREFUSED/, 'nothing listens there. Is the daemon running, and is the port right?'],
+  [/EINVAL:? [^\n]*\bfe[89ab][0-9a-f]:/i, LINK_LOCAL],
+  [/EAFNOSUPPORT/, NO_FAMILY],
+  [/\bEACCES\b|\bEPERM\b/, 'a firewall or a security policy of this machine forbids it.'],
+  [/EMFILE|ENFILE/, 'this process has too many open files. Raise its limit (ulimit -n).'],
   [/ENOTFOUND|EAI_AGAIN/, 'no address was found for its name.'],
   [/EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL/, 'there is no route to it from this machine.'],
   [
@@ -75,17 +82,24 @@ function messagesOf(error: unknown): string[] {
   ]
 }
 
+const LISTEN_CAUSES: [RegExp, string][] = [
+  [
+    /EADDRINUSE/,
+    'the port is in use. Is another daemon running? Choose another port, or 0 for any free port.',
+  ],
+  [/EADDRNOTAVAIL/, 'this machine does not have that address.'],
+  [/EACCES/, 'not allowed. Ports below 1024 need a privilege; choose a higher one.'],
+  [/EAFNOSUPPORT/, NO_FAMILY],
+]
+
 /** LISTEN_FAILED, with the addresses that could not be used. */
 export function listenFailed(listen: readonly string[], error: unknown): HearsayError {
   const text = error instanceof Error ? error.message : String(error)
   const failed = listen.filter((address) => text.includes(`${address}: `))
-  const cause = /EADDRINUSE/.test(text)
-    ? 'the port is in use. Is another daemon running? Choose another port, or 0 for any free port.'
-    : /EADDRNOTAVAIL/.test(text)
-      ? 'this machine does not have that address.'
-      : /EACCES/.test(text)
-        ? 'not allowed. Ports below 1024 need a privilege; choose a higher one.'
-        : text
+  const isZoneless = /EINVAL/.test(text) && (failed.length > 0 ? failed : listen).some(isLinkLocal)
+  const cause = isZoneless
+    ? LINK_LOCAL
+    : (LISTEN_CAUSES.find(([code]) => code.test(text))?.[1] ?? text)
   return new HearsayError(
     'LISTEN_FAILED',
     `cannot listen on ${(failed.length > 0 ? failed : listen).join(', ')}: ${cause}`,

@@ -35,10 +35,13 @@ const UNLIKELY_FOR_MS = 10 * 60_000
 const DISCOVERED_MAX = 64
 /** After this time a discovered peer that was never met is forgotten, unless it is discovered again. */
 const DISCOVERED_FOR_MS = 10 * 60_000
+/** Addresses that a name no longer lists keep their backoff, because some names list another part each time. */
+const UNLISTED_MAX = 1024
 
 interface Target {
-  /** As configured; absent for a peer of the address book. */
+  /** A configured address, or one of a configured name; absent for a peer of the address book. */
   bootstrap: string | undefined
+  hasAnswered?: boolean
   /** The peer that answered there, or that must answer. */
   peer: PeerId | undefined
   failures: number
@@ -57,6 +60,10 @@ export interface DiallerDeps {
   allows: (peer: PeerId) => boolean
   /** Whether the address leads to this process itself. */
   isOwn: (address: string) => boolean
+  /** Whether the peer has left the fleet. A bootstrap address is dialled all the same: another daemon may answer there. */
+  isGone?: (peer: PeerId) => boolean
+  /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
+  needsAllBootstrap?: () => boolean
   book: AddressBook
   tuning: DialTuning
   log: Log
@@ -64,7 +71,9 @@ export interface DiallerDeps {
 
 export class Dialler {
   readonly #deps: DiallerDeps
-  readonly #bootstrap: Target[]
+  #bootstrap: Target[] = []
+  /** Also those that are no longer listed, the latest last. */
+  readonly #byAddress = new Map<string, Target>()
   readonly #byPeer = new Map<PeerId, Target>()
   /** Peers that must not be dialled before a given time. */
   readonly #paused = new Map<PeerId, number>()
@@ -76,13 +85,27 @@ export class Dialler {
 
   constructor(bootstrap: readonly string[], deps: DiallerDeps) {
     this.#deps = deps
-    this.#bootstrap = [...new Set(bootstrap)].map((address) => ({
-      bootstrap: address,
-      peer: parseAddress(address).peer ?? peerAt(deps.book, address),
-      failures: 0,
-      dueAt: 0,
-      dialling: false,
-    }))
+    this.setBootstrap(bootstrap)
+  }
+
+  setBootstrap(addresses: readonly string[]): void {
+    this.#bootstrap = [...new Set(addresses)].map((address) => {
+      const target = this.#byAddress.get(address) ?? {
+        bootstrap: address,
+        peer: parseAddress(address).peer ?? peerAt(this.#deps.book, address),
+        failures: 0,
+        dueAt: 0,
+        dialling: false,
+      }
+      this.#byAddress.delete(address)
+      this.#byAddress.set(address, target)
+      return target
+    })
+    const surplus = this.#byAddress.size - this.#bootstrap.length - UNLISTED_MAX
+    for (const address of [...this.#byAddress.keys()].slice(0, Math.max(0, surplus))) {
+      this.#byAddress.delete(address)
+    }
+    this.#turn()
   }
 
   start(): void {
@@ -194,7 +217,9 @@ export class Dialler {
       if (target.dialling && target.peer !== undefined) busy.add(target.peer)
     }
     const isFull = (): boolean => up.size + this.#dialling >= tuning.linksWanted
-    const bootstrap = this.#bootstrap.filter((target) => this.#isOpen(target, busy))
+    const needed = new Set(this.#deps.needsAllBootstrap?.() === true ? this.#unanswered() : [])
+    yield* needed
+    const bootstrap = this.#bootstrap.filter((one) => !needed.has(one) && this.#isOpen(one, busy))
     if (isFull() && exploring) {
       const book = this.#unlinked(busy).map((peer) => this.#bookTarget(peer))
       yield* shuffled([...bootstrap, ...book], Math.random).slice(0, 1)
@@ -216,6 +241,13 @@ export class Dialler {
     }
   }
 
+  #unanswered(): Target[] {
+    return this.#bootstrap.filter(
+      ({ bootstrap = '', hasAnswered, dialling }) =>
+        hasAnswered !== true && !dialling && !this.#deps.isOwn(bootstrap),
+    )
+  }
+
   /** A bootstrap address that may be dialled. */
   #isOpen(target: Target, busy: ReadonlySet<PeerId>): boolean {
     if (target.dialling || this.#deps.isOwn(target.bootstrap ?? '')) return false
@@ -226,7 +258,7 @@ export class Dialler {
   #unlinked(busy: ReadonlySet<PeerId>): PeerId[] {
     const peers = new Set<PeerId>()
     for (const { peer, addresses } of this.#deps.book.entries()) {
-      if (addresses.length > 0) peers.add(peer)
+      if (addresses.length > 0 && this.#deps.isGone?.(peer) !== true) peers.add(peer)
     }
     for (const peer of this.#discovered.keys()) peers.add(peer)
     return [...peers].filter((peer) => !busy.has(peer) && this.#deps.allows(peer))
@@ -263,9 +295,11 @@ export class Dialler {
       .then(
         (peer) => {
           target.peer = peer
+          target.hasAnswered = true
         },
         (error: unknown) => {
           target.failures++
+          target.hasAnswered = false
           if (this.#running) this.#report(target, addresses, error)
         },
       )
@@ -313,7 +347,7 @@ export class Dialler {
 /** Longest wait for the next turn, because a timer cannot be set to infinity. */
 const TURN_MS_MAX = 60_000
 
+/** The one that was seen last: addresses are given out again. */
 function peerAt(book: AddressBook, address: string): PeerId | undefined {
-  for (const { peer, addresses } of book.entries()) if (addresses.includes(address)) return peer
-  return undefined
+  return [...book.entries()].findLast(({ addresses }) => addresses.includes(address))?.peer
 }

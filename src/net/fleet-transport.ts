@@ -2,6 +2,7 @@
 import type { PrivateKey } from '@libp2p/interface'
 import type { AdmissionSecret } from './admission.ts'
 import type { BookEntry } from './address-book.ts'
+import type { Endpoint } from './bootstrap.ts'
 import type { Failure } from './contacts.ts'
 import type { Log } from './log.ts'
 import type { PeerId, Transport } from './transport.ts'
@@ -18,6 +19,15 @@ export interface Told extends About {
   at: number
 }
 
+/** What the member list says of a peer. */
+export interface MemberView {
+  about(peer: PeerId): About
+  /** Whether some path leads to it. */
+  isReachable(peer: PeerId): boolean
+  /** It has left or was replaced, so it is not dialled. */
+  isGone(peer: PeerId): boolean
+}
+
 export interface Libp2pTransportOptions {
   privateKey: PrivateKey
   /** What this process drew at its start (`start-nonce.ts`). */
@@ -26,7 +36,7 @@ export interface Libp2pTransportOptions {
   listen: string[]
   /** Multiaddrs that others are told instead of the listen addresses. */
   announce?: string[]
-  /** Addresses that are tried for as long as the transport runs. A peer id at the end is optional. */
+  /** Addresses that are tried for as long as the transport runs. A peer id at the end is optional. Without one, a name stands for a peer at each of its addresses. */
   bootstrap: string[]
   /** Name of the service for searching the local network. If absent, it is not searched. */
   discovery?: string
@@ -37,8 +47,10 @@ export interface Libp2pTransportOptions {
   log: Log
   /** Which of the peers with a secret may connect. Asked at every connection and for every gossip payload. */
   allows?: (peer: PeerId) => boolean
-  /** What other peers are told about a linked peer besides its addresses. */
-  about?: (peer: PeerId) => About
+  /** Absent if the daemon keeps no member list. */
+  members?: MemberView
+  /** Whether it needs an answer from every bootstrap address now, even if there are enough links. */
+  needsAllBootstrap?: () => boolean
   /** The file for known peers. Without it they are forgotten at the end. */
   addressBookFile?: string
   tuning?: Partial<Libp2pTransportTuning>
@@ -60,16 +72,14 @@ export interface FleetTransport extends Transport {
   known(): BookEntry[]
   /** Ends the link with a peer and removes it from the address book. False if it was unknown. */
   forget(peer: PeerId): boolean
-  /** The peers with which linked peers say that they are linked, by their latest reports. */
+  /** The peers with which linked peers without a member list say that they are linked, by their latest reports. */
   toldOf(): ReadonlyMap<PeerId, Told>
   /** The peers that are lost according to linked peers. Some of them may be back: `toldOf` names those. */
   lostOf(): ReadonlySet<PeerId>
   /** Why peers and configured addresses are not linked: the last failure of each. */
   failures(): Failure[]
-  /** The peer that last answered at a configured address without a peer id. */
-  peerAt(address: string): PeerId | undefined
+  /** What the configured addresses stand for now, and who has answered there. */
+  bootstrapped(): Endpoint[]
   /** Whether the address, or the peer that it names, was dialled since the start, with any result, or connected by itself. */
   wasTried(address: string): boolean
-  /** Dials a peer of the address book, even if there are enough links. Returns whether it is linked then. */
-  visit(peer: PeerId): Promise<boolean>
 }

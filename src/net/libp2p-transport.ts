@@ -3,7 +3,7 @@
  *
  * Each part has its file. `gate.ts` and `admission.ts`: who may connect. `node.ts`: the settings of libp2p. `links.ts`
  * and `link.ts`: the messages between two peers. `frames.ts`: their form on the wire. `gossip.ts`: the topic;
- * `gossip-streams.ts`: its watchdog. `dialler.ts`, `neighbourhood.ts`, `address-book.ts`, `peer-exchange.ts` and
+ * `gossip-streams.ts`: its watchdog. `dialler.ts`, `bootstrap.ts`, `neighbourhood.ts`, `address-book.ts`, `peer-exchange.ts` and
  * `discovery.ts`: whom to dial. `tellings.ts`: when peers are told of others. `surplus-links.ts`: which links are given
  * up. `assemble.ts`: how the parts are connected. `link-changes.ts`: what they do together when a link changes.
  * `upkeep.ts`: what they do now and then.
@@ -16,6 +16,7 @@ import type { AdmissionSecret, HandshakeListener } from './admission.ts'
 import type { BookEntry } from './address-book.ts'
 import { parseAddress } from './addresses.ts'
 import { assemble, listen } from './assemble.ts'
+import type { Endpoint } from './bootstrap.ts'
 import { connectFailed, listenFailed } from './connect-errors.ts'
 import { Contacts } from './contacts.ts'
 import type { Failure } from './contacts.ts'
@@ -40,8 +41,6 @@ const stopping = (): Error => new Error('this daemon is stopping')
 class Libp2pTransport implements FleetTransport {
   readonly self: PeerId
   readonly #host: TransportHost
-  /** The peer that last answered at each configured address. */
-  readonly #answered = new Map<string, PeerId>()
   #running: Running | undefined
   #upkeep: Upkeep | undefined
   #started = false
@@ -101,6 +100,7 @@ class Libp2pTransport implements FleetTransport {
     running.payloads.subscribe(handlers)
     this.#upkeep = new Upkeep(this.#host, running)
     running.dialler.start()
+    running.bootstrap.start()
     await running.discovery?.start()
   }
 
@@ -198,24 +198,20 @@ class Libp2pTransport implements FleetTransport {
     return this.#running?.exchange.lostOf() ?? new Set()
   }
 
-  peerAt(address: string): PeerId | undefined {
-    return this.#answered.get(address)
+  bootstrapped(): Endpoint[] {
+    return this.#running?.bootstrap.endpoints() ?? []
   }
 
   failures(): Failure[] {
-    return this.#host.contacts
-      .failures()
-      .filter(({ address = '' }) => !this.#host.own.isOwn(address))
+    const { contacts, own } = this.#host
+    const ofAddresses = contacts.failures().filter(({ address = '' }) => !own.isOwn(address))
+    return [...ofAddresses, ...(this.#running?.bootstrap.failedNames() ?? [])]
   }
 
   wasTried(address: string): boolean {
-    return this.#host.contacts.wasTried(address)
-  }
-
-  async visit(peer: PeerId): Promise<boolean> {
-    const addresses = this.#running?.book.get(peer)?.addresses ?? []
-    const dial = this.#dial(addresses.map((address) => `${address}/p2p/${peer}`))
-    return dial.then(Boolean, () => false)
+    const { contacts } = this.#host
+    const endpoints = this.#running?.bootstrap.addressesOf(address)
+    return contacts.wasTried(address) || endpoints?.every((one) => contacts.wasTried(one)) === true
   }
 
   counters(): TransportCounters {
@@ -230,6 +226,7 @@ class Libp2pTransport implements FleetTransport {
     this.#upkeep?.stop()
     running.tellings.stop()
     running.keepAlive.stop()
+    running.bootstrap.stop()
     running.dialler.stop()
     this.#closing.abort(stopping())
     await running.discovery?.stop()
@@ -248,12 +245,12 @@ class Libp2pTransport implements FleetTransport {
         this.#closing.signal,
       )
       this.#host.contacts.reached(addresses, peer)
-      const [address = ''] = addresses
-      if (this.#host.options.bootstrap.includes(address)) this.#answered.set(address, peer)
+      this.#running?.bootstrap.reached(addresses[0] ?? '', peer)
       return peer
     } catch (error) {
       this.#host.counters.dialsFailed++
       this.#host.contacts.failed(addresses, error)
+      this.#running?.bootstrap.failed(addresses[0] ?? '', error)
       throw error
     }
   }

@@ -43,6 +43,7 @@ export class LinkChanges implements LinksEvents {
   down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void {
     const running = this.#host.running()
     running?.dialler.linkDown(peer, stable)
+    running?.bootstrap.linkDown(peer)
     running?.exchange.gone(peer, !this.#host.contacts.hasFailure(peer))
     running?.tellings.tellAllSoon()
     this.#host.log.info({ peer, reason }, 'peer disconnected')

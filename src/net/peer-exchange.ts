@@ -15,6 +15,9 @@
  * And it names the peers that the sender has lost, so that all daemons know soon who is missing, also those that had no link
  * with it. What only its neighbours told the sender is told apart, and not passed on again: two peers could otherwise
  * go on repeating to each other what was true once. Two steps reach everybody also in a fleet of hundreds.
+ *
+ * Two daemons with member lists know from those who is there. They tell each other only addresses that are new, and nothing
+ * if nothing has changed.
  */
 import { decode, encode } from 'it-length-prefixed'
 import type { Connection, Stream } from '@libp2p/interface'
@@ -22,7 +25,7 @@ import * as z from 'zod'
 import { TOLD_ADDRESSES_MAX } from './address-book.ts'
 import type { AddressBook } from './address-book.ts'
 import { endpointOf, isLoopback, isPeerId, isUsable } from './addresses.ts'
-import type { About, Told } from './fleet-transport.ts'
+import type { About, MemberView, Told } from './fleet-transport.ts'
 import { shuffled } from './neighbourhood.ts'
 import { read, send } from './streams.ts'
 import type { PeerId } from './transport.ts'
@@ -31,7 +34,7 @@ export const PEERS_PROTOCOL = '/hearsay/peers/1'
 
 /** More than a peer wants links. */
 const PEERS_MAX = 32
-/** Lost peers in one telling; the next ones have others. */
+/** Lost peers in one telling: the latest. */
 const LOST_MAX = 32
 /** Size of a telling with the most peers and the longest addresses. */
 const TELLING_BYTES_MAX = 64 * 1024
@@ -43,6 +46,8 @@ const LABELS_MAX = 16
 const WORD_LENGTH_MAX = 100
 /** For the whole exchange. */
 const DEADLINE_MS = 10_000
+/** Longer than it takes to open a link. */
+const LINK_EXPECTED_MS = 60_000
 
 const Lost = z.array(z.string().max(PEER_ID_LENGTH_MAX)).max(LOST_MAX).optional()
 
@@ -63,6 +68,8 @@ const Telling = z.object({
   /** Peers whose links with the sender were lost, and those that its neighbours have lost. Absent from 0.1.0. */
   lost: Lost,
   lostElsewhere: Lost,
+  /** The sender keeps a member list. Absent up to 0.2.0. */
+  memberList: z.boolean().optional(),
 })
 
 type Telling = z.infer<typeof Telling>
@@ -76,6 +83,7 @@ export interface ExchangeDeps {
   accepts: () => string[]
   allows: (peer: PeerId) => boolean
   about: (peer: PeerId) => About
+  members?: MemberView | undefined
   /** The book has new information about these peers. */
   learned: (peers: PeerId[]) => void
   /** A peer will end its link with this one, because it has enough. */
@@ -88,6 +96,8 @@ export class PeerExchange {
   readonly #told = new Map<PeerId, Telling & { at: number }>()
   /** Peers whose links here were lost, with the monotonic time. */
   readonly #lost = new Map<PeerId, number>()
+  /** What each linked peer was told: of each other peer, and under the empty name everything else. */
+  readonly #sent = new Map<PeerId, Map<string, string>>()
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps
@@ -102,10 +112,11 @@ export class PeerExchange {
     return this.#told.get(peer)?.accepts
   }
 
-  /** All peers with which a linked peer says that it is linked. */
+  /** All peers with which a linked peer without a member list says that it is linked. */
   toldOf(): Map<PeerId, Told> {
     const others = new Map<PeerId, Told>()
-    for (const { peers, at } of this.#told.values()) {
+    for (const { peers, at, memberList } of this.#told.values()) {
+      if (this.#tellsChanges(memberList)) continue
       for (const { peer, name, release } of peers) {
         if (peer === this.#deps.self || !isPeerId(peer)) continue
         const known = others.get(peer)
@@ -133,6 +144,7 @@ export class PeerExchange {
   /** `isLost`: neither side has ended the link on purpose. */
   gone(peer: PeerId, isLost: boolean): void {
     this.#told.delete(peer)
+    this.#sent.delete(peer)
     if (isLost) this.#lost.set(peer, performance.now())
   }
 
@@ -140,14 +152,41 @@ export class PeerExchange {
     const connection = this.#deps.connectionTo(peer)
     if (connection === undefined) return
     const neighbours = this.#deps.neighbours()
-    const telling: Telling = {
+    this.#dropUnlinked()
+    const sent = this.#sent.get(peer) ?? new Map<string, string>()
+    this.#sent.set(peer, sent)
+    const isDelta = this.#tellsChanges(this.#told.get(peer)?.memberList)
+    const isNews = (one: Telling['peers'][number]): boolean =>
+      one.addresses.length > 0 && sent.get(one.peer) !== textOf(one)
+    const all = this.#peersFor(peer, neighbours, connection)
+    const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
+    const rest = {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
       ...(leaving ? { leaving } : {}),
-      peers: this.#peersFor(peer, neighbours, connection),
       ...this.#lostFor(neighbours),
+      ...(this.#deps.members === undefined ? {} : { memberList: true }),
     }
+    const restText = JSON.stringify(rest)
+    if (isDelta && peers.length === 0 && sent.get('') === restText) return
+    const telling: Telling = { ...rest, peers }
     await write(connection, new TextEncoder().encode(JSON.stringify(telling)))
+    const linked = new Set(neighbours)
+    for (const other of sent.keys()) if (!linked.has(other)) sent.delete(other)
+    for (const one of peers) sent.set(one.peer, textOf(one))
+    sent.set('', restText)
+  }
+
+  #tellsChanges(hasMemberList: boolean | undefined): boolean {
+    return hasMemberList === true && this.#deps.members !== undefined
+  }
+
+  /** Tellings that came before a link that never came up. */
+  #dropUnlinked(): void {
+    for (const [peer, { at }] of this.#told) {
+      const isOld = performance.now() - at > LINK_EXPECTED_MS
+      if (isOld && this.#deps.connectionTo(peer) === undefined) this.#told.delete(peer)
+    }
   }
 
   /**
@@ -167,7 +206,7 @@ export class PeerExchange {
           .slice(0, TOLD_ADDRESSES_MAX),
         ...cut(about(other)),
       }))
-    return shuffled(list, Math.random).slice(0, PEERS_MAX)
+    return shuffled(list, Math.random)
   }
 
   #lostFor(neighbours: PeerId[]): Pick<Telling, 'lost' | 'lostElsewhere'> {
@@ -178,18 +217,18 @@ export class PeerExchange {
     const lost = [...this.#lost].filter(([peer, at]) => (told.get(peer)?.at ?? 0) < at)
     const elsewhere = new Set([...this.#told.values()].flatMap((telling) => telling.lost ?? []))
     for (const peer of [...neighbours, ...told.keys(), ...this.#lost.keys()]) elsewhere.delete(peer)
-    return {
-      lost: some(lost.map(([peer]) => peer)),
-      lostElsewhere: some([...elsewhere]),
-    }
+    const some = (peers: PeerId[]): PeerId[] =>
+      peers.filter((peer) => this.#deps.members?.isReachable(peer) !== true).slice(-LOST_MAX)
+    return { lost: some(lost.map(([peer]) => peer)), lostElsewhere: some([...elsewhere]) }
   }
 
   /** Takes the telling of a stream. Call it in the handler of the stream, before its first `await`. */
   async receive(stream: Stream, from: PeerId): Promise<void> {
     const telling = await readTelling(stream)
     if (telling === undefined) return
-    // The first telling may arrive before the link is up on this side. What it says about others can be used anyway.
-    if (this.#deps.connectionTo(from) !== undefined) {
+    // The first telling may arrive before the link is up on this side. What it says about others can be used anyway, and a
+    // peer that tells only changes does not repeat it.
+    if (this.#deps.connectionTo(from) !== undefined || this.#tellsChanges(telling.memberList)) {
       this.#told.set(from, { ...telling, at: performance.now() })
     }
     const news: PeerId[] = []
@@ -206,8 +245,8 @@ export class PeerExchange {
   }
 }
 
-function some(lost: PeerId[]): PeerId[] {
-  return shuffled(lost, Math.random).slice(0, LOST_MAX)
+function textOf({ addresses }: Telling['peers'][number]): string {
+  return addresses.toSorted().join()
 }
 
 function cut({ name, release }: About): About {

@@ -23,7 +23,7 @@ const CONNECTED = 'upgrader:encrypt-outbound-connection'
 
 export type Resolve = (name: string) => Promise<LookupAddress[]>
 
-const resolveName: Resolve = (name) => lookup(name, { all: true })
+export const resolveName: Resolve = (name) => lookup(name, { all: true })
 
 /** All addresses must belong to one peer. Rejects with an AggregateError of all reasons. */
 export function reach(

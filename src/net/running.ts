@@ -1,5 +1,6 @@
 /** What the parts of a transport share: what exists always, and what exists only while it runs. */
 import type { AddressBook } from './address-book.ts'
+import type { Bootstrap } from './bootstrap.ts'
 import type { Contacts } from './contacts.ts'
 import type { Dialler } from './dialler.ts'
 import type { Discovery } from './discovery.ts'
@@ -23,6 +24,7 @@ export interface Running {
   gossip: Gossip
   payloads: Payloads
   dialler: Dialler
+  bootstrap: Bootstrap
   book: AddressBook
   exchange: PeerExchange
   tellings: Tellings

@@ -1,4 +1,5 @@
 /** Times and limits of the libp2p transport, with the values that a daemon uses. */
+import { FORGET_AFTER_MS } from './address-book.ts'
 import type { DialTuning } from './dialler.ts'
 import type { LinksTuning } from './links.ts'
 import type { NodeTuning } from './node.ts'
@@ -20,6 +21,8 @@ export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuni
   watchdogIntervalMs: number
   /** How often peers that are gone are removed from the store of libp2p, and old ones from the address book. */
   sweepIntervalMs: number
+  /** How long the address book keeps a peer that was not seen. */
+  forgetAfterMs: number
 }
 
 export const TUNING_DEFAULTS: Libp2pTransportTuning = {
@@ -45,4 +48,5 @@ export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   discoveryIntervalMs: 10_000,
   watchdogIntervalMs: 2_000,
   sweepIntervalMs: 60_000,
+  forgetAfterMs: FORGET_AFTER_MS,
 }

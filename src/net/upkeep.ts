@@ -46,7 +46,8 @@ export class Upkeep {
 
   async #sweep(): Promise<void> {
     const { node, book, links } = this.#running
-    book.age(performance.now(), (peer) => links.isUp(peer))
+    const { members } = this.#host.options
+    book.age(performance.now(), (peer) => links.isUp(peer) || members?.isReachable(peer) === true)
     try {
       await sweepPeerStore(node)
     } catch (error) {

@@ -48,7 +48,7 @@ export class Saved {
     for (;;) {
       const left = Math.max(0, Math.min(by - performance.now(), ASKED_MS_MAX))
       if (this.#on.size < wanted) {
-        const ask = this.#isMany ? allOn(map, left) : this.#eachOn(map, wanted, left)
+        const ask = this.#isMany ? allOn(map, wanted, left) : this.#eachOn(map, wanted, left)
         for (const peer of await ask) this.#on.add(peer)
       }
       const rest = by - performance.now()
@@ -63,8 +63,15 @@ export class Saved {
   }
 }
 
-/** Peers that have everything that this daemon had when it was asked. */
-async function allOn(map: Questions, withinMs: number): Promise<string[]> {
+/** Daemons that have everything that this one had when it was asked. If its neighbours are too few, the fleet is asked. */
+async function allOn(map: Questions, wanted: number, withinMs: number): Promise<string[]> {
   const { result } = await map.ask({ type: 'converged', withinMs })
-  return result.peers.filter(({ there }) => there.standing === 'has-all').map(({ peer }) => peer)
+  const near = result.peers
+    .filter(({ there }) => there.standing === 'has-all')
+    .map(({ peer }) => peer)
+  if (near.length >= wanted || near.length === 0) return near
+  const leftMs = Math.max(0, withinMs - result.durationMs)
+  const { result: fleet } = await map.ask({ type: 'fleetConverged', withinMs: leftMs })
+  // The first one is this daemon.
+  return fleet.converged ? fleet.members.slice(1) : near
 }

@@ -82,6 +82,7 @@ describe('config', () => {
       'networkKey',
       'allow',
       'name',
+      'bootstrapExpect',
       'limits.memory',
     ]
     const content: unknown = parse(readFileSync(file, 'utf8'))
@@ -172,6 +173,10 @@ describe('config', () => {
         allow: [`[${PEERS[0]}]`, PEERS.join(', '), PEERS],
         name: ['f', '17', '17'],
         first: ['false', 'true', true],
+        bootstrapExpect: ['2', '3', 3],
+        drainTimeout: ['1s', '0s', 0],
+        'members.leaveOnStop': ['false', 'true', true],
+        'members.forgetAfter': ['1d', '1m', 60_000],
         'log.level': ['warn', 'debug', 'debug'],
         'log.pretty': ['true', 'false', false],
         'repair.interval': ['1s', '2s', 2000],
@@ -200,6 +205,8 @@ describe('config', () => {
         'connections.wanted': ['6', '7', 7],
         'connections.max': ['2', '3', 3],
         'connections.dialBackoffMax': ['1s', '2s', 2000],
+        'connections.pingAfter': ['1s', '2s', 2000],
+        'connections.metered': ['false', 'true', true],
         'store.scrubInterval': ['1h', '0s', 0],
       }
       assert.deepEqual(
@@ -317,7 +324,7 @@ describe('config', () => {
       ],
       'a key like no other': [
         ['connections:', '  colour: red'],
-        'x.yaml:2: connections.colour: unknown key; known here: wanted, max, dialBackoffMax',
+        'x.yaml:2: connections.colour: unknown key; known here: wanted, max, dialBackoffMax, pingAfter, metered',
       ],
       'a file that is a list': [
         ['- a', '- b'],

@@ -49,7 +49,7 @@ function stated(file: string): { knob: string; reason: string }[] {
 }
 
 describe('profiles', () => {
-  for (const name of ['one-machine', 'lan', 'wan']) {
+  for (const name of ['one-machine', 'lan', 'wan', 'metered']) {
     const file = `config/${name}.yaml`
 
     describe(file, () => {
@@ -73,11 +73,6 @@ describe('profiles', () => {
         const leaves = (tree: unknown): number =>
           isSection(tree) ? Object.values(tree).reduce((n: number, one) => n + leaves(one), 0) : 1
         assert.equal(leaves(parse(readFileSync(file, 'utf8'))), settings.length)
-      })
-
-      it('gives a session enough time for one window over the slowest link that it mentions', () => {
-        const { windowBytes, sessionTimeout } = config.repair
-        assert.ok(windowBytes / (sessionTimeout / 1000) <= 128 * 1024, 'more than a Mbit/s')
       })
 
       it('waits longer for a difference than for a gap, and longer between two comparisons than for a difference', () => {

@@ -252,11 +252,18 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
     checkAnswer('/v1/watch', 'GET', { status: 200, headers, body: Buffer.from(text) })
   })
 
+  // The last request: a daemon stops after it.
+  it('describes the answer to a leave', async () => {
+    checkAnswer('/v1/leave', 'POST', await rawRequest(world.socketPath, 'POST', '/v1/leave'))
+  })
+
   it('describes every route that was tried here, and no other', () => {
     const described = Object.entries(description.paths).flatMap(([route, operations]) =>
       Object.keys(operations).map((method) => `${method.toUpperCase()} ${route}`),
     )
-    const tried = new Set(CASES.map(([route, method]) => `${method} ${route}`)).add('GET /v1/watch')
+    const tried = new Set(CASES.map(([route, method]) => `${method} ${route}`))
+      .add('GET /v1/watch')
+      .add('POST /v1/leave')
     assert.deepEqual(described.sort(), [...tried].sort())
     assert.equal(description.openapi, '3.1.0')
   })

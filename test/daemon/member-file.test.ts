@@ -1,4 +1,4 @@
-/** The list of members on the disk. It is only for people, so no damage to it may end a daemon. */
+/** The list of members on the disk. Peers send it again, so no damage to it may end a daemon. */
 import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -17,8 +17,9 @@ const MEMBERS: Remembered[] = [
     dots: 3,
     configuredAt: ['/ip4/10.0.0.1/tcp/4001'],
   },
-  { peer: 'b', firstSeen: 4, lastSeen: 5 },
+  { peer: 'b', firstSeen: 4, lastSeen: 5, isForgotten: true, record: Buffer.of(1, 2) },
 ]
+const LISTS = { listed: MEMBERS.slice(0, 1), hidden: MEMBERS.slice(1) }
 
 describe('the file of members', () => {
   let directory: string
@@ -34,7 +35,7 @@ describe('the file of members', () => {
 
   it('gives back all that was remembered, to its owner alone', async () => {
     assert.deepEqual(await readMembers(file, log.logger), [])
-    await writeMembers(file, MEMBERS, log.logger)
+    await writeMembers(file, LISTS, log.logger)
     assert.deepEqual(await readMembers(file, log.logger), MEMBERS)
     assert.equal(((await stat(file)).mode & 0o777).toString(8), '600')
     assert.equal(log.text(), '')
@@ -50,7 +51,7 @@ describe('the file of members', () => {
       assert.deepEqual([line['file'], line['aside']], [file, `${file}.damaged`])
       assert.ok(line['err'], 'it does not say why')
     }
-    await writeMembers(file, MEMBERS, log.logger)
+    await writeMembers(file, LISTS, log.logger)
     assert.deepEqual(await readMembers(file, log.logger), MEMBERS)
   })
 
@@ -64,7 +65,7 @@ describe('the file of members', () => {
 
   it('is only missed with a warning if it cannot be written', async () => {
     const nowhere = path.join(directory, 'gone', 'members.json')
-    await writeMembers(nowhere, MEMBERS, log.logger)
+    await writeMembers(nowhere, LISTS, log.logger)
     const line = log.take('warn', /list of members was not written/)
     assert.equal(line['file'], nowhere)
     assert.equal((line['err'] as { code?: string }).code, 'ENOENT')

@@ -14,6 +14,7 @@ import type { FleetTransport } from '../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { until } from '../support/control.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
+import { listOptions } from '../support/member-lists.ts'
 import { peer as linkedPeer } from '../support/status-fixture.ts'
 
 describe('a running daemon', () => {
@@ -106,16 +107,18 @@ describe('the membership of a daemon with one link', () => {
       toldOf: () => new Map(),
       lostOf: () => new Set(),
       failures: () => [],
+      bootstrapped: () => [],
     }
     membership = new FleetMembership({
       transport: transport as FleetTransport,
       allow: await AllowList.open(path.join(directory, 'allow.json'), undefined),
-      members: await Members.open(path.join(directory, 'members.json'), log),
+      members: await Members.open(path.join(directory, 'members.json'), listOptions('me'), log),
       key: undefined,
       log,
     })
     state = { hello: { name: 'b', release: '0.2.0' } as PeerState['hello'] }
-    membership.start({ name: 'me', release: '1.0.0' }, [], {
+    membership.start([], {
+      handle: () => undefined,
       peers: () => new Map([['b', state as PeerState]]),
       dots: 10,
     })
@@ -143,13 +146,13 @@ describe('the membership of a daemon with one link', () => {
     assert.deepEqual(membership.networkKey(), {
       labels: ['old', 'new'],
       peers: [{ peer: 'b', labels: ['old'] }],
+      others: [{ peer: 'c' }],
     })
   })
 
-  it('forgets a peer that only the address book or only the list of members has', () => {
-    membership.members()
-    membership.forget('b')
+  it('forgets a peer that only the address book has, but no stranger and not itself', () => {
     membership.forget('c')
-    assert.throws(() => membership.forget('b'), { code: 'UNKNOWN_PEER' })
+    assert.throws(() => membership.forget('d'), { code: 'UNKNOWN_PEER' })
+    assert.throws(() => membership.forget('me', { fleet: true }), /hearsay leave/)
   })
 })

@@ -6,7 +6,7 @@ import { networkTuning } from '../../src/daemon/network-tuning.ts'
 /** With the name that the transport has for it. */
 const SETTINGS = [
   ['gossip', 'heartbeat', 'heartbeatIntervalMs'],
-  ['connections', 'max', 'connectionsMax'],
+  ['connections', 'pingAfter', 'pingAfterMs'],
   ['connections', 'wanted', 'linksWanted'],
   ['connections', 'dialBackoffMax', 'dialBackoffMaxMs'],
 ] as const
@@ -36,8 +36,7 @@ describe('the network gets the setting', () => {
     assert.deepEqual(limits(24, 10), [10, 10])
   })
 
-  it('of each name in the section connections', () => {
-    const known = SETTINGS.filter(([section]) => section === 'connections').map(([, name]) => name)
-    assert.deepEqual(Object.keys(config.connections).sort(), [...known].sort())
+  it('connections.max with room for those that must be told why they are refused', () => {
+    assert.ok(networkTuning(config).connectionsMax > config.connections.max)
   })
 })

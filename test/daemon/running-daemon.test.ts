@@ -18,6 +18,7 @@ import type { TransportHandlers } from '../../src/net/transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { until, utf8 } from '../support/control.ts'
 import { engineOptions as optionsOf } from '../support/driver.ts'
+import { listOptions } from '../support/member-lists.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { WireClient } from '../support/redis.ts'
 import { liveNetwork } from '../support/sim-transport.ts'
@@ -50,12 +51,17 @@ describe('the parts of a running daemon', () => {
       failures: () => [],
       toldOf: () => new Map(),
       lostOf: () => new Set(),
-      peerAt: () => undefined,
+      bootstrapped: () => [],
+      labels: () => [],
       wasTried: () => false,
     }
     const transport = Object.assign(liveNetwork().transport('a'), additions) as FleetTransport
     const allow = await AllowList.open(path.join(directory, 'allow.json'), undefined)
-    const members = await Members.open(path.join(directory, 'members.json'), log.logger)
+    const members = await Members.open(
+      path.join(directory, 'members.json'),
+      listOptions('a'),
+      log.logger,
+    )
     const membership = new FleetMembership({
       transport,
       allow,

@@ -6,7 +6,7 @@ import { AWAITED_DOTS_MAX } from '../../src/core/questions/write-confirmations.t
 import type { CoreDriver } from '../../src/daemon/core-driver.ts'
 import { encodeToken } from '../../src/daemon/token.ts'
 import { Waits } from '../../src/daemon/waits.ts'
-import type { DotView, Written } from '../../src/daemon-api.ts'
+import type { DotView, Member, Written } from '../../src/daemon-api.ts'
 import { toHex } from '../../src/core/dots/bytes.ts'
 import { utf8 } from '../support/control.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
@@ -16,6 +16,8 @@ const ACTOR = 'a'.repeat(16)
 const dot = (counter: number) => ({ actor: ACTOR, counter })
 const view = (counter: number): DotView => ({ actor: toHex(ACTOR), counter })
 
+const member = (peer: string, state: Member['state']): Member => ({ peer, state, addresses: [] })
+
 interface World {
   waits: Waits
   asked: Question[]
@@ -23,7 +25,7 @@ interface World {
 
 function world(
   answer: (question: Question) => object,
-  { away = [] as string[], expectsPeers = false } = {},
+  { away = [] as string[], far = [] as string[], expectsPeers = false } = {},
 ): World {
   const asked: Question[] = []
   const ask = (question: Question): Promise<Answer> => {
@@ -32,7 +34,10 @@ function world(
   }
   const waits = new Waits({
     driver: () => ({ ask }) as unknown as CoreDriver,
-    known: () => away.map((peer) => ({ peer, addresses: [], lastSeen: 0, linked: false })),
+    members: () => [
+      ...away.map((peer) => member(peer, 'away')),
+      ...far.map((peer) => member(peer, 'known')),
+    ],
     expectsPeers,
   })
   return { waits, asked }
@@ -68,8 +73,8 @@ describe('a read of recent data', () => {
     const peers = [{ peer: 'b', ageMs: 100.5 }, { peer: 'c' }, { peer: 'd', ageMs: 1 }]
     assert.equal(
       await refusal(peers, { away: ['e'] }),
-      'the data here may be older than 100 ms: what b wrote in the last 101 ms may be missing; ' +
-        'c has not been compared yet; e is not connected; if one of them will not return: "hearsay forget NAME"',
+      'the data here may be older than 100 ms: b was last compared 101 ms ago; ' +
+        'c has not been compared yet; e is not connected; if one of them will not return: "hearsay forget --fleet NAME"',
     )
     assert.match(
       await refusal([], { expectsPeers: true }),
@@ -88,6 +93,50 @@ describe('a read of recent data', () => {
   it('is refused with a message that does not grow with the fleet', async () => {
     const peers = Array.from({ length: 8 }, (_, i) => ({ peer: `p${i}` }))
     assert.match(await refusal(peers, {}), /p4 has not been compared yet; and 3 more$/)
+  })
+})
+
+describe('a read of recent data behind a hub', () => {
+  const time = useStoppedTime()
+  const options = { staleMs: 1_000, timeoutMs: 50 }
+
+  function behindHub(wave: object) {
+    const result = {
+      converged: true,
+      count: 3,
+      members: ['me', 'hub', 'far'],
+      laggards: [],
+      ...wave,
+    }
+    const { waits, asked } = world(() => ({ peers: [{ peer: 'hub', ageMs: 0 }], result }), {
+      far: ['far'],
+    })
+    return { waits, waves: () => asked.filter(({ type }) => type === 'fleetConverged').length }
+  }
+
+  it('asks the fleet once for all readers, and again when that is too long ago', async () => {
+    const { waits, waves } = behindHub({})
+    await Promise.all([waits.freshen(options), waits.freshen(options)])
+    time.tick(1_000)
+    assert.deepEqual([await waits.freshen(options), waves()], [{ ageMs: 1_000 }, 1])
+    time.tick(1)
+    assert.deepEqual([await waits.freshen(options), waves()], [{ ageMs: 0 }, 2])
+  })
+
+  it('asks again after the machine has slept', async () => {
+    const { waits, waves } = behindHub({})
+    await waits.freshen(options)
+    time.tick(1)
+    time.setWallClock(Date.now() + 60_000)
+    await waits.freshen(options)
+    assert.equal(waves(), 2)
+  })
+
+  it('names a member that the question did not reach, or that did not answer', async () => {
+    const unreached = behindHub({ count: 2, members: ['me', 'hub'] })
+    await assert.rejects(unreached.waits.freshen(options), /ms: far is not connected$/)
+    const silent = behindHub({ converged: false, laggards: [{ peer: 'far', why: 'no-answer' }] })
+    await assert.rejects(silent.waits.freshen(options), /ms: far did not confirm \(no-answer\)$/)
   })
 })
 

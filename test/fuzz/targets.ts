@@ -20,6 +20,13 @@ import { decodeLink } from '../../src/core/wire/link.ts'
 import type { LinkMessage, LinkType } from '../../src/core/wire/link.ts'
 import type { KeyState as WireKeyState } from '../../src/core/wire/messages.ts'
 import { applyDelta } from '../../src/core/map/delta.ts'
+import { MemberList } from '../../src/core/members/member-list.ts'
+import {
+  blankFields,
+  decodeRecord as decodeMember,
+  makeRecord,
+  shortId,
+} from '../../src/core/members/record.ts'
 import { ZodError } from 'zod'
 import { importedOfObject } from '../../src/control/import-json.ts'
 import { parseObject } from '../../src/control/json.ts'
@@ -32,6 +39,7 @@ import { endpointOf, isPeerId, isUsable } from '../../src/net/addresses.ts'
 import { encodeFrame, FrameAssembler, splitFrames } from '../../src/net/frames.ts'
 import { decodeTelling } from '../../src/net/peer-exchange.ts'
 import { hash } from '../support/fleet.ts'
+import { listOptions } from '../support/member-lists.ts'
 import type { Seeded } from '../support/seeded.ts'
 import { mutateBytes, mutateProtobuf, mutateText } from './mutate.ts'
 import { gossipSample, linkSamples, recordSamples } from './samples.ts'
@@ -69,6 +77,7 @@ export function fuzzTargets(): Target[] {
   return [
     ...links,
     gossipTarget(),
+    memberTarget(),
     itemTarget(),
     recordTarget(),
     ...textTargets(),
@@ -78,6 +87,29 @@ export function fuzzTargets(): Target[] {
     linesTarget(),
     queryTarget(),
   ]
+}
+
+/** A record goes into a member list, which then finds out who is reachable. */
+function memberTarget(): Target {
+  const links = ['a', 'b'].map((peer) => shortId(peer, hash))
+  const samples = [
+    { ...blankFields('a'), name: 'a', release: '0.3.0', secrets: ['s'], links, leaves: links },
+    { ...blankFields('b'), version: 2 ** 40, isGone: true, replacedBy: 'a' },
+  ].map((fields) => makeRecord(fields, hash).bytes)
+  const now = { wall: 0, mono: MONO }
+  return {
+    name: 'member',
+    samples,
+    mutate: (input, other, random) => mutateProtobuf(0, input, other, random),
+    run: (input) => {
+      const record = decodeMember(input, hash)
+      if (record === undefined) return false
+      const list = new MemberList(listOptions('b'), [], now)
+      list.merge(record, { knownMs: 0, silentMs: 0 }, now)
+      list.settle({ synced: [record.peer], released: new Map() }, now)
+      return true
+    },
+  }
 }
 
 function linkTarget(type: LinkType, samples: Uint8Array[]): Target {
@@ -165,6 +197,9 @@ class LinkUse {
       case 'neighbours':
       case 'pullEnd':
       case 'sessionEnd':
+      case 'stopping':
+      case 'memberDigest':
+      case 'memberUpdates':
         break
     }
     return true

@@ -160,7 +160,9 @@ describe('the parts of a transport', () => {
   })
 
   it('tell a new peer of others at once, and all peers a second after a burst of changes', async () => {
-    await start({ about: () => ({ name: 'db' }) })
+    await start({
+      members: { about: () => ({ name: 'db' }), isReachable: () => false, isGone: () => false },
+    })
     const b = await link(B)
     await link(C)
     const told = (): object[] => tellingsOn(b).map(({ peers }) => peers)

@@ -41,10 +41,11 @@ describe('libp2p transport: peers that are not linked', () => {
     assert.equal(failure?.reason, 'WRONG_CLUSTER: another map')
   })
 
-  it('learns of peers that are linked elsewhere, with their names, and visits them', async () => {
+  it('learns of peers that are linked elsewhere, with their names', async () => {
     const tuning = { exchangePeers: true, linksWanted: 1 }
     const about = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
-    const hub = await net.fleetPeer('hub', { tuning, about })
+    const members = { about, isReachable: () => false, isGone: () => false }
+    const hub = await net.fleetPeer('hub', { tuning, members })
     const a = await net.fleetPeer('a', { tuning, bootstrap: [hub.address] })
     const b = await net.fleetPeer('b', {
       tuning,
@@ -57,8 +58,6 @@ describe('libp2p transport: peers that are not linked', () => {
     const { name, release } = a.transport.toldOf().get(b.self)!
     assert.deepEqual([name, release], ['n'.repeat(100), '9.9.9'])
     assert.equal(a.transport.toldOf().has(a.self), false)
-    assert.equal(await a.transport.visit(b.self), false, 'it does not allow it')
-    assert.equal(await a.transport.visit(hub.self), true)
     await b.transport.close()
     await until('nobody to tell of b', () => !a.transport.toldOf().has(b.self))
     assert.ok(isUp(a, hub.self))

@@ -371,8 +371,8 @@ describe('libp2p transport', () => {
       const a = await net.fleetPeer('a', { bootstrap: [b.address] })
       await linked(a, b)
       await a.transport.connect(c.address)
-      const found = [b, c].map(({ address }) => a.transport.peerAt(address))
-      assert.deepEqual(found, [b.self, undefined])
+      await until('its answer', () => a.transport.bootstrapped()[0]?.peer === b.self)
+      assert.equal(a.transport.bootstrapped().length, 1)
     })
 
     it('forgets a peer with its addresses, and ends the link with it', async () => {
@@ -387,7 +387,6 @@ describe('libp2p transport', () => {
       assert.equal(a.transport.forget(b.self), false, 'it was forgotten already')
       await until('the end of the link', () => !isUp(a, b.self) && !isUp(b, a.self))
       assert.deepEqual(a.transport.failures(), [])
-      assert.equal(await a.transport.visit(b.self), false)
     })
 
     it('closes the dead connection of a restarted peer', async () => {

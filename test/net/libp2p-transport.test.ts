@@ -151,7 +151,6 @@ describe('a transport on loopback', () => {
     }
     assert.deepEqual(counted, [none, { ...none, connectionsInbound: 1, handshakesInbound: 1 }])
     assert.ok(a.transport.wasTried(endpointOf(b.address)))
-    assert.equal(await a.transport.visit(b.self), true)
   })
 
   it('counts and logs a peer that is not allowed', async () => {
@@ -187,7 +186,7 @@ describe('a transport on loopback', () => {
     await linked(a, moved)
     await moved.transport.close()
     const c = await net.fleetPeer('c', { listen: [old] })
-    await until('the new peer', () => a.transport.peerAt(old) === c.self)
+    await until('the new peer', () => a.transport.bootstrapped()[0]?.peer === c.self)
   })
 
   it('ends a dial that is under way when it closes', async () => {

@@ -59,7 +59,10 @@ describe('the upkeep of a transport', () => {
     } as unknown as Running
     const counters = zeroCounters()
     const tuning = { ...TUNING_DEFAULTS, ...SOON }
-    const upkeep = new Upkeep({ tuning, counters, log: lines } as unknown as TransportHost, running)
+    const upkeep = new Upkeep(
+      { options: {}, tuning, counters, log: lines } as unknown as TransportHost,
+      running,
+    )
     try {
       await until('the store to have nobody who is gone', () => !stored.has(gone))
       await until('others to be told', () => done.told > 0)

@@ -9,6 +9,7 @@ import type {
   Converged,
   ConvergedFleet,
   Daemon,
+  Drained,
   EntryView,
   Freshness,
   HeldRemovals,
@@ -417,6 +418,10 @@ export class MapDaemon implements Daemon {
 
   metrics(): Promise<string> {
     return Promise.resolve(`# TYPE hearsay_keys gauge\nhearsay_keys ${this.#held.size}\n`)
+  }
+
+  leave(): Promise<Drained> {
+    return Promise.resolve({ outcome: 'no-peer', peers: [], unconfirmed: 0 })
   }
 
   stop(): Promise<void> {

@@ -23,6 +23,7 @@ export interface Network {
   heal(): void
 }
 
+const ETHERNET_HEADER_BYTES = 14
 const NOBODY = '02:00:00:de:ad:01'
 
 /** The positions of a test's machines in their network. */
@@ -190,6 +191,40 @@ export class Namespaces implements Network {
       }
     }
     return bytes
+  }
+
+  /** Limits what the daemon of this number sends, with a queue of a second. Returns the reason if that is not possible. */
+  throttle(index: number, kbit: number): string | undefined {
+    const name = this.#name(index)
+    const queue = [
+      'qdisc',
+      'add',
+      'dev',
+      'eth',
+      'root',
+      'tbf',
+      'rate',
+      `${kbit}kbit`,
+      'burst',
+      '3k',
+      'latency',
+      '1s',
+    ]
+    return (
+      ip('-n', name, 'link', 'set', 'eth', 'gso_max_segs', '1') ??
+      ip('netns', 'exec', name, 'tc', ...queue)
+    )
+  }
+
+  /** Bytes that the daemon of this number has sent and received, without the Ethernet headers. */
+  ipBytes(index: number): number {
+    const link = ['-n', this.#name(index), '-s', '-j', 'link', 'show', 'eth']
+    type Counts = Record<'rx' | 'tx', { bytes: number; packets: number }>
+    const [device] = JSON.parse(spawnSync('ip', link, { encoding: 'utf8' }).stdout) as {
+      stats64: Counts
+    }[]
+    const { rx, tx } = device!.stats64
+    return rx.bytes + tx.bytes - ETHERNET_HEADER_BYTES * (rx.packets + tx.packets)
   }
 
   #remove(count: number): void {

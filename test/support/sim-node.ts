@@ -1,7 +1,7 @@
 /** A simulated machine: its disk, its clocks, and the engine while it runs. */
 import type { Engine } from '../../src/core/engine.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
-import type { Now } from '../../src/core/settings.ts'
+import type { Now } from '../../src/core/now.ts'
 import type { Corruption } from './faulty-peer.ts'
 import { quickHash } from './quick-hash.ts'
 import { SimDisk } from './sim-disk.ts'

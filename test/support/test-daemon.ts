@@ -207,6 +207,12 @@ export class TestDaemon {
     return this.#exit
   }
 
+  /** The run may end by itself from now on. */
+  expectEnd(): Promise<Exit> {
+    this.#told = true
+    return this.ended
+  }
+
   /** Clean stop. */
   stop(): Promise<Exit> {
     return this.#end('SIGTERM')

@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 
+import type { ControlClient } from '../../control/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Member } from '../../membership-api.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -11,6 +12,7 @@ import { peerNamed } from '../peer-argument.ts'
 
 interface Options extends GlobalOptions {
   away?: string
+  fleet?: boolean
 }
 
 export function forgetCommand(): Command {
@@ -21,6 +23,7 @@ export function forgetCommand(): Command {
       '--away <duration>',
       'instead of a peer: forget all daemons that have been away for at least this long',
     )
+    .option('--fleet', 'on every member, not only on this daemon')
     .action(async (peer: string | undefined, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
       if ((peer === undefined) === (options.away === undefined)) {
@@ -32,16 +35,31 @@ export function forgetCommand(): Command {
       'after',
       `
 For a machine that will not return: this daemon stops connecting to it, and no
-longer counts it as missing. Run it on each daemon, or wait: a daemon that is
-away for 14 days is forgotten anyway. If it still runs, it comes back by itself.
-To keep it out, use "hearsay allow". If its address is in the setting bootstrap,
-remove it there, too.`,
+longer counts it as missing. With --fleet every member does, also one that is
+offline now. A daemon that is away for members.forgetAfter (14 days) is
+forgotten anyway. If it still runs, it comes back by itself: use "hearsay leave"
+there, or keep it out with "hearsay allow". If its address is in the setting
+bootstrap, remove it there, too.`,
     )
   return withExamples(command, [
-    'hearsay forget edge-7',
+    'hearsay forget --fleet edge-7',
     'hearsay forget 12D3KooW…',
     'hearsay forget --away 7d',
   ])
+}
+
+async function forget(
+  client: ControlClient,
+  peer: string,
+  { fleet = false }: Options,
+): Promise<void> {
+  // An older daemon would ignore the option, and forget only by itself.
+  const { version } = fleet ? await client.id() : { version: '' }
+  if (/^0\.[12]\./.test(version)) {
+    const message = `the daemon runs version ${version}, which cannot tell the fleet: upgrade and restart it, or run this on another member`
+    throw new HearsayError('UNKNOWN_VERSION', message)
+  }
+  await client.forget(peer, { fleet })
 }
 
 async function forgetOne(text: string, options: Options): Promise<void> {
@@ -50,7 +68,7 @@ async function forgetOne(text: string, options: Options): Promise<void> {
     // A daemon of version 0.1.0 does not list its members.
     const members = await client.members().catch(() => [])
     const member = members.find((one) => one.peer === found)
-    await client.forget(found)
+    await forget(client, found, options)
     if (member !== undefined) sayWhatIsDialled(member)
     return found
   })
@@ -63,7 +81,7 @@ async function forgetAway(options: Options): Promise<void> {
   const [members, gone] = await withClient(options, async (client) => {
     const all = await client.members()
     const dead = all.filter((member) => isAway(member, awayMs))
-    for (const { peer } of dead) await client.forget(peer)
+    for (const { peer } of dead) await forget(client, peer, options)
     return [all, dead]
   })
   if (options.json === true) return printJson(gone.map(({ peer, name }) => ({ peer, name })))

@@ -19,18 +19,17 @@ number of changes that this daemon has and the other one lacks, by their last
 comparison.
 
   connected        connected to this daemon
-  known            not connected to this daemon, but not missing. In a fleet of
-                   more than 25 daemons this is usual.
-  away             it was here before; neither this daemon nor a connected one
-                   reaches it
+  known            reached through other daemons: behind a hub, or in a fleet of
+                   more than 25
+  away             it was here before, and no path leads to it now
   refused          it runs, but it refuses this daemon, or this daemon refuses
                    it
   never reached    no daemon has answered yet at this configured address
   replaced         it is away, and a newer daemon has its name
 
-A daemon that stays away is forgotten after 14 days. "hearsay forget" does it
-now. With --json the state "linked" means connected, and "unreached" means never
-reached.`,
+A daemon that has left is not listed. One that stays away is forgotten after
+members.forgetAfter (14 days); "hearsay forget --fleet" does it now. With --json
+the state "linked" means connected, and "unreached" means never reached.`,
     )
   return withExamples(command, [
     'hearsay members',

@@ -50,7 +50,7 @@ function rotateCommand(): Command {
 
 function statusCommand(): Command {
   return new Command('status')
-    .description('which secrets the daemon and its peers accept; exit code 1 if they differ')
+    .description('which secrets the members accept; exit code 1 if they differ')
     .action(async (_options: unknown, self: Command) =>
       status(self.optsWithGlobals<GlobalOptions>()),
     )
@@ -119,11 +119,18 @@ async function status(options: GlobalOptions): Promise<void> {
       `not checked, because not connected: ${away.join(', ')}. Whoever misses all three steps needs the new key file before it can connect again`,
     )
   }
+  const unknown = (view.others ?? []).filter(({ labels }) => labels === undefined)
+  if (unknown.length > 0) {
+    const names = unknown.map(({ peer }) => nameOf(peer)).join(', ')
+    say(
+      `not checked, because too old to report it through other daemons: ${names}. Run this command there`,
+    )
+  }
   const behind = unlike(view)
   if (behind.length === 0) return
   throw new HearsayError(
     'BAD_KEY_FILE',
-    `${count(behind.length, 'peer')} of ${view.peers.length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
+    `${count(behind.length, 'peer')} of ${checked(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
       'copy the key file there and reload it before you take the next step',
   )
 }
@@ -147,14 +154,19 @@ async function reload(options: GlobalOptions): Promise<void> {
   }
 }
 
-/** Peers whose secrets are not the same as this daemon's, in the same order. */
-function unlike({ labels, peers }: NetworkKeyView): NetworkKeyView['peers'] {
-  return peers.filter((peer) => peer.labels?.join() !== labels.join())
+/** Connected peers, and those further away that report their secrets. */
+function checked({ peers, others = [] }: NetworkKeyView): NetworkKeyView['peers'] {
+  return [...peers, ...others.filter(({ labels }) => labels !== undefined)]
 }
 
-async function printView({ labels, peers }: NetworkKeyView, nameOf: NameOfPeer): Promise<void> {
-  await printLine(`this daemon: ${secrets(labels)}`)
-  for (const { peer, labels: theirs } of peers) {
+/** Peers whose secrets are not the same as this daemon's, in the same order. */
+function unlike(view: NetworkKeyView): NetworkKeyView['peers'] {
+  return checked(view).filter((peer) => peer.labels?.join() !== view.labels.join())
+}
+
+async function printView(view: NetworkKeyView, nameOf: NameOfPeer): Promise<void> {
+  await printLine(`this daemon: ${secrets(view.labels)}`)
+  for (const { peer, labels: theirs } of checked(view)) {
     await printLine(`${nameOf(peer)}: ${theirs === undefined ? 'not known yet' : secrets(theirs)}`)
   }
 }

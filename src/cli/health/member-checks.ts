@@ -56,7 +56,7 @@ const members: Check = {
     if (isLong || isCutOff) {
       const nobody = isCutOff ? 'No other daemon is connected. ' : ''
       const gone =
-        away.length > 0 ? '"hearsay forget NAME"' : 'remove it from the setting bootstrap'
+        away.length > 0 ? '"hearsay forget --fleet NAME"' : 'remove it from the setting bootstrap'
       texts.push(
         `${nobody}${absences(missing, status, now)} Check that the machine is on, that hearsayd runs there, and the network ` +
           `between. It catches up when it is back. If it will not return: ${gone}.`,

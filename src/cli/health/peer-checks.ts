@@ -1,6 +1,7 @@
 /** Checks of the exchange with peers: do their changes arrive, and can this daemon believe them? */
 import type { Check } from './check.ts'
-import type { PeerStatus, Status } from '../../daemon-api.ts'
+import type { Formation, PeerStatus, Status } from '../../daemon-api.ts'
+import { printable } from '../bytes.ts'
 import { otherKey } from './member-checks.ts'
 import { namesIn } from '../names.ts'
 import { isSilent } from '../peer-lines.ts'
@@ -52,7 +53,27 @@ function completenessProblem(status: Status, now: number): string | undefined {
       `machines may be missing here. ${then}`
     )
   }
+  if (status.formation !== undefined && !peers.some(({ complete }) => complete === true)) {
+    return `Syncing: ${waitingFor(status.formation)}`
+  }
   return `Syncing: data is still being copied, so missing keys may arrive soon. ${peers.length === 0 ? nobodyConnected(status) : copying(status)}`
+}
+
+const NAMED_MAX = 5
+
+function waitingFor({ expected, met, unanswered, existing }: Formation): string {
+  const some = (texts: readonly string[]): string =>
+    texts.slice(0, NAMED_MAX).map(printable).join('; ') +
+    (texts.length > NAMED_MAX ? `; and ${texts.length - NAMED_MAX} more` : '')
+  if (existing.length > 0) {
+    return `this fleet exists already, and this daemon waits to copy the map from one of: ${some(existing)}. If none of them will return: "hearsay forget --fleet NAME".`
+  }
+  const silent = unanswered.map(
+    ({ address, reason }) => `${address} (${reason.replace(/\.$/, '')})`,
+  )
+  const more = met < expected ? `, waiting for ${expected - met} more` : ''
+  const addresses = silent.length === 0 ? '' : ` Waiting for an answer from ${some(silent)}.`
+  return `a new fleet is forming. ${met} of ${expected} expected daemons have met${more}.${addresses}`
 }
 
 function nobodyConnected(status: Status): string {
@@ -108,7 +129,7 @@ export const lag: Check = {
     })
     return (
       `Repair is stuck: ${each.join('; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
-      'daemons. On a slow connection, raise repair.sessionTimeout.'
+      'daemons.'
     )
   },
   fine: ({ peers }) => {

@@ -18,6 +18,7 @@ export interface Flags {
   adopt?: boolean
   name?: string
   first?: boolean
+  bootstrapExpect?: string
   logLevel?: string
 }
 
@@ -45,6 +46,10 @@ export function daemonCommand(): Command {
     .option('--adopt', 'take a map that was begun without a key file into this fleet')
     .option('--name <name>', 'name of this daemon in status and logs; by default the host name')
     .option('--first', 'first daemon of a new fleet: it has no other daemon to copy the map from')
+    .option(
+      '--bootstrap-expect <n>',
+      'instead of --first, on identical daemons: a new fleet is complete when n have met',
+    )
     .addOption(new Option('--log-level <level>', 'how much to log').choices(LOG_LEVELS))
     .allowExcessArguments(false)
     .showHelpAfterError('(--help explains, with examples)')
@@ -68,6 +73,7 @@ Examples:
   hearsayd
   hearsayd --data /tmp/second --bootstrap /ip4/127.0.0.1/tcp/4001/p2p/12D3KooW…
   hearsayd --network-key fleet.key --listen /ip4/0.0.0.0/tcp/4001 --first
+  hearsayd --config pod.yaml --bootstrap hearsay.example --bootstrap-expect 3
   hearsayd --config /etc/hearsay/hearsay.yaml --log-level debug`,
     )
 }
@@ -83,6 +89,7 @@ const SETTINGS: Record<Exclude<keyof Flags, 'config'>, readonly string[]> = {
   adopt: ['adopt'],
   name: ['name'],
   first: ['first'],
+  bootstrapExpect: ['bootstrapExpect'],
   logLevel: ['log', 'level'],
 }
 

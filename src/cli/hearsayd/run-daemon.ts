@@ -26,11 +26,11 @@ import { createLogger } from './log.ts'
 /** Exit code of a process that was ended by a second signal: the one that shells show for SIGINT. */
 const EXIT_AT_ONCE = 130
 
-async function start(config: DaemonConfig, log: Logger): Promise<Daemon> {
+async function start(config: DaemonConfig, log: Logger, onLeft: () => void): Promise<Daemon> {
   makeSocketDirectory(config)
   // Loaded only now, because --help and errors in settings do not need it.
   const { createDaemon } = await import('../../daemon.ts')
-  return createDaemon(config, { log, onFatal: () => process.exit(EXIT.failed) })
+  return createDaemon(config, { log, onLeft, onFatal: () => process.exit(EXIT.failed) })
 }
 
 /** The daemon itself creates its data directory, with the right mode. */
@@ -60,12 +60,12 @@ async function announce(config: DaemonConfig, daemon: Daemon, log: Logger): Prom
 async function serve(
   daemon: Daemon,
   log: Logger,
-  stopAsked: Promise<string>,
+  stopAsked: Promise<string | undefined>,
   manager: ServiceManager | undefined,
 ): Promise<void> {
   await manager?.ready(() => conditionOf(daemon))
   const signal = await stopAsked
-  log.info({ signal }, 'stopping; press Ctrl-C again to stop immediately')
+  if (signal !== undefined) log.info({ signal }, 'stopping; press Ctrl-C again to stop immediately')
   await manager?.stopping()
   await daemon.stop()
   log.info('stopped')
@@ -131,10 +131,12 @@ export async function runDaemon(): Promise<number> {
     exitOnDefects(log)
     const stopAsked = stopSignal()
     const manager = ServiceManager.of(process.env, log)
-    const daemon = await start(config, log)
+    let onLeft = (): void => undefined
+    const left = new Promise<undefined>((resolve) => (onLeft = () => resolve(undefined)))
+    const daemon = await start(config, log, onLeft)
     if (!process.stdout.isTTY) reloadOnHangup(daemon, log)
     await announce(config, daemon, log)
-    await serve(daemon, log, stopAsked, manager)
+    await serve(daemon, log, Promise.race([stopAsked, left]), manager)
     return EXIT.done
   } catch (error) {
     // Maybe the reason of the refusal.

@@ -87,7 +87,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   NOT_HERE_YET:
     'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind.',
   TOO_STALE:
-    'The data here may be older than you allowed. The message names the peers whose writes may be missing. If one of them will not return: "hearsay forget NAME".',
+    'The data here may be older than you allowed. The message names the peers whose writes may be missing. If one of them will not return: "hearsay forget --fleet NAME".',
   NOT_CONVERGED:
     'Not every connected daemon is known to have all writes yet. The answer names those that are behind. "hearsay converged --wait 60" keeps asking.',
 }

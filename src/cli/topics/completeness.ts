@@ -24,7 +24,8 @@ as of" the last confirmation, until a peer confirms again.
 
 A NEW FLEET
 
-The first daemon has nobody to copy from. Start exactly one daemon with --first,
+Identical daemons found a fleet together with --bootstrap-expect N. Otherwise
+the first daemon has nobody to copy from. Start exactly one daemon with --first,
 or without bootstrap peers. Later --first changes nothing: a daemon whose disk
 was replaced tries the addresses that it knows, and copies the map from there.
 

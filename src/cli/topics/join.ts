@@ -20,6 +20,7 @@ THE FIRST MACHINE
   $ hearsayd --network-key fleet.key --listen 0.0.0.0:4001 --first
 
 --first is for one machine of a new fleet: it has nobody to copy the map from.
+Identical daemons behind one DNS name use --bootstrap-expect N instead.
 
 IF IT DOES NOT WORK
 

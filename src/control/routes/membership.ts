@@ -45,19 +45,34 @@ function addressBookRoutes(app: FastifyInstance, { daemon }: ControlContext): vo
     () => Promise.resolve({ peers: daemon.membership.known() }),
   )
 
-  app.delete<{ Params: { peer: string } }>(
+  app.delete<{ Params: { peer: string }; Querystring: { fleet?: boolean } }>(
     '/v1/peers/:peer',
     {
       schema: {
         summary: 'Forgets a peer and its addresses, and disconnects it',
         params: { type: 'object', properties: { peer }, required: ['peer'] },
+        querystring: {
+          type: 'object',
+          properties: { fleet: { type: 'boolean', description: 'every member forgets it' } },
+        },
         response: { 200: { description: 'forgotten', ...ref('Forgotten') }, ...ERRORS },
       },
     },
     (request) => {
-      daemon.membership.forget(request.params.peer)
+      daemon.membership.forget(request.params.peer, { fleet: request.query.fleet === true })
       return Promise.resolve({ peer: request.params.peer })
     },
+  )
+
+  app.post(
+    '/v1/leave',
+    {
+      schema: {
+        summary: 'Drains, and tells the fleet that this daemon leaves. It stops after the answer',
+        response: { 200: { description: 'result of the drain', ...ref('Drained') }, ...ERRORS },
+      },
+    },
+    () => daemon.leave(),
   )
 }
 

@@ -5,7 +5,7 @@ import type { Change } from '../map/change.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
 import { isCell, parseCell } from './cells.ts'
 import { lifeOf, viewOf } from './reading.ts'
 

@@ -19,7 +19,8 @@ import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import { boundAt, boundOf } from '../map/replica.ts'
 import type { Bound, Replica } from '../map/replica.ts'
-import type { Now, Random } from '../settings.ts'
+import type { Now } from '../now.ts'
+import type { Random } from '../settings.ts'
 
 const WALK_EVERY_MS = 60 * 60_000
 /** Items in one step of a check, and the pause after it. */

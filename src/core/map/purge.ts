@@ -9,7 +9,8 @@ import { invariant } from '../invariant.ts'
 import { boundAt, boundOf, compareBounds } from './replica.ts'
 import type { Bound, Replica } from './replica.ts'
 import type { Item } from './item.ts'
-import type { CoreSettings, Now } from '../settings.ts'
+import type { Now } from '../now.ts'
+import type { CoreSettings } from '../settings.ts'
 import type { Work } from '../work.ts'
 
 /** Items that one pass purges. This takes some milliseconds, in which nothing else is done. */

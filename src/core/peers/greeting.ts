@@ -17,8 +17,11 @@ export const VERSION_MAX = 1
 /** For how long a refused peer is not dialled again. */
 export const REFUSED_RETRY_MS = 60_000
 
+/** The longest `repair.interval`. */
+const IDLE_MS_MAX = 3_600_000
+
 export interface Objection {
-  code: 'WRONG_CLUSTER' | 'UNKNOWN_VERSION' | 'DUPLICATE_IDENTITY' | 'OTHER_MAP'
+  code: 'WRONG_CLUSTER' | 'UNKNOWN_VERSION' | 'DUPLICATE_IDENTITY' | 'OTHER_MAP' | 'BUSY'
   /** A text that is right on both sides. */
   message: string
 }
@@ -26,6 +29,8 @@ export interface Objection {
 export interface GreetingHost {
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
+  /** How many linked peers have said hello. */
+  greeted(): number
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
   disconnect(peer: Peer, reason: string): void
   violation(peer: Peer, what: string): void
@@ -47,7 +52,7 @@ export class Greeting {
   }
 
   say(peer: Peer): void {
-    const { map, name, release } = this.#options
+    const { map, name, release, members, metered, settings } = this.#options
     const identity = this.#identity?.durable
     peer.toldIdentity = identity
     this.#host.send(peer, 'hello', {
@@ -58,6 +63,8 @@ export class Greeting {
       name,
       ...(release === undefined ? {} : { release }),
       ...(identity === undefined ? {} : { identity: fromBinary(identity) }),
+      ...(members === undefined ? {} : { memberList: true }),
+      ...(metered === true ? { idleMs: settings.repair.interval } : {}),
     })
   }
 
@@ -88,6 +95,8 @@ export class Greeting {
     }
     const isFirst = peer.hello === undefined
     peer.hello = helloOf(hello)
+    peer.hasMemberList = hello.memberList === true
+    peer.idleMs = Math.min(hello.idleMs ?? 0, IDLE_MS_MAX)
     this.tellIdentity(peer)
     if (isFirst) this.ended(peer, true)
     return isFirst
@@ -120,9 +129,18 @@ export class Greeting {
     if (!this.#nonces.admit(peer.id, hello.nonce, hello.release !== undefined)) {
       return duplicateIdentity(peer.id)
     }
-    if (this.#isSameMap(peer, hello)) return undefined
+    if (this.#isSameMap(peer, hello)) return this.#noRoom(peer, hello)
     const message = `${nameOf(name)} and ${nameOf(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, start one of them with an empty data directory and --bootstrap`
     return { code: 'OTHER_MAP', message }
+  }
+
+  /** Refused here and not by the transport, so that both sides can name the limit. */
+  #noRoom(peer: Peer, hello: Hello): Objection | undefined {
+    const { name, peersMax = Infinity } = this.#options
+    if (peer.dialled || peer.hello !== undefined || this.#host.greeted() < peersMax)
+      return undefined
+    const message = `${nameOf(name)} has no room for ${nameOf(hello.name)}: it is at its limit of ${peersMax} connections. Raise connections.max on ${nameOf(name)}, or add a hub`
+    return { code: 'BUSY', message }
   }
 
   /** A peer that reports no release is version 0.1.0, and has no identity. */

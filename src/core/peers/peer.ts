@@ -15,7 +15,7 @@ import type { Comparison, Digest } from '../repair/digest.ts'
 import type { Receipt } from '../repair/receipt.ts'
 import type { RepairSession } from '../repair/session.ts'
 import type { Plan } from '../repair/session-host.ts'
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
 
 /** Someone waits for the answer whether this replica has everything that a peer has. */
 export interface ProofRequest {
@@ -75,6 +75,9 @@ export class Peer {
   readonly #linkedAt: number
   /** Nonces of the peers with which this peer says that it is linked. */
   neighbours: ReadonlySet<string> = new Set()
+  /** By its hello: whether it keeps a member list, and the shortest time between two comparisons that find nothing. */
+  hasMemberList = false
+  idleMs = 0
   /** What is sent to it may not arrive. */
   isSuspect = false
   /** Absent unless it has said that it stops. */

@@ -11,7 +11,7 @@ import type { Peer, ProofRequest } from './peer.ts'
 import type { Receipt } from '../repair/receipt.ts'
 import type { RepairSession } from '../repair/session.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
 
 export interface ProofsHost {
   replica: Replica

@@ -5,7 +5,8 @@
  */
 import type { Context } from '../dots/context.ts'
 import type { Receipt } from '../repair/receipt.ts'
-import type { EngineOptions, Now } from '../settings.ts'
+import type { Now } from '../now.ts'
+import type { EngineOptions } from '../settings.ts'
 import { GapWatch } from './gaps.ts'
 import type { Peer } from './peer.ts'
 
@@ -89,7 +90,9 @@ export class Schedule {
     }
     peer.failures = 0
     const often = Math.max(1, this.#peers.size / PEERS_PER_INTERVAL)
-    return peer.nextIn(interval * often) * (1 + jitter * (2 * random.float() - 1))
+    return (
+      peer.nextIn(Math.max(interval * often, peer.idleMs)) * (1 + jitter * (2 * random.float() - 1))
+    )
   }
 
   /**

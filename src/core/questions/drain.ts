@@ -120,7 +120,7 @@ export class Drain {
     if (mono >= run.silentAt) run.silentAt = Infinity
     run.stored ??= this.#stored(run)
     const peers = [...this.#host.peers.values()]
-    const isDone = run.stored !== undefined || this.#host.replica.context.dots === 0
+    const isDone = run.stored !== undefined
     if (isDone && !run.isDrained) {
       run.isDrained = true
       for (const peer of peers) this.#announce(peer)

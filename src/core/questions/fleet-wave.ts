@@ -54,6 +54,8 @@ interface Wave {
   gatherBy: number
   by: number
   phase: 'gathering' | 'waiting' | 'spreading' | 'over'
+  /** Reported to the parent, and only remembered. */
+  isDone: boolean
   linkedThen: Set<Peer>
   children: Child[]
   count: number
@@ -75,7 +77,7 @@ export class FleetWaves {
     const query = { id, asOf: wall, startedAt: mono }
     const within = Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
     const wave = this.#begin(key, undefined, query, within * GATHER_PART, within)
-    if (this.#waves.size >= WAVES_MAX) {
+    if (!this.#makeRoom()) {
       this.#lag(wave, { ...this.#host.self, why: 'busy' })
       return this.#end(wave)
     }
@@ -93,7 +95,7 @@ export class FleetWaves {
       return true
     }
     // No answer means no.
-    if (this.#waves.size >= WAVES_MAX) return true
+    if (!this.#makeRoom()) return true
     const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
     this.#flood(this.#begin(key, peer, undefined, Math.min(wire.gatherMs, withinMs), withinMs))
     return true
@@ -123,6 +125,13 @@ export class FleetWaves {
 
   // Steps.
 
+  /** Fresh reads may begin many waves a second. The oldest one that is done gives way. */
+  #makeRoom(): boolean {
+    if (this.#waves.size < WAVES_MAX) return true
+    const done = [...this.#waves.values()].find(({ isDone }) => isDone)
+    return done !== undefined && this.#waves.delete(done.key)
+  }
+
   #begin(
     key: string,
     parent: Peer | undefined,
@@ -138,6 +147,7 @@ export class FleetWaves {
       gatherBy: mono + gatherMs,
       by: mono + withinMs,
       phase: 'gathering',
+      isDone: false,
       linkedThen: new Set(this.#host.peers.values()),
       children: [],
       count: 1,
@@ -221,6 +231,7 @@ export class FleetWaves {
     // second one.
     wave.phase = 'waiting'
     wave.gatherBy = Infinity
+    wave.isDone = true
     if (parent !== undefined) return this.#report(parent, wave.key, STEP.done, wave)
     this.#waves.delete(wave.key)
     if (query === undefined) return

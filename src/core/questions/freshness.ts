@@ -8,7 +8,7 @@ import type { PeerFreshness } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Proofs } from '../peers/proofs.ts'
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
 
 /** Clients that wait at a time. Further ones are answered at once with what is known. */
 const WAITS_MAX = 4096

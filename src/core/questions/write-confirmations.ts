@@ -3,6 +3,8 @@
  *
  * - *Confirm*: a client wants N peers to have a write of this daemon. Each linked peer is asked (`coverAsk`), also one that
  *   is linked later. It answers (`coverAnswer`) when a synced commit of its own has the write. No answer means no.
+ *   If the neighbours are too few or too slow, they *relay* the question: each passes it on when it has the write, and
+ *   passes the answers back.
  * - *Await*: a client wants to read here what it wrote to another daemon.
  *
  * A write has reached a daemon when the context there has its dots, and the items that it removed are gone. The dot alone
@@ -16,7 +18,8 @@ import type { CoreEffect } from '../events.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Proofs } from '../peers/proofs.ts'
 import type { Replica } from '../map/replica.ts'
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
+import { fromBinary, toBinary } from '../dots/bytes.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { barrier } from '../work.ts'
@@ -32,8 +35,16 @@ const WITHIN_MS_MAX = 10 * 60_000
 const FETCH_AFTER_MS = 250
 /** Then it is asked for again; the pause doubles up to the usual interval of repair. */
 const FETCH_AGAIN_MAX_MS = 5_000
+/** If the neighbours have not confirmed by then, daemons further away are asked, too. */
+const RELAY_AFTER_MS = 1_000
+const RELAY_BYTES = 8
+/** Relayed questions that are remembered, so that each is passed on once. */
+const RELAYS_KEPT = 16_384
+const PEER_ID_LENGTH_MAX = 128
 
 export interface WriteConfirmationsHost {
+  self: { peer: string }
+  randomBytes(count: number): Uint8Array
   replica: Replica
   peers: ReadonlyMap<string, Peer>
   proofs: Proofs
@@ -44,11 +55,18 @@ export interface WriteConfirmationsHost {
 }
 
 interface Confirmation {
+  /** That of the client's question. Below 0 for a question that is relayed for a peer. */
   id: number
   target: Target
   wanted: number
   by: number
   on: Set<string>
+  /** Names the question in the whole fleet; absent while only neighbours are asked. */
+  relay: string | undefined
+  /** Monotonic time when it gets that name. */
+  relayAt: number
+  /** The peer that gets the answers, and its number for them; absent for a client. */
+  parent: { peer: Peer; id: number } | undefined
 }
 
 /** Waits until the target is here, for a client or for a peer. */
@@ -65,6 +83,8 @@ interface Wait {
 export class WriteConfirmations {
   readonly #host: WriteConfirmationsHost
   readonly #confirmations = new Map<number, Confirmation>()
+  readonly #relayed = new Set<string>()
+  #relays = 0
   #waits: Wait[] = []
 
   constructor(host: WriteConfirmationsHost) {
@@ -75,10 +95,48 @@ export class WriteConfirmations {
 
   confirm(id: number, target: Target, wanted: number, withinMs: number): void {
     const by = this.#until(withinMs)
-    const one: Confirmation = { id, target, wanted, by, on: new Set() }
-    const isFull = this.#confirmations.size >= WAITS_MAX
-    if (wanted <= 0 || isFull || tooMany(target)) return this.#confirmed(one)
+    const relayAt = this.#host.now().mono + RELAY_AFTER_MS
+    const one = {
+      id,
+      target,
+      wanted,
+      by,
+      on: new Set<string>(),
+      relay: undefined,
+      relayAt,
+      parent: undefined,
+    }
+    if (wanted <= 0 || !this.#makeRoom() || tooMany(target)) return this.#confirmed(one)
     this.#confirmations.set(id, one)
+    if (wanted > this.#host.peers.size) this.#widen(one)
+    else this.#askAll(one)
+  }
+
+  /** A relayed question stays until its time is over if too few daemons are behind this one. The oldest gives way. */
+  #makeRoom(): boolean {
+    if (this.#confirmations.size < WAITS_MAX) return true
+    for (const { id, parent } of this.#confirmations.values()) {
+      if (parent !== undefined) return this.#confirmations.delete(id)
+    }
+    return false
+  }
+
+  #widen(one: Confirmation): void {
+    one.relay = toBinary(this.#host.randomBytes(RELAY_BYTES))
+    one.relayAt = Infinity
+    this.#isFirst(one.relay)
+    this.#askAll(one)
+  }
+
+  #isFirst(relay: string): boolean {
+    if (this.#relayed.has(relay)) return false
+    this.#relayed.add(relay)
+    const [oldest] = this.#relayed
+    if (this.#relayed.size > RELAYS_KEPT) this.#relayed.delete(oldest!)
+    return true
+  }
+
+  #askAll(one: Confirmation): void {
     for (const peer of this.#host.peers.values()) this.#ask(one, peer)
   }
 
@@ -93,19 +151,20 @@ export class WriteConfirmations {
     this.#wait(target, withinMs, undefined, done)
   }
 
-  #confirmed({ id, on }: Confirmation): void {
+  #confirmed({ id, on, parent }: Confirmation): void {
     this.#confirmations.delete(id)
-    this.#host.emit({ type: 'confirmed', id, peers: [...on] })
+    if (parent === undefined) this.#host.emit({ type: 'confirmed', id, peers: [...on] })
   }
 
-  #ask({ id, target, by }: Confirmation, peer: Peer): void {
-    if (peer.hello === undefined) return
+  #ask({ id, target, by, relay, wanted, parent }: Confirmation, peer: Peer): void {
+    if (peer.hello === undefined || (parent !== undefined && !isBehind(peer, parent.peer))) return
     const table = new ActorTable()
     const withinMs = Math.ceil(Math.max(by - this.#host.now().mono, 0))
     const dots = table.dots(target.dots)
     const gone = table.dots(target.gone)
     const { actors } = table
-    this.#host.send(peer, 'coverAsk', { id: id >>> 0, withinMs, actors, dots, gone })
+    const onward = relay === undefined ? {} : { relay: fromBinary(relay), wanted }
+    this.#host.send(peer, 'coverAsk', { id: id >>> 0, withinMs, actors, dots, gone, ...onward })
   }
 
   /** A peer has just said hello. */
@@ -113,10 +172,14 @@ export class WriteConfirmations {
     for (const one of this.#confirmations.values()) if (!one.on.has(peer.id)) this.#ask(one, peer)
   }
 
-  onAnswer(peer: Peer, { id }: LinkBodies['coverAnswer']): void {
-    const one = this.#confirmations.get(id)
-    if (one === undefined) return
-    one.on.add(peer.id)
+  onAnswer(peer: Peer, { id, peer: who = peer.id }: LinkBodies['coverAnswer']): void {
+    const one = this.#confirmations.get(id) ?? this.#confirmations.get(id | 0)
+    if (one === undefined || one.on.has(who) || who === this.#host.self.peer) return
+    if (who.length > PEER_ID_LENGTH_MAX) return
+    one.on.add(who)
+    const { parent } = one
+    if (parent !== undefined)
+      this.#host.send(parent.peer, 'coverAnswer', { id: parent.id, peer: who })
     if (one.on.size >= one.wanted) this.#confirmed(one)
   }
 
@@ -129,13 +192,30 @@ export class WriteConfirmations {
     const gone = actors && decodeDots(wire.gone, actors)
     if (dots === undefined || gone === undefined || tooMany({ dots, gone })) return false
     if (this.#waits.filter((wait) => wait.peer === peer).length >= ASKS_MAX) return true
-    const answer = (covered: boolean): void => {
-      if (covered) this.#answerWhenDurable(peer, wire.id)
-    }
     const target = { dots, gone }
+    const by = this.#until(wire.withinMs)
+    const answer = (covered: boolean): void => {
+      if (!covered) return
+      this.#answerWhenDurable(peer, wire.id)
+      this.#relay(peer, wire, target, by)
+    }
     if (this.#isHere(target)) answer(true)
     else this.#wait(target, wire.withinMs, peer, answer)
     return true
+  }
+
+  /** Only now, because those that are asked fetch the write from here. */
+  #relay(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
+    if (wire.relay?.length !== RELAY_BYTES) return
+    const relay = toBinary(wire.relay)
+    const hasOthers = [...this.#host.peers.values()].some((peer) => isBehind(peer, from))
+    if (!hasOthers || !this.#isFirst(relay) || !this.#makeRoom()) return
+    const id = -1 - (this.#relays++ % 2 ** 31)
+    const parent = { peer: from, id: wire.id }
+    const { wanted = 1 } = wire
+    const one = { id, target, wanted, by, on: new Set<string>(), relay, relayAt: Infinity, parent }
+    this.#confirmations.set(id, one)
+    this.#askAll(one)
   }
 
   #answerWhenDurable(peer: Peer, id: number): void {
@@ -160,19 +240,25 @@ export class WriteConfirmations {
 
   linkLost(peer: Peer): void {
     this.#waits = this.#waits.filter((wait) => wait.peer !== peer)
+    for (const one of this.#confirmations.values())
+      if (one.parent?.peer === peer) this.#confirmed(one)
   }
 
   tick(): void {
     const { mono } = this.#host.now()
     this.#settle((wait) => wait.by <= mono, false)
     for (const wait of this.#waits) if (wait.fetchAt <= mono) this.#fetch(wait, mono)
-    for (const one of this.#confirmations.values()) if (one.by <= mono) this.#confirmed(one)
+    for (const one of this.#confirmations.values()) {
+      if (one.by <= mono) this.#confirmed(one)
+      else if (one.relayAt <= mono) this.#widen(one)
+    }
   }
 
   deadline(): number {
     let deadline = Infinity
     for (const { by, fetchAt } of this.#waits) deadline = Math.min(deadline, by, fetchAt)
-    for (const { by } of this.#confirmations.values()) deadline = Math.min(deadline, by)
+    for (const { by, relayAt } of this.#confirmations.values())
+      deadline = Math.min(deadline, by, relayAt)
     return deadline
   }
 
@@ -208,6 +294,11 @@ export class WriteConfirmations {
   #until(withinMs: number): number {
     return this.#host.now().mono + Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
   }
+}
+
+/** Whether `from` cannot ask the peer itself. */
+function isBehind(peer: Peer, from: Peer): boolean {
+  return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
 }
 
 function tooMany({ dots, gone }: Target): boolean {

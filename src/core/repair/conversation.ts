@@ -5,7 +5,7 @@
  */
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { emptyReceipt } from './receipt.ts'
 import type { Receipt } from './receipt.ts'

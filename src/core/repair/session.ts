@@ -20,7 +20,7 @@
  *
  * Rules: docs/protocol.md#the-rules
  */
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 import { Conversation } from './conversation.ts'
 import { compareDigests, decodeDigest, encodeDigest, makeDigest } from './digest.ts'

@@ -22,7 +22,7 @@
  *
  * Rules: docs/protocol.md#the-rules
  */
-import type { Now } from '../settings.ts'
+import type { Now } from '../now.ts'
 
 /** Longer than a time daemon needs to notice and correct a clock that was wrong after booting. */
 const STEADY_MS = 10 * 60_000

@@ -9,12 +9,15 @@
  * If the disk of that daemon is replaced, it does so again, and is wrong. So it makes the claim only after it has tried
  * each known address once. It withdraws the claim when a peer has something that is missing here, until that has arrived.
  * The claim ends when a complete peer confirms it.
+ *
+ * Identical daemons have no first one. Each of them may claim when all have met (`daemon/formation.ts`), and only once.
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import type { EngineOptions, Now } from '../settings.ts'
+import type { Now } from '../now.ts'
+import type { EngineOptions } from '../settings.ts'
 
 /**
  * How far an answer about the map can be trusted. `absent` is not `deleted`: while `syncing`, a missing key may still
@@ -43,13 +46,14 @@ export class CompletenessWatch {
   #isSearched: boolean
 
   constructor(
-    { hasPeers, first, searches }: Pick<EngineOptions, 'hasPeers' | 'first' | 'searches'>,
+    options: Pick<EngineOptions, 'hasPeers' | 'first' | 'searches' | 'expectsFleet'>,
     { completeAsOf, lossAt }: { completeAsOf: number; lossAt: number },
     isEmpty: boolean,
     { wall, mono }: Now,
   ) {
-    const isNew = (completeAsOf === 0 || isEmpty) && lossAt === 0
-    const begins = !hasPeers || (first && isNew)
+    const { hasPeers, first, searches, expectsFleet = false } = options
+    const isNew = (completeAsOf === 0 || (isEmpty && !expectsFleet)) && lossAt === 0
+    const begins = !hasPeers || ((first || expectsFleet) && isNew)
     const claims = begins && isNew
     this.asOf = claims ? 0 : completeAsOf
     this.#alone = begins

@@ -20,7 +20,8 @@
  * Daemons of version 0.1.0 neither send nor keep one, and are accepted.
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
-import type { Now, Random } from '../settings.ts'
+import type { Now } from '../now.ts'
+import type { Random } from '../settings.ts'
 
 export const IDENTITY_BYTES = 16
 const TIME_BYTES = 6

@@ -11,7 +11,8 @@ import type { Dot, Item } from '../map/item.ts'
 import { RemovalGuard } from './removal-guard.ts'
 import type { Claim, HeldBackKey } from './removal-guard.ts'
 import type { Replica } from '../map/replica.ts'
-import type { CoreSettings, Now } from '../settings.ts'
+import type { Now } from '../now.ts'
+import type { CoreSettings } from '../settings.ts'
 import type { DotRange } from '../dots/codec.ts'
 
 /** A doubt that lasts is reported again after this time, not at every comparison. */

@@ -27,6 +27,8 @@
  * | tourSpread     | both     | now come to have what I have, and then those behind you                    |
  * | tourReport     | both     | already asked; gathered; done, and who lags                                |
  * | stopping       | both     | the sender drains, or has drained (`drain.ts`)                             |
+ * | memberDigest   | both     | after hello: hashes of the member list (`member-gossip.ts`)                |
+ * | memberUpdates  | both     | records of members that differ, or have changed                            |
  *
  * An unknown type is ignored, because it comes from a later version. If a known one cannot be decoded, this is a protocol
  * violation.
@@ -60,6 +62,8 @@ export interface LinkBodies {
   tourSpread: messages.TourSpread
   tourReport: messages.TourReport
   stopping: messages.Stopping
+  memberDigest: messages.MemberDigest
+  memberUpdates: messages.MemberUpdates
 }
 
 export type LinkType = keyof LinkBodies
@@ -93,6 +97,8 @@ const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } }
   tourSpread: { byte: 22, codec: messages.TourSpread.codec() },
   tourReport: { byte: 23, codec: messages.TourReport.codec() },
   stopping: { byte: 24, codec: messages.Stopping.codec() },
+  memberDigest: { byte: 25, codec: messages.MemberDigest.codec() },
+  memberUpdates: { byte: 26, codec: messages.MemberUpdates.codec() },
 }
 
 const TYPE_OF_BYTE = new Map(
@@ -107,6 +113,7 @@ const LIMITS: object = {
   ranges: ENTRIES_MAX,
   members: ENTRIES_MAX,
   laggards: ENTRIES_MAX,
+  updates: ENTRIES_MAX,
   keys$: { items: ENTRIES_MAX },
 }
 

@@ -1013,6 +1013,8 @@ export interface Hello {
   name: string
   release?: string
   identity?: Uint8Array<ArrayBuffer>
+  memberList?: boolean
+  idleMs?: number
 }
 
 export namespace Hello {
@@ -1060,6 +1062,16 @@ export namespace Hello {
           w.bytes(obj.identity)
         }
 
+        if (obj.memberList != null) {
+          w.uint32(64)
+          w.bool(obj.memberList)
+        }
+
+        if (obj.idleMs != null) {
+          w.uint32(72)
+          w.uint32(obj.idleMs)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1104,6 +1116,14 @@ export namespace Hello {
             }
             case 7: {
               obj.identity = reader.bytes()
+              break
+            }
+            case 8: {
+              obj.memberList = reader.bool()
+              break
+            }
+            case 9: {
+              obj.idleMs = reader.uint32()
               break
             }
             default: {
@@ -1170,6 +1190,20 @@ export namespace Hello {
               }
               break
             }
+            case 8: {
+              yield {
+                field: `${prefix}.memberList`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 9: {
+              yield {
+                field: `${prefix}.idleMs`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1217,6 +1251,16 @@ export namespace Hello {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface HelloMemberListFieldEvent {
+    field: '$.memberList'
+    value: boolean
+  }
+
+  export interface HelloIdleMsFieldEvent {
+    field: '$.idleMs'
+    value: number
+  }
+
   export function encode (obj: Partial<Hello>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Hello.codec())
   }
@@ -1225,8 +1269,716 @@ export namespace Hello {
     return decodeMessage(buf, Hello.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Hello>): Generator<HelloVersionMinFieldEvent | HelloVersionMaxFieldEvent | HelloMapFieldEvent | HelloNonceFieldEvent | HelloNameFieldEvent | HelloReleaseFieldEvent | HelloIdentityFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Hello>): Generator<HelloVersionMinFieldEvent | HelloVersionMaxFieldEvent | HelloMapFieldEvent | HelloNonceFieldEvent | HelloNameFieldEvent | HelloReleaseFieldEvent | HelloIdentityFieldEvent | HelloMemberListFieldEvent | HelloIdleMsFieldEvent> {
     return streamMessage(buf, Hello.codec(), opts)
+  }
+}
+
+export interface MemberRecord {
+  peer: string
+  version: number
+  name: string
+  release?: string
+  isProxy: boolean
+  isGone: boolean
+  replacedBy?: string
+  isNew: boolean
+  secrets: string[]
+  links: Uint8Array<ArrayBuffer>
+  leaves: Uint8Array<ArrayBuffer>
+}
+
+export namespace MemberRecord {
+  let _codec: Codec<MemberRecord>
+
+  export const codec = (): Codec<MemberRecord> => {
+    if (_codec == null) {
+      _codec = message<MemberRecord>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.peer != null && obj.peer !== '')) {
+          w.uint32(10)
+          w.string(obj.peer)
+        }
+
+        if ((obj.version != null && obj.version !== 0)) {
+          w.uint32(16)
+          w.uint64Number(obj.version)
+        }
+
+        if ((obj.name != null && obj.name !== '')) {
+          w.uint32(26)
+          w.string(obj.name)
+        }
+
+        if (obj.release != null) {
+          w.uint32(34)
+          w.string(obj.release)
+        }
+
+        if ((obj.isProxy != null && obj.isProxy !== false)) {
+          w.uint32(40)
+          w.bool(obj.isProxy)
+        }
+
+        if ((obj.isGone != null && obj.isGone !== false)) {
+          w.uint32(48)
+          w.bool(obj.isGone)
+        }
+
+        if (obj.replacedBy != null) {
+          w.uint32(58)
+          w.string(obj.replacedBy)
+        }
+
+        if ((obj.isNew != null && obj.isNew !== false)) {
+          w.uint32(64)
+          w.bool(obj.isNew)
+        }
+
+        if (obj.secrets != null && obj.secrets.length > 0) {
+          for (const value of obj.secrets) {
+            w.uint32(74)
+            w.string(value)
+          }
+        }
+
+        if ((obj.links != null && obj.links.byteLength > 0)) {
+          w.uint32(82)
+          w.bytes(obj.links)
+        }
+
+        if ((obj.leaves != null && obj.leaves.byteLength > 0)) {
+          w.uint32(90)
+          w.bytes(obj.leaves)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          peer: '',
+          version: 0,
+          name: '',
+          isProxy: false,
+          isGone: false,
+          isNew: false,
+          secrets: [],
+          links: uint8ArrayAlloc(0),
+          leaves: uint8ArrayAlloc(0)
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.peer = reader.string()
+              break
+            }
+            case 2: {
+              obj.version = reader.uint64Number()
+              break
+            }
+            case 3: {
+              obj.name = reader.string()
+              break
+            }
+            case 4: {
+              obj.release = reader.string()
+              break
+            }
+            case 5: {
+              obj.isProxy = reader.bool()
+              break
+            }
+            case 6: {
+              obj.isGone = reader.bool()
+              break
+            }
+            case 7: {
+              obj.replacedBy = reader.string()
+              break
+            }
+            case 8: {
+              obj.isNew = reader.bool()
+              break
+            }
+            case 9: {
+              if (opts.limits?.secrets != null && obj.secrets.length === opts.limits.secrets) {
+                throw new MaxLengthError('Decode error - repeated field "secrets" had too many elements')
+              }
+
+              obj.secrets.push(reader.string())
+              break
+            }
+            case 10: {
+              obj.links = reader.bytes()
+              break
+            }
+            case 11: {
+              obj.leaves = reader.bytes()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          secrets: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.peer`,
+                value: reader.string()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.version`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.name`,
+                value: reader.string()
+              }
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.release`,
+                value: reader.string()
+              }
+              break
+            }
+            case 5: {
+              yield {
+                field: `${prefix}.isProxy`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 6: {
+              yield {
+                field: `${prefix}.isGone`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 7: {
+              yield {
+                field: `${prefix}.replacedBy`,
+                value: reader.string()
+              }
+              break
+            }
+            case 8: {
+              yield {
+                field: `${prefix}.isNew`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 9: {
+              if (opts.limits?.secrets != null && obj.secrets === opts.limits.secrets) {
+                throw new MaxLengthError('Streaming decode error - repeated field "secrets" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.secrets[]`,
+                index: obj.secrets,
+                value: reader.string()
+              }
+
+              obj.secrets++
+
+              break
+            }
+            case 10: {
+              yield {
+                field: `${prefix}.links`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 11: {
+              yield {
+                field: `${prefix}.leaves`,
+                value: reader.bytes()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface MemberRecordPeerFieldEvent {
+    field: '$.peer'
+    value: string
+  }
+
+  export interface MemberRecordVersionFieldEvent {
+    field: '$.version'
+    value: number
+  }
+
+  export interface MemberRecordNameFieldEvent {
+    field: '$.name'
+    value: string
+  }
+
+  export interface MemberRecordReleaseFieldEvent {
+    field: '$.release'
+    value: string
+  }
+
+  export interface MemberRecordIsProxyFieldEvent {
+    field: '$.isProxy'
+    value: boolean
+  }
+
+  export interface MemberRecordIsGoneFieldEvent {
+    field: '$.isGone'
+    value: boolean
+  }
+
+  export interface MemberRecordReplacedByFieldEvent {
+    field: '$.replacedBy'
+    value: string
+  }
+
+  export interface MemberRecordIsNewFieldEvent {
+    field: '$.isNew'
+    value: boolean
+  }
+
+  export interface MemberRecordSecretsFieldEvent {
+    field: '$.secrets[]'
+    index: number
+    value: string
+  }
+
+  export interface MemberRecordLinksFieldEvent {
+    field: '$.links'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface MemberRecordLeavesFieldEvent {
+    field: '$.leaves'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export function encode (obj: Partial<MemberRecord>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, MemberRecord.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberRecord>): MemberRecord {
+    return decodeMessage(buf, MemberRecord.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberRecord>): Generator<MemberRecordPeerFieldEvent | MemberRecordVersionFieldEvent | MemberRecordNameFieldEvent | MemberRecordReleaseFieldEvent | MemberRecordIsProxyFieldEvent | MemberRecordIsGoneFieldEvent | MemberRecordReplacedByFieldEvent | MemberRecordIsNewFieldEvent | MemberRecordSecretsFieldEvent | MemberRecordLinksFieldEvent | MemberRecordLeavesFieldEvent> {
+    return streamMessage(buf, MemberRecord.codec(), opts)
+  }
+}
+
+export interface MemberDigest {
+  buckets: Uint8Array<ArrayBuffer>
+}
+
+export namespace MemberDigest {
+  let _codec: Codec<MemberDigest>
+
+  export const codec = (): Codec<MemberDigest> => {
+    if (_codec == null) {
+      _codec = message<MemberDigest>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.buckets != null && obj.buckets.byteLength > 0)) {
+          w.uint32(10)
+          w.bytes(obj.buckets)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          buckets: uint8ArrayAlloc(0)
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.buckets = reader.bytes()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.buckets`,
+                value: reader.bytes()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface MemberDigestBucketsFieldEvent {
+    field: '$.buckets'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export function encode (obj: Partial<MemberDigest>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, MemberDigest.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberDigest>): MemberDigest {
+    return decodeMessage(buf, MemberDigest.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberDigest>): Generator<MemberDigestBucketsFieldEvent> {
+    return streamMessage(buf, MemberDigest.codec(), opts)
+  }
+}
+
+export interface MemberUpdate {
+  record: Uint8Array<ArrayBuffer>
+  knownMs: number
+  silentMs: number
+}
+
+export namespace MemberUpdate {
+  let _codec: Codec<MemberUpdate>
+
+  export const codec = (): Codec<MemberUpdate> => {
+    if (_codec == null) {
+      _codec = message<MemberUpdate>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.record != null && obj.record.byteLength > 0)) {
+          w.uint32(10)
+          w.bytes(obj.record)
+        }
+
+        if ((obj.knownMs != null && obj.knownMs !== 0)) {
+          w.uint32(16)
+          w.uint64Number(obj.knownMs)
+        }
+
+        if ((obj.silentMs != null && obj.silentMs !== 0)) {
+          w.uint32(24)
+          w.uint64Number(obj.silentMs)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          record: uint8ArrayAlloc(0),
+          knownMs: 0,
+          silentMs: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.record = reader.bytes()
+              break
+            }
+            case 2: {
+              obj.knownMs = reader.uint64Number()
+              break
+            }
+            case 3: {
+              obj.silentMs = reader.uint64Number()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.record`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.knownMs`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.silentMs`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface MemberUpdateRecordFieldEvent {
+    field: '$.record'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface MemberUpdateKnownMsFieldEvent {
+    field: '$.knownMs'
+    value: number
+  }
+
+  export interface MemberUpdateSilentMsFieldEvent {
+    field: '$.silentMs'
+    value: number
+  }
+
+  export function encode (obj: Partial<MemberUpdate>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, MemberUpdate.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberUpdate>): MemberUpdate {
+    return decodeMessage(buf, MemberUpdate.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberUpdate>): Generator<MemberUpdateRecordFieldEvent | MemberUpdateKnownMsFieldEvent | MemberUpdateSilentMsFieldEvent> {
+    return streamMessage(buf, MemberUpdate.codec(), opts)
+  }
+}
+
+export interface MemberUpdates {
+  updates: MemberUpdate[]
+  endsSync: boolean
+}
+
+export namespace MemberUpdates {
+  let _codec: Codec<MemberUpdates>
+
+  export const codec = (): Codec<MemberUpdates> => {
+    if (_codec == null) {
+      _codec = message<MemberUpdates>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if (obj.updates != null && obj.updates.length > 0) {
+          for (const value of obj.updates) {
+            w.uint32(10)
+            MemberUpdate.codec().encode(value, w)
+          }
+        }
+
+        if ((obj.endsSync != null && obj.endsSync !== false)) {
+          w.uint32(16)
+          w.bool(obj.endsSync)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          updates: [],
+          endsSync: false
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.updates != null && obj.updates.length === opts.limits.updates) {
+                throw new MaxLengthError('Decode error - repeated field "updates" had too many elements')
+              }
+
+              obj.updates.push(MemberUpdate.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.updates$
+              }))
+              break
+            }
+            case 2: {
+              obj.endsSync = reader.bool()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          updates: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.updates != null && obj.updates === opts.limits.updates) {
+                throw new MaxLengthError('Streaming decode error - repeated field "updates" had too many elements')
+              }
+
+              for (const evt of MemberUpdate.codec().stream(reader, reader.uint32(), `${prefix}.updates[]`, {
+                limits: opts.limits?.updates$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.updates
+                }
+              }
+
+              obj.updates++
+
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.endsSync`,
+                value: reader.bool()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface MemberUpdatesUpdatesRecordFieldEvent {
+    field: '$.updates[].record'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface MemberUpdatesUpdatesKnownMsFieldEvent {
+    field: '$.updates[].knownMs'
+    value: number
+    index: number
+  }
+
+  export interface MemberUpdatesUpdatesSilentMsFieldEvent {
+    field: '$.updates[].silentMs'
+    value: number
+    index: number
+  }
+
+  export interface MemberUpdatesEndsSyncFieldEvent {
+    field: '$.endsSync'
+    value: boolean
+  }
+
+  export function encode (obj: Partial<MemberUpdates>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, MemberUpdates.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberUpdates>): MemberUpdates {
+    return decodeMessage(buf, MemberUpdates.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberUpdates>): Generator<MemberUpdatesUpdatesRecordFieldEvent | MemberUpdatesUpdatesKnownMsFieldEvent | MemberUpdatesUpdatesSilentMsFieldEvent | MemberUpdatesEndsSyncFieldEvent> {
+    return streamMessage(buf, MemberUpdates.codec(), opts)
   }
 }
 
@@ -5076,6 +5828,8 @@ export interface CoverAsk {
   actors: Uint8Array<ArrayBuffer>[]
   dots: Uint8Array<ArrayBuffer>
   gone: Uint8Array<ArrayBuffer>
+  relay?: Uint8Array<ArrayBuffer>
+  wanted?: number
 }
 
 export namespace CoverAsk {
@@ -5113,6 +5867,16 @@ export namespace CoverAsk {
         if ((obj.gone != null && obj.gone.byteLength > 0)) {
           w.uint32(42)
           w.bytes(obj.gone)
+        }
+
+        if (obj.relay != null) {
+          w.uint32(50)
+          w.bytes(obj.relay)
+        }
+
+        if (obj.wanted != null) {
+          w.uint32(56)
+          w.uint32(obj.wanted)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -5155,6 +5919,14 @@ export namespace CoverAsk {
             }
             case 5: {
               obj.gone = reader.bytes()
+              break
+            }
+            case 6: {
+              obj.relay = reader.bytes()
+              break
+            }
+            case 7: {
+              obj.wanted = reader.uint32()
               break
             }
             default: {
@@ -5219,6 +5991,20 @@ export namespace CoverAsk {
               }
               break
             }
+            case 6: {
+              yield {
+                field: `${prefix}.relay`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 7: {
+              yield {
+                field: `${prefix}.wanted`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -5257,6 +6043,16 @@ export namespace CoverAsk {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface CoverAskRelayFieldEvent {
+    field: '$.relay'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface CoverAskWantedFieldEvent {
+    field: '$.wanted'
+    value: number
+  }
+
   export function encode (obj: Partial<CoverAsk>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, CoverAsk.codec())
   }
@@ -5265,13 +6061,14 @@ export namespace CoverAsk {
     return decodeMessage(buf, CoverAsk.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CoverAsk>): Generator<CoverAskIdFieldEvent | CoverAskWithinMsFieldEvent | CoverAskActorsFieldEvent | CoverAskDotsFieldEvent | CoverAskGoneFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CoverAsk>): Generator<CoverAskIdFieldEvent | CoverAskWithinMsFieldEvent | CoverAskActorsFieldEvent | CoverAskDotsFieldEvent | CoverAskGoneFieldEvent | CoverAskRelayFieldEvent | CoverAskWantedFieldEvent> {
     return streamMessage(buf, CoverAsk.codec(), opts)
   }
 }
 
 export interface CoverAnswer {
   id: number
+  peer?: string
 }
 
 export namespace CoverAnswer {
@@ -5287,6 +6084,11 @@ export namespace CoverAnswer {
         if ((obj.id != null && obj.id !== 0)) {
           w.uint32(8)
           w.uint32(obj.id)
+        }
+
+        if (obj.peer != null) {
+          w.uint32(18)
+          w.string(obj.peer)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -5305,6 +6107,10 @@ export namespace CoverAnswer {
           switch (tag >>> 3) {
             case 1: {
               obj.id = reader.uint32()
+              break
+            }
+            case 2: {
+              obj.peer = reader.string()
               break
             }
             default: {
@@ -5329,6 +6135,13 @@ export namespace CoverAnswer {
               }
               break
             }
+            case 2: {
+              yield {
+                field: `${prefix}.peer`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -5346,6 +6159,11 @@ export namespace CoverAnswer {
     value: number
   }
 
+  export interface CoverAnswerPeerFieldEvent {
+    field: '$.peer'
+    value: string
+  }
+
   export function encode (obj: Partial<CoverAnswer>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, CoverAnswer.codec())
   }
@@ -5354,7 +6172,7 @@ export namespace CoverAnswer {
     return decodeMessage(buf, CoverAnswer.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CoverAnswer>): Generator<CoverAnswerIdFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CoverAnswer>): Generator<CoverAnswerIdFieldEvent | CoverAnswerPeerFieldEvent> {
     return streamMessage(buf, CoverAnswer.codec(), opts)
   }
 }

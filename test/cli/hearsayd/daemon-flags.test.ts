@@ -13,6 +13,7 @@ const VALUES: Record<string, string[]> = {
   '--adopt': [],
   '--name': ['flagged'],
   '--first': [],
+  '--bootstrap-expect': ['777'],
   '--log-level': ['trace'],
 }
 

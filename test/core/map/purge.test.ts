@@ -4,7 +4,7 @@ import { Change } from '../../../src/core/map/change.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import { Purge } from '../../../src/core/map/purge.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
-import type { Now } from '../../../src/core/settings.ts'
+import type { Now } from '../../../src/core/now.ts'
 import { hash } from '../../support/fleet.ts'
 
 const SETTINGS = { skew: 1_000, grace: 1_000, purgeInterval: 30_000 }

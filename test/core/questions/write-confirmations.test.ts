@@ -97,6 +97,34 @@ describe('waiting for writes', () => {
     }
   })
 
+  for (const [shape, topology] of [
+    ['chain', (a: SimNode, b: SimNode) => Math.abs(a.index - b.index) === 1],
+    ['star', (a: SimNode, b: SimNode) => a.index === 2 || b.index === 2],
+    ['ring', (a: SimNode, b: SimNode) => [1, 5].includes(Math.abs(a.index - b.index))],
+  ] as const) {
+    it(`counts each daemon of a ${shape} once, however far away, also without gossip`, () => {
+      const world = new World({ nodes: 6, topology, faults: { gossipLoss: 1 } })
+      const [a, ...others] = world.fleet.nodes
+      const target = world.write(a!, put('x'))
+      assert.deepEqual(
+        world.confirm(a!, target, 6),
+        others.map(({ id }) => id),
+      )
+      for (const node of others) {
+        world.fleet.crash(node, node.disk.durable)
+        world.fleet.restart(node)
+        assert.equal(node.live.replica.size, 1)
+      }
+    })
+  }
+
+  it('asks further away if a neighbour is silent', () => {
+    const world = new World({ nodes: 4, topology: (a, b) => Math.abs(a.index - b.index) === 1 })
+    const [a, b, c, d] = world.fleet.nodes
+    world.fleet.stop(a!)
+    assert.deepEqual(world.confirm(b!, world.write(b!, put('x')), 2), [c!.id, d!.id])
+  })
+
   it('fetches what gossip has lost', () => {
     const world = new World({ faults: { gossipLoss: 1 } })
     const [a] = world.fleet.nodes

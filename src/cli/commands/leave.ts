@@ -1,0 +1,59 @@
+import { Command } from 'commander'
+
+import type { Drained } from '../../daemon-api.ts'
+import { HearsayError } from '../../errors.ts'
+import { withClient, withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+import { printJson, printLine } from '../output.ts'
+import { namesOf } from '../peer-argument.ts'
+import { count } from '../words.ts'
+
+export function leaveCommand(): Command {
+  const command = new Command('leave')
+    .description('hand over the last writes, leave the fleet, and stop the daemon')
+    .action(async (_options: unknown, self: Command) =>
+      leave(self.optsWithGlobals<GlobalOptions>()),
+    )
+    .addHelpText(
+      'after',
+      `
+For a machine that is retired. The daemon refuses writes, waits until a peer has
+stored all it has, tells the fleet, and ends with exit code 0. The others no
+longer list it, dial it or wait for it. Its data directory stays: if it is
+started again, it joins with its data.
+
+Exit code 5: it has stopped, but no peer confirmed within drainTimeout. Keep its
+disk, start it again, and repeat this when it is connected.
+
+The setting members.leaveOnStop does the same at every stop. For a machine that
+is dead already: "hearsay forget --fleet NAME" on any other one.`,
+    )
+  return withExamples(command, ['hearsay leave', 'hearsay leave && poweroff'])
+}
+
+async function leave(options: GlobalOptions): Promise<void> {
+  const [members, result] = await withClient(
+    options,
+    async (client) => [await client.members(), await client.leave()] as const,
+    'a peer to store the last writes',
+  )
+  const isAlone = members.length === 1
+  const peers = result.peers.map(namesOf(members)).join(', ')
+  if (options.json === true) await printJson(result)
+  if (result.outcome === 'timeout' || (result.outcome === 'no-peer' && !isAlone)) {
+    throw notHandedOver(result, peers)
+  }
+  if (options.json === true) return
+  if (peers === '') return printLine('no other daemon is known. The daemon stops now')
+  const also = result.outcome === 'exchanged' ? ', which is stopping too' : ''
+  await printLine(`left the fleet; all changes are on ${peers}${also}. The daemon stops now`)
+}
+
+function notHandedOver({ outcome, unconfirmed }: Drained, peers: string): HearsayError {
+  const why = outcome === 'no-peer' ? 'no peer was connected' : `${peers} did not confirm in time`
+  const what = unconfirmed === 0 ? 'some changes' : `up to ${count(unconfirmed, 'change')}`
+  return new HearsayError(
+    'TOO_FEW_PEERS',
+    `the daemon stops, but ${why}: ${what} may be only on its disk, and the fleet may still expect it. Start it again, and repeat this when it is connected`,
+  )
+}

@@ -1,0 +1,344 @@
+/**
+ * The member list: a record of each member (`record.ts`), and which members can be reached from here.
+ *
+ * There are no heartbeats. Each record names neighbours of its member, as in link-state routing, and a member is reachable
+ * if such links lead to it. So a daemon behind a failed hub, or in the other half of a partition, is unreachable without a
+ * word about it.
+ *
+ * A daemon names a neighbour only if the named links do not lead there yet, and takes it out when the link ends. So
+ * every real link has a path of named links, and every named link is real. Most links of a large fleet come and go
+ * without any change of a record.
+ *
+ * The list outlives an engine, and its shell stores it. `member-gossip.ts` exchanges it with peers.
+ */
+import type { Hash } from '../map/item.ts'
+import type { Now } from '../now.ts'
+import { blankFields, decodeRecord, isNewer, makeRecord, MEMBERS_MAX, shortId } from './record.ts'
+import type { MemberFields, MemberRecord } from './record.ts'
+
+/** Other members notice the end of a daemon within this time of the first one. */
+const NOTICED_WITHIN_MS = 60_000
+
+export interface MemberEntry {
+  record: MemberRecord
+  shortId: string
+  isReachable: boolean
+  /** An operator has forgotten it on this daemon. */
+  isForgotten: boolean
+  /** Wall clock. `lastSeen` is not kept up while it is reachable. */
+  firstSeen: number
+  lastSeen: number
+  /** Monotonic: `lastSeen` without the time in which this daemon was off; and since when it is unreachable. */
+  seenAt: number
+  unreachableAt: number
+}
+
+/** `record` is absent in lists of releases that had none. */
+export interface StoredMember extends About {
+  peer: string
+  record?: Uint8Array | undefined
+  isForgotten?: boolean | undefined
+  firstSeen: number
+  lastSeen: number
+}
+
+export interface About {
+  name?: string | undefined
+  release?: string | undefined
+}
+
+/** How long the sender of a record has known the member, and has not seen it. No two clocks need to agree on that. */
+export interface Ages {
+  knownMs: number
+  silentMs: number
+}
+
+export interface Neighbours {
+  /** Linked daemons whose lists have arrived. */
+  synced: readonly string[]
+  /** Linked daemons of releases without a member list. */
+  released: ReadonlyMap<string, About>
+}
+
+export interface MemberListOptions {
+  self: { peer: string; name: string; release: string }
+  hash: Hash
+  /** An unreachable member is removed after this time. */
+  forgetAfterMs: number
+}
+
+interface Entry extends MemberEntry {
+  /** When its link with this daemon was last heard, if that has ended; monotonic. */
+  lost?: { at: number; heardAt: number }
+}
+
+export class MemberList {
+  readonly #options: MemberListOptions
+  readonly #entries = new Map<string, Entry>()
+  readonly #self: Entry
+  /** Members with a record that peers have not been sent yet. */
+  readonly #changed = new Set<string>()
+  /** Members with which released neighbours say that they are linked. */
+  #reported: ReadonlyMap<string, About> = new Map()
+  /** Whether `settle` has something to do. */
+  isUnsettled = true
+  /** Counts the changes that are worth storing. */
+  revision = 0
+
+  constructor(options: MemberListOptions, stored: readonly StoredMember[], now: Now) {
+    this.#options = options
+    const { self, hash } = options
+    const others = stored.filter(({ peer }) => peer !== self.peer)
+    // Times count from the latest entry, so a machine that was off for a month still knows its fleet.
+    const latest = others.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
+    for (const one of others.slice(-MEMBERS_MAX + 1)) {
+      const entry = this.#add(this.#recordOf(one), now)
+      const { firstSeen, lastSeen, isForgotten = false } = one
+      Object.assign(entry, {
+        firstSeen,
+        lastSeen,
+        isForgotten,
+        seenAt: now.mono - (latest - lastSeen),
+      })
+    }
+    const before = stored.find(({ peer }) => peer === self.peer)
+    // Above the versions of earlier runs, also of those that were not stored. If the clock is wrong, it refutes them.
+    const version = Math.max(Math.floor(now.wall), before ? this.#recordOf(before).version + 1 : 1)
+    const fields = { ...blankFields(self.peer), ...self, version, isProxy: false }
+    this.#self = this.#add(makeRecord(fields, hash), now)
+    this.#self.isReachable = true
+    // A daemon that was in a fleet before it kept its own record is not younger than those that it remembers.
+    this.#self.firstSeen =
+      before?.firstSeen ?? Math.min(now.wall, ...others.map((one) => one.firstSeen))
+    this.#changed.clear()
+  }
+
+  #recordOf({ peer, record, name = '', release }: StoredMember): MemberRecord {
+    const decoded = record && decodeRecord(record, this.#options.hash)
+    if (decoded?.peer === peer) return decoded
+    return makeRecord({ ...blankFields(peer), name, release }, this.#options.hash)
+  }
+
+  get self(): Readonly<MemberEntry> {
+    return this.#self
+  }
+
+  get(peer: string): Readonly<MemberEntry> | undefined {
+    return this.#entries.get(peer)
+  }
+
+  /** This daemon too. */
+  entries(): Iterable<Readonly<MemberEntry>> {
+    return this.#entries.values()
+  }
+
+  takeChanged(): string[] {
+    const changed = [...this.#changed]
+    this.#changed.clear()
+    return changed
+  }
+
+  agesOf({ isReachable, firstSeen, lastSeen, seenAt }: MemberEntry, now: Now): Ages {
+    // With the time in which this daemon was off: it must not bring back members that the fleet has removed since.
+    const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
+    return { knownMs: Math.ceil(Math.max(0, now.wall - firstSeen)), silentMs: Math.ceil(silentMs) }
+  }
+
+  // What this daemon says.
+
+  /** Changes its own record. `isGone`: it leaves. */
+  describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone'>>): void {
+    this.#rewrite(this.#self, fields)
+  }
+
+  /** Says for the whole fleet that a member is gone. If it is running, it refutes that. */
+  retire(peer: string, now: Now, replacedBy?: string): void {
+    const entry = this.#entries.get(peer) ?? this.#addProxy(peer, {}, now)
+    if (entry === undefined || entry === this.#self) return
+    this.#rewrite(entry, { isGone: true, replacedBy, links: [], leaves: [] })
+  }
+
+  /** Hides an unreachable member on this daemon until it returns. Removed, it would come back with the next list of a peer. */
+  forget(peer: string): void {
+    const entry = this.#entries.get(peer)
+    if (entry === undefined) return
+    entry.isForgotten = true
+    this.revision++
+  }
+
+  // What it learns.
+
+  merge(record: MemberRecord, { knownMs, silentMs }: Ages, now: Now): void {
+    const entry = this.#entries.get(record.peer)
+    if (entry === undefined) {
+      if (silentMs > this.#options.forgetAfterMs || !this.#makeRoom()) return
+      const times = { lastSeen: now.wall - silentMs, seenAt: now.mono - silentMs }
+      Object.assign(this.#add(record, now), times, { firstSeen: now.wall - knownMs })
+    } else if (!isNewer(record, entry.record)) return
+    else if (entry !== this.#self) this.#set(entry, record)
+    else this.#rewrite(entry, {}, record.version)
+  }
+
+  /** Nothing has come from a neighbour since the monotonic time `heardAt`, and its link has ended. */
+  linkLost(peer: string, heardAt: number, now: Now): void {
+    const entry = this.#entries.get(peer)
+    if (entry !== undefined) entry.lost = { at: now.mono, heardAt }
+    this.isUnsettled = true
+  }
+
+  linked(peer: string): void {
+    const entry = this.#entries.get(peer)
+    if (entry !== undefined) {
+      delete entry.lost
+      entry.isForgotten = false
+    }
+    this.isUnsettled = true
+  }
+
+  report(members: ReadonlyMap<string, About>): void {
+    const before = this.#reported
+    this.#reported = members
+    const isSame =
+      before.size === members.size && [...members.keys()].every((peer) => before.has(peer))
+    const isNamed = ([peer, { name }]: [string, About]): boolean => name === before.get(peer)?.name
+    this.isUnsettled ||= !isSame || ![...members].every(isNamed)
+  }
+
+  /** Removes the members that have been unreachable for too long, and returns them. */
+  expire({ mono }: Now): string[] {
+    const old = [...this.#entries.values()].filter(
+      ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
+    )
+    for (const { record } of old) this.#remove(record.peer)
+    return old.map(({ record }) => record.peer)
+  }
+
+  /** Brings the links of its own record up to date, and finds out who is reachable. */
+  settle({ synced, released }: Neighbours, now: Now): void {
+    this.#writeProxies(released, now)
+    const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
+    const idsOf = (peers: Iterable<string>): Set<string> =>
+      new Set([...peers].flatMap((peer) => this.#entries.get(peer)?.shortId ?? []))
+    const reached = new Set([this.#self.shortId])
+    const seen = new Set<string>()
+    const walk = (from: string): void => {
+      for (const todo = [from]; todo.length > 0;) {
+        const id = todo.pop()!
+        const record = reached.has(id) ? undefined : byShortId.get(id)?.record
+        if (record === undefined) continue
+        reached.add(id)
+        todo.push(...record.links)
+        for (const leaf of record.leaves) seen.add(leaf)
+      }
+    }
+    const own = this.#self.record
+    const links = named(own.links, idsOf(synced), walk, (id) => reached.has(id))
+    const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
+    const heard = idsOf([...released.keys(), ...this.#reported.keys()])
+    const leaves = named(own.leaves, heard, (id) => seen.add(id), isPresent)
+    this.#rewrite(this.#self, { links, leaves })
+    for (const entry of this.#entries.values()) this.#reach(entry, isPresent(entry.shortId), now)
+    this.isUnsettled = false
+  }
+
+  /** A neighbour knows name and release at first hand. A report only fills in what is missing. */
+  #writeProxies(released: Neighbours['released'], now: Now): void {
+    for (const [peer, { name = '', release }] of released) {
+      const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
+      if (entry !== undefined) this.#rewrite(entry, { ...blankFields(peer), name, release })
+    }
+    for (const [peer, { name, release }] of this.#reported) {
+      const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
+      if (entry?.record.isProxy !== true || entry.record.name !== '' || name === undefined) continue
+      this.#rewrite(entry, { name, release })
+    }
+  }
+
+  #reach(entry: Entry, isReachable: boolean, now: Now): void {
+    if (entry.isReachable === isReachable) return
+    entry.isReachable = isReachable
+    this.revision++
+    if (isReachable) {
+      entry.isForgotten = false
+      return
+    }
+    const { lost } = entry
+    const isOwnLoss = lost !== undefined && now.mono - lost.at < NOTICED_WITHIN_MS
+    entry.seenAt = isOwnLoss ? lost.heardAt : now.mono
+    entry.lastSeen = Math.round(now.wall - (now.mono - entry.seenAt))
+    entry.unreachableAt = now.mono
+  }
+
+  /** Nothing happens if the record says that already, unless a higher version must be refuted. */
+  #rewrite(entry: Entry, fields: Partial<MemberFields>, refuted?: number): void {
+    const { record } = entry
+    const next = { ...record, ...fields, version: record.version }
+    const { hash } = this.#options
+    const isSame = makeRecord(next, hash).hash === makeRecord(record, hash).hash
+    if (isSame && refuted === undefined) return
+    this.#set(entry, makeRecord({ ...next, version: (refuted ?? record.version) + 1 }, hash))
+  }
+
+  #set(entry: Entry, record: MemberRecord): void {
+    const stored = ['name', 'release', 'isGone', 'replacedBy', 'isNew'] as const
+    if (stored.some((field) => entry.record[field] !== record[field])) this.revision++
+    entry.record = record
+    this.#changed.add(record.peer)
+    this.isUnsettled = true
+  }
+
+  #addProxy(peer: string, { name = '', release }: About, now: Now): Entry | undefined {
+    if (!this.#makeRoom()) return undefined
+    return this.#add(makeRecord({ ...blankFields(peer), name, release }, this.#options.hash), now)
+  }
+
+  #add(record: MemberRecord, { wall, mono }: Now): Entry {
+    const entry: Entry = {
+      record,
+      shortId: shortId(record.peer, this.#options.hash),
+      isReachable: false,
+      isForgotten: false,
+      firstSeen: wall,
+      lastSeen: wall,
+      seenAt: mono,
+      unreachableAt: mono,
+    }
+    this.#entries.set(record.peer, entry)
+    this.#set(entry, record)
+    this.revision++
+    return entry
+  }
+
+  /** In a full list, the member goes that has been silent for longest; first one that is gone. */
+  #makeRoom(): boolean {
+    if (this.#entries.size < MEMBERS_MAX) return true
+    const [oldest] = [...this.#entries.values()]
+      .filter(({ isReachable }) => !isReachable)
+      .sort((a, b) => +b.record.isGone - +a.record.isGone || a.seenAt - b.seenAt)
+    if (oldest !== undefined) this.#remove(oldest.record.peer)
+    return oldest !== undefined
+  }
+
+  #remove(peer: string): void {
+    this.#entries.delete(peer)
+    this.#changed.delete(peer)
+    this.revision++
+  }
+}
+
+/** What a record must name: what it named and still has, and of the rest each one to which nothing leads yet. */
+function named(
+  before: readonly string[],
+  real: ReadonlySet<string>,
+  follow: (id: string) => void,
+  isCovered: (id: string) => boolean,
+): string[] {
+  const ids = before.filter((id) => real.has(id))
+  for (const id of ids) follow(id)
+  for (const id of real) {
+    if (isCovered(id)) continue
+    ids.push(id)
+    follow(id)
+  }
+  return ids
+}

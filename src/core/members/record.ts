@@ -1,0 +1,115 @@
+/**
+ * What the fleet knows of one member. The member writes its own record. Of two, the higher version wins.
+ *
+ * Others write it only to say that the member is gone, or because its release keeps no member list. A member that sees
+ * such a record of itself refutes it with a higher version, as in SWIM.
+ *
+ * A record travels as the bytes that its writer made, so fields of later releases pass through.
+ */
+import { fromBinary, toBinary } from '../dots/bytes.ts'
+import type { Hash } from '../map/item.ts'
+import { MemberRecord as Wire } from '../wire/messages.ts'
+
+export const MEMBERS_MAX = 4096
+/** Records name other members by so many bytes of the hash of their peer id. */
+export const SHORT_ID_BYTES = 8
+const RECORD_BYTES_MAX = 2 * MEMBERS_MAX * SHORT_ID_BYTES
+const TEXT_MAX = 256
+const SECRETS_MAX = 16
+/** Leaves room to count on. Versions begin at the wall clock in milliseconds. */
+const VERSION_MAX = 2 ** 52
+
+export interface MemberFields {
+  peer: string
+  version: number
+  /** Empty while unknown. */
+  name: string
+  /** Absent for 0.1.0. */
+  release: string | undefined
+  /** Written by another member, for a release without a member list. */
+  isProxy: boolean
+  /** It has left, was forgotten by the fleet, or was replaced. */
+  isGone: boolean
+  replacedBy: string | undefined
+  /** It has never had the whole map. */
+  isNew: boolean
+  /** Public labels of the admission secrets that it accepts. */
+  secrets: readonly string[]
+  /** Short ids of neighbours with which it exchanges records. */
+  links: readonly string[]
+  /** Short ids of members that it knows to be running, but whose records do not arrive this way. */
+  leaves: readonly string[]
+}
+
+export interface MemberRecord extends Readonly<MemberFields> {
+  readonly bytes: Uint8Array
+  /** Of the bytes, as a binary string. */
+  readonly hash: string
+}
+
+export function blankFields(peer: string): MemberFields {
+  const flags = { isProxy: true, isGone: false, isNew: false }
+  const lists = { secrets: [], links: [], leaves: [] }
+  return {
+    peer,
+    version: 0,
+    name: '',
+    release: undefined,
+    replacedBy: undefined,
+    ...flags,
+    ...lists,
+  }
+}
+
+export function shortId(peer: string, hash: Hash): string {
+  return toBinary(hash(fromBinary(peer)).subarray(0, SHORT_ID_BYTES))
+}
+
+export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
+  const { peer, version, isProxy, isGone, isNew, release, replacedBy } = fields
+  const bytes = Wire.encode({
+    peer,
+    version,
+    isProxy,
+    isGone,
+    isNew,
+    name: fields.name.slice(0, TEXT_MAX),
+    ...(release === undefined ? {} : { release: release.slice(0, TEXT_MAX) }),
+    ...(replacedBy === undefined ? {} : { replacedBy }),
+    secrets: [...fields.secrets],
+    links: fromBinary(fields.links.join('')),
+    leaves: fromBinary(fields.leaves.join('')),
+  }).slice()
+  return { ...fields, bytes, hash: toBinary(hash(bytes)) }
+}
+
+/** Undefined if it is malformed or breaks a bound. */
+export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | undefined {
+  if (bytes.length > RECORD_BYTES_MAX) return undefined
+  let wire: Wire
+  try {
+    wire = Wire.decode(bytes, { limits: { secrets: SECRETS_MAX } })
+  } catch {
+    return undefined
+  }
+  const { peer, version, name, release, replacedBy, secrets } = wire
+  const [links, leaves] = [shortIds(wire.links), shortIds(wire.leaves)]
+  const texts = [peer, name, release ?? '', replacedBy ?? '', ...secrets]
+  if (peer === '' || texts.some(({ length }) => length > TEXT_MAX)) return undefined
+  if (!(version >= 0 && version < VERSION_MAX) || !links || !leaves) return undefined
+  const own = Uint8Array.from(bytes)
+  return { ...wire, release, replacedBy, links, leaves, bytes: own, hash: toBinary(hash(own)) }
+}
+
+function shortIds(bytes: Uint8Array): string[] | undefined {
+  if (bytes.length % SHORT_ID_BYTES !== 0) return undefined
+  return Array.from({ length: bytes.length / SHORT_ID_BYTES }, (_, i) =>
+    toBinary(bytes.subarray(i * SHORT_ID_BYTES, (i + 1) * SHORT_ID_BYTES)),
+  )
+}
+
+/** A total order, so that all members keep the same record. */
+export function isNewer(one: MemberRecord, than: MemberRecord): boolean {
+  if (one.version !== than.version) return one.version > than.version
+  return one.isGone === than.isGone ? one.hash > than.hash : one.isGone
+}

@@ -1,0 +1,57 @@
+/** Member lists for simulated fleets, kept over restarts as a daemon keeps them. */
+import { MemberList } from '../../src/core/members/member-list.ts'
+import type { MemberListOptions } from '../../src/core/members/member-list.ts'
+import type { Now } from '../../src/core/now.ts'
+import type { Fleet, SimNode } from './fleet.ts'
+import { quickHash } from './quick-hash.ts'
+
+export function listOptions(peer: string, forgetAfterMs = 14 * 24 * 3_600_000): MemberListOptions {
+  return { self: { peer, name: peer, release: '1.0.0' }, hash: quickHash, forgetAfterMs }
+}
+
+export class MemberLists {
+  readonly #lists = new Map<SimNode, MemberList>()
+  readonly #forgetAfterMs: number | undefined
+
+  constructor(forgetAfterMs?: number) {
+    this.#forgetAfterMs = forgetAfterMs
+  }
+
+  /** The list for a new run of the node. */
+  open(node: SimNode, now: Now): MemberList {
+    const stored = [...(this.#lists.get(node)?.entries() ?? [])].map((entry) => ({
+      ...entry,
+      peer: entry.record.peer,
+      record: entry.record.bytes,
+      lastSeen: entry.isReachable ? now.wall : entry.lastSeen,
+    }))
+    const list = new MemberList(listOptions(node.id, this.#forgetAfterMs), stored, now)
+    this.#lists.set(node, list)
+    return list
+  }
+
+  of(node: SimNode): MemberList {
+    return this.#lists.get(node)!
+  }
+
+  reachableFrom(node: SimNode): string[] {
+    const entries = [...this.of(node).entries()]
+    return entries.flatMap(({ record, isReachable }) => (isReachable ? [record.peer] : [])).sort()
+  }
+
+  /** Undefined if each running node counts exactly those as reachable to which links lead. */
+  difference(fleet: Fleet): string | undefined {
+    for (const node of fleet.nodes.filter(({ awake }) => awake)) {
+      const connected = new Set([node])
+      for (const one of connected)
+        for (const peer of fleet.network.peersOf(one)) connected.add(peer)
+      const real = [...connected]
+        .map(({ id }) => id)
+        .sort()
+        .join()
+      const listed = this.reachableFrom(node).join()
+      if (listed !== real) return `${node.id} reaches ${real}, and lists ${listed}`
+    }
+    return undefined
+  }
+}
