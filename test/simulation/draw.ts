@@ -22,7 +22,23 @@ export function draw(seed: number): Scenario {
   const sizes = new Seeded(seed, 'sizes')
   if (!heavy && sizes.chance(SMALL_SIZES)) world.sizes = drawSizes(sizes)
   const steps = new StepList(random, world, heavy).draw()
-  return heavy ? { seed, world, steps } : withLater({ seed, world, steps })
+  return heavy ? { seed, world, steps } : withShape(withLater({ seed, world, steps }))
+}
+
+/** The share of the worlds that keep member lists, and of those that are a star or a chain instead of a full mesh. */
+const MEMBER_LISTS = 0.25
+const THIN_SHAPES = 0.5
+
+/** From a stream of its own, like the later faults. */
+function withShape(scenario: Scenario): Scenario {
+  const { seed, world } = scenario
+  const random = new Seeded(seed, 'shape')
+  if (!random.chance(MEMBER_LISTS)) return scenario
+  // A node that leaves must not disconnect a part of the fleet.
+  const needsMesh = world.kinds.some((kind) => ['never returns', 'hidden addresses'].includes(kind))
+  const isThin = world.topology === 'full' && !needsMesh && random.chance(THIN_SHAPES)
+  const topology = isThin ? random.pick(['star', 'chain'] as const) : world.topology
+  return { ...scenario, world: { ...world, topology, memberLists: true } }
 }
 
 /** The share of the worlds with each of the later kinds of faults. */

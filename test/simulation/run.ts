@@ -7,12 +7,14 @@ import { Change } from '../../src/core/map/change.ts'
 import { encodeBatch } from '../../src/core/map/records.ts'
 import { Replica } from '../../src/core/map/replica.ts'
 import { LASTING_MS } from '../../src/core/peers/peer.ts'
+import type { EngineOptions } from '../../src/core/settings.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { differenceBeside } from '../support/checks/poison.ts'
 import { RepairCostWatch } from '../support/checks/repair-cost.ts'
 import { FleetChecks } from '../support/fleet-checks.ts'
 import { Fleet, hash } from '../support/fleet.ts'
 import type { SimNode } from '../support/fleet.ts'
+import { MemberLists } from '../support/member-lists.ts'
 import { Seeded } from '../support/seeded.ts'
 import { AGREE_INTERVALS, FORGETS, POISON, POISONED_KEY } from './scenario.ts'
 import type { Scenario } from './scenario.ts'
@@ -23,6 +25,8 @@ const AGREE_INTERVAL_MS_MIN = 5_000
 /** How often a replica is asked again about held removals. */
 const HELD_BACK_LOOK_MS = 60_000
 const LOOK_EVERY_MS = 250
+/** Longer than a message takes that was sent on the slowest link before the faults ended. */
+const MEMBERS_AGREE_MS = 30_000
 /** The longest that a lease is drawn for. */
 const TTL_MS_MAX = 60_000
 /** Time after which a fleet that agrees has nothing left that waits for a disk. */
@@ -48,13 +52,16 @@ export class Run {
   readonly checks: FleetChecks
   readonly #scenario: Scenario
   readonly #steps: Steps
+  readonly #lists = new MemberLists()
 
   constructor(scenario: Scenario, trace = false) {
     const { seed, world } = scenario
     this.#scenario = scenario
     const { nodes, settings, sizes, faults } = world
     const topology = topologyOf(world, seed)
-    this.fleet = new Fleet({ seed, nodes, settings, sizes, faults, trace, topology })
+    const engine = (node: SimNode): Partial<EngineOptions> =>
+      world.memberLists === true ? { members: this.#lists.open(node, this.fleet.now(node)) } : {}
+    this.fleet = new Fleet({ seed, nodes, settings, sizes, faults, trace, topology, engine })
     if (world.kinds.includes(POISON)) this.fleet.poisonedKey = keyOf(POISONED_KEY)
     this.checks = new FleetChecks(this.fleet)
     this.#steps = new Steps(scenario, this.fleet, this.checks)
@@ -76,6 +83,7 @@ export class Run {
     const repairBytes = this.fleet.network.bytes - bytesBefore
     this.#checkLasting()
     this.#checkTrusted()
+    this.#checkMembers()
     const { fleet, checks } = this
     return {
       simulatedMs: fleet.time,
@@ -199,6 +207,15 @@ export class Run {
       const held = node.engine?.counters()['removalsHeldBack'] ?? 0
       check(held === 0, 'trust', () => `${node.id} held back ${held} removals`)
     }
+  }
+
+  /** Each node lists exactly those as reachable to which links lead. */
+  #checkMembers(): void {
+    if (this.#scenario.world.memberLists !== true) return
+    const difference = (): string | undefined => this.#lists.difference(this.fleet)
+    const by = this.fleet.time + this.#linksHeldMs + MEMBERS_AGREE_MS
+    while (difference() !== undefined && this.fleet.time < by) this.fleet.pass(LOOK_EVERY_MS)
+    check(difference() === undefined, 'members', () => difference() ?? '')
   }
 
   /** Expired items are purged when all clocks are right and agree (R12). Without a peer to agree with, they wait. */

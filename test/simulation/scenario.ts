@@ -24,7 +24,9 @@ export interface World {
   nodes: number
   /** This many nodes, the last ones, are missing at the beginning. */
   joiners: number
-  topology: (typeof TOPOLOGIES)[number]
+  topology: (typeof TOPOLOGIES)[number] | 'chain'
+  /** Whether the nodes keep member lists. */
+  memberLists?: boolean
   workload: (typeof WORKLOADS)[number]
   settings: CoreSettings
   /** The size of messages of a repair: that of a daemon, or small. */

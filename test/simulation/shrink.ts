@@ -20,6 +20,7 @@ const CALMING: Record<string, (world: World) => Partial<World>> = {
   disks: ({ faults }) => ({ faults: { ...faults, commitTime: CALM.commitTime } }),
   skew: () => ({ skewMs: 0 }),
   topology: () => ({ topology: 'full' }),
+  memberLists: () => ({ memberLists: false }),
   actors: () => ({ closedActors: 0 }),
   sizes: () => ({ sizes: SIZES }),
   settings: ({ settings }) => ({

@@ -12,6 +12,7 @@ export function topologyOf(world: World, seed: number): (a: SimNode, b: SimNode)
   if (hidden > 0) return (a, b) => isDialled(a) || isDialled(b)
   if (topology === 'full' || nodes < 4) return () => true
   if (topology === 'star') return (a, b) => a.index === 0 || b.index === 0
+  if (topology === 'chain') return (a, b) => Math.abs(a.index - b.index) === 1
   const isNext = (a: SimNode, b: SimNode): boolean => {
     const apart = Math.abs(a.index - b.index)
     return apart === 1 || apart === nodes - 1
