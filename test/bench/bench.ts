@@ -60,6 +60,7 @@ import { w12 } from './workloads/w12-removals.ts'
 import { w13 } from './workloads/w13-kinds.ts'
 import { w14 } from './workloads/w14-age.ts'
 import { w15 } from './workloads/w15-growth.ts'
+import { w16 } from './workloads/w16-idle-traffic.ts'
 
 const WORKLOADS: readonly Workload[] = [
   w1,
@@ -77,6 +78,7 @@ const WORKLOADS: readonly Workload[] = [
   w13,
   w14,
   w15,
+  w16,
 ]
 const REPETITIONS = 3
 
