@@ -43,6 +43,11 @@ const REST_MS = 20_000
 /** A collection at rest is worth its time if the young part is at least this share of the old one: then it is short. */
 const YOUNG_SHARE_MIN = 0.25
 
+/** How much memory the daemon may use. `setting`: `limits.memory`. */
+export function memoryLimit(setting: number | undefined, memory = processMemory): number {
+  return setting ?? Math.floor(memory.machineMemory() * MACHINE_SHARE)
+}
+
 export interface MemoryWatchHost {
   /** `limits.memory`: limit for the heap in use and the memory that it refers to. If absent, the machine decides. */
   limit: number | undefined
@@ -70,7 +75,7 @@ export class MemoryWatch {
   constructor(host: MemoryWatchHost, memory = processMemory) {
     this.#host = host
     this.#memory = memory
-    this.#limit = host.limit ?? memory.machineMemory() * MACHINE_SHARE
+    this.#limit = memoryLimit(host.limit, memory)
     this.#endObserving = memory.onCollections((collections) => {
       if (collections.includes('full')) this.#measure(true)
       if (collections.includes('young')) this.#busyAt = performance.now()

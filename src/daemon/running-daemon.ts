@@ -62,6 +62,7 @@ import { startRedisServer } from '../redis/server.ts'
 import type { RedisServer } from '../redis/server.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { VERSION } from '../version.ts'
+import { memoryLimit } from './memory-watch.ts'
 import { networkEvents } from './network-events.ts'
 
 export interface DaemonOptions {
@@ -177,6 +178,7 @@ export class RunningDaemon implements Daemon {
       this.#redis = await startRedisServer({
         driver: this.#driver,
         fleet: this,
+        memoryBytes: memoryLimit(config.limits.memory),
         config,
         post: config.gossip.enabled ? (bytes) => transport.post(bytes) : undefined,
         about: { name: config.name, version: VERSION, peerId: this.peerId },

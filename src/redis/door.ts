@@ -1,4 +1,5 @@
 /** What all Redis clients of a daemon share. */
+import type { Log } from '../net/log.ts'
 import type { Caller, Fleet, Shared } from './commands.ts'
 import { Cursors } from './cursors.ts'
 import type { Budget, RequestLimits } from './parser.ts'
@@ -7,6 +8,7 @@ import type { MapPort } from './port.ts'
 import { Posts } from './posts.ts'
 import { Subscriptions } from './subscriptions.ts'
 import { COMMANDS } from './table.ts'
+import { ThrottledLog } from './throttled-log.ts'
 
 /** For one command: many arguments cost as much as a large one. */
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024
@@ -15,11 +17,19 @@ const ARGUMENTS_MAX = 1024 * 1024
 /** Of all clients together, for commands that have come in part. */
 const INPUT_BYTES_MAX = 256 * 1024 * 1024
 
+/** Of all clients together, for unread replies, and as much again for the commands behind them. */
+const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
+/** The same as a share of the daemon's memory, if that is less. */
+const BACKLOG_SHARE = 1 / 16
+
 export interface DoorOptions {
   driver: MapPort
   password: string | undefined
   allowFlush: boolean
   valueBytesMax: number
+  /** How much memory the daemon may use. */
+  memoryBytes: number
+  log: Pick<Log, 'warn'>
   /** Sends to all other daemons; absent where there is no gossip. */
   post?: ((bytes: Uint8Array) => void) | undefined
   fleet: Fleet
@@ -39,6 +49,8 @@ export class Door implements Shared {
   readonly since = Date.now()
   readonly limits: RequestLimits
   readonly input: Budget = { taken: 0, max: INPUT_BYTES_MAX }
+  readonly backlogs: Readonly<Record<'replies' | 'commands', Budget>>
+  readonly disconnects: ThrottledLog
   readonly subscriptions = new Subscriptions(() => this.posts.audienceChanged())
   readonly posts: Posts
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
@@ -50,7 +62,10 @@ export class Door implements Shared {
     this.password = options.password
     this.allowFlush = options.allowFlush
     this.driver = options.driver
-    const { valueBytesMax, post } = options
+    const { valueBytesMax, post, memoryBytes, log } = options
+    const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
+    this.backlogs = { replies: { taken: 0, max }, commands: { taken: 0, max } }
+    this.disconnects = new ThrottledLog(log)
     this.posts = new Posts({
       send: post,
       channels: () => this.subscriptions.channels,

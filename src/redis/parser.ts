@@ -29,7 +29,7 @@ export interface RequestLimits {
   bytes: number
 }
 
-/** What all clients together may have begun to send, and not ended. */
+/** Bytes that all clients together may take. */
 export interface Budget {
   taken: number
   readonly max: number

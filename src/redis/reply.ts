@@ -63,6 +63,11 @@ let used = 0
 let start = 0
 let owner: Output | undefined
 
+/** Whether a piece of an `Output` is a part of the shared memory, all of which lives as long as the piece. */
+export function isPooled(piece: Uint8Array): boolean {
+  return piece.buffer.byteLength === ROOM_BYTES && piece.length < ROOM_BYTES
+}
+
 /** Bytes that are on their way to a client. */
 export class Output {
   #done: Uint8Array[] = []

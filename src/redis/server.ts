@@ -25,7 +25,7 @@ const TOO_MANY = '-ERR max number of clients reached\r\n'
 
 export interface RedisServerOptions extends Pick<
   DoorOptions,
-  'driver' | 'fleet' | 'about' | 'post'
+  'driver' | 'fleet' | 'about' | 'post' | 'memoryBytes'
 > {
   config: Pick<DaemonConfig, 'redis' | 'socket' | 'limits'>
   log: Pick<Log, 'info' | 'warn'>
@@ -74,6 +74,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     password,
     allowFlush: redis.allowFlush === true,
     valueBytesMax: limits.valueBytes,
+    memoryBytes: options.memoryBytes,
+    log,
   })
   const connections = new Map<Socket, Connection>()
   const serverFor = (needsPassword: boolean): Server =>

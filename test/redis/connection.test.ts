@@ -242,7 +242,19 @@ describe('a connection of a Redis client', () => {
     await listener.closed()
   })
 
-  it('disconnects a client that does not read, and holds little for it', async () => {
+  it('answers a pipeline that is sent whole before the first reply is read', async () => {
+    const { socket } = await world.start()
+    const client = world.client(socket)
+    const [key, value] = ['k'.repeat(100), 'x'.repeat(256)]
+    await client.ask('SET', key, value)
+    client.socket.pause()
+    const pipeline = Buffer.concat(Array(20_000).fill(encodeCommand(['GET', key])))
+    await new Promise((resolve) => client.socket.write(pipeline, resolve))
+    client.socket.resume()
+    assert.ok((await client.next(20_000)).every(({ text }) => text === value))
+  })
+
+  it('disconnects a client that does not read', async () => {
     const { socket } = await world.start({}, { stallMs: 200 })
     const client = world.client(socket)
     await client.ask('SET', 'a', 'x'.repeat(1_000_000))

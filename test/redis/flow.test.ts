@@ -1,5 +1,6 @@
 /** How fast a connection reads and answers, what it holds meanwhile, and how it ends. */
 import assert from 'node:assert/strict'
+import type { Door } from '../../src/redis/door.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'
 
@@ -31,19 +32,121 @@ describe('the flow of a Redis connection', () => {
     }
   })
 
-  it('holds about 1 MiB of answers for a client that does not read, and continues when it reads', async () => {
-    const client = redis.client()
-    await client.say(`SET a ${VALUE}`)
-    const read = client.socket.block()
-    await client.say(times(30, 'GET a'))
-    const held = client.socket.writableLength
-    assert.ok(held < 1.1 * MIB, `${held} bytes are held`)
-    assert.equal(stateOf(client), 'paused')
-    read()
-    assert.equal((await client.received()).length, 30, 'answers')
-    assert.equal(await client.say('PING'), '+PONG')
-    redis.clock.tick(60_000)
-    assert.equal(stateOf(client), 'reading')
+  describe('with a client that does not read', () => {
+    /** 4 MiB of replies and 4 MiB of commands for all clients, and half of that for one. */
+    const smallDoor = (password?: string): Door =>
+      redis.anotherDoor({ memoryBytes: 64 * MIB, password })
+
+    /** Sends numbered commands with large replies, as long as they are read. */
+    async function flood(client: MemoryClient): Promise<string[]> {
+      const expected: string[] = []
+      while (stateOf(client) === 'reading') {
+        const text = `${expected.length}${VALUE}`
+        expected.push(`"${text}"`, `:${expected.length / 2 + 1}`)
+        await client.say(`ECHO ${text}; INCR n`)
+      }
+      return expected
+    }
+
+    async function receive(client: MemoryClient, count: number): Promise<string[]> {
+      while (client.socket.readableLength > 0 || stateOf(client) === 'paused') await redis.settle()
+      const replies = await client.received()
+      assert.equal(replies.length, count, 'replies')
+      return replies
+    }
+
+    it('runs its whole pipeline, and sends the replies in order when it reads', async () => {
+      const client = redis.client()
+      await client.say(`SET a ${VALUE}`)
+      const read = client.socket.block()
+      for (let round = 0; round < 30; round++) await client.say('GET a; INCR n')
+      assert.equal(stateOf(client), 'reading')
+      assert.equal(await redis.client().say('GET n'), '"30"')
+      read()
+      const expected = Array.from({ length: 30 }, (_, at) => [`"${VALUE}"`, `:${at + 1}`])
+      assert.deepEqual(await client.received(), expected.flat())
+      redis.clock.tick(60_000)
+      assert.equal(stateOf(client), 'reading')
+    })
+
+    it('buffers commands when the replies have no more room', async () => {
+      const door = smallDoor()
+      const client = redis.client(door)
+      await client.say(`SET a ${VALUE}`)
+      const read = client.socket.block()
+      for (let round = 0; round < 20; round++) await client.say(times(10, 'GET a'))
+      assert.equal(stateOf(client), 'reading')
+      assert.ok(door.backlogs.replies.taken < 3.1 * MIB, 'bytes of replies')
+      read()
+      await receive(client, 200)
+    })
+
+    it('stops reading when both buffers are full, and loses nothing if the client reads in time', async () => {
+      const door = smallDoor()
+      const client = redis.client(door)
+      const read = client.socket.block()
+      const expected = await flood(client)
+      assert.equal(Math.round(((expected.length / 2) * VALUE.length) / MIB), 4, 'MiB taken')
+      redis.clock.tick(4_999)
+      read()
+      assert.deepEqual(await receive(client, expected.length), expected)
+      assert.deepEqual([door.backlogs.replies.taken, door.backlogs.commands.taken], [0, 0])
+    })
+
+    it('disconnects it 5 seconds after both buffers are full, and logs why', async () => {
+      const door = smallDoor()
+      const client = redis.client(door)
+      await client.say('CLIENT SETNAME importer')
+      client.socket.block()
+      await flood(client)
+      redis.clock.tick(5_000)
+      await redis.settle()
+      assert.equal(stateOf(client), 'closed')
+      const line = redis.log.take('warn', /disconnected: its pipeline does not fit/)
+      assert.deepEqual(line['client'], { id: 1, address: 'unix:0', name: 'importer' })
+      assert.deepEqual([door.backlogs.replies.taken, door.backlogs.commands.taken], [0, 0])
+    })
+
+    it('bounds the buffers of all clients together, and goes on when others make room', async () => {
+      const door = smallDoor()
+      const clients = [redis.client(door), redis.client(door), redis.client(door)] as const
+      for (const client of clients) {
+        client.socket.block()
+        await flood(client)
+        redis.clock.tick(1)
+      }
+      const { replies, commands } = door.backlogs
+      assert.ok(replies.taken + commands.taken < 8.3 * MIB, 'bytes in the buffers')
+      assert.equal(await redis.client(door).say('PING'), '+PONG')
+      await redis.clock.tickAsync(5_000)
+      await redis.settle()
+      assert.deepEqual(clients.map(stateOf), ['closed', 'closed', 'reading'])
+    })
+
+    it('buffers nothing before the password', async () => {
+      const client = redis.client(smallDoor('secret'))
+      client.socket.block()
+      await client.say(times(1000, 'PING'))
+      assert.equal(stateOf(client), 'paused')
+    })
+
+    for (const [last, end] of Object.entries<(client: MemoryClient) => unknown>({
+      'has closed its side': ({ socket }) => socket.push(null),
+      'sends bytes that are no command': ({ socket }) => socket.push('*x\r\nPING\r\n'),
+    })) {
+      it(`sends all replies before it ends, when the client ${last}`, async () => {
+        const client = redis.client(smallDoor())
+        await client.say(`SET a ${VALUE}`)
+        const read = client.socket.block()
+        for (let round = 0; round < 10; round++) await client.say(times(10, 'GET a'))
+        end(client)
+        await redis.settle()
+        read()
+        while (stateOf(client) !== 'closed') await redis.settle()
+        const values = (await client.received()).filter((reply) => reply === `"${VALUE}"`)
+        assert.equal(values.length, 100)
+      })
+    }
   })
 
   it('ends after a minute in which its client has read nothing', async () => {
@@ -52,9 +155,10 @@ describe('the flow of a Redis connection', () => {
     await client.say(`ECHO ${VALUE}`)
     redis.clock.tick(59_999)
     client.connection.end()
-    assert.equal(stateOf(client), 'paused')
+    assert.equal(stateOf(client), 'reading')
     redis.clock.tick(1)
     assert.equal(stateOf(client), 'closed')
+    redis.log.take('warn', /disconnected: it does not read its replies$/)
   })
 
   it('reads no further while 4,096 answers wait for the disk', async () => {
@@ -98,9 +202,10 @@ describe('the flow of a Redis connection', () => {
       if (why === 'does not read') client.socket.block()
       else await client.say('SET k 1; WAIT 1 0')
       await publish(31.5 * MIB)
-      assert.equal(stateOf(client), 'paused')
+      assert.notEqual(stateOf(client), 'closed')
       await publish(MIB)
       assert.equal(stateOf(client), 'closed')
+      redis.log.take('warn', /disconnected: more than 32 MiB of messages wait/)
     })
   }
 
@@ -109,7 +214,7 @@ describe('the flow of a Redis connection', () => {
     await client.say(`SET a ${VALUE}`)
     client.socket.block()
     await client.say(`MGET${' a'.repeat(600)}`)
-    assert.equal(stateOf(client), 'paused')
+    assert.equal(stateOf(client), 'reading')
   })
 
   for (const [when, end] of Object.entries<(client: MemoryClient) => unknown>({

@@ -32,7 +32,8 @@ describe('the server for Redis clients', () => {
     const config = { ...defaultConfig(dir), socket, redis }
     const { driver, fleet, about } = memory.door
     log = new CollectedLog()
-    server = await startRedisServer({ driver, fleet, about, config, log: log.logger, ...options })
+    const parts = { driver, fleet, about, config, memoryBytes: 2 ** 32, log: log.logger }
+    server = await startRedisServer({ ...parts, ...options })
     return server
   }
 

@@ -8,6 +8,7 @@ import { Door } from '../../src/redis/door.ts'
 import type { DoorOptions } from '../../src/redis/door.ts'
 import { lookAt } from '../../src/redis/look.ts'
 import type { DataDirectory } from '../../src/store/data-dir.ts'
+import { CollectedLog } from './collected-log.ts'
 import { Drivers } from './driver.ts'
 import { encodeCommand, readReply, shown } from './redis.ts'
 import { liveNetwork } from './sim-transport.ts'
@@ -108,6 +109,8 @@ export class MemoryRedis {
   driver!: CoreDriver
   /** It tells the keyspace events of the map. */
   door!: Door
+  /** Of all doors. */
+  log!: CollectedLog
   commits = 0
   readonly #drivers = new Drivers()
   #heldDisk: Promise<void> | undefined
@@ -123,6 +126,7 @@ export class MemoryRedis {
 
   async #start(): Promise<void> {
     this.clock = stoppedClock()
+    this.log = new CollectedLog()
     const store = {
       async *load() {},
       async releaseMemory() {},
@@ -157,6 +161,8 @@ export class MemoryRedis {
       password: undefined,
       allowFlush: true,
       valueBytesMax: 16 * 1024 * 1024,
+      memoryBytes: 2 ** 32,
+      log: this.log.logger,
       fleet: { status: unknown, waits: { converged: unknown } },
       about: { name: 'a', version: '0.0.0', peerId: 'a' },
       ...options,

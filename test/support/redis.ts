@@ -161,6 +161,7 @@ export class RedisWorld {
         waits: new Waits({ driver: () => driver, members: () => [], expectsPeers: false }),
       },
       about: { name: 'a', version: '0.0.0', peerId: 'a' },
+      memoryBytes: 2 ** 32,
       log: pino({ level: 'silent' }),
       ...options,
       config: { ...config, redis: { ...config.redis, ...redis } },
