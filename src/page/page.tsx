@@ -1,4 +1,5 @@
 import { render } from 'preact'
+import { enter } from './access.ts'
 import { App } from './app.tsx'
 
-render(<App />, document.body)
+void enter().then(() => render(<App />, document.body))

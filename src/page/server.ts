@@ -1,6 +1,7 @@
 /** Requests to the page's server, and the bytes of keys in them. Keys are percent-encoded wherever they are not shown. */
 import type { Changes, Finding, Rows } from '../cli/web/answers.ts'
 import type { Operation } from '../daemon-api.ts'
+import { authorization } from './access.ts'
 
 export class Refused extends Error {
   override readonly name = 'Refused'
@@ -18,10 +19,12 @@ export const LOST = 'LOST'
 export const NO_ACCESS = 'NO_ACCESS'
 
 async function ask(path: string, options: RequestInit = {}): Promise<Response> {
-  const response = await fetch(path, options).catch((cause: unknown) => {
-    if (options.signal?.aborted === true) throw cause
-    throw new Refused(LOST, 'The command "hearsay web" has ended, or cannot be reached.')
-  })
+  const response = await fetch(path, { ...options, headers: authorization() }).catch(
+    (cause: unknown) => {
+      if (options.signal?.aborted === true) throw cause
+      throw new Refused(LOST, 'The command "hearsay web" has ended, or cannot be reached.')
+    },
+  )
   if (response.ok) return response
   const text = await response.text()
   if (response.status === 403) throw new Refused(NO_ACCESS, text)

@@ -146,10 +146,9 @@ async function servesPage(name: string): Promise<void> {
   const web = spawn('hearsay', ['--socket', socket, 'web'], { env, stdio: ['ignore', 'pipe', 2] })
   running.push(web)
   const [printed] = (await once(web.stdout!, 'data')) as [Buffer]
-  const entered = await fetch(printed.toString().trim())
-  const cookie = entered.headers.get('set-cookie')!.split(';')[0]!
+  const link = printed.toString().trim()
   for (const file of ['', 'page.js', 'page.css', 'icon.svg']) {
-    const { status } = await fetch(new URL(`/${file}`, entered.url), { headers: { cookie } })
+    const { status } = await fetch(new URL(`/${file}`, link))
     assert.equal(status, 200, `the page has no /${file}`)
   }
   web.kill('SIGKILL')

@@ -4,7 +4,8 @@ import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { request } from 'node:http'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { chromium } from 'playwright-core'
@@ -53,7 +54,7 @@ describe('hearsay web', function () {
       if (lack !== '') this.skip()
       // Chromium has no sandbox for root.
       browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox'] })
-      page = await browser.newPage()
+      page = await (await browser.newContext()).newPage()
       page.setDefaultTimeout(2 * WAIT_MS)
       await page.goto(link)
     })
@@ -66,6 +67,38 @@ describe('hearsay web', function () {
     it('removes the token from the address', async () => {
       await shows('Converged')
       assert.doesNotMatch(page.url(), /token/)
+    })
+
+    it('keeps its access after a reload, in a second tab, and after a wrong link', async () => {
+      await page.reload()
+      await shows('Converged')
+      const tab = await page.context().newPage()
+      for (const address of ['/', '/?token=wrong']) {
+        await tab.goto(new URL(address, link).href)
+        await tab.getByText('Converged').first().waitFor()
+      }
+      await tab.close()
+    })
+
+    it('has no access in a browser that has not opened the link', async () => {
+      const stranger = await browser!.newPage()
+      await stranger.goto(new URL('/?token=wrong', link).href)
+      await stranger.getByText('This page has no access').waitFor()
+      await stranger.close()
+    })
+
+    it('gives its token to no other server of the machine', async () => {
+      const other = createServer(({ headers }, answer) => answer.end(JSON.stringify(headers)))
+      await once(other.listen(0, '127.0.0.1'), 'listening')
+      const tab = await page.context().newPage()
+      try {
+        await tab.goto(`http://127.0.0.1:${(other.address() as AddressInfo).port}/`)
+        const seen = `${await tab.content()} ${await tab.evaluate<string>('JSON.stringify(localStorage)')}`
+        assert.equal(seen.includes(new URL(link).searchParams.get('token')!), false, seen)
+      } finally {
+        await tab.close()
+        other.close()
+      }
     })
 
     it('shows a cut, the siblings after it, and settles them, without being loaded again', async () => {
@@ -125,21 +158,20 @@ describe('hearsay web', function () {
   })
 
   describe('refuses', () => {
-    /** The status of an answer; `cookie` is that of the page unless it is given. */
+    /** The status of an answer; `authorization` is that of the page unless it is given. */
     async function statusOf(
       target: string,
       headers: Record<string, string> = {},
       method = 'GET',
     ): Promise<number> {
-      const { port, host } = new URL(link)
-      const entered = await fetch(link)
-      const cookie = entered.headers.get('set-cookie')!.split(';')[0]!
+      const { port, host, searchParams } = new URL(link)
+      const authorization = `Bearer ${searchParams.get('token')}`
       const sent = request({
         host: '127.0.0.1',
         port,
         path: target,
         method,
-        headers: { host, cookie, ...headers },
+        headers: { host, authorization, ...headers },
       })
       sent.end(method === 'POST' ? '{"op":"put","key":"a","value":"1"}' : undefined)
       const [answer] = (await once(sent, 'response')) as [{ statusCode: number; resume(): void }]
@@ -149,9 +181,8 @@ describe('hearsay web', function () {
 
     it('who does not have the link', async () => {
       assert.equal(await statusOf('/v1/status'), 200)
-      assert.equal(await statusOf('/v1/status', { cookie: '' }), 403)
-      assert.equal(await statusOf('/', { cookie: 'hearsay=wrong' }), 403)
-      assert.equal(await statusOf('/?token=wrong', { cookie: '' }), 403)
+      assert.equal(await statusOf('/v1/status', { authorization: '' }), 403)
+      assert.equal(await statusOf('/v1/status', { authorization: 'Bearer wrong' }), 403)
     })
 
     it('another name of the server, and other pages', async () => {
@@ -172,7 +203,6 @@ describe('hearsay web', function () {
       const policy = headers.get('content-security-policy') ?? ''
       assert.match(policy, /default-src 'none'; script-src 'self'; style-src 'self'/)
       assert.match(policy, /frame-ancestors 'none'/)
-      assert.match(headers.get('set-cookie') ?? '', /; HttpOnly; SameSite=Strict$/)
     })
   })
 })

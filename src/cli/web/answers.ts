@@ -1,6 +1,11 @@
 /** What the page's server answers beside what it passes on from the daemon. The page has the same types. */
 import type { SiblingView } from '../../daemon-api.ts'
 
+/** What the token of a link is exchanged for. */
+export interface Session {
+  token: string
+}
+
 /** A line of the list of keys: a key, or a folder of all keys that begin alike. */
 export type Row = FolderRow | KeyRow
 

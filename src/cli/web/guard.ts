@@ -5,7 +5,8 @@
  * - `Host` names loopback. Otherwise a site could give its own name the address 127.0.0.1 and read the answers. The port may
  *   be another one, as with `ssh -L`.
  * - `Origin` is the page itself. Whatever changes something must have one; browsers always send it then.
- * - The cookie, which only the link from the terminal gives.
+ * - `Authorization` has the token, which only the link from the terminal gives. It is no cookie, because browsers send a
+ *   cookie to every port of a host. The files of the page hold no data, and need no token.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
@@ -16,12 +17,6 @@ const TOKEN_BYTES = 24
 export class Guard {
   readonly token = newToken()
   readonly #single = new Set<string>()
-  /** Browsers keep the cookies of all ports of a machine together, so each server has its own name. */
-  readonly #cookie: string
-
-  constructor(port: number) {
-    this.#cookie = `hearsay-${port}`
-  }
 
   /** Why a request comes from elsewhere; undefined if it does not. */
   foreign({ method, headers }: Pick<IncomingMessage, 'method' | 'headers'>): string | undefined {
@@ -34,12 +29,9 @@ export class Guard {
     return origin === `http://${host}` ? undefined : 'another page may not use this server'
   }
 
-  hasCookie({ headers }: Pick<IncomingMessage, 'headers'>): boolean {
-    const cookies = (headers.cookie ?? '').split(';').map((one) => one.trim())
-    return cookies.some(
-      (one) =>
-        one.startsWith(`${this.#cookie}=`) && this.#isOwn(one.slice(this.#cookie.length + 1)),
-    )
+  hasToken(request: Pick<IncomingMessage, 'headers'>): boolean {
+    const [given, own] = [Buffer.from(bearerOf(request)), Buffer.from(this.token)]
+    return given.length === own.length && timingSafeEqual(given, own)
   }
 
   /** Other users of this machine can read the arguments of a browser, so the link there works only once. */
@@ -49,19 +41,14 @@ export class Guard {
     return token
   }
 
-  /** Whether a link with this token gives the cookie. */
-  admits(token: string): boolean {
-    return this.#single.delete(token) || this.#isOwn(token)
+  /** Whether a request has the token of a link. A single one is used up. */
+  admits(request: Pick<IncomingMessage, 'headers'>): boolean {
+    return this.#single.delete(bearerOf(request)) || this.hasToken(request)
   }
+}
 
-  #isOwn(text: string): boolean {
-    const [given, own] = [Buffer.from(text), Buffer.from(this.token)]
-    return given.length === own.length && timingSafeEqual(given, own)
-  }
-
-  get setCookie(): string {
-    return `${this.#cookie}=${this.token}; Path=/; HttpOnly; SameSite=Strict`
-  }
+function bearerOf({ headers }: Pick<IncomingMessage, 'headers'>): string {
+  return /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? ''
 }
 
 function newToken(): string {

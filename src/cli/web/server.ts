@@ -19,6 +19,7 @@ import { percentEncode, queryBytes } from '../../control/percent.ts'
 import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../version.ts'
 import { examine } from '../commands/doctor.ts'
+import type { Session } from './answers.ts'
 import { changesOf } from './changes.ts'
 import { Guard } from './guard.ts'
 import { rowsOf } from './rows.ts'
@@ -72,7 +73,7 @@ export async function startWeb(socketPath: string, port: number): Promise<Web> {
   const server = createServer()
   await listen(server, port)
   const { port: own } = server.address() as AddressInfo
-  const guard = new Guard(own)
+  const guard = new Guard()
   server.on('request', (request, response) => {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value)
     answer({ client, socketPath, guard }, request, response).catch((error: unknown) =>
@@ -117,32 +118,22 @@ async function answer(
   if (foreign !== undefined) return refuse(response, foreign)
   const { method = '', url = '' } = request
   if (!url.startsWith('/') || !URL.canParse(url, ORIGIN)) return refuse(response, 'no such address')
-  const { pathname, searchParams } = new URL(url, ORIGIN)
-  const token = searchParams.get('token')
-  if (pathname === '/' && token !== null && guard.admits(token)) return enter(guard, response)
-  if (!guard.hasCookie(request)) {
-    return refuse(response, 'open the link that "hearsay web" has printed')
-  }
+  const { pathname } = new URL(url, ORIGIN)
   const file = FILES[pathname]
   if (method === 'GET' && file !== undefined) return sendFile(response, file)
   const name = `${method} ${pathname}`
+  if (name === 'POST /session' && guard.admits(request)) {
+    return sendJson(response, { token: guard.token } satisfies Session)
+  }
+  if (!guard.hasToken(request)) {
+    return refuse(response, 'open the link that "hearsay web" has printed')
+  }
   if (PASSED.has(name)) return pass(context, request, response, url)
   if (name === 'GET /key') return pass(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await rows(context, url))
   if (name === 'GET /doctor') return sendJson(response, await examine(context.client))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
-}
-
-/**
- * Gives the cookie and removes the token from the address. This is no redirect: if the link was clicked on another site, as
- * in a terminal in the browser, a redirected request would still count as one of that site, and come without the cookie.
- */
-function enter({ setCookie }: Guard, response: ServerResponse): void {
-  response.writeHead(200, { 'content-type': 'text/html; charset=utf-8', 'set-cookie': setCookie })
-  response.end(
-    '<!doctype html><meta http-equiv="refresh" content="0;url=/"><link rel="icon" href="icon.svg"><title>hearsay</title>',
-  )
 }
 
 function refuse(response: ServerResponse, why: string): void {

@@ -21,12 +21,12 @@ describe('the server of the page', () => {
   const replace = useReplacements()
   let web: Web
   let link: URL
-  let cookie: string
+  let token: string
 
   beforeEach(async () => {
     web = await startWeb(daemon.socket, 0)
     link = new URL(web.link)
-    cookie = `hearsay-${link.port}=${link.searchParams.get('token')}`
+    token = link.searchParams.get('token')!
     daemon.answers['/v1/members'] = {}
     daemon.answers['/v1/batch'] = {}
   })
@@ -35,7 +35,7 @@ describe('the server of the page', () => {
   /** A request as the page sends it. `changed` replaces or removes headers. */
   function send(line: string, changed: Headers = {}, body?: string | Buffer): ClientRequest {
     const [method, path] = line.split(' ')
-    const all: Headers = { cookie: `other=1; ${cookie}`, origin: link.origin, ...changed }
+    const all: Headers = { authorization: `Bearer ${token}`, origin: link.origin, ...changed }
     const headers = Object.fromEntries(
       Object.entries(all).filter(([, value]) => value !== undefined),
     )
@@ -64,32 +64,36 @@ describe('the server of the page', () => {
   const arrival = (path: string) =>
     new Promise<ServerResponse>((resolve) => (daemon.answers[path] = resolve))
 
-  it('gives the cookie for its link, and leads to the address without the token', async () => {
-    const message = await open(`GET /${link.search}`, { cookie: undefined, origin: undefined })
-    assert.deepEqual(message.headers['set-cookie'], [
-      `${cookie}; Path=/; HttpOnly; SameSite=Strict`,
-    ])
-    assert.match(await text(message), /http-equiv="refresh" content="0;url=\/"/)
+  it('gives the page for its link, and no cookie', async () => {
+    const message = await open(`GET /${link.search}`, {
+      authorization: undefined,
+      origin: undefined,
+    })
+    assert.equal(message.headers['set-cookie'], undefined)
+    assert.match(await text(message), /src="page.js"/)
   })
 
-  it('accepts the link for a browser only once', async () => {
-    const line = `GET /${new URL(web.singleLink()).search}`
-    assert.match(await ask(line, { cookie: undefined }), /^200 /)
-    assert.equal(await ask(line, { cookie: undefined }), NO_LINK)
+  it('exchanges the token of the printed link often, and that for a browser only once', async () => {
+    const session = `200 {"token":"${token}"}`
+    assert.deepEqual([await ask('POST /session'), await ask('POST /session')], [session, session])
+    const single = {
+      authorization: `Bearer ${new URL(web.singleLink()).searchParams.get('token')}`,
+    }
+    assert.equal(await ask('GET /v1/members', single), NO_LINK)
+    assert.equal(await ask('POST /session', single), session)
+    assert.equal(await ask('POST /session', single), NO_LINK)
   })
 
-  it('refuses a wrong token or cookie', async () => {
-    for (const target of [
-      '/',
-      '/?token=short',
-      `/?token=${'x'.repeat(32)}`,
-      `/rows${link.search}`,
-    ]) {
-      assert.equal(await ask(`GET ${target}`, { cookie: undefined }), NO_LINK, target)
+  it('takes the token only from its header', async () => {
+    const cookie = `hearsay-${link.port}=${token}`
+    const wrong = [undefined, token, 'Bearer ', `Bearer ${token}x`, `Bearer ${'x'.repeat(32)}`]
+    for (const line of ['POST /session', 'POST /v1/batch', 'GET /rows', 'GET /changes']) {
+      for (const authorization of wrong) {
+        const answer = await ask(`${line}${link.search}`, { authorization, cookie })
+        assert.equal(answer, NO_LINK, `${line} with ${authorization}`)
+      }
     }
-    for (const wrong of [`${cookie}x`, cookie.replace('hearsay', 'another')]) {
-      assert.equal(await ask('GET /', { cookie: wrong }), NO_LINK, wrong)
-    }
+    assert.deepEqual(daemon.asked, [])
   })
 
   const cases: [what: string, line: string, Headers, answer: string][] = [
