@@ -84,6 +84,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         refuse(socket)
         return
       }
+      // Otherwise the later replies to a pipeline wait 40 ms for the delayed ACK of the first ones.
+      socket.setNoDelay(true)
       const { remoteAddress, remotePort } = socket
       const address = remoteAddress === undefined ? 'unix:0' : `${remoteAddress}:${remotePort}`
       const about = { address, needsPassword, ...(stallMs && { stallMs }) }

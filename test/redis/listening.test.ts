@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
+import { Socket } from 'node:net'
+import { mock } from 'node:test'
 import { defaultConfig } from '../../src/config/config.ts'
 import type { DaemonConfig } from '../../src/config/config.ts'
 import { CLOSE_GRACE_MS } from '../../src/control/limits.ts'
@@ -49,6 +51,18 @@ describe('the server for Redis clients', () => {
       `127.0.0.1:${client.socket.localPort}`,
       'unix:0',
     ])
+  })
+
+  it('sets TCP_NODELAY, as Redis does', async () => {
+    const { port } = await start(await world.withPassword('secret'))
+    const { mock: spy } = mock.method(Socket.prototype, 'setNoDelay')
+    try {
+      await world.client(port!).say('AUTH secret')
+      const calls = spy.calls.map((call) => [(call.this as Socket).localPort, ...call.arguments])
+      assert.deepEqual(calls, [[port, true]])
+    } finally {
+      spy.restore()
+    }
   })
 
   it('logs nothing when it is switched off', async () => {
