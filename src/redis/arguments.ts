@@ -2,6 +2,7 @@
 import { DATABASE_COUNT } from '../core/kinds/databases.ts'
 import { latin1Of } from '../latin1.ts'
 import { coreKey } from './databases.ts'
+import { Refusal } from './refusals.ts'
 import { Failure } from './reply.ts'
 
 export const SYNTAX = 'ERR syntax error'
@@ -54,7 +55,7 @@ export class Arguments {
   /** The core's name of a key, for writing. */
   target(at: number): string {
     if (this.all[at]!.length === 0)
-      throw new Failure('ERR the key is empty: give at least one byte')
+      throw new Refusal('ERR the key is empty: give at least one byte')
     return this.key(at)
   }
 

@@ -4,6 +4,7 @@ import type { Caller } from './commands.ts'
 import type { Door } from './door.ts'
 import { failureOrThrow } from './failures.ts'
 import { lookAt } from './look.ts'
+import { Refusal } from './refusals.ts'
 import { shaped } from './reply.ts'
 import type { Output, Protocol, Reply } from './reply.ts'
 import { Saved } from './saved.ts'
@@ -136,14 +137,25 @@ export class Client implements Caller {
     }
   }
 
-  tell(reply: Reply): void {
-    if (this.#told === undefined) this.#answers.add(reply, this.protocol)
-    else this.#told.push(reply)
+  tell(reply: Reply, command = this.latest): void {
+    if (this.#told !== undefined) return void this.#told.push(reply)
+    this.note(command, reply)
+    this.#answers.add(reply, this.protocol)
   }
 
-  /** Reserves the place of a later answer. */
+  /** Reserves the place of a later answer to the latest command. */
   tellLater(): (reply: Reply) => void {
-    return this.#answers.reserve(this.protocol)
+    const answer = this.#answers.reserve(this.protocol)
+    const command = this.latest
+    return (reply) => {
+      this.note(command, reply)
+      answer(reply)
+    }
+  }
+
+  /** Every reply passes here once. */
+  note(command: string, reply: Reply): void {
+    if (reply instanceof Refusal) this.shared.refusals.note(this, command, reply)
   }
 
   /** A message, which it has not asked for just now. */

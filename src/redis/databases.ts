@@ -1,13 +1,13 @@
 /** The keys of a client's database, as the client and as the core name them. */
 import { isCell } from '../core/kinds/cells.ts'
 import { prefixOf } from '../core/kinds/databases.ts'
-import { Failure } from './reply.ts'
+import { Refusal } from './refusals.ts'
 
 export { databaseOf, isOfDatabase, prefixOf } from '../core/kinds/databases.ts'
 
 export function coreKey(database: number, key: string): string {
   if (database !== 0) return prefixOf(database) + key
-  if (isCell(key)) throw new Failure('ERR keys that begin with the bytes 00 ff are reserved')
+  if (isCell(key)) throw new Refusal('ERR keys that begin with the bytes 00 ff are reserved')
   return key
 }
 

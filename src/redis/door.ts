@@ -6,6 +6,7 @@ import type { Budget, RequestLimits } from './parser.ts'
 import { KeyspaceEvents } from './events.ts'
 import type { MapPort } from './port.ts'
 import { Posts } from './posts.ts'
+import { RefusalLog } from './refusals.ts'
 import { Subscriptions } from './subscriptions.ts'
 import { COMMANDS } from './table.ts'
 import { ThrottledLog } from './throttled-log.ts'
@@ -51,6 +52,7 @@ export class Door implements Shared {
   readonly input: Budget = { taken: 0, max: INPUT_BYTES_MAX }
   readonly backlogs: Readonly<Record<'replies' | 'commands', Budget>>
   readonly disconnects: ThrottledLog
+  readonly refusals: RefusalLog
   readonly subscriptions = new Subscriptions(() => this.posts.audienceChanged())
   readonly posts: Posts
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
@@ -66,6 +68,7 @@ export class Door implements Shared {
     const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
     this.backlogs = { replies: { taken: 0, max }, commands: { taken: 0, max } }
     this.disconnects = new ThrottledLog(log)
+    this.refusals = new RefusalLog(log)
     this.posts = new Posts({
       send: post,
       channels: () => this.subscriptions.channels,

@@ -61,11 +61,14 @@ function inside(
 }
 
 function afterwards(client: Client, queue: readonly Queued[], replies: readonly Reply[]): Reply {
-  return queue.map(({ command, args }, at) => {
-    if (command.does !== 'talk' || command.isOfMap) return spoken(client.protocol, [replies[at]!])
-    const told = client.toldBy(
-      () => command.run(client, new Arguments(args, client.database)) as Reply | undefined,
-    )
+  return queue.map(({ name, command, args }, at) => {
+    const told =
+      command.does !== 'talk' || command.isOfMap
+        ? [replies[at]!]
+        : client.toldBy(
+            () => command.run(client, new Arguments(args, client.database)) as Reply | undefined,
+          )
+    for (const reply of told) client.note(name, reply)
     return spoken(client.protocol, told)
   })
 }

@@ -16,6 +16,7 @@ import { lookAt } from './look.ts'
 import type { WholeLook } from './look.ts'
 import type { Request } from './parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
+import { Refusal, UnknownCommand } from './refusals.ts'
 import { Failure, Status } from './reply.ts'
 import type { Reply } from './reply.ts'
 import { commandOf } from './table.ts'
@@ -77,19 +78,22 @@ export class Execution {
     const { name, command } = found as Found
     client.latest = name
     if (client.transaction === undefined || AT_ONCE.has(name)) return this.#begin(command, args)
-    client.transaction.add(command, args)
+    client.transaction.add(name, command, args)
     client.tell(QUEUED)
   }
 
   #refuse(refusal: Failure, found: Found | Failure): void {
     const { client } = this
-    if ('name' in found && found.name === 'exec') {
+    const name = nameOf(found)
+    if (name === 'exec') {
       client.discard()
       const why = refusal.message.replace(/^ERR /, '')
-      return client.tell(new Failure(`EXECABORT Transaction discarded because of: ${why}`))
+      const message = `EXECABORT Transaction discarded because of: ${why}`
+      const failure = refusal instanceof Refusal ? new Refusal(message, why) : new Failure(message)
+      return client.tell(failure, name)
     }
     if (client.transaction !== undefined) client.transaction.isSpoiled = true
-    client.tell(refusal)
+    client.tell(refusal, name)
   }
 
   #refusal(
@@ -100,7 +104,7 @@ export class Execution {
     if (tooLarge !== undefined) {
       const { argumentBytes } = this.#door.limits
       const message = `ERR an argument has ${tooLarge} bytes, at most ${argumentBytes} are taken, and fewer while much else is being sent`
-      return new Failure(message)
+      return new Refusal(message)
     }
     if (found instanceof Failure) return found
     const { client } = this
@@ -108,19 +112,19 @@ export class Execution {
     const { arity } = command
     if (arity > 0 ? args.length !== arity : args.length < -arity) return wrongNumber(name)
     if (!client.isKnown && !BEFORE_AUTH.has(name))
-      return new Failure('NOAUTH Authentication required.')
+      return new Refusal('NOAUTH Authentication required.')
     if (client.subscribed > 0 && client.protocol === 2 && !FOR_SUBSCRIBERS.has(name)) {
       return new Failure(
         `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
       )
     }
-    if (name === 'flushdb' && !this.#door.allowFlush) return new Failure(NO_FLUSH)
+    if (name === 'flushdb' && !this.#door.allowFlush) return new Refusal(NO_FLUSH)
     if (client.transaction === undefined || DISCARDING.has(name)) return undefined
     if (command.does === 'talk' && command.isAlone) {
-      return new Failure('ERR Command not allowed inside a transaction')
+      return new Refusal('ERR Command not allowed inside a transaction')
     }
     if (client.transaction.bytes <= QUEUED_BYTES_MAX) return undefined
-    return new Failure(`ERR a transaction has at most ${QUEUED_BYTES_MAX} bytes`)
+    return new Refusal(`ERR a transaction has at most ${QUEUED_BYTES_MAX} bytes`)
   }
 
   #begin(command: Command, words: readonly Uint8Array[]): void {
@@ -190,6 +194,11 @@ export class Execution {
     const first = steps.next()
     return first.done === true ? first.value : finish(steps)
   }
+}
+
+function nameOf(found: Found | Failure): string {
+  if (found instanceof UnknownCommand) return found.command
+  return found instanceof Failure ? '' : found.name
 }
 
 async function finish(steps: Generator<void, Reply>): Promise<Reply> {

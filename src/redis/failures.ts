@@ -2,6 +2,7 @@
 import { RefusedWrite } from '../core/kinds/draft.ts'
 import { HearsayError } from '../errors.ts'
 import { NOT_AN_INTEGER } from './arguments.ts'
+import { Refusal } from './refusals.ts'
 import { Failure } from './reply.ts'
 import { WRONG_TYPE } from './values.ts'
 
@@ -25,7 +26,8 @@ const FIRST_WORDS: Readonly<Record<string, string>> = {
 }
 
 export function failureOf({ code, message }: { code: string; message: string }): Failure {
-  return new Failure(REFUSALS[code] ?? `${FIRST_WORDS[code] ?? 'ERR'} ${message}`)
+  if (REFUSALS[code] !== undefined) return new Failure(REFUSALS[code])
+  return new Refusal(`${FIRST_WORDS[code] ?? 'ERR'} ${message}`)
 }
 
 export function failureOrThrow(error: unknown): Failure {

@@ -4,7 +4,8 @@ import { talk } from './commands.ts'
 import type { Caller, ClientCommand, Commands } from './commands.ts'
 import { globOf } from './glob.ts'
 import { MESSAGE_BYTES_MAX } from './posts.ts'
-import { Failure, shaped } from './reply.ts'
+import { Refusal } from './refusals.ts'
+import { shaped } from './reply.ts'
 import type { Reply } from './reply.ts'
 
 type Way = 'channels' | 'patterns'
@@ -40,7 +41,7 @@ function publish(client: Caller, args: Arguments): Reply {
   const [channel, text] = [args.text(1), args.text(2)]
   if (channel.length + text.length > MESSAGE_BYTES_MAX) {
     const message = `ERR the channel and the message have ${channel.length + text.length} bytes, at most ${MESSAGE_BYTES_MAX} are sent through a fleet`
-    throw new Failure(message)
+    throw new Refusal(message)
   }
   posts.say(channel, text)
   subscriptions.deliver(channel, text)

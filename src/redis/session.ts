@@ -7,6 +7,7 @@ import { ALL_KEYS, talk } from './commands.ts'
 import type { Caller, Command, Commands } from './commands.ts'
 import { globOf } from './glob.ts'
 import { infoOf, REDIS_VERSION } from './info.ts'
+import { Refusal } from './refusals.ts'
 import { Failure, OK, shaped, Status } from './reply.ts'
 import type { Reply } from './reply.ts'
 
@@ -22,7 +23,7 @@ const HELLO_FIRST =
 function authenticate(client: Caller, user: string, password: string): void {
   const wanted = client.shared.password
   const isRight = wanted === undefined || isSame(password, wanted)
-  if (user !== 'default' || !isRight) throw new Failure(WRONG_PASSWORD)
+  if (user !== 'default' || !isRight) throw new Refusal(WRONG_PASSWORD)
   client.isKnown = true
 }
 
@@ -34,7 +35,7 @@ function isSame(a: string, b: string): boolean {
 function auth(client: Caller, args: Arguments): Reply {
   if (args.length > 3) throw new Failure(SYNTAX)
   if (args.length === 3) authenticate(client, args.text(1), args.text(2))
-  else if (client.shared.password === undefined) throw new Failure(NO_PASSWORD)
+  else if (client.shared.password === undefined) throw new Refusal(NO_PASSWORD)
   else authenticate(client, 'default', args.text(1))
   return OK
 }
@@ -55,7 +56,7 @@ function hello(client: Caller, args: Arguments): Reply {
     else throw new Failure(`ERR Syntax error in HELLO option '${args.text(at)}'`)
   }
   if (login !== undefined) authenticate(client, ...login)
-  if (!client.isKnown) throw new Failure(HELLO_FIRST)
+  if (!client.isKnown) throw new Refusal(HELLO_FIRST)
   if (name !== undefined) client.name = name
   client.protocol = protocol
   const fields = { server: 'redis', version: REDIS_VERSION, proto: protocol, id: client.id }
@@ -131,7 +132,7 @@ function configSet({ shared }: Caller, args: Arguments): Reply {
   const unknown = args.texts(2).find((name, at) => at % 2 === 0 && name.toLowerCase() !== EVENTS)
   if (unknown !== undefined || args.length % 2 !== 0) {
     const message = `ERR Unknown option or number of arguments for CONFIG SET - '${unknown ?? args.text(2)}'`
-    throw new Failure(message)
+    throw new Refusal(message, `only ${EVENTS} can be set`)
   }
   shared.events.setting = args.text(3)
   return OK
@@ -200,7 +201,7 @@ export const SESSION: Commands = {
   ),
   'command|docs': talk(-2, () => shaped('map', [])),
   // Clients for clusters ask, and give up when they read this.
-  cluster: talk(-2, () => new Failure('ERR This instance has cluster support disabled')),
+  cluster: talk(-2, () => new Refusal('ERR This instance has cluster support disabled')),
   multi: talk(1, (client) => {
     if (client.queued !== undefined) throw new Failure('ERR MULTI calls can not be nested')
     client.begin()

@@ -10,6 +10,7 @@ import type { Notify } from './events.ts'
 import { changeLife, endOfNew, UNITS } from './expiry.ts'
 import type { End, EndOption } from './expiry.ts'
 import type { Look } from './look.ts'
+import { Refusal } from './refusals.ts'
 import { Failure, OK } from './reply.ts'
 import type { Reply } from './reply.ts'
 import { bytesAt, endOf, isThere } from './values.ts'
@@ -146,7 +147,7 @@ export function offsetAt(args: Arguments, at: number): number {
 /** SETRANGE: zero bytes fill the gap behind a value that is too short. */
 export function overwritten(old: Uint8Array, from: number, part: Uint8Array): Uint8Array {
   if (part.length === 0) return old
-  if (from + part.length > VALUE_BYTES_MAX) throw new Failure(TOO_LONG)
+  if (from + part.length > VALUE_BYTES_MAX) throw new Refusal(TOO_LONG)
   const value = new Uint8Array(Math.max(old.length, from + part.length))
   value.set(old)
   value.set(part, from)

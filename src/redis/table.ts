@@ -9,7 +9,8 @@ import { FLEET } from './fleet.ts'
 import { HASHES } from './hashes.ts'
 import { KEYSPACE } from './keyspace.ts'
 import { PUBSUB } from './pubsub.ts'
-import { Failure } from './reply.ts'
+import { UnknownCommand } from './refusals.ts'
+import type { Failure } from './reply.ts'
 import { SESSION } from './session.ts'
 import { SETS } from './sets.ts'
 import { STRINGS } from './strings.ts'
@@ -53,9 +54,13 @@ export function commandOf(args: readonly Uint8Array[]): Found | Failure {
   }
   if (args.length === 1) return wrongNumber(name)
   const sub = latin1Of(args[1]!)
+  const whole = `${name}|${sub.toLowerCase()}`
   return (
-    FOUND.get(`${name}|${sub.toLowerCase()}`) ??
-    new Failure(`ERR unknown subcommand '${shown(sub)}'. Try ${name.toUpperCase()} HELP.`)
+    FOUND.get(whole) ??
+    new UnknownCommand(
+      whole,
+      `ERR unknown subcommand '${shown(sub)}'. Try ${name.toUpperCase()} HELP.`,
+    )
   )
 }
 
@@ -69,5 +74,8 @@ function unknown(typed: string, args: readonly Uint8Array[]): Failure {
   for (let at = 1; at < args.length && rest.length < SHOWN_MAX; at++) {
     rest += `'${shown(latin1Of(args[at]!), SHOWN_MAX - rest.length)}' `
   }
-  return new Failure(`ERR unknown command '${shown(typed)}', with args beginning with: ${rest}`)
+  return new UnknownCommand(
+    typed.toLowerCase(),
+    `ERR unknown command '${shown(typed)}', with args beginning with: ${rest}`,
+  )
 }

@@ -7,6 +7,7 @@ import type { Command } from './commands.ts'
 import type { Look } from './look.ts'
 
 export interface Queued {
+  name: string
   args: readonly Uint8Array[]
   command: Command
 }
@@ -74,8 +75,8 @@ export class Transaction {
   isSpoiled = false
 
   /** Copies the words, because each may keep the whole chunk in memory in which it arrived. */
-  add(command: Command, args: readonly Uint8Array[]): void {
+  add(name: string, command: Command, args: readonly Uint8Array[]): void {
     for (const { length } of args) this.bytes += length + 128
-    this.queue.push({ command, args: args.map((arg) => Uint8Array.from(arg)) })
+    this.queue.push({ name, command, args: args.map((arg) => Uint8Array.from(arg)) })
   }
 }

@@ -1,0 +1,67 @@
+/** Libraries swallow errors, so the log names the commands that this daemon refuses. */
+import assert from 'node:assert/strict'
+import { MemoryRedis } from '../support/redis-memory.ts'
+
+const LONG_KEY = 'k'.repeat(2000)
+
+describe('a refused Redis command', () => {
+  const redis = MemoryRedis.forEachTest()
+  const lines = (): number => redis.log.text().split('\n').length - 1
+
+  for (const [what, line, message] of [
+    ['an unknown one', 'geoadd private 1 1 x', /command GEOADD: hearsay does not have it/],
+    ['an unknown subcommand', 'CLIENT tracking private', /command CLIENT TRACKING: hearsay does/],
+    ['an unknown one in a transaction', 'MULTI; LPUSH private 1; EXEC', /command LPUSH: /],
+    ['one whose name is no word', 'private\u001b[2J', /command \(unreadable\): /],
+    ['FLUSHDB', 'FLUSHDB', /command FLUSHDB: .*redis\.allowFlush$/],
+    ['a long key', `SET ${LONG_KEY} private; GET a`, /command SET: .* have 2000 bytes/],
+    ['a long key in a transaction', `MULTI; SET ${LONG_KEY} 1; EXEC`, /command EXEC: .* 2000 b/],
+    ['an empty key', 'SET "" private', /command SET: the key is empty/],
+    ['an empty key in a transaction', 'MULTI; INCR ""; EXEC', /command INCR: the key is empty/],
+    ['a large value', `SET private ${'x'.repeat(70_000)}`, /command SET: an argument has 70000/],
+    ['a large message', `PUBLISH private ${'x'.repeat(62_000)}`, /command PUBLISH: the channel/],
+    ['a setting', 'CONFIG SET requirepass private', /command CONFIG SET: only notify-keyspace/],
+    ['a cluster', 'CLUSTER SLOTS', /command CLUSTER: .*cluster support disabled/],
+    ['a wrong password', 'AUTH somebody private', /command AUTH: WRONGPASS/],
+  ] as const) {
+    it(`is logged without its arguments: ${what}`, async () => {
+      await redis.client(redis.anotherDoor({ allowFlush: false, valueBytesMax: 65_000 })).say(line)
+      assert.doesNotMatch(redis.log.text(), /private/i)
+      redis.log.take('warn', message)
+      assert.equal(redis.log.text(), '')
+    })
+  }
+
+  it('is not named before the password, because it may be the password', async () => {
+    await redis.client(redis.anotherDoor({ password: 'private' })).say('private; GET a')
+    assert.doesNotMatch(redis.log.text(), /private/i)
+    redis.log.take('warn', /command GET: NOAUTH/)
+  })
+
+  it('is not logged if Redis refuses it too, or if clients only try it', async () => {
+    const line = 'SET a x; INCR a; HGET a b; GET; SET a b c; CLIENT MAINT_NOTIFICATIONS ON'
+    await redis.client().say(line)
+    assert.equal(redis.log.text(), '')
+  })
+
+  it('is logged once a minute, with its client and the number left out', async () => {
+    const client = redis.client()
+    await client.say('CLIENT SETNAME shop; EVAL a 0; eval b 0; EVAL c 0')
+    const first = redis.log.take('warn', /EVAL/)
+    assert.deepEqual(
+      [first['command'], first['client']],
+      ['EVAL', { id: 1, address: 'unix:0', name: 'shop' }],
+    )
+    redis.clock.tick(59_999)
+    await redis.client().say('EVAL a 0')
+    assert.equal(lines(), 0)
+    redis.clock.tick(1)
+    await client.say('EVAL a 0')
+    assert.equal(redis.log.take('warn', /EVAL/)['suppressed'], 3)
+  })
+
+  it('is logged for at most 20 commands in a minute', async () => {
+    await redis.client().say(Array.from({ length: 100 }, (_, at) => `X${at}`).join('; '))
+    assert.equal(lines(), 20)
+  })
+})
