@@ -5,11 +5,13 @@ import type { Door } from './door.ts'
 import { failureOrThrow } from './failures.ts'
 import { lookAt } from './look.ts'
 import { Refusal } from './refusals.ts'
-import { shaped } from './reply.ts'
+import { Failure, shaped } from './reply.ts'
 import type { Output, Protocol, Reply } from './reply.ts'
 import { Saved } from './saved.ts'
 import { Transaction, Watches } from './transaction.ts'
 import { Writes } from './writes.ts'
+
+const BLOCKING = new Set(['wait', 'hearsay.converged'])
 
 export interface ClientHost {
   output: Output
@@ -66,6 +68,14 @@ export class Client implements Caller {
     return this.waiting === 0
   }
 
+  get isBlocked(): boolean {
+    return !this.isQuiet && BLOCKING.has(this.latest)
+  }
+
+  get mayWait(): boolean {
+    return this.#told === undefined
+  }
+
   /** WATCH. */
   watch(keys: readonly string[]): void {
     const replica = this.shared.driver.read()
@@ -116,7 +126,7 @@ export class Client implements Caller {
   }
 
   savedOn(daemons: number, withinMs: number): number | Promise<number> {
-    if (this.#told !== undefined) return this.#saved.known
+    if (!this.mayWait) return this.#saved.known
     return this.#saved.on(this.shared.driver, daemons, withinMs, () => this.isLeaving)
   }
 
@@ -155,6 +165,8 @@ export class Client implements Caller {
 
   /** Every reply passes here once. */
   note(command: string, reply: Reply): void {
+    if (!(reply instanceof Failure)) return
+    this.shared.stats.errorReplies++
     if (reply instanceof Refusal) this.shared.refusals.note(this, command, reply)
   }
 

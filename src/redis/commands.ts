@@ -4,9 +4,13 @@ import type { Daemon } from '../daemon-api.ts'
 import type { Arguments } from './arguments.ts'
 import type { Cursors } from './cursors.ts'
 import type { KeyspaceEvents, Notify } from './events.ts'
+import type { KeyCounts } from './key-counts.ts'
 import type { WholeLook } from './look.ts'
+import type { Budget } from './parser.ts'
+import type { MapPort } from './port.ts'
 import type { Posts } from './posts.ts'
 import type { Protocol, Reply } from './reply.ts'
+import type { Stats } from './stats.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
 /** Called again if it throws `Unfinished` (`core/kinds/draft.ts`). */
@@ -26,6 +30,14 @@ export interface Shared {
   readonly subscriptions: Subscriptions
   readonly posts: Posts
   readonly events: KeyspaceEvents
+  readonly driver: Pick<MapPort, 'map'>
+  readonly stats: Stats
+  readonly keyCounts: KeyCounts
+  readonly backlogs: Readonly<Record<'replies' | 'commands', Budget>>
+  readonly memoryBytes: number
+  readonly clientsMax: number
+  /** 0 without TCP. */
+  readonly tcpPort: number
 }
 
 /** The client that sent a command, as far as the command needs it. */
@@ -41,6 +53,10 @@ export interface Caller {
   readonly listens: Readonly<Record<'channels' | 'patterns', Set<string>>>
   /** How many names it listens to. */
   readonly subscribed: number
+  /** In a command that waits for other daemons. */
+  readonly isBlocked: boolean
+  /** False while EXEC runs its commands. */
+  readonly mayWait: boolean
   name: string
   database: number
   protocol: Protocol
@@ -92,7 +108,7 @@ export interface WriteCommand extends Common {
 /** Concerns the connection or the daemon. */
 export interface ClientCommand extends Common {
   readonly does: 'talk'
-  /** `undefined` where it has told the client itself. A promise only where it is alone. */
+  /** `undefined` where it has told the client itself. A promise only where it is alone, or the caller `mayWait`. */
   readonly run: (caller: Caller, args: Arguments) => Reply | Promise<Reply> | undefined
   /** Refused inside MULTI. */
   readonly isAlone: boolean

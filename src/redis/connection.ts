@@ -84,6 +84,7 @@ export class Connection {
       door.input,
     )
     socket.on('data', (chunk) => {
+      door.stats.inputBytes += chunk.length
       if (this.#isEnding) return
       if (this.#commands.bytes === 0) this.#commands.keep(chunk)
       else this.#commands.copy(chunk)
@@ -197,6 +198,7 @@ export class Connection {
 
   /** Whether there were new replies. */
   #flush(): boolean {
+    this.#door.stats.outputBytes += this.#output.bytes
     const pieces = this.#output.take()
     const socket = this.#socket
     const replies = this.#replies

@@ -4,12 +4,18 @@ import type { Caller, Fleet, Shared } from './commands.ts'
 import { Cursors } from './cursors.ts'
 import type { Budget, RequestLimits } from './parser.ts'
 import { KeyspaceEvents } from './events.ts'
+import { KeyCounts } from './key-counts.ts'
+import { lookAt } from './look.ts'
 import type { MapPort } from './port.ts'
 import { Posts } from './posts.ts'
 import { RefusalLog } from './refusals.ts'
+import { Stats } from './stats.ts'
 import { Subscriptions } from './subscriptions.ts'
 import { COMMANDS } from './table.ts'
 import { ThrottledLog } from './throttled-log.ts'
+
+/** The default of Redis. */
+const CLIENTS_MAX = 10_000
 
 /** For one command: many arguments cost as much as a large one. */
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024
@@ -30,6 +36,7 @@ export interface DoorOptions {
   valueBytesMax: number
   /** How much memory the daemon may use. */
   memoryBytes: number
+  clientsMax?: number | undefined
   log: Pick<Log, 'warn'>
   /** Sends to all other daemons; absent where there is no gossip. */
   post?: ((bytes: Uint8Array) => void) | undefined
@@ -44,18 +51,23 @@ export class Door implements Shared {
   readonly password: string | undefined
   readonly allowFlush: boolean
   readonly driver: MapPort
+  readonly memoryBytes: number
+  readonly clientsMax: number
+  readonly stats = new Stats()
+  readonly keyCounts = new KeyCounts(() => lookAt(this.driver.map, Date.now()))
   readonly commands = COMMANDS
   readonly cursors = new Cursors()
   readonly clients = new Map<number, Caller>()
   readonly since = Date.now()
   readonly limits: RequestLimits
   readonly input: Budget = { taken: 0, max: INPUT_BYTES_MAX }
-  readonly backlogs: Readonly<Record<'replies' | 'commands', Budget>>
+  readonly backlogs: Shared['backlogs']
   readonly disconnects: ThrottledLog
   readonly refusals: RefusalLog
   readonly subscriptions = new Subscriptions(() => this.posts.audienceChanged())
   readonly posts: Posts
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
+  tcpPort = 0
   #nextId = 1
 
   constructor(options: DoorOptions) {
@@ -65,6 +77,8 @@ export class Door implements Shared {
     this.allowFlush = options.allowFlush
     this.driver = options.driver
     const { valueBytesMax, post, memoryBytes, log } = options
+    this.memoryBytes = memoryBytes
+    this.clientsMax = options.clientsMax ?? CLIENTS_MAX
     const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
     this.backlogs = { replies: { taken: 0, max }, commands: { taken: 0, max } }
     this.disconnects = new ThrottledLog(log)
@@ -87,6 +101,7 @@ export class Door implements Shared {
   }
 
   enter(client: Caller): void {
+    this.stats.connections++
     this.clients.set(client.id, client)
   }
 

@@ -8,6 +8,7 @@ import { lookInto } from './look.ts'
 import type { WholeLook } from './look.ts'
 import { Failure, shaped, spoken } from './reply.ts'
 import type { Reply } from './reply.ts'
+import { Lookups } from './stats.ts'
 import type { Queued } from './transaction.ts'
 
 /** Where the commands of a transaction are done. */
@@ -15,6 +16,7 @@ interface Inside {
   draft: Draft
   look: WholeLook
   notify: Notify
+  lookups: Lookups
 }
 
 export function commit(client: Client): Reply | Promise<Reply> {
@@ -27,14 +29,20 @@ export function commit(client: Client): Reply | Promise<Reply> {
     return new Failure('EXECABORT Transaction discarded because of previous errors.')
   }
   const events = client.shared.events.begin()
+  let lookups = new Lookups()
   const run = (draft: Draft): Reply => {
+    lookups = new Lookups()
     if (isTouched(draft)) return shaped('none', [])
     const look = lookInto(draft)
-    return queue.map((one) => inside(client, one, { draft, look, notify: events.notify }))
+    return queue.map((one) => inside(client, one, { draft, look, notify: events.notify, lookups }))
   }
   return client.writes.whole(run, bytes).then((value) => {
     const isDone = !(value instanceof Failure)
     if (!isDone) client.database = database
+    if (Array.isArray(value)) {
+      client.shared.stats.commands += queue.length
+      client.shared.stats.lookups.add(lookups)
+    }
     const answer = Array.isArray(value) ? afterwards(client, queue, value as Reply[]) : value
     events.end(isDone)
     return answer
@@ -45,11 +53,11 @@ export function commit(client: Client): Reply | Promise<Reply> {
 function inside(
   client: Client,
   { command, args: words }: Queued,
-  { draft, look, notify }: Inside,
+  { draft, look, notify, lookups }: Inside,
 ): Reply {
   try {
     const args = new Arguments(words, client.database)
-    if (command.does === 'read') return command.run(look, args)
+    if (command.does === 'read') return lookups.read(command, look, args)
     if (command.does === 'write') return command.prepare(args, notify)(draft)
     if (command.does === 'survey') return toEnd(command.run(look, args, client.shared.cursors))
     return command.isOfMap ? (command.run(client, args) as Reply) : null

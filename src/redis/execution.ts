@@ -77,9 +77,13 @@ export class Execution {
     if (refusal !== undefined) return this.#refuse(refusal, found)
     const { name, command } = found as Found
     client.latest = name
-    if (client.transaction === undefined || AT_ONCE.has(name)) return this.#begin(command, args)
-    client.transaction.add(name, command, args)
-    client.tell(QUEUED)
+    if (client.transaction === undefined || AT_ONCE.has(name)) {
+      this.#begin(command, args)
+      this.#door.stats.commands++
+    } else {
+      client.transaction.add(name, command, args)
+      client.tell(QUEUED)
+    }
   }
 
   #refuse(refusal: Failure, found: Found | Failure): void {
@@ -137,8 +141,9 @@ export class Execution {
         return client.writes.add(write.answeredBy(client.tellLater()))
       }
       if (command.does === 'read') {
-        if (isQuiet) return client.tell(command.run(this.#now(), args))
-        return client.writes.add(new PendingRead(command, args, client.tellLater()))
+        const { lookups } = this.#door.stats
+        if (isQuiet) return client.tell(lookups.read(command, this.#now(), args))
+        return client.writes.add(new PendingRead(command, args, lookups, client.tellLater()))
       }
       const run = (): Promise<Reply> | Reply | undefined =>
         command.does === 'talk' ? command.run(client, args) : this.#survey(command, args)

@@ -1,14 +1,23 @@
-/** INFO: lines of `name:value` in sections, for monitors and libraries. */
+/** INFO: lines of `name:value` in sections, for monitors and libraries. A field that has no true value here is left out. */
 import { arch, release, type } from 'node:os'
-import type { Shared } from './commands.ts'
+import type { Arguments } from './arguments.ts'
+import type { Caller, Shared } from './commands.ts'
+import { shaped } from './reply.ts'
+import type { Reply } from './reply.ts'
 
 /** The version that libraries see. Replies and errors are those of this version. */
 export const REDIS_VERSION = '7.0.15'
+export const EVICTION_POLICY = 'noeviction'
 
-type Section = (shared: Shared) => Record<string, string | number>
+/** Libraries send a plain INFO when they connect, so it waits no longer for the count of a large map. */
+const COUNT_WAIT_MS = 100
+const DAY_MS = 86_400_000
+
+type Fields = Record<string, string | number>
+type Section = (shared: Shared) => Fields
 
 const SECTIONS: Readonly<Record<string, Section>> = {
-  Server: ({ about, since }) => ({
+  Server: ({ about, since, tcpPort }) => ({
     redis_version: REDIS_VERSION,
     redis_mode: 'standalone',
     hearsay_version: about.version,
@@ -16,30 +25,93 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     hearsay_peer_id: about.peerId,
     os: `${type()} ${release()} ${arch()}`,
     process_id: process.pid,
+    tcp_port: tcpPort,
     uptime_in_seconds: Math.floor((Date.now() - since) / 1000),
+    uptime_in_days: Math.floor((Date.now() - since) / DAY_MS),
   }),
-  Clients: ({ clients }) => ({ connected_clients: clients.size }),
-  Memory: () => ({ used_memory: process.memoryUsage.rss(), maxmemory: 0 }),
+  Clients: ({ clients, clientsMax }) => ({
+    connected_clients: clients.size,
+    maxclients: clientsMax,
+    blocked_clients: [...clients.values()].filter(({ isBlocked }) => isBlocked).length,
+  }),
+  Memory: ({ memoryBytes, driver, backlogs }) => {
+    const rss = process.memoryUsage.rss()
+    return {
+      ...sized('used_memory', rss),
+      ...sized('used_memory_rss', rss),
+      ...sized('used_memory_peak', Math.max(rss, process.resourceUsage().maxRSS * 1024)),
+      used_memory_dataset: driver.map.bytes,
+      ...sized('maxmemory', memoryBytes),
+      maxmemory_policy: EVICTION_POLICY,
+      mem_clients_normal: backlogs.replies.taken + backlogs.commands.taken,
+    }
+  },
   Persistence: () => ({ loading: 0, aof_enabled: 1 }),
-  Stats: ({ posts }) => ({
+  Stats: ({ stats, subscriptions, posts }) => ({
+    total_connections_received: stats.connections,
+    total_commands_processed: stats.commands,
+    total_net_input_bytes: stats.inputBytes,
+    total_net_output_bytes: stats.outputBytes,
+    rejected_connections: stats.rejectedConnections,
+    evicted_keys: 0,
+    keyspace_hits: stats.lookups.hits,
+    keyspace_misses: stats.lookups.misses,
+    pubsub_channels: subscriptions.channelCount,
+    pubsub_patterns: subscriptions.patternCount,
+    total_error_replies: stats.errorReplies,
     hearsay_messages_sent: posts.counters.sent,
     hearsay_messages_received: posts.counters.received,
     hearsay_messages_dropped: posts.counters.dropped,
   }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  CPU: () => {
+    const { system, user } = process.cpuUsage()
+    return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) }
+  },
   Cluster: () => ({ cluster_enabled: 0 }),
+  Keyspace: ({ keyCounts }) =>
+    Object.fromEntries(
+      keyCounts.latest.map(({ database, keys, expires, ttlMs }) => [
+        `db${database}`,
+        `keys=${keys},expires=${expires},avg_ttl=${Math.round(ttlMs / Math.max(1, expires))}`,
+      ]),
+    ),
 }
 
-const ALL = new Set(['', 'default', 'all', 'everything'])
+const UNITS = ['B', 'K', 'M', 'G', 'T']
 
-export function infoOf(shared: Shared, wanted: readonly string[]): string {
-  const names = new Set((wanted.length === 0 ? [''] : wanted).map((name) => name.toLowerCase()))
-  const isAll = [...names].some((name) => ALL.has(name))
-  return Object.entries(SECTIONS)
-    .filter(([name]) => isAll || names.has(name.toLowerCase()))
-    .map(([name, section]) => {
-      const lines = Object.entries(section(shared)).map(([field, value]) => `${field}:${value}\r\n`)
-      return `# ${name}\r\n${lines.join('')}`
-    })
-    .join('\r\n')
+/** In bytes, and for people: `1.50M`. */
+function sized(name: string, bytes: number): Fields {
+  const power = Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1)
+  return {
+    [name]: bytes,
+    [`${name}_human`]: `${(bytes / 1024 ** power).toFixed(2)}${UNITS[power]}`,
+  }
+}
+
+export function info({ shared, mayWait }: Caller, args: Arguments): Reply | Promise<Reply> {
+  const names = new Set(args.texts(1).map((name) => name.toLowerCase()))
+  const isPlain = names.size === 0 || names.has('') || names.has('default')
+  const isAll = names.has('all') || names.has('everything')
+  const reply = (): Reply => {
+    const sections = Object.entries(SECTIONS)
+      .filter(([name]) => isPlain || isAll || names.has(name.toLowerCase()))
+      .map(([name, section]) => textOf(name, section(shared)))
+    return shaped('text', [sections.join('\r\n')])
+  }
+  const wantsKeys = isAll || names.has('keyspace')
+  const counting = isPlain || wantsKeys ? shared.keyCounts.refresh() : undefined
+  if (counting === undefined || !mayWait) return reply()
+  return (wantsKeys ? counting : within(COUNT_WAIT_MS, counting)).then(reply)
+}
+
+function textOf(name: string, fields: Fields): string {
+  const lines = Object.entries(fields).map(([field, value]) => `${field}:${value}\r\n`)
+  return `# ${name}\r\n${lines.join('')}`
+}
+
+function within(ms: number, work: Promise<void>): Promise<void> {
+  let timer: NodeJS.Timeout
+  const over = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)))
+  return Promise.race([work, over]).finally(() => clearTimeout(timer))
 }

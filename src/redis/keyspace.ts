@@ -16,10 +16,8 @@ import { globOf, literalStart } from './glob.ts'
 import { lookInto } from './look.ts'
 import { Failure, OK, Status } from './reply.ts'
 import type { Reply } from './reply.ts'
+import { shownKeys } from './shown-keys.ts'
 import { isThere, stringAt } from './values.ts'
-
-/** Keys that one step of a long command reads. */
-const STEP_KEYS = 1000
 
 function typeAt(look: Look, key: string): string {
   const kind = kindOf(look, key, look.wall)
@@ -46,31 +44,6 @@ function removing(args: Arguments, notify: Notify): Write {
 
 function countThere(look: Look, args: Arguments): number {
   return args.keys().filter((key) => isThere(look, key)).length
-}
-
-/**
- * Visible keys of a database that begin with `start`; `undefined` at the end of each step. The next step searches again,
- * because writes in the meantime may have moved everything.
- */
-function* shownKeys(
-  look: WholeLook,
-  database: number,
-  start = '',
-): Generator<string | undefined, void> {
-  const first = prefixOf(database) + start
-  for (let from: string | undefined = first; from !== undefined;) {
-    let left = STEP_KEYS
-    let last: string | undefined
-    for (const key of look.keysFrom(database, from)) {
-      if (!key.startsWith(first)) return
-      if (isThere(look, key)) yield key
-      last = key
-      if (--left === 0) break
-    }
-    if (left > 0 || last === undefined) return
-    from = `${last}\0`
-    yield undefined
-  }
 }
 
 function* keys(look: WholeLook, args: Arguments): Generator<void, Reply> {

@@ -6,6 +6,7 @@ import type { KeyspaceEvents, Told } from './events.ts'
 import { lookInto } from './look.ts'
 import { Failure } from './reply.ts'
 import type { Reply } from './reply.ts'
+import { Lookups } from './stats.ts'
 import type { Pending } from './writes.ts'
 
 type Answer = (reply: Reply) => void
@@ -55,12 +56,15 @@ export class PendingWrite implements Pending {
 export class PendingRead implements Pending {
   readonly #command: ReadCommand
   readonly #args: Arguments
-  readonly answer: Answer
+  readonly #total: Lookups
+  readonly #answer: Answer
+  #lookups = new Lookups()
 
-  constructor(command: ReadCommand, args: Arguments, answer: Answer) {
+  constructor(command: ReadCommand, args: Arguments, total: Lookups, answer: Answer) {
     this.#command = command
     this.#args = args
-    this.answer = answer
+    this.#total = total
+    this.#answer = answer
   }
 
   get bytes(): number {
@@ -68,8 +72,15 @@ export class PendingRead implements Pending {
   }
 
   run(draft: Draft): Reply {
-    return this.#command.run(lookInto(draft), this.#args)
+    return this.#lookups.read(this.#command, lookInto(draft), this.#args)
   }
 
-  reset(): void {}
+  reset(): void {
+    this.#lookups = new Lookups()
+  }
+
+  answer(reply: Reply): void {
+    this.#total.add(this.#lookups)
+    this.#answer(reply)
+  }
 }

@@ -17,20 +17,17 @@ import { Door } from './door.ts'
 import type { DoorOptions } from './door.ts'
 import { lookAt } from './look.ts'
 
-/** The default of Redis. */
-const CLIENTS_MAX = 10_000
 /** Gossip begins a moment after a connection. */
 const MET_MS = 1_000
 const TOO_MANY = '-ERR max number of clients reached\r\n'
 
 export interface RedisServerOptions extends Pick<
   DoorOptions,
-  'driver' | 'fleet' | 'about' | 'post' | 'memoryBytes'
+  'driver' | 'fleet' | 'about' | 'post' | 'memoryBytes' | 'clientsMax'
 > {
   config: Pick<DaemonConfig, 'redis' | 'socket' | 'limits'>
   log: Pick<Log, 'info' | 'warn'>
   stallMs?: number
-  clientsMax?: number
 }
 
 export interface RedisServer {
@@ -56,7 +53,7 @@ export function redisSocketOf({ redis, socket }: Pick<DaemonConfig, 'redis' | 's
 
 /** Throws if the settings ask for something impossible. */
 export async function startRedisServer(options: RedisServerOptions): Promise<RedisServer> {
-  const { config, log, stallMs, clientsMax = CLIENTS_MAX } = options
+  const { config, log, stallMs } = options
   const { redis = {}, limits } = config
   const tcp = redis.listen === undefined ? undefined : tcpOf(redis.listen)
   if (tcp !== undefined && redis.passwordFile === undefined) {
@@ -75,12 +72,14 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     allowFlush: redis.allowFlush === true,
     valueBytesMax: limits.valueBytes,
     memoryBytes: options.memoryBytes,
+    clientsMax: options.clientsMax,
     log,
   })
   const connections = new Map<Socket, Connection>()
   const serverFor = (needsPassword: boolean): Server =>
     createServer({ allowHalfOpen: true }, (socket) => {
-      if (connections.size >= clientsMax) {
+      if (connections.size >= door.clientsMax) {
+        door.stats.rejectedConnections++
         refuse(socket)
         return
       }
@@ -108,6 +107,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     if (socket !== undefined) servers.push(socket.server)
     const open = tcp && (await listenOn(serverFor(true), tcp))
     if (open !== undefined) servers.push(open.server)
+    door.tcpPort = open?.port ?? 0
     const where = { socket: socket?.path, port: open?.port }
     if (servers.length > 0) log.info(where, 'open for Redis clients')
     return {

@@ -6,7 +6,7 @@ import { SYNTAX, wrongNumber } from './arguments.ts'
 import { ALL_KEYS, talk } from './commands.ts'
 import type { Caller, Command, Commands } from './commands.ts'
 import { globOf } from './glob.ts'
-import { infoOf, REDIS_VERSION } from './info.ts'
+import { EVICTION_POLICY, info, REDIS_VERSION } from './info.ts'
 import { Refusal } from './refusals.ts'
 import { Failure, OK, shaped, Status } from './reply.ts'
 import type { Reply } from './reply.ts'
@@ -112,8 +112,7 @@ function wait(client: Caller, args: Arguments): Reply | Promise<Reply> {
 const SETTINGS: Readonly<Record<string, string>> = {
   appendonly: 'yes',
   databases: String(DATABASE_COUNT),
-  maxmemory: '0',
-  'maxmemory-policy': 'noeviction',
+  'maxmemory-policy': EVICTION_POLICY,
   save: '',
   timeout: '0',
 }
@@ -121,7 +120,12 @@ const SETTINGS: Readonly<Record<string, string>> = {
 const EVENTS = 'notify-keyspace-events'
 
 function configGet({ shared }: Caller, args: Arguments): Reply {
-  const settings = Object.entries({ ...SETTINGS, [EVENTS]: shared.events.setting })
+  const settings = Object.entries({
+    ...SETTINGS,
+    maxclients: String(shared.clientsMax),
+    maxmemory: String(shared.memoryBytes),
+    [EVENTS]: shared.events.setting,
+  })
   const patterns = args.texts(2).map((pattern) => globOf(pattern.toLowerCase()))
   const found = settings.filter(([name]) => patterns.some((matches) => matches(name)))
   return shaped('map', found.flat())
@@ -180,7 +184,7 @@ export const SESSION: Commands = {
   reset: talk(1, reset),
   time: talk(1, time),
   wait: talk(3, wait, { waits: true }),
-  info: talk(-1, (client, args) => shaped('text', [infoOf(client.shared, args.texts(1))])),
+  info: talk(-1, info, { waits: true }),
   'client|id': talk(2, (client) => client.id),
   'client|getname': talk(2, (client) => (client.name === '' ? null : client.name)),
   'client|setname': talk(3, (client, args) => {

@@ -50,6 +50,14 @@ export class Subscriptions {
     this.#changed()
   }
 
+  get channelCount(): number {
+    return this.#channels.size
+  }
+
+  get patternCount(): number {
+    return this.#patterns.size
+  }
+
   get channels(): Counts {
     return new Map(Array.from(this.#channels, ([name, clients]) => [name, clients.size]))
   }

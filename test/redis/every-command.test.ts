@@ -26,7 +26,7 @@ CONFIG GET databases                *["databases" "16"]
 CONFIG SET notify-keyspace-events K  +OK
 CONFIG GET notify-keyspace-events   *["notify-keyspace-events" "K"]
 INFO                                /redis_version:.*used_memory:.*role:master/
-INFO clients                        /^"# Clients\\r\\nconnected_clients:1\\r\\n"$/
+INFO clients                        /^"# Clients\\r\\nconnected_clients:1\\r\\n[^#]*"$/
 INFO server                         /redis_version:7.*hearsay_version:0.0.0\\r\\nhearsay_name:a\\r\\nhearsay_peer_id:a/
 CLUSTER INFO                        -ERR This instance has cluster support disabled
 TIME                                /^\\*\\["\\d{10}" "\\d{1,6}"\\]$/

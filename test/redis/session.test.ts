@@ -117,7 +117,7 @@ describe('the session of a Redis client', () => {
     const client = redis.client()
     const sections = async (line: string) =>
       (await client.say(line)).match(/(?<=# )\w+/g)?.join(' ')
-    const all = 'Server Clients Memory Persistence Stats Replication Cluster'
+    const all = 'Server Clients Memory Persistence Stats Replication CPU Cluster Keyspace'
     assert.equal(await sections('INFO'), all)
     assert.equal(await sections('INFO everything'), all)
     assert.equal(await sections('INFO STATS clients none'), 'Clients Stats')

@@ -1,0 +1,80 @@
+/** The numbers of INFO. Where a redis-server is installed, it gives the expected ones. */
+import assert from 'node:assert/strict'
+import { commandsOf, MemoryRedis } from '../support/redis-memory.ts'
+import type { MemoryClient } from '../support/redis-memory.ts'
+import { RedisWorld } from '../support/redis.ts'
+
+function fieldsOf(text: string): Record<string, string> {
+  return Object.fromEntries(Array.from(text.matchAll(/^(\w+):(.*)$/gm), ([, a, b]) => [a!, b!]))
+}
+
+describe('INFO beside redis-server', () => {
+  const world = new RedisWorld()
+  after(() => world.end())
+
+  const SCRIPT = [
+    'GET a; SET a 1; GET a; SET e "" EX 100; GET e; MGET a b e; EXISTS a a b; TTL a; TYPE b',
+    'HSET h f 1; HGET h f; HGET h g; HGETALL none; SADD s m; SISMEMBER s x; SUNION s none',
+    'GETRANGE none 0 1; STRLEN a; GET h; INCR h; NONE; GET; INCR n; DEL none',
+    'MULTI; GET a; GET b; INCR h; PING; EXEC; MULTI; GET a; DISCARD',
+    'SELECT 3; SET a 1; SADD s m; EXPIRE s 100; SET gone 1; DEL gone; DBSIZE',
+  ]
+  const SAME = `connected_clients blocked_clients maxclients maxmemory_policy tcp_port evicted_keys
+    total_connections_received rejected_connections total_commands_processed total_error_replies
+    total_net_input_bytes total_net_output_bytes keyspace_hits keyspace_misses pubsub_channels
+    pubsub_patterns db0 db1 db3`.split(/\s+/)
+
+  it('counts as it does', async function () {
+    const redis = await world.redisServer()
+    if (redis === undefined) this.skip()
+    const after = async (socket: string): Promise<object> => {
+      const client = world.client(socket)
+      for (const line of SCRIPT) await client.all(commandsOf(line))
+      await world.client(socket).all(commandsOf('SUBSCRIBE a; PSUBSCRIBE b*'))
+      const fields = fieldsOf((await client.ask('INFO')).text!)
+      // Redis estimates the average from samples.
+      return Object.fromEntries(SAME.map((name) => [name, fields[name]?.replace(/,avg_ttl.*/, '')]))
+    }
+    assert.deepEqual(await after((await world.start()).socket), await after(redis))
+  })
+})
+
+describe('INFO', () => {
+  const redis = MemoryRedis.forEachTest()
+  const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
+
+  it('has the memory that the daemon may use, as CONFIG GET has', async () => {
+    const client = redis.client(redis.anotherDoor({ memoryBytes: 256 * 2 ** 20 }))
+    const fields = await info(client, `SET a ${'x'.repeat(10_000)}; INFO`)
+    assert.deepEqual([fields['maxmemory'], fields['maxmemory_human']], ['268435456', '256.00M'])
+    assert.equal(Math.floor(Number(fields['used_memory_dataset']) / 10_000), 1)
+    assert.equal(await client.say('CONFIG GET maxmemory'), '*["maxmemory" "268435456"]')
+  })
+
+  it('counts the keys that have not expired, also in a transaction', async () => {
+    const client = redis.client()
+    const line = 'SET a 1; SET b 1 PX 1000; HSET h f 1 g 2; PEXPIRE h 3000; INFO'
+    assert.equal((await info(client, line))['db0'], 'keys=3,expires=2,avg_ttl=2000')
+    redis.clock.tick(1000)
+    const later = await info(client, 'MULTI; INFO; EXEC')
+    assert.equal(later['db0'], 'keys=2,expires=1,avg_ttl=2000')
+  })
+
+  it('counts a large map in steps, for which a transaction does not wait', async () => {
+    const client = redis.client()
+    await client.say(
+      `SET a 1; INFO; MSET ${Array.from({ length: 2000 }, (_, at) => `k${at} 1`).join(' ')}`,
+    )
+    assert.match((await info(client, 'MULTI; INFO; EXEC'))['db0']!, /^keys=1,/)
+    assert.match((await info(client, 'INFO keyspace'))['db0']!, /^keys=2001,/)
+  })
+
+  it('counts a client in WAIT as blocked', async () => {
+    const [waiting, client] = [redis.client(), redis.client()]
+    await waiting.say('SET a 1; WAIT 1 100')
+    assert.equal((await info(client))['blocked_clients'], '1')
+    await redis.clock.tickAsync(100)
+    await redis.settle()
+    assert.equal((await info(client))['blocked_clients'], '0')
+  })
+})
