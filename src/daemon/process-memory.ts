@@ -1,17 +1,15 @@
 /** What V8 and the system say about the memory of this process, in bytes. `memory-watch.ts` decides what follows from it. */
-import { totalmem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-
-/** The part of `heap_size_limit` that is for young objects. */
-const YOUNG_BYTES = 48 * 1024 * 1024
+import { cgroupLimit } from './cgroup-limit.ts'
+import { memorySeenByNode, oldGenerationLimit } from './heap-limit.ts'
 
 export type Collection = 'full' | 'young'
 
 export const processMemory = {
-  heapLimit,
+  heapLimit: oldGenerationLimit,
   heapUsed,
   youngSize,
   external,
@@ -23,11 +21,6 @@ export const processMemory = {
 export type ProcessMemory = typeof processMemory
 
 /** In the old part of the heap. */
-function heapLimit(): number {
-  const limit = getHeapStatistics().heap_size_limit
-  return Math.max(limit - YOUNG_BYTES, limit / 3)
-}
-
 function heapUsed(): number {
   let bytes = 0
   for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
@@ -46,10 +39,9 @@ function external(): number {
   return getHeapStatistics().external_memory
 }
 
-/** Memory of the machine or the container. */
+/** Memory of the machine, or the least that a container, pod or slice allows. */
 function machineMemory(): number {
-  const allowed = process.constrainedMemory()
-  return allowed > 0 ? Math.min(allowed, totalmem()) : totalmem()
+  return Math.min(memorySeenByNode(), cgroupLimit())
 }
 
 let collector: (() => void) | undefined

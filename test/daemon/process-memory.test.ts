@@ -1,5 +1,6 @@
 /** How the numbers of V8 and of the system are read. */
 import assert from 'node:assert/strict'
+import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { totalmem } from 'node:os'
 import { mock } from 'node:test'
@@ -15,17 +16,6 @@ describe('the memory of the process', () => {
     mock.reset()
     syncBuiltinESMExports()
   })
-
-  for (const [whole, old] of [
-    [1048, 1000],
-    [60, 20],
-  ] as const) {
-    it(`has ${old} MiB for old objects in a heap of ${whole} MiB`, () => {
-      mock.method(v8, 'getHeapStatistics', () => ({ heap_size_limit: whole * MiB }))
-      syncBuiltinESMExports()
-      assert.equal(processMemory.heapLimit() / MiB, old)
-    })
-  }
 
   it('counts only old objects as in use', () => {
     const used = {
@@ -55,9 +45,21 @@ describe('the memory of the process', () => {
   ] as const) {
     it(`is limited by ${title}`, () => {
       mock.method(process, 'constrainedMemory', () => allowed)
+      mock.method(fs, 'readFileSync', () => '')
+      syncBuiltinESMExports()
       assert.equal(processMemory.machineMemory(), expected)
     })
   }
+
+  it('is limited by a parent of its cgroup', () => {
+    const files: Record<string, string> = {
+      '/proc/self/cgroup': '0::/pod/container\n',
+      '/sys/fs/cgroup/pod/memory.max': `${MiB}\n`,
+    }
+    mock.method(fs, 'readFileSync', (file: string) => files[file] ?? 'max\n')
+    syncBuiltinESMExports()
+    assert.equal(processMemory.machineMemory(), MiB)
+  })
 
   it('reports the collections of young garbage, and a full one on request', async () => {
     const seen: Collection[] = []

@@ -1,0 +1,38 @@
+/** The memory limit that control groups put on this process. Node reads only that of its own group, not of a slice or pod above. */
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+
+/** In bytes; Infinity without one. `root`: of the file system. */
+export function cgroupLimit(root = '/'): number {
+  const read = (...names: string[]): string => {
+    try {
+      return readFileSync(path.join(root, ...names), 'utf8')
+    } catch {
+      // Another system, a group without the controller, or one outside of the container.
+      return ''
+    }
+  }
+  const limits: (string | undefined)[] = []
+  for (const line of read('proc/self/cgroup').split('\n')) {
+    const [, controllers, own] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? []
+    if (controllers === undefined || own === undefined) continue
+    for (const group of withParents(own)) {
+      if (controllers === '') {
+        // Version 2. Above `memory.high` the process is throttled until it hardly runs.
+        limits.push(read('sys/fs/cgroup', group, 'memory.max'))
+        limits.push(read('sys/fs/cgroup', group, 'memory.high'))
+      } else if (controllers.split(',').includes('memory')) {
+        const stat = read('sys/fs/cgroup/memory', group, 'memory.stat')
+        limits.push(/^hierarchical_memory_limit (\d+)$/m.exec(stat)?.[1])
+      }
+    }
+  }
+  return Math.min(...limits.map(Number).filter((bytes) => bytes > 0))
+}
+
+/** None for a group outside of the cgroup namespace: the visible ones are not its parents. */
+function withParents(group: string): string[] {
+  const names = group.split('/').filter((name) => name !== '')
+  if (names.includes('..')) return []
+  return Array.from({ length: names.length + 1 }, (_, depth) => names.slice(0, depth).join('/'))
+}

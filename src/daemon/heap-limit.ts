@@ -1,0 +1,39 @@
+/**
+ * How large the old generation of the heap may become. V8 reports only its sum with the young generation, which is three
+ * semi-spaces. Their size depends on options, on the version of V8 and on the memory of the machine.
+ */
+import { totalmem } from 'node:os'
+import { getHeapStatistics } from 'node:v8'
+
+const MiB = 1024 * 1024
+/** With at most this much memory, V8 takes the smallest semi-space. */
+const LOW_MEMORY_BYTES = 512 * MiB
+
+export function oldGenerationLimit(): number {
+  const whole = getHeapStatistics().heap_size_limit
+  const given = sizeOption('max-old-space-size')
+  if (given !== undefined && given < whole) return given
+  const semiSpace = sizeOption('max-semi-space-size') ?? defaultSemiSpace()
+  return Math.max(whole - 3 * 2 ** Math.ceil(Math.log2(semiSpace)), whole / 3)
+}
+
+/** The memory for which Node has sized the heap: that of the machine, or of the process's own cgroup. */
+export function memorySeenByNode(): number {
+  const allowed = process.constrainedMemory()
+  return allowed > 0 ? Math.min(allowed, totalmem()) : totalmem()
+}
+
+function defaultSemiSpace(): number {
+  const memory = memorySeenByNode()
+  if (memory <= LOW_MEMORY_BYTES) return MiB
+  // V8 13 came with Node 24.
+  const isLarge = Number.parseInt(process.versions.v8, 10) >= 13
+  return isLarge ? Math.min(memory / 64, 64 * MiB) : Math.min(memory / 256, 16 * MiB)
+}
+
+/** In bytes. The last one counts, and 0 means the default. */
+function sizeOption(name: string): number | undefined {
+  const options = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ').replaceAll('_', '-')
+  const last = [...options.matchAll(new RegExp(`--${name}="?(\\d+)`, 'g'))].at(-1)
+  return Number(last?.[1] ?? 0) * MiB || undefined
+}
