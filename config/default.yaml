@@ -33,7 +33,7 @@ redis:
   # Loopback address for clients that cannot use a unix socket, such as 127.0.0.1:6379. Every user of this machine can connect to it,
   # so it needs passwordFile. Default: none.
   listen:
-  # File with the password for redis.listen in one line, with mode 0600.
+  # File with the password for redis.listen in one line, with mode 0600, or of root with mode 0440 and a group of the daemon.
   passwordFile:
   # true: FLUSHDB may delete all keys of a database, on all machines.
   allowFlush: false

@@ -233,6 +233,8 @@ export interface Daemon {
   lastHour(): LastHour
   /** Why the daemon cannot do its work, for a supervisor that may restart it; undefined while all is well. */
   ailment(): string | undefined
+  /** From now on Redis clients need the password that is in `redis.passwordFile`, if that is set. Throws BAD_CONFIG. */
+  reloadRedisPassword(): void
   connect(address: string): Promise<PeerId>
   /** Runs one repair now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */
   repair(peer?: PeerId): Promise<RepairReceipt[]>

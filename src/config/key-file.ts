@@ -20,6 +20,8 @@ import * as z from 'zod'
 
 import { HearsayError } from '../errors.ts'
 import { nearest } from '../nearest.ts'
+import { isPrivate, privacyAdvice, thisProcess } from './secret-file.ts'
+import type { Permissions } from './secret-file.ts'
 import { holdsSecret, withoutSecrets } from './secrets.ts'
 import { readYamlFile, reasonOf } from './yaml-file.ts'
 
@@ -30,9 +32,6 @@ export const SECRET_BYTES = 32
 
 /** A rotation needs two. Every dial tries them one after the other, so the list stays short. */
 const SECRETS_MAX = 4
-
-/** Any access for the group or others. */
-const OTHERS_MODE = 0o077
 
 export interface NetworkKey {
   /** 16 bytes. */
@@ -118,12 +117,21 @@ const keySchema = z.strictObject(
 
 /** Throws BAD_KEY_FILE. */
 export function readKeyFile(file: string): NetworkKey {
-  return withoutSecrets(() => read(file))
+  return withoutSecrets(() => read(file, (stat) => isPrivate(stat, thisProcess())))
 }
 
-function read(file: string): NetworkKey {
+/** The same for the one who manages the file, and need not be in the group of the daemon. */
+export function readKeyFileToChange(file: string): NetworkKey {
+  const isSafe = (stat: Permissions): boolean =>
+    isPrivate(stat, { uid: undefined, groups: [stat.gid] })
+  return withoutSecrets(() => read(file, isSafe))
+}
+
+type IsSafe = (stat: Permissions) => boolean
+
+function read(file: string, isSafe: IsSafe): NetworkKey {
   const resolved = path.resolve(file)
-  checkPrivate(resolved, file)
+  checkPrivate(resolved, file, isSafe)
   const yaml = readYamlFile(resolved, 'BAD_KEY_FILE', { shown: file, secret: true })
   const result = keySchema.safeParse(yaml.content)
   if (!result.success) {
@@ -153,7 +161,7 @@ function unknownKey(name: string): string {
     : `unknown key; did you mean ${meant}?`
 }
 
-function checkPrivate(resolved: string, file: string): void {
+function checkPrivate(resolved: string, file: string, isSafe: IsSafe): void {
   let stat
   try {
     stat = statSync(resolved)
@@ -170,11 +178,11 @@ function checkPrivate(resolved: string, file: string): void {
     throw new HearsayError('BAD_KEY_FILE', `${file}: ${reasonOf(error)}${hint}`, { cause: error })
   }
   if (!stat.isFile()) throw new HearsayError('BAD_KEY_FILE', `${file}: not a regular file`)
-  if ((stat.mode & OTHERS_MODE) !== 0) {
+  if (!isSafe(stat)) {
     const mode = (stat.mode & 0o777).toString(8).padStart(4, '0')
     throw new HearsayError(
       'BAD_KEY_FILE',
-      `${file}: its mode is ${mode}, so other users can read or change it; run "chmod 600 ${file}"`,
+      `${file}: its mode is ${mode}, so other users can read or change it; ${privacyAdvice(file, stat)}`,
     )
   }
 }

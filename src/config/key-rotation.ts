@@ -20,7 +20,7 @@ import type { Document } from 'yaml'
 import { HearsayError } from '../errors.ts'
 import { labelOf } from '../net/admission.ts'
 import { writeFileAtomic } from '../store/durable-files.ts'
-import { hex, readKeyFile, SECRET_BYTES } from './key-file.ts'
+import { hex, readKeyFileToChange, SECRET_BYTES } from './key-file.ts'
 import type { NetworkKey } from './key-file.ts'
 import { yamlText } from './yaml-file.ts'
 
@@ -35,7 +35,7 @@ export interface RotationStep {
 
 /** Takes the next step with a key file. If it throws BAD_KEY_FILE, the file has not changed. */
 export async function rotateKeyFile(file: string): Promise<RotationStep> {
-  const key = readKeyFile(file)
+  const key = readKeyFileToChange(file)
   const place = await realpath(file)
   const doc = parseDocument(yamlText(await readFile(place)), { schema: 'failsafe' })
   const taken = take(file, key, doc)

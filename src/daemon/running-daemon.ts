@@ -281,6 +281,10 @@ export class RunningDaemon implements Daemon {
     }
   }
 
+  reloadRedisPassword(): void {
+    this.#redis?.reloadPassword()
+  }
+
   ailment(): string | undefined {
     return storeAilment(storeState(this.#driver))
   }

@@ -7,6 +7,7 @@ import type { KeyspaceEvents, Notify } from './events.ts'
 import type { KeyCounts } from './key-counts.ts'
 import type { WholeLook } from './look.ts'
 import type { Budget } from './parser.ts'
+import type { Password } from './password.ts'
 import type { MapPort } from './port.ts'
 import type { Posts } from './posts.ts'
 import type { Protocol, Reply } from './reply.ts'
@@ -23,7 +24,7 @@ export type Fleet = Pick<Daemon, 'status'> & { waits: Pick<Daemon['waits'], 'con
 export interface Shared {
   readonly fleet: Fleet
   readonly about: { name: string; version: string; peerId: string }
-  readonly password: string | undefined
+  readonly password: Password | undefined
   readonly since: number
   readonly commands: Commands
   readonly clients: ReadonlyMap<number, Caller>

@@ -6,6 +6,7 @@ import type { Budget, RequestLimits } from './parser.ts'
 import { KeyspaceEvents } from './events.ts'
 import { KeyCounts } from './key-counts.ts'
 import { lookAt } from './look.ts'
+import type { Password } from './password.ts'
 import type { MapPort } from './port.ts'
 import { Posts } from './posts.ts'
 import { RefusalLog } from './refusals.ts'
@@ -31,7 +32,7 @@ const BACKLOG_SHARE = 1 / 16
 
 export interface DoorOptions {
   driver: MapPort
-  password: string | undefined
+  password: Password | undefined
   allowFlush: boolean
   valueBytesMax: number
   /** How much memory the daemon may use. */
@@ -48,7 +49,7 @@ export interface DoorOptions {
 export class Door implements Shared {
   readonly about: DoorOptions['about']
   readonly fleet: Fleet
-  readonly password: string | undefined
+  readonly password: Password | undefined
   readonly allowFlush: boolean
   readonly driver: MapPort
   readonly memoryBytes: number

@@ -2,7 +2,6 @@
  * The Redis protocol for applications on the same machine: on a unix socket with the same rights as the control socket,
  * and, if the settings say so, on loopback TCP with a password.
  */
-import { statSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import path from 'node:path'
@@ -16,6 +15,7 @@ import { Connection } from './connection.ts'
 import { Door } from './door.ts'
 import type { DoorOptions } from './door.ts'
 import { lookAt } from './look.ts'
+import { PasswordFile } from './password.ts'
 
 /** Gossip begins a moment after a connection. */
 const MET_MS = 1_000
@@ -41,6 +41,8 @@ export interface RedisServer {
   changed(names: Iterable<string>): void
   /** Other daemons may not know yet who listens here. */
   met(): void
+  /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
+  reloadPassword(): void
   close(): Promise<void>
 }
 
@@ -62,7 +64,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       'redis.listen needs redis.passwordFile: every user of this machine can connect to a port',
     )
   }
-  const password = redis.passwordFile === undefined ? undefined : readPassword(redis.passwordFile)
+  const password =
+    redis.passwordFile === undefined ? undefined : new PasswordFile(redis.passwordFile, log)
   const door = new Door({
     driver: options.driver,
     fleet: options.fleet,
@@ -115,6 +118,11 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       receive: (author, bytes) => door.posts.receive(author, bytes),
       changed: (names) => door.events.changed(names, () => lookAt(door.driver.map, Date.now())),
       met: () => door.posts.audienceChanged(MET_MS),
+      reloadPassword: () => {
+        if (password === undefined) return
+        password.reload()
+        log.info({}, 'Redis password reloaded')
+      },
       close,
     }
   } catch (error) {
@@ -183,21 +191,4 @@ async function listenOn(
   })
   const address = server.address()
   return { server, port: typeof address === 'object' && address !== null ? address.port : port }
-}
-
-/** One line. */
-function readPassword(file: string): string {
-  const fault = (what: string): HearsayError =>
-    new HearsayError('BAD_CONFIG', `redis.passwordFile: ${file}: ${what}`)
-  let mode
-  let password
-  try {
-    mode = statSync(file).mode
-    password = readFileSync(file, 'latin1').replace(/\r?\n$/, '')
-  } catch (error) {
-    throw fault((error as Error).message)
-  }
-  if ((mode & 0o077) !== 0) throw fault(`others can read it; run "chmod 600 ${file}"`)
-  if (password === '' || /[\r\n]/.test(password)) throw fault('expected one line with the password')
-  return password
 }

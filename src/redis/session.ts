@@ -1,5 +1,4 @@
 /** What a client reports about itself, and asks about the daemon. */
-import { timingSafeEqual, createHash } from 'node:crypto'
 import { DATABASE_COUNT } from '../core/kinds/databases.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
@@ -22,14 +21,9 @@ const HELLO_FIRST =
 /** There is one user, `default`. Without a password in the settings it has any, as in Redis. */
 function authenticate(client: Caller, user: string, password: string): void {
   const wanted = client.shared.password
-  const isRight = wanted === undefined || isSame(password, wanted)
+  const isRight = wanted === undefined || wanted.accepts(password)
   if (user !== 'default' || !isRight) throw new Refusal(WRONG_PASSWORD)
   client.isKnown = true
-}
-
-function isSame(a: string, b: string): boolean {
-  const digest = (text: string): Buffer => createHash('sha256').update(text, 'latin1').digest()
-  return timingSafeEqual(digest(a), digest(b))
 }
 
 function auth(client: Caller, args: Arguments): Reply {

@@ -2,7 +2,7 @@
  * Files and directories that survive a loss of power. A small file is there completely or not at all: it is written under
  * another name, synced, and renamed, and then the directory is synced. So either the old or the new contents are found.
  */
-import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { chmod, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 
 /** Part of the name of every file that is not in its place yet. */
@@ -20,7 +20,11 @@ export async function writeFileAtomic(
     await rm(temporary, { force: true })
     const handle = await open(temporary, 'wx', mode)
     try {
-      if (owner !== undefined) await handle.chown(owner.uid, owner.gid)
+      if (owner !== undefined) {
+        await handle.chown(owner.uid, owner.gid)
+        // The umask may have taken the access of the group.
+        await handle.chmod(mode)
+      }
       await handle.writeFile(contents)
       await handle.sync()
     } finally {
@@ -84,6 +88,17 @@ export async function sweepTemporaryFiles(directory: string): Promise<void> {
     if (!entry.isFile() || at < 0 || !/^\d+$/.test(entry.name.slice(at + TEMPORARY.length)))
       continue
     await rm(path.join(directory, entry.name), { force: true })
+  }
+}
+
+/** False if it belongs to another user. */
+export async function chmodIfOwn(file: string, mode: number): Promise<boolean> {
+  try {
+    await chmod(file, mode)
+    return true
+  } catch (error) {
+    if (codeOf(error) === 'EPERM') return false
+    throw error
   }
 }
 

@@ -100,7 +100,7 @@ describe('key file', () => {
     it('a file that others can read or change', () => {
       for (const mode of [0o644, 0o640, 0o620, 0o601]) {
         write(good.join('\n'), mode)
-        assert.match(refusal(), /^net\.key: its mode is 06\d\d, .*run "chmod 600 net\.key"$/)
+        assert.match(refusal(), /^net\.key: its mode is 06\d\d, .*run "chmod 600 net\.key"/)
       }
       write(good.join('\n'), 0o400)
       readKeyFile(file)

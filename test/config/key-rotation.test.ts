@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import {
   chmodSync,
+  chownSync,
   lstatSync,
   mkdirSync,
   mkdtempSync,
@@ -65,6 +66,16 @@ describe('rotation of a key file', () => {
     const [before] = secrets()
     assert.equal((await rotateKeyFile(file)).step, 1)
     assert.equal(secrets()[0], before)
+  })
+
+  it('keeps the group and mode with which root gives the file to a daemon', async function () {
+    if (process.getuid?.() !== 0) this.skip()
+    chownSync(file, 0, 2000)
+    chmodSync(file, 0o640)
+    const umask = process.umask(0o077)
+    await rotateKeyFile(file).finally(() => process.umask(umask))
+    const { gid, mode } = statSync(file)
+    assert.deepEqual([gid, mode & 0o777], [2000, 0o640])
   })
 
   it('keeps everything else: the cluster, comments, the mode, and a link to the file', async () => {

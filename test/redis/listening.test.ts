@@ -1,7 +1,7 @@
 /** Where the server listens, what it tells its operator and other daemons, and how it closes. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { mock } from 'node:test'
 import { defaultConfig } from '../../src/config/config.ts'
@@ -63,6 +63,17 @@ describe('the server for Redis clients', () => {
     } finally {
       spy.restore()
     }
+  })
+
+  it('keeps its password while the file is wrong, and says so', async () => {
+    const settings = await world.withPassword('secret')
+    const open = await start(settings)
+    writeFileSync(settings.passwordFile, '')
+    assert.throws(() => open.reloadPassword(), { code: 'BAD_CONFIG' })
+    const client = world.client(open.port!)
+    assert.match(await client.say('AUTH '), /^-WRONGPASS/)
+    log.take('warn', /^only the Redis password that was loaded works: .*expected one line/)
+    assert.equal(await client.say('AUTH secret'), '+OK')
   })
 
   it('logs nothing when it is switched off', async () => {

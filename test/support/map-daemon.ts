@@ -311,6 +311,8 @@ export class MapDaemon implements Daemon {
     return held
   }
 
+  reloadRedisPassword(): void {}
+
   ailment(): undefined {
     return undefined
   }

@@ -154,11 +154,14 @@ export class MemoryRedis {
   }
 
   /** To the first door, writes through this one look like those of another machine. */
-  anotherDoor(options: Partial<DoorOptions> = {}): Door {
+  anotherDoor({
+    password,
+    ...options
+  }: Partial<Omit<DoorOptions, 'password'>> & { password?: string | undefined } = {}): Door {
     const unknown = () => Promise.reject(new Error('this test has no fleet'))
     return new Door({
       driver: this.driver,
-      password: undefined,
+      password: password === undefined ? undefined : { accepts: (given) => given === password },
       allowFlush: true,
       valueBytesMax: 16 * 1024 * 1024,
       memoryBytes: 2 ** 32,

@@ -64,7 +64,8 @@ Flags override the environment (HEARSAY_DATA, HEARSAY_LISTEN, …), which
 overrides the file, which overrides the defaults. SIGTERM or SIGINT (Ctrl-C)
 stops the daemon when a peer has its last writes (setting drainTimeout), a
 second one immediately. SIGHUP makes it read the key file again, like "hearsay
-network-key reload", except on a terminal, where closing it stops the daemon.
+network-key reload", and the Redis password, except on a terminal, where closing
+it stops the daemon.
 
 Exit codes: 0 stopped, 1 could not start, 2 wrong usage, 70 a defect of the
 program.

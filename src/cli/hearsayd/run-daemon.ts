@@ -2,7 +2,7 @@
  * Makes a configuration from flags, environment and file, and runs one daemon in the foreground.
  *
  * SIGTERM and SIGINT drain and stop it, with exit code 0. A second signal ends it at once; its disk has every acknowledged write.
- * SIGHUP makes it read its key file again. If it cannot start, it ends with one line and exit code 1. Exit code 2 is wrong
+ * SIGHUP makes it read its key file and its Redis password again. If it cannot start, it ends with one line and exit code 1. Exit code 2 is wrong
  * usage, 70 a defect of the program.
  */
 import { mkdirSync } from 'node:fs'
@@ -82,12 +82,18 @@ function conditionOf(daemon: Daemon): Condition {
 
 /** Nobody waits for an answer to a signal, so an error in the file can only be logged. */
 function reloadOnHangup(daemon: Daemon, log: Logger): void {
+  const reloads = {
+    'the network key': () => daemon.membership.reloadNetworkKey(),
+    'the Redis password': () => daemon.reloadRedisPassword(),
+  }
   process.on('SIGHUP', () => {
-    try {
-      daemon.membership.reloadNetworkKey()
-    } catch (error) {
-      const { code, message } = error as HearsayError
-      log.error({ code }, `the network key was not reloaded: ${message}`)
+    for (const [what, reload] of Object.entries(reloads)) {
+      try {
+        reload()
+      } catch (error) {
+        const { code, message } = error as HearsayError
+        log.error({ code }, `${what} was not reloaded: ${message}`)
+      }
     }
   })
 }
