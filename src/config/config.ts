@@ -123,9 +123,18 @@ export function surroundings(): Surroundings {
   return {
     env: process.env,
     root: process.getuid?.() === 0,
-    home: homedir(),
+    home: home(),
     hostname: hostname(),
     platform: process.platform,
+  }
+}
+
+/** A container may run under a user that has neither an entry in /etc/passwd nor $HOME. */
+function home(): string {
+  try {
+    return homedir()
+  } catch {
+    return '/'
   }
 }
 

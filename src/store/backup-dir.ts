@@ -77,6 +77,15 @@ const Manifest = z.object({
   checksum: z.string(),
 })
 
+async function makeScratch(): Promise<string> {
+  try {
+    return await mkdtemp(path.join(tmpdir(), 'hearsay-restore-'))
+  } catch (cause) {
+    const message = `a backup is read in a temporary directory, but none can be made: ${(cause as Error).message}. Set TMPDIR to a writable directory`
+    throw new HearsayError('BAD_ARGUMENT', message, { cause })
+  }
+}
+
 export class Backup {
   readonly directory: string
   readonly manifest: BackupManifest
@@ -93,7 +102,7 @@ export class Backup {
 
   static async open(directory: string): Promise<Backup> {
     const manifest = await readManifest(directory)
-    const scratch = await mkdtemp(path.join(tmpdir(), 'hearsay-restore-'))
+    const scratch = await makeScratch()
     try {
       await borrowStore(path.join(directory, STORE_DIRECTORY), scratch)
       return new Backup(directory, manifest, await openLevelStore(scratch), scratch)

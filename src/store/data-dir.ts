@@ -18,13 +18,18 @@
  * or already a data directory, its mode is changed without asking: package managers, systemd and container volumes create
  * directories that way. If it has other files, it is refused. If somebody names `/tmp` by mistake, changing its mode would take it
  * from the whole machine.
+ *
+ * The mode of a mounted volume cannot be changed: it belongs to root, and its group or everybody may write to it. There, each
+ * entry is private instead.
  */
-import { chmod, readFile, readdir, rename, rm, stat } from 'node:fs/promises'
+import type { Stats } from 'node:fs'
+import { lstat, readFile, readdir, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import type { PrivateKey } from '@libp2p/interface'
 import { HearsayError } from '../errors.ts'
 import {
   accessAdvice,
+  chmodIfOwn,
   codeOf,
   isRefused,
   makeDirectory,
@@ -49,6 +54,7 @@ const IDENTITY_FILE = 'identity.key'
 const OWNER_FILE = 'owner.json'
 const DIRECTORY_MODE = 0o700
 const OTHERS = 0o077
+const EVERYBODY_WRITES = 0o002
 
 export interface DataDirectory {
   readonly path: string
@@ -100,10 +106,11 @@ export async function openDataDirectory(
   }
 }
 
-/** Creates the directory. An existing one is checked: only its owner may enter it. */
+/** Creates the directory. An existing one is closed to other users. */
 async function prepare(at: string): Promise<void> {
   if (await makeDirectory(at, DIRECTORY_MODE)) return
-  if (((await stat(at)).mode & OTHERS) === 0) return
+  const found = await stat(at)
+  if ((found.mode & OTHERS) === 0) return
   const names = await readdir(at)
   const foreign = names.find((name) => name !== 'lost+found')
   if (foreign !== undefined && !names.includes(FORMAT_FILE) && !names.includes(STORE_DIRECTORY)) {
@@ -113,7 +120,32 @@ async function prepare(at: string): Promise<void> {
         `on this one if it is the right one`,
     )
   }
-  await chmod(at, DIRECTORY_MODE)
+  if (await chmodIfOwn(at, DIRECTORY_MODE)) return
+  if (!isVolume(found)) {
+    throw unusable(
+      at,
+      `it belongs to the user ${found.uid}, and other users can open it. ${accessAdvice()}`,
+    )
+  }
+  for (const name of names) await closeToOthers(path.join(at, name))
+}
+
+/** Given to this process by root, or through a group. Anybody could have made another open directory, to swap its files. */
+function isVolume({ uid, gid, mode }: Stats): boolean {
+  if (uid === 0) return true
+  return (mode & EVERYBODY_WRITES) === 0 && process.getgroups?.().includes(gid) === true
+}
+
+/** Kubernetes opens everything on a volume to its group, each time that it mounts it. Sockets keep the mode that they were given. */
+async function closeToOthers(entry: string): Promise<void> {
+  try {
+    const found = await lstat(entry)
+    if (!found.isFile() && !found.isDirectory()) return
+    if ((found.mode & OTHERS) !== 0) await chmodIfOwn(entry, found.mode & DIRECTORY_MODE)
+  } catch (error) {
+    // The lock is not taken yet, so a running daemon may have renamed it.
+    if (codeOf(error) !== 'ENOENT') throw error
+  }
 }
 
 /** Refuses data of a later version. True if the directory has no version yet. */

@@ -2,11 +2,11 @@
  * The identity of the peer: an Ed25519 key in the encoding of libp2p (the protobuf message PrivateKey). Only its owner may
  * read the file. Whoever has the key is this peer.
  */
-import { chmod, readFile, stat } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { HearsayError } from '../errors.ts'
-import { codeOf, writeFileAtomic } from './durable-files.ts'
+import { chmodIfOwn, codeOf, writeFileAtomic } from './durable-files.ts'
 
 const FILE_MODE = 0o600
 /** Signed and verified once at the start, because a key pair with a damaged half can still be decoded. */
@@ -21,8 +21,8 @@ export async function loadPeerKey(file: string, first?: Uint8Array): Promise<Pri
     return key
   }
   const key = await decode(file, encoded)
-  // Also if it came from a backup with another mode.
-  if (((await stat(file)).mode & 0o777) !== FILE_MODE) await chmod(file, FILE_MODE)
+  // Also if it came from a backup with another mode. On a volume, it may belong to the user that the container had before.
+  if (((await stat(file)).mode & 0o777) !== FILE_MODE) await chmodIfOwn(file, FILE_MODE)
   return key
 }
 
