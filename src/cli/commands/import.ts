@@ -62,7 +62,7 @@ before it are imported. Correct the line, and continue there with --from-line.`,
   return withExamples(command, [
     'hearsay import backup.ndjson.gz',
     'consul kv export | hearsay import - --dry-run',
-    'cat appendonlydir/*.base.aof appendonlydir/*.incr.aof | hearsay import -',
+    'hearsay import commands.txt     # SET greeting hello',
     `echo '{"key": "greeting", "value": "hello"}' | hearsay import -`,
     'hearsay --socket A export | hearsay --socket B import -',
   ])

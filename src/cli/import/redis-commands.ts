@@ -37,7 +37,7 @@ export function redisFormOf(line: string): string | undefined {
 const SNAPSHOT =
   'it is a snapshot (RDB) of Redis, or begins with one. Let Redis write commands instead: "redis-cli config set aof-use-rdb-preamble no", then "redis-cli bgrewriteaof", and import the new file in the folder appendonlydir of its data'
 const MANIFEST =
-  'it is only the list of the files that have the data. Import these together: cat appendonlydir/*.base.aof appendonlydir/*.incr.aof | hearsay import -'
+  'it is only the list of the files that have the data. Stop all writers, run "redis-cli config set aof-use-rdb-preamble no" and "redis-cli bgrewriteaof", wait until the rewrite has finished, and import the new file that ends with .base.aof'
 
 /** Reads the whole file before it returns the first key. */
 export async function readRedis(

@@ -199,7 +199,7 @@ describe('import: Redis commands', () => {
 
   for (const [content, expected] of [
     ['REDIS0011\xfa\tredis-ver\x067.0.15', /^: it is a snapshot \(RDB\).*aof-use-rdb-preamble no/],
-    ['file appendonly.aof.1.base.rdb seq 1 type b\n', /^: it is only the list.*\.base\.aof/],
+    ['file appendonly.aof.1.base.rdb seq 1 type b\n', /^: it is only the list.*bgrewriteaof/],
     ['SET a 1\nSTE b 2\n', /^2: import does not know this command$/],
     ['SET a 1\nSET b\n', /^2: wrong number of arguments for 'set'/],
     ['SET a "1\n', /^1: a quotation mark is not closed/],
