@@ -5,9 +5,26 @@ import type { JsonObject } from '../../control/json.ts'
 import { HearsayError } from '../../errors.ts'
 
 export interface FileKey {
-  /** Counted from 1, as editors do. */
+  /** Counted from 1, as editors do. In a source without lines, the position of the key. */
   line: number
   key: ImportedKey
+}
+
+export interface FileKeys {
+  /** For people: "read as FORM". */
+  form: string
+  keys: AsyncIterable<FileKey> | Iterable<FileKey>
+  /** Only for a source without lines: about how many positions it has. */
+  positions?: number
+  /** Releases the files or the connection. */
+  close?: () => void
+}
+
+export interface ReadOptions {
+  /** What the caller will put before each key. */
+  prefix?: Uint8Array
+  /** Called now and then while a snapshot is checked. */
+  onChecked?: (keys: number) => void
 }
 
 /** A kind of JSON object that describes one key. */

@@ -15,15 +15,24 @@ import type { ControlClient } from '../../control/client.ts'
 import type { ImportedKey } from '../../control/import-json.ts'
 import type { Operation } from '../../daemon-api.ts'
 import { HearsayError } from '../../errors.ts'
+import { formatKey } from '../bytes.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
 import { warnOfClock } from '../output.ts'
 import { count } from '../words.ts'
 
-/** A mutation that was sent: its line, and whether it is the last of its key. */
+/** A mutation that was sent: its line, its key, and whether it is the last of that key. */
 interface Sent {
   line: number
+  key: Uint8Array
   lastOfKey: boolean
+}
+
+interface Failure {
+  line: number
+  /** Absent if the line could not be read. */
+  key?: Uint8Array
+  error: HearsayError
 }
 
 export class Import {
@@ -34,7 +43,9 @@ export class Import {
   readonly #underWay = new Map<number, Sent>()
   #sent = 0
   #whenIdle: (() => void) | undefined
-  #failure: { line: number; error: HearsayError } | undefined
+  #failure: Failure | undefined
+  /** Why the source ended early, if no line is to blame. */
+  #readError: HearsayError | undefined
   /** The warning for the first value that expires. */
   #clockDoubt: string | undefined
   #keys = 0
@@ -68,7 +79,7 @@ export class Import {
         this.#underWay.delete(answer.line)
         if (sent === undefined)
           throw new HearsayError('DAEMON_FAILED', 'the daemon answered a write that was not sent')
-        if ('error' in answer) this.#fail(sent.line, answer.error)
+        if ('error' in answer) this.#fail({ ...sent, error: answer.error })
         else {
           this.#clockDoubt ??= answer.written.clockDoubt
           if (sent.lastOfKey) this.#count(sent.line)
@@ -81,7 +92,11 @@ export class Import {
     }
     warnOfClock(this.#clockDoubt)
     if (this.#failure !== undefined) throw this.#refusal(this.#failure)
-    return this.#keys
+    if (this.#readError === undefined) return this.#keys
+    const { code, message } = this.#readError
+    throw new HearsayError(code, `${this.#source}: ${message}; ${this.soFar}`, {
+      cause: this.#readError,
+    })
   }
 
   #count(line: number): void {
@@ -90,20 +105,26 @@ export class Import {
     else if (line > failed) this.#keysAfterFailure++
   }
 
-  #fail(line: number, error: HearsayError): void {
-    if (this.#failure === undefined || line < this.#failure.line) this.#failure = { line, error }
+  #fail(failure: Failure): void {
+    if (this.#failure === undefined || failure.line < this.#failure.line) this.#failure = failure
     this.#whenIdle?.()
   }
 
   async *#mutations(keys: AsyncIterable<FileKey> | Iterable<FileKey>): AsyncGenerator<Operation> {
+    for await (const { line, key } of this.#untilError(keys)) {
+      if (this.#failure !== undefined) return
+      yield* this.#keyMutations(line, key)
+    }
+  }
+
+  async *#untilError(keys: AsyncIterable<FileKey> | Iterable<FileKey>): AsyncGenerator<FileKey> {
     try {
-      for await (const { line, key } of keys) {
-        if (this.#failure !== undefined) return
-        yield* this.#keyMutations(line, key)
-      }
+      yield* keys
     } catch (error) {
-      if (!(error instanceof BadLine)) throw error
-      this.#fail(error.line, error)
+      // The request ends in order, so that every write that was sent is counted.
+      if (error instanceof BadLine) this.#fail({ line: error.line, error })
+      else if (error instanceof HearsayError) this.#readError = error
+      else throw error
     }
   }
 
@@ -115,7 +136,7 @@ export class Import {
       for (const [i, operation] of operations.entries()) {
         if (this.#failure !== undefined) return
         const lastOfKey = i === operations.length - 1 && continued !== true
-        this.#underWay.set(++this.#sent, { line, lastOfKey })
+        this.#underWay.set(++this.#sent, { line, key, lastOfKey })
         yield operation
       }
       return
@@ -123,7 +144,7 @@ export class Import {
     const token = siblings.length > 1 ? await this.#tokenBefore(key) : undefined
     for (const [i, { value, expiresAt }] of siblings.toReversed().entries()) {
       if (this.#failure !== undefined) return
-      this.#underWay.set(++this.#sent, { line, lastOfKey: i === siblings.length - 1 })
+      this.#underWay.set(++this.#sent, { line, key, lastOfKey: i === siblings.length - 1 })
       yield {
         op: 'put',
         key,
@@ -147,7 +168,7 @@ export class Import {
     return (await this.#client.delete(key)).token
   }
 
-  #refusal({ line, error }: { line: number; error: HearsayError }): HearsayError {
+  #refusal({ line, key, error }: Failure): HearsayError {
     const after =
       this.#keysAfterFailure === 0
         ? ''
@@ -156,7 +177,8 @@ export class Import {
     const goOn = this.#hasLines
       ? `. To go on, correct the line and import again with --from-line ${line}`
       : ''
-    const message = `${this.#source}:${line}: ${error.message}; ${before}${goOn}`
+    const place = this.#hasLines || key === undefined ? line : ` key ${formatKey(key, 'text')}`
+    const message = `${this.#source}:${place}: ${error.message}; ${before}${goOn}`
     return new HearsayError(error.code, message, { cause: error })
   }
 

@@ -16,11 +16,14 @@ import { isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
 import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
 import { etcd } from './etcd.ts'
 import { BadLine, badFile, onLine } from './file-key.ts'
-import type { FileKey, JsonForm, LeftOut } from './file-key.ts'
+import type { FileKey, FileKeys, JsonForm, LeftOut, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { jsonFormOf, readDocument, readWith } from './json-document.ts'
 import { readLongLine } from './long-line.ts'
-import { readRedis, redisFormOf } from './redis-commands.ts'
+import { commandFormOf } from './redis/command-file.ts'
+import { readPipedSnapshot } from './redis/files.ts'
+import { loadCommands } from './redis/load.ts'
+import { isRdb } from './redis/rdb.ts'
 import { peek, utf8Of } from './text.ts'
 import type { Chunks } from './text.ts'
 
@@ -33,12 +36,6 @@ const DOCUMENT_BYTES_MAX = 256 * 1024 * 1024
 /** Of a key with all its concurrent values, which are in memory then: the largest buffer of every engine. */
 const LONG_LINE_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 1
 
-export interface FileKeys {
-  /** For people: "read as FORM". */
-  form: string
-  keys: AsyncIterable<FileKey> | Iterable<FileKey>
-}
-
 /** Blank lines and comments, then the first line with content, and whether that line is complete. */
 const TELLING = /^(?:\s|#[^\r\n]*(?=[\r\n]))*([^\r\n]*)(\n|\r[^])?/
 
@@ -46,12 +43,17 @@ const TELLING = /^(?:\s|#[^\r\n]*(?=[\r\n]))*([^\r\n]*)(\n|\r[^])?/
 const FIELDS = /^\{\s*"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|\d+)\s*,\s*"(\w+)"/
 
 /** Throws BAD_IMPORT_LINE. */
-export async function readKeys(input: Chunks, leftOut: LeftOut): Promise<FileKeys> {
+export async function readKeys(
+  input: Chunks,
+  leftOut: LeftOut,
+  options: ReadOptions = {},
+): Promise<FileKeys> {
   const { head, all } = await peek(
     utf8Of(input),
     (bytes) =>
       bytes.length >= HEAD_BYTES_MAX || TELLING.exec(bytes.toString('latin1'))?.[2] !== undefined,
   )
+  if (isRdb(head)) return readPipedSnapshot(all, leftOut, options)
   const [, line = '', end] = TELLING.exec(head.toString('utf8')) ?? []
   if (line === '') return { form: 'an empty file', keys: [] }
   const whole = end !== undefined || head.length < HEAD_BYTES_MAX
@@ -64,8 +66,11 @@ export async function readKeys(input: Chunks, leftOut: LeftOut): Promise<FileKey
     const { form: name, keys } = readDocument(await textOf(text), leftOut)
     return { form: name, keys: distinct(keys) }
   }
-  const redis = redisFormOf(line)
-  if (redis !== undefined) return { form: redis, keys: await readRedis(all, redis, leftOut) }
+  const commands = commandFormOf(line)
+  if (commands !== undefined) return loadCommands(all, commands, leftOut, options)
+  if (/^file \S+ seq \d+ type \w/.test(line)) {
+    throw badFile('it is only the list of the files that have the data: import their directory')
+  }
   if (line.includes('\0')) throw unknownKind(line)
   if (looksLikeEnvFile(line) && !isSeparatorLine(line))
     return { form: 'a .env file', keys: distinct(readEnvFile(await textOf(all))) }
@@ -76,7 +81,7 @@ export async function readKeys(input: Chunks, leftOut: LeftOut): Promise<FileKey
 function unknownKind(line: string): HearsayError {
   return badFile(
     `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON objects with "key" and "value", ` +
-      'exports of Consul and etcd, Redis commands, .env files, and CSV with the columns key and value',
+      'exports of Consul and etcd, snapshots and commands of Redis, .env files, and CSV with the columns key and value',
   )
 }
 

@@ -5,26 +5,11 @@ import { BadLine, LeftOut } from '../../../src/cli/import/file-key.ts'
 import { readKeys } from '../../../src/cli/import/read-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { encodeCommand } from '../../support/redis.ts'
-import { pieces } from './reading.ts'
+import { pieces, readRedis } from './reading.ts'
 
 async function read(content: string | Uint8Array, size = 1000) {
   const leftOut = new LeftOut()
-  const { form, keys } = await readKeys(pieces(Buffer.from(content), size), leftOut)
-  const found: Record<string, unknown> = {}
-  const lines: number[] = []
-  const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
-  for await (const { line, key } of keys) {
-    const [value] = key.siblings
-    const parts = (key.operations ?? []).flatMap((one) => {
-      if (one.op === 'hset') return [`${text(one.field)}=${text(one.value)}`]
-      return one.op === 'sadd' ? [text(one.member)] : []
-    })
-    const shown = key.operations === undefined ? text(value!.value) : parts
-    found[text(key.key)] = value?.expiresAt === undefined ? shown : [shown, value.expiresAt]
-    lines.push(line)
-  }
-  const missing = Array.from(leftOut.counts, ({ one, why, count }) => `${count} ${one}${why}`)
-  return { form, found, lines, leftOut: missing }
+  return readRedis(await readKeys(pieces(Buffer.from(content), size), leftOut), leftOut)
 }
 
 async function refusal(content: string | Uint8Array): Promise<string> {
@@ -83,11 +68,7 @@ describe('import: Redis commands', () => {
       { a: '2', b: '2', '\0\xff\0d\x01c': '1' },
     ],
     [['RPUSH l 1', 'RENAME l m', 'COPY m n'], {}, ['2 list']],
-    [
-      ['SET a 1', 'COPY a b DB 20'],
-      { a: '1' },
-      ['1 command for database 20, because there are only 16'],
-    ],
+    [['SET a 1', 'COPY a b DB 20'], { a: '1' }, ['1 key in a database above 15']],
     [['RPUSH s x', 'SADD t a', 'SMOVE s t x'], {}, ['2 list']],
     [['SADD s a', `EXPIREAT s ${far / 1000}`, 'SMOVE s s a'], { s: [['a'], far] }],
     [['RPUSH l 1', 'DEL l', 'ZADD z 1 a', 'SET z 1', 'FUNCTION LOAD x'], { z: '1' }, ['1 script']],
@@ -110,11 +91,7 @@ describe('import: Redis commands', () => {
       ['SET a 1', 'EXPIRE a 0', 'INCR a', 'SET b 1', 'PEXPIRE b -1', 'SETNX b 2'],
       { a: '1', b: '2' },
     ],
-    [
-      ['SELECT 16', 'SET a 1', 'SELECT 0', 'SET b 2', 'COPY b c DB -1'],
-      { b: '2' },
-      [16, -1].map((n) => `1 command for database ${n}, because there are only 16`),
-    ],
+    [['SELECT 16', 'SET a 1', 'SELECT 0', 'SET b 2', 'SELECT 16', 'MOVE a 0'], { a: '1', b: '2' }],
     [[`SETNX ${'k'.repeat(1024)} 1`], { ['k'.repeat(1024)]: '1' }],
     [[`HSET h ${'f'.repeat(1022)} 1`], {}, ['1 field with a name of more than 1024 bytes']],
     // The moment 5 was still to come when Redis wrote these commands.
@@ -124,12 +101,54 @@ describe('import: Redis commands', () => {
     ],
     [['INCR n', 'PEXPIREAT n 5', 'INCR n'], { n: ['2', 5] }],
     [['SET a 1', 'EXPIREAT a 0', 'SET b 1', 'EXPIRE b 0 XX'], { b: '1' }],
-    [['SELECT 17', 'SET a 1'], {}, ['1 command for database 17, because there are only 16']],
+    [['SELECT 17', 'SET a 1'], {}, ['1 key in a database above 15']],
     [[`SET ${'k'.repeat(1025)} 1`], {}, ['1 key with a name of more than 1024 bytes']],
     [
       [`SADD s a ${'k'.repeat(1022)}`],
       { s: ['a'] },
       ['1 member with a name of more than 1024 bytes'],
+    ],
+    [['SET a 1', 'MULTI', 'SET a 2', 'DISCARD', 'MULTI', 'INCR a', 'EXEC'], { a: '2' }],
+    [
+      ['SET a 1', 'MULTI', 'SET a 2', 'SET b 2'],
+      { a: '1' },
+      ['1 transaction that is cut off at the end of the file'],
+    ],
+    [[`SET a 1 PXAT ${far}`, 'GETEX a PERSIST'], { a: '1' }],
+    [['SET a 1', 'MOVE a 1', 'SET b 2', 'SWAPDB 0 1'], { a: '1', '\0\xff\0d\x01b': '2' }],
+    [['SET a 1', 'SET a 2 IFEQ 1', 'SET a 3 IFEQ 1', 'SET b 1 IFNE 1'], { a: '2', b: '1' }],
+    [['MSET a 1 b 1 c 1', 'DELIFEQ a 1', 'DELEX b IFNE 1', 'DELEX c'], { b: '1' }],
+    [['MSETEX 1 a 1', 'MSETEX 2 a 2 b 2 NX', `MSETEX 1 a 3 XX PXAT ${far}`], { a: ['3', far] }],
+    [
+      ['HSETEX h KEEPTTL FIELDS 2 f 1.5 g 1', 'HSETEX h FNX FIELDS 1 f 2', 'HGETDEL h FIELDS 1 g'],
+      { h: ['f=1.5'] },
+    ],
+    [
+      ['HSET h f 1', `HPEXPIREAT h ${far} FIELDS 1 f`, 'HSET h g 1', 'HSETEX i EX 9 FIELDS 1 f 1'],
+      {},
+      ['2 hash key with a TTL on a field'],
+    ],
+    [['SET a 1', 'SET a 2 IFDEQ 00'], {}, ['1 key written by SET']],
+    [['SADD s 1', 'SET l x', 'SORT s STORE l', 'SORT s'], { s: ['1'] }, ['1 list']],
+    [['SET a 1', 'GEORADIUS g 0 0 1 km STORE a'], {}, ['1 sorted set']],
+    [['PFADD p x', 'PFCOUNT p', 'JSON.SET j $ 1'], {}, ['1 HyperLogLog', '1 module value']],
+    [['MSET a 1 b 1', 'EVAL x 1 a b'], { b: '1' }, ['1 script', '1 key written by a script']],
+    // Whether the list still exists is unknown, and so is what these commands did.
+    [['RPUSH l 1', 'LPOP l', 'MSETNX l 1 a 1', 'SET b 1', 'RENAMENX b l'], {}, ['3 list']],
+    [
+      ['SETBIT a 1 1', 'SET a 1 KEEPTTL', 'COPY a b', 'SET a 2'],
+      { a: '2' },
+      ['1 key written by SETBIT'],
+    ],
+    [[`SET ${'k'.repeat(2000)} 1`, `RENAME ${'k'.repeat(2000)} a`], { a: '1' }],
+    [
+      [`SADD s ${'m'.repeat(1000)} ${'k'.repeat(2000)}`, `SREM s ${'k'.repeat(2000)}`],
+      { s: ['m'.repeat(1000)] },
+    ],
+    [
+      ['SETRANGE a 16777216 x', 'APPEND a y'],
+      {},
+      ['1 key with a value of more than 16777216 bytes'],
     ],
   ]
   for (const [commands, found, leftOut = []] of cases) {
@@ -179,6 +198,22 @@ describe('import: Redis commands', () => {
     assert.deepEqual([found, leftOut], [{}, ['1 key without a name']])
   })
 
+  it('counts a TTL from now', async () => {
+    const commands = [
+      'SET a 1 EX 60',
+      'PSETEX b 60000 1',
+      'SET c 1',
+      'EXPIRE c 60',
+      'EXPIRE c 9 GT',
+    ]
+    const before = Date.now()
+    const { found } = await read([...commands, 'SET d 1', 'GETEX d PX 60000'].join('\n'))
+    for (const key of 'abcd') {
+      const from = (found[key] as [string, number])[1] - 60_000
+      assert.ok(from >= before && from <= Date.now(), key)
+    }
+  })
+
   it('lets a hash expire in the daemon, too', async () => {
     const file = pieces(Buffer.from(`HSET h f 1\nPEXPIREAT h ${far}`), 100)
     const ends = []
@@ -198,20 +233,25 @@ describe('import: Redis commands', () => {
   })
 
   for (const [content, expected] of [
-    ['REDIS0011\xfa\tredis-ver\x067.0.15', /^: it is a snapshot \(RDB\).*aof-use-rdb-preamble no/],
-    ['file appendonly.aof.1.base.rdb seq 1 type b\n', /^: it is only the list.*bgrewriteaof/],
+    [
+      'file appendonly.aof.1.base.rdb seq 1 type b\n',
+      /^: it is only the list.*import their directory/,
+    ],
     ['SET a 1\nSTE b 2\n', /^2: import does not know this command$/],
     ['SET a 1\nSET b\n', /^2: wrong number of arguments for 'set'/],
     ['SET a "1\n', /^1: a quotation mark is not closed/],
     ['SET a 1\nHSET a f 1\n', /^2: WRONGTYPE/],
     ['SET a x\nINCR a\n', /^2: value is not an integer/],
-    ['SET a 1\nMULTI\nSET a 2\nDISCARD\n', /^4: import cannot read the command DISCARD/],
     ['HSET h f 1 g\n', /^1: wrong number of arguments for 'hset'/],
     ['MSET a 1 b\n', /^1: wrong number of arguments for 'mset'/],
     ['RPUSH\n', /^1: wrong number of arguments for 'rpush'/],
     ['SELECT -1\n', /^1: DB index is out of range/],
     ['SET a 1\nSUNIONSTORE b a\n', /^2: WRONGTYPE/],
-    ['SET a 1\nGETEX a PERSIST\n', /^2: import cannot read the command GETEX/],
+    ['SET a 1\nCOPY a b DB -1\n', /^2: DB index is out of range/],
+    ['SET a 1\nMULTI\nSADD a 1\nEXEC\n', /^3: WRONGTYPE/],
+    ['INCR a 5\n', /^1: wrong number of arguments for 'incr'/],
+    ['MSETEX 3 a 1\n', /^1: syntax error/],
+    ['*2\r\n$6\r\nnewcmd\r\n$1\r\na\r\n', /^1: import does not know the command NEWCMD$/],
     ['SET a 1\nSET b \xff\n', /^2: not UTF-8 text: write other bytes as/],
     ['SET a 1 EX 0\n', /^1: invalid expire time/],
     ['*1\r\n$x\r\n', /^1: invalid bulk length: the file is damaged/],

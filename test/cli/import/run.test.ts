@@ -110,7 +110,7 @@ describe('an import', () => {
   it('says how far it came when the file fails', async () => {
     await assert.rejects(run(at(1, 'a'), PAUSE, new HearsayError('BAD_IMPORT_LINE', 'damaged')), {
       code: 'BAD_IMPORT_LINE',
-      message: 'damaged; imported until then: 1 key',
+      message: 'file: damaged; imported until then: 1 key',
     })
     await assert.rejects(
       run(at(1, 'a'), PAUSE, Object.assign(new Error('i/o error'), { code: 'EIO' })),

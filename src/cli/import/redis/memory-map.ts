@@ -1,0 +1,78 @@
+/**
+ * Runs the daemon's own Redis commands on a map in memory.
+ *
+ * Its clock stays at 0, so nothing expires, as while Redis loads a file. A key was alive when the next command ran, which may
+ * have renewed it. Where a key did expire, Redis has written a DEL.
+ */
+import { VALUE_BYTES_MAX } from '../../../control/limits.ts'
+import { attempt } from '../../../core/kinds/attempt.ts'
+import { bytesOf, kindOf } from '../../../core/kinds/reading.ts'
+import { Change } from '../../../core/map/change.ts'
+import type { Refusal } from '../../../core/map/refusal.ts'
+import { Replica } from '../../../core/map/replica.ts'
+import { bytesOfLatin1 } from '../../../latin1.ts'
+import { Arguments } from '../../../redis/arguments.ts'
+import { entriesAt } from '../../../redis/collections.ts'
+import type { ReadCommand, WriteCommand } from '../../../redis/commands.ts'
+import { lookAt } from '../../../redis/look.ts'
+import type { Reply } from '../../../redis/reply.ts'
+import { bytesAt, endOf } from '../../../redis/values.ts'
+import type { Entry, RedisKey } from './keys.ts'
+
+/** Hashes are for anti-entropy, and this map has no peers. */
+const NO_HASH = new Uint8Array(32)
+const hash = (): Uint8Array => NO_HASH
+const ignore = (): void => undefined
+
+export class MemoryMap {
+  readonly #replica = new Replica(hash)
+  readonly #look = lookAt(this.#replica, 0)
+  readonly #writer = { actor: 'import'.padEnd(16), head: 0 }
+
+  /** Throws a `Failure` where the command itself finds the fault. */
+  write(command: WriteCommand, words: readonly Uint8Array[]): Refusal | undefined {
+    const write = command.prepare(new Arguments(words, 0), ignore)
+    for (;;) {
+      const change = new Change(this.#replica)
+      const host = {
+        change,
+        writer: this.#writer,
+        wall: 0,
+        latest: 0,
+        clockInDoubt: false,
+        hash,
+        limits: { valueBytes: VALUE_BYTES_MAX, siblings: 1 },
+        isWhole: false,
+      }
+      const result = attempt(host, write)
+      if ('refusal' in result) return result.refusal
+      change.apply()
+      if (result.isDone) return undefined
+    }
+  }
+
+  read(command: ReadCommand, words: readonly Uint8Array[]): Reply {
+    return command.run(this.#look, new Arguments(words, 0))
+  }
+
+  has(key: string): boolean {
+    return kindOf(this.#look, key, 0) !== undefined
+  }
+
+  get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
+    const type = kindOf(this.#look, key, 0)
+    if (type === undefined) return undefined
+    const expiresAt = endOf(this.#look, key) || undefined
+    if (type === 'string' || type === 'counter') {
+      return { expiresAt, value: { type: 'string', bytes: bytesAt(this.#look, key)! } }
+    }
+    return { expiresAt, value: { type, entries: this.#entries(key, type) } }
+  }
+
+  *#entries(key: string, type: 'hash' | 'set'): Generator<Entry> {
+    for (const { field, value } of entriesAt(this.#look, key, type === 'hash' ? 'f' : 'm')) {
+      const name = bytesOfLatin1(field)
+      yield type === 'hash' ? { name, value: bytesOf(value) } : { name }
+    }
+  }
+}

@@ -1,0 +1,147 @@
+/** The compact encodings inside the strings of an RDB file: LZF, listpack, ziplist and intset. Integers become their digits. */
+
+export class Malformed extends Error {}
+
+/** Three bytes of LZF stand for at most 264. */
+const LZF_RATIO_MAX = 88
+
+export function unpackLzf(packed: Buffer, length: number): Buffer {
+  const invalid = (): Malformed => new Malformed('a compressed string is invalid')
+  if (length > packed.length * LZF_RATIO_MAX) throw invalid()
+  const out = Buffer.allocUnsafe(length)
+  let from = 0
+  let to = 0
+  while (from < packed.length) {
+    const control = packed[from++]!
+    if (control < 32) {
+      const end = from + control + 1
+      if (end > packed.length || to + control + 1 > length) throw invalid()
+      while (from < end) out[to++] = packed[from++]!
+      continue
+    }
+    const isLong = control >> 5 === 7
+    if (from + (isLong ? 2 : 1) > packed.length) throw invalid()
+    const end = to + 2 + (control >> 5) + (isLong ? packed[from++]! : 0)
+    const distance = ((control & 0x1f) << 8) + packed[from++]! + 1
+    if (distance > to || end > length) throw invalid()
+    // Byte by byte, because the copy may overlap its source.
+    for (; to < end; to++) out[to] = out[to - distance]!
+  }
+  if (to !== length) throw invalid()
+  return out
+}
+
+class Cursor {
+  readonly #bytes: Buffer
+  readonly #what: string
+  at = 0
+
+  constructor(bytes: Buffer, what: string) {
+    this.#bytes = bytes
+    this.#what = what
+  }
+
+  check(isValid: boolean): void {
+    if (!isValid) throw new Malformed(`${this.#what} is invalid`)
+  }
+
+  take(count: number): Buffer {
+    this.check(this.at + count <= this.#bytes.length)
+    return this.#bytes.subarray(this.at, (this.at += count))
+  }
+
+  byte(): number {
+    this.check(this.at < this.#bytes.length)
+    return this.#bytes[this.at++]!
+  }
+
+  /** A signed little-endian integer. */
+  integer(width: number): Buffer {
+    const bytes = this.take(width)
+    return digits(width === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, width))
+  }
+}
+
+function digits(number: number | bigint): Buffer {
+  return Buffer.from(String(number), 'latin1')
+}
+
+const END = 0xff
+/** In the header: there are too many elements to count them there. */
+const UNCOUNTED = 0xffff
+
+export function decodeListpack(bytes: Buffer): Buffer[] {
+  const cursor = new Cursor(bytes, 'a listpack')
+  const header = cursor.take(6)
+  const elements: Buffer[] = []
+  for (let first = cursor.byte(); first !== END; first = cursor.byte()) {
+    const start = cursor.at - 1
+    elements.push(listpackElement(cursor, first))
+    cursor.take(backLengthBytes(cursor.at - start))
+  }
+  cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
+  cursor.check([UNCOUNTED, elements.length].includes(header.readUInt16LE(4)))
+  return elements
+}
+
+const LISTPACK_WIDTHS: Readonly<Record<number, number>> = { 0xf1: 2, 0xf2: 3, 0xf3: 4, 0xf4: 8 }
+
+function listpackElement(cursor: Cursor, first: number): Buffer {
+  if (first < 0x80) return digits(first)
+  if (first < 0xc0) return cursor.take(first & 0x3f)
+  // A signed integer of 13 bits.
+  if (first < 0xe0) return digits((((first << 8) | cursor.byte()) << 19) >> 19)
+  if (first < 0xf0) return cursor.take(((first & 0x0f) << 8) | cursor.byte())
+  if (first === 0xf0) return cursor.take(cursor.take(4).readUInt32LE())
+  const width = LISTPACK_WIDTHS[first]
+  cursor.check(width !== undefined)
+  return cursor.integer(width!)
+}
+
+/** Each element ends with its own length, seven bits a byte. From two bytes on, Redis changes one length early. */
+function backLengthBytes(length: number): number {
+  if (length < 2 ** 7) return 1
+  if (length < 2 ** 14 - 1) return 2
+  if (length < 2 ** 21 - 1) return 3
+  return length < 2 ** 28 - 1 ? 4 : 5
+}
+
+export function decodeZiplist(bytes: Buffer): Buffer[] {
+  const cursor = new Cursor(bytes, 'a ziplist')
+  const header = cursor.take(10)
+  const elements: Buffer[] = []
+  // Each element begins with the length of the one before it, in one byte or in five.
+  for (let before = cursor.byte(); before !== END; before = cursor.byte()) {
+    if (before === 0xfe) cursor.take(4)
+    elements.push(ziplistElement(cursor, cursor.byte()))
+  }
+  cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
+  cursor.check([UNCOUNTED, elements.length].includes(header.readUInt16LE(8)))
+  return elements
+}
+
+const ZIPLIST_WIDTHS: Readonly<Record<number, number>> = {
+  0xfe: 1,
+  0xc0: 2,
+  0xf0: 3,
+  0xd0: 4,
+  0xe0: 8,
+}
+
+function ziplistElement(cursor: Cursor, first: number): Buffer {
+  if (first < 0x40) return cursor.take(first)
+  if (first < 0x80) return cursor.take(((first & 0x3f) << 8) | cursor.byte())
+  if (first === 0x80) return cursor.take(cursor.take(4).readUInt32BE())
+  if (first >= 0xf1 && first <= 0xfd) return digits(first - 0xf1)
+  const width = ZIPLIST_WIDTHS[first]
+  cursor.check(width !== undefined)
+  return cursor.integer(width!)
+}
+
+export function decodeIntset(bytes: Buffer): Buffer[] {
+  const cursor = new Cursor(bytes, 'an intset')
+  const header = cursor.take(8)
+  const [width, length] = [header.readUInt32LE(0), header.readUInt32LE(4)]
+  cursor.check([2, 4, 8].includes(width) && 8 + width * length === bytes.length)
+  return Array.from({ length }, () => cursor.integer(width))
+}
