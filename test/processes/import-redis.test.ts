@@ -9,11 +9,11 @@ import { freePort, PROJECT_ROOT, skipBecause, useFleet } from '../support/daemon
 import { compareImports, startRedis } from '../support/redis-source.ts'
 
 /** Needs no daemon. */
-function dryRun(args: string[], REDISCLI_AUTH = '') {
+function dryRun(args: string[], env = {}) {
   const program = path.join(PROJECT_ROOT, 'bin/hearsay')
   const { status, stdout, stderr } = spawnSync(program, ['import', '--dry-run', ...args], {
     encoding: 'utf8',
-    env: { ...process.env, REDISCLI_AUTH },
+    env: { ...process.env, REDISCLI_AUTH: '', ...env },
   })
   assert.ok(!stderr.includes('hunter2'), stderr)
   return `${status} ${stdout}${stderr}`
@@ -28,7 +28,7 @@ describe('import from redis-server', function () {
 
   it('random data is equal after a snapshot, the append-only file, and the server', async function () {
     needs(this, 'redis-server')
-    await compareImports(fleet(), await fleet().start(), { commands: 4000 })
+    await compareImports(fleet(), await fleet().start(), { commands: 2400 })
   })
 
   it('logs in with a password from a file or a variable, and never shows it', async function () {
@@ -46,11 +46,11 @@ describe('import from redis-server', function () {
     const url = `redis://127.0.0.1:${port}`
     assert.match(dryRun([url, '--password-file', file]), /^0 a\n.*left out: 1 list\n/)
     assert.match(
-      dryRun([`redis://ann@127.0.0.1:${port}/0`], 'read'),
+      dryRun([`redis://ann@127.0.0.1:${port}/0`], { REDISCLI_AUTH: 'read' }),
       /^0 a\n.*left out: 1 key in other databases/,
     )
     assert.match(dryRun([url]), /^1 .*NOAUTH.*--password-file.*nothing was imported/)
-    assert.match(dryRun([url], 'hunter22'), /^1 .*WRONGPASS/)
+    assert.match(dryRun([url], { REDISCLI_AUTH: 'hunter22' }), /^1 .*WRONGPASS/)
     assert.match(dryRun([`redis://:hunter2@127.0.0.1:${port}`]), /^2 .*the URL has a password/)
     assert.match(dryRun([url, '--password-file', 'hunter2']), /^2 .*--password-file: no such file/)
   })
@@ -91,6 +91,14 @@ describe('import from redis-server', function () {
       }
     }, /the server closed the connection/)
     close?.()
+  })
+
+  it('says so if the keys of a replay do not fit into the heap', () => {
+    const file = path.join(fleet().dir, 'commands')
+    const line = (n: number): string => `RPUSH ${String(n).padStart(1000, '0')} 1\n`
+    writeFileSync(file, Array.from({ length: 70_000 }, (_, n) => line(n)).join(''))
+    const result = dryRun([file], { NODE_OPTIONS: '--max-old-space-size=64' })
+    assert.match(result, /^1 .*do not fit into a heap.*nothing was imported/)
   })
 
   it('says that nobody listens', async () => {

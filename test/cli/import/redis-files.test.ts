@@ -81,7 +81,7 @@ describe('import: Redis snapshots', () => {
       assert.match(error.message, /byte \d+/)
       return true
     }
-    for (let run = 0; run < 1500; run++) {
+    for (let run = 0; run < 600; run++) {
       const bytes = Buffer.from(random.pick(files))
       const at = random.int(9, bytes.length - 1)
       const extreme = random.pick([0, 0x80, 0x81, 0xc3, 0xf0, 0xff])

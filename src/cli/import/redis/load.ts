@@ -8,7 +8,7 @@
 import { read, readSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { getHeapStatistics } from 'node:v8'
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 
 import { HearsayError } from '../../../errors.ts'
 import { latin1Of } from '../../../latin1.ts'
@@ -184,7 +184,11 @@ async function* whileMemoryLasts(chunks: Chunks): Chunks {
 }
 
 function checkMemory(): void {
-  const { used_heap_size: used, heap_size_limit: limit } = getHeapStatistics()
+  const { used_heap_size, heap_size_limit } = getHeapStatistics()
+  // Keys live in the old generation. The limit also counts three semi-spaces, of which the new space has two.
+  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
+  const used = used_heap_size - (young?.space_used_size ?? 0)
+  const limit = heap_size_limit - 1.5 * (young?.space_size ?? 0)
   if (used <= HEAP_SHARE_MAX * limit) return
   throw badFile(
     `the keys that its commands name do not fit into a heap of ${bytesInWords(limit)}. ` +

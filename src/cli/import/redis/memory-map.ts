@@ -59,6 +59,11 @@ export class MemoryMap {
     return kindOf(this.#look, key, 0) !== undefined
   }
 
+  isCollection(key: string): boolean {
+    const type = kindOf(this.#look, key, 0)
+    return type === 'hash' || type === 'set'
+  }
+
   get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
     const type = kindOf(this.#look, key, 0)
     if (type === undefined) return undefined

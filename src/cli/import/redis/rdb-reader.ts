@@ -114,7 +114,10 @@ export class RdbReader {
     const isCompressed = first === 0xc3
     const stored = this.length(isCompressed ? this.byte() : first)
     const length = isCompressed ? this.length() : stored
-    if (length > bytesMax || stored > bytesMax) return void this.skip(stored)
+    if (length > bytesMax || stored > bytesMax) {
+      this.skip(stored)
+      return undefined
+    }
     const bytes = this.bytes(stored)
     return isCompressed ? this.#decoded(at, () => unpackLzf(bytes, length)) : bytes
   }

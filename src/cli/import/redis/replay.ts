@@ -23,6 +23,8 @@ interface Slot {
   /** Of the last command that wrote the key. */
   line: number
   skipped: Skipped | undefined
+  /** Only of a hash or a set. The map would write all its cells again for each new TTL, which takes quadratic time. */
+  expiresAt: number | undefined
 }
 
 interface Database {
@@ -36,6 +38,11 @@ const NAME_BYTES_MAX = 960
 
 /** Fields or members that one command restores. */
 const RESTORE_WORDS_MAX = 1000
+
+const TTL_COMMANDS = new Set(['expire', 'pexpire', 'expireat', 'pexpireat', 'persist'])
+
+/** No alias is so short. */
+const STAND_IN = 'ttl'
 
 export class Replay {
   readonly #map = new MemoryMap()
@@ -127,7 +134,8 @@ export class Replay {
         'entries' in found.value
           ? { ...found.value, entries: this.#withRealNames(found.value.entries) }
           : found.value
-      yield { key: { database, name, expiresAt: found.expiresAt, value }, line: slot.line }
+      const expiresAt = slot.expiresAt ?? found.expiresAt
+      yield { key: { database, name, expiresAt, value }, line: slot.line }
     }
   }
 
@@ -147,7 +155,10 @@ export class Replay {
     if (slot === undefined) {
       // Rising aliases are appended to the index of the map, which is faster than inserting.
       const alias = (this.#aliases++).toString(36).padStart(7, '0')
-      slots.set(name, (slot = { alias, line: this.#line, skipped: undefined }))
+      slots.set(
+        name,
+        (slot = { alias, line: this.#line, skipped: undefined, expiresAt: undefined }),
+      )
     }
     return slot
   }
@@ -165,6 +176,7 @@ export class Replay {
   #delete(slot: Slot): void {
     if (this.#map.has(slot.alias)) this.#run(call('del', slot.alias))
     slot.skipped = undefined
+    slot.expiresAt = undefined
   }
 
   #flush(database: Database): void {
@@ -187,6 +199,9 @@ export class Replay {
 
   #write(one: Call): void {
     const slots = this.#slotsOf(one)
+    if (TTL_COMMANDS.has(one.name) && this.#map.isCollection(slots[0]!.alias)) {
+      return this.#changeTtl(one, slots[0]!)
+    }
     const isStore = one.name.endsWith('store')
     const targets = isStore ? slots.slice(0, 1) : slots
     const unknown = overwrites(one) ? undefined : firstSkipped(isStore ? slots.slice(1) : slots)
@@ -195,10 +210,26 @@ export class Replay {
       slot.line = this.#line
       if (reason === undefined) slot.skipped = undefined
       else this.#skip(slot, reason)
+      if (slot.expiresAt === undefined || (!isStore && this.#map.isCollection(slot.alias))) continue
+      // The hash or set is gone.
+      if (hasOption(one, /^KEEPTTL$/i))
+        this.#run(call('pexpireat', slot.alias, String(slot.expiresAt)))
+      slot.expiresAt = undefined
     }
     if (one.name !== 'del' && one.name !== 'unlink') return
     const { slots: all } = this.#database(this.#selected)
     for (const key of one.words.slice(1)) all.delete(latin1Of(key))
+  }
+
+  /** Runs the command on a string that has the TTL of the hash or set. */
+  #changeTtl({ name, words }: Call, slot: Slot): void {
+    const ttl = slot.expiresAt === undefined ? [] : ['PXAT', String(slot.expiresAt)]
+    this.#run(call('set', STAND_IN, '', ...ttl))
+    this.#run(call(name, STAND_IN, ...words.slice(2)))
+    const result = this.#map.get(STAND_IN)
+    if (result === undefined) this.#delete(slot)
+    else slot.expiresAt = result.expiresAt
+    slot.line = this.#line
   }
 
   /** A missing source changes nothing. */
@@ -215,7 +246,8 @@ export class Replay {
     to.line = this.#line
     to.skipped =
       from.skipped ?? this.#run(call(keepsSource ? 'copy' : 'rename', from.alias, to.alias))
-    if (!keepsSource) from.skipped = undefined
+    to.expiresAt = from.expiresAt
+    if (!keepsSource) this.#delete(from)
   }
 
   /** Returns why hearsay cannot hold the result, if it cannot. */
@@ -268,9 +300,13 @@ function firstSkipped(slots: readonly Slot[]): Skipped | undefined {
 const OVERWRITING = new Set(['del', 'unlink', 'getdel', 'getset', 'mset'])
 
 /** Whether the result is the same, whatever the keys were before. */
-function overwrites({ name, words }: Call): boolean {
-  if (name !== 'set') return OVERWRITING.has(name)
-  return !words.some((word, at) => at > 2 && /^(?:NX|XX|KEEPTTL)$/i.test(latin1Of(word)))
+function overwrites(one: Call): boolean {
+  return one.name === 'set' ? !hasOption(one, /^(?:NX|XX|KEEPTTL)$/i) : OVERWRITING.has(one.name)
+}
+
+/** Whether it is a SET with such an option. */
+function hasOption({ name, words }: Call, option: RegExp): boolean {
+  return name === 'set' && words.some((word, at) => at > 2 && option.test(latin1Of(word)))
 }
 
 /** Whether this word of a command is a field of a hash or a member of a set. */

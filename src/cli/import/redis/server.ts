@@ -64,9 +64,9 @@ class Server {
   #hasExpireTime = false
   #hasFieldTtl = false
 
-  constructor({ database: _, ...connection }: ServerAddress) {
+  constructor(address: ServerAddress) {
     this.#client = new Redis({
-      ...connection,
+      ...address,
       protocol: 2,
       lazyConnect: true,
       enableReadyCheck: false,
