@@ -1,6 +1,7 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client.ts'
+import { bytesField } from '../../control/json.ts'
 import type { Written } from '../../daemon-api.ts'
 import { HearsayError } from '../../errors.ts'
 import { awaitedBy, confirmOptions } from '../waiting.ts'
@@ -8,11 +9,13 @@ import { formatKey, formOf, parseKey, withFormOptions } from '../bytes.ts'
 import type { FormOptions } from '../bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, tell, warnIfIncomplete } from '../output.ts'
+import { LineWriter, printJson, say, tell, warnIfIncomplete } from '../output.ts'
 import { namingFlag, parseToken } from '../tokens.ts'
 import { count } from '../words.ts'
 
 interface Options extends GlobalOptions, FormOptions {
+  prefix?: string
+  dryRun?: boolean
   versionToken?: string
   wait?: string
   timeout?: string
@@ -21,6 +24,9 @@ interface Options extends GlobalOptions, FormOptions {
 /** Requests at the same time, so that the daemon can write them to the disk together. */
 const AT_ONCE = 16
 
+/** Keys of a prefix that are listed, and then deleted, at a time. */
+const PAGE_KEYS = 1000
+
 /** How many keys one message names. */
 const SHOWN_MAX = 10
 
@@ -28,25 +34,35 @@ export function delCommand(): Command {
   const command = new Command('del')
     .aliases(['rm', 'delete'])
     .description('delete keys; exit code 3 when there was nothing to delete')
-    .argument('<key...>')
+    .argument('[key...]')
+    .addOption(
+      new Option('--prefix <prefix>', 'instead: all keys that "list PREFIX" shows').conflicts(
+        'versionToken',
+      ),
+    )
+    .option('--dry-run', 'with --prefix: print the keys, but delete nothing')
     .option(
       '--version-token <token>',
       'delete only the values that this token names, and keep later ones',
     )
     .option('--wait <peers>', 'wait until this many other daemons have deleted it')
     .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
-    .action(async (keys: string[], _options: unknown, self: Command) =>
-      del(keys, self.optsWithGlobals<Options>()),
-    )
+    .action(async (keys: string[], _options: unknown, self: Command) => {
+      const options = self.optsWithGlobals<Options>()
+      if (options.prefix !== undefined) return delPrefix(options.prefix, keys, options)
+      if (keys.length === 0) self.error("error: missing required argument 'key'")
+      return del(keys, options)
+    })
   return withExamples(withFormOptions(command), [
     'hearsay del greeting',
-    "hearsay list old/ | xargs -d '\\n' hearsay del --     # all that begin with old/",
+    'hearsay del --prefix old/ --dry-run',
     'hearsay del --base64 AP8=',
     'hearsay del greeting || test $? -eq 3     # also fine when it was gone already',
   ])
 }
 
 async function del(texts: string[], options: Options): Promise<void> {
+  if (options.dryRun === true) throw new HearsayError('BAD_ARGUMENT', '--dry-run needs --prefix')
   const form = formOf(options)
   const keys = texts.map((text) => parseKey(text, form, 'KEY'))
   if (options.versionToken !== undefined && keys.length > 1) {
@@ -58,7 +74,56 @@ async function del(texts: string[], options: Options): Promise<void> {
   await withClient(options, (client) => deleteAll(client, keys, options), awaitedBy(options))
 }
 
-async function deleteAll(client: ControlClient, keys: Uint8Array[], options: Options) {
+async function delPrefix(text: string, keys: string[], options: Options): Promise<void> {
+  if (keys.length > 0) throw new HearsayError('BAD_ARGUMENT', 'give keys or --prefix, not both')
+  const prefix = parseKey(text, formOf(options), '--prefix')
+  if (prefix.length === 0) {
+    throw new HearsayError('BAD_ARGUMENT', '--prefix is empty, which would delete every key')
+  }
+  const task = async (client: ControlClient): Promise<void> => {
+    warnIfIncomplete((await client.ready()).completeness)
+    const found = await (options.dryRun === true ? showPrefix : deletePrefix)(
+      client,
+      prefix,
+      options,
+    )
+    if (found > 0) return
+    const shown = formatKey(prefix, formOf(options))
+    throw new HearsayError('NOT_FOUND', `nothing to delete: no key begins with ${shown}`)
+  }
+  await withClient(options, task, awaitedBy(options))
+}
+
+async function showPrefix(client: ControlClient, prefix: Uint8Array, options: Options) {
+  const lines = new LineWriter()
+  let found = 0
+  for await (const { key } of await client.list({ prefix })) {
+    found++
+    await lines.write(
+      options.json === true ? `{${bytesField('key', key)}}` : formatKey(key, formOf(options)),
+    )
+  }
+  await lines.flush()
+  if (found > 0 && options.json !== true) say(`would delete ${count(found, 'key')}`)
+  return found
+}
+
+/** Not atomic: a key that is written behind the current page stays. */
+async function deletePrefix(client: ControlClient, prefix: Uint8Array, options: Options) {
+  let deleted = 0
+  for (let position = {}; ;) {
+    const keys: Uint8Array[] = []
+    for await (const { key } of await client.list({ prefix, limit: PAGE_KEYS, ...position }))
+      keys.push(key)
+    if (keys.length === 0) break
+    deleted += keys.length - (await deleteEach(client, keys, options)).missing.length
+    position = { after: keys.at(-1) }
+  }
+  if (deleted > 0 && options.json !== true) say(`deleted ${count(deleted, 'key')}`)
+  return deleted
+}
+
+async function deleteEach(client: ControlClient, keys: Uint8Array[], options: Options) {
   const form = formOf(options)
   const missing: string[] = []
   let superseded = 0
@@ -71,6 +136,12 @@ async function deleteAll(client: ControlClient, keys: Uint8Array[], options: Opt
       superseded += written.superseded
     }
   }
+  return { missing, superseded }
+}
+
+async function deleteAll(client: ControlClient, keys: Uint8Array[], options: Options) {
+  const form = formOf(options)
+  const { missing, superseded } = await deleteEach(client, keys, options)
   const deleted = keys.length - missing.length
   if (deleted > 0 && options.json !== true) {
     const what = keys.length === 1 ? formatKey(keys[0]!, form) : count(deleted, 'key')

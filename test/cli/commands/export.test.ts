@@ -18,6 +18,19 @@ describe('hearsay export', () => {
     assert.equal(readFileSync(disk.at('file'), 'utf8'), lines)
   })
 
+  it('writes only the keys with --prefix, however long their lines are', async () => {
+    const keys = ['o', 'p"/1', 'p"/2', 'p"/\xff', 'p"0', `p"/${'\0'.repeat(1020)}`]
+    for (const key of keys) {
+      await control().daemon.put(Buffer.from(key, 'latin1'), utf8('x'.repeat(100_000)))
+    }
+    const all = printed(await hearsay('export')).split(/(?<=\n)/)
+    assert.equal(printed(await hearsay('export --prefix p"/')), all.slice(3, 7).join(''))
+    assert.deepEqual(
+      await hearsay('export --prefix z ~/file'),
+      ended(0, 'exported 0 keys to ~/file'),
+    )
+  })
+
   it('leaves no file on a full disk', async () => {
     disk.fail(/^appendFile/, 'ENOSPC')
     assert.deepEqual(

@@ -15,7 +15,7 @@ describe('help', () => {
   it('lists the commands in groups, each with its arguments', async () => {
     const all = await text('help')
     assert.match(all, /^Counters, hashes and sets:\n {2}incr <key> \[n\] /m)
-    assert.match(all, /^ {2}del <key\.\.\.> /m)
+    assert.match(all, /^ {2}del \[key\.\.\.\] /m)
   })
 
   for (const command of ['put', 'rm', 'allow add']) {

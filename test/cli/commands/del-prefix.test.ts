@@ -1,0 +1,42 @@
+/** What `hearsay del --prefix` deletes, and what it refuses. */
+import assert from 'node:assert/strict'
+import { utf8 } from '../../support/control.ts'
+import { ended, useFileCommands } from '../../support/file-commands.ts'
+
+describe('hearsay del --prefix', () => {
+  const { hearsay, map, control } = useFileCommands()
+  const put = (key: string) => control().daemon.put(utf8(key), utf8('1'))
+  const KEYS = ['old', 'old/a', 'old/b', 'old0']
+  beforeEach(() => Promise.all(KEYS.map(put)))
+
+  it('deletes all keys with the prefix, and no other', async () => {
+    await Promise.all(Array.from({ length: 1001 }, (_, n) => put(`old/${n}`)))
+    assert.deepEqual(await hearsay('del --prefix old/'), ended(0, 'deleted 1,003 keys'))
+    assert.deepEqual(Object.keys(map()), ['old', 'old0'])
+  })
+
+  it('only prints them with --dry-run', async () => {
+    assert.deepEqual(await hearsay('del --prefix old/ --dry-run'), {
+      ...ended(0, 'would delete 2 keys'),
+      out: 'old/a\nold/b\n',
+    })
+    const { out } = await hearsay('del --prefix old/a --dry-run --json')
+    assert.deepEqual([out, Object.keys(map())], ['{"key":"old/a"}\n', KEYS])
+  })
+
+  const refused: [line: string, code: number, message: RegExp][] = [
+    ['del --prefix new/', 3, /no key begins with new\//],
+    ['del --prefix=', 2, /--prefix is empty/],
+    ['del --prefix old/ old', 2, /keys or --prefix, not both/],
+    ['del --prefix old/ --version-token 0', 2, /cannot be used with/],
+    ['del old --dry-run', 2, /--dry-run needs --prefix/],
+    ['del', 2, /missing required argument 'key'/],
+  ]
+  for (const [line, code, message] of refused) {
+    it(`${line} deletes nothing`, async () => {
+      const shown = await hearsay(line)
+      assert.match(shown.err, message)
+      assert.deepEqual([shown.code, Object.keys(map())], [code, KEYS])
+    })
+  }
+})
