@@ -85,7 +85,7 @@ describe('hearsay restore --revive', () => {
     control().daemon.write = () => Promise.reject(new HearsayError('VALUE_TOO_LARGE', 'too large'))
     assert.deepEqual(
       await hearsay(`${REVIVE} --overwrite`),
-      ended(1, '~/backup:1: too large; imported before this key: 0 keys (VALUE_TOO_LARGE)'),
+      ended(1, '~/backup: key a: too large; imported before this key: 0 keys (VALUE_TOO_LARGE)'),
     )
   })
 
