@@ -1,9 +1,11 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client.ts'
+import { HearsayError } from '../../errors.ts'
 import { formatKey, parseKey } from '../bytes.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import type { ReadOptions } from '../import/file-key.ts'
 import { Import } from '../import/import-run.ts'
 import type { ServerFlags } from '../import/redis/server-address.ts'
 import type { Source } from '../import/source.ts'
@@ -12,7 +14,7 @@ import { LineWriter, printJson, say } from '../output.ts'
 import { Progress } from '../progress.ts'
 import { count } from '../words.ts'
 
-interface Options extends GlobalOptions, ServerFlags {
+interface Options extends GlobalOptions, ServerFlags, Omit<ReadOptions, 'prefix' | 'onChecked'> {
   dryRun?: boolean
   fromLine?: string
   prefix?: string
@@ -21,12 +23,24 @@ interface Options extends GlobalOptions, ServerFlags {
 export function importCommand(): Command {
   const command = new Command('import')
     .description(
-      'write the keys of a file: an export, JSON, .env, CSV, or from Redis, Consul or etcd',
+      'write the keys of an export, JSON, YAML, .env or CSV, or of Redis, Consul or etcd',
     )
     .argument('<file>', 'a file, a directory or a URL, as below; "-" reads standard input')
     .option('--dry-run', 'print the keys of the file, but write nothing')
     .option('--prefix <prefix>', 'put this before each key')
     .option('--from-line <n>', 'begin at this line, to continue an import')
+    .addOption(
+      new Option('--format <format>', 'if it is not recognised').choices([
+        'json',
+        'yaml',
+        'csv',
+        'env',
+      ]),
+    )
+    .option('--encoding <name>', 'of text that is not UTF-8, such as windows-1252')
+    .option('--key <column>', 'CSV: each row becomes a hash under this column')
+    .option('--literal', '.env: take ${VAR} and the like as they stand')
+    .option('--empty-values', 'etcd: take an export in which all values are empty')
     .option('--user <name>', 'Redis server: the ACL user')
     .option('--password-file <file>', 'Redis server: the password; or set REDISCLI_AUTH')
     .option('--tls-ca <file>', 'rediss://: the certificate of the CA')
@@ -43,7 +57,8 @@ Reads what "export" writes, with all concurrent values, and:
                             "valueBase64" are for bytes that are not text,
                             "expiresAt" (milliseconds since 1970) is the time
                             when the value expires
-  {"K": "V", ...}           one object with many keys; the values are strings
+  JSON or YAML settings     nested names become paths, such as db/host; an
+                            array stays JSON text
   [{"name": K, "value": V}] a list, as Kubernetes and AWS have it
   Consul                    consul kv export
   etcd                      etcdctl get --prefix "" --write-out=json
@@ -51,8 +66,7 @@ Reads what "export" writes, with all concurrent values, and:
                             dump.rdb, the append-only directory or file, or
                             commands as people type them: SET greeting hello
   .env                      NAME=value
-  CSV                       two columns; the first line is key,value or
-                            name,value
+  CSV                       the columns key and value; or any, with --key
 The file may be compressed with gzip. The output names the format that was
 recognised, and counts what was left out. --dry-run needs no daemon.
 
@@ -63,6 +77,8 @@ skipped. An error ends the import with exit code 1, and says what was written.`,
     'hearsay import backup.ndjson.gz',
     'hearsay import appendonlydir',
     'hearsay import redis://cache.internal:6379 --password-file redis.password',
+    'hearsay import settings.yaml --prefix shop/',
+    'hearsay import products.csv --key sku --prefix products/',
     'consul kv export | hearsay import - --dry-run',
     `echo '{"key": "greeting", "value": "hello"}' | hearsay import -`,
     'hearsay --socket A export | hearsay --socket B import -',
@@ -71,6 +87,7 @@ skipped. An error ends the import with exit code 1, and says what was written.`,
 
 async function runImport(file: string, options: Options): Promise<void> {
   const { fromLine, prefix, ...flags } = options
+  checkFlags(options)
   // Loaded only here, because its parsers would slow down the start of every command.
   const { Source } = await import('../import/source.ts')
   const source = new Source(file, {
@@ -91,9 +108,22 @@ async function runImport(file: string, options: Options): Promise<void> {
   if (expired > 0) leftOut.add('expired value', '', expired)
   const all = Array.from(leftOut.counts, ({ one, why, count: n }) => count(n, one) + why)
   if (all.length > 0) say(`left out: ${all.join('; ')}`)
+  if (lines === 0 && all.length === 0) say(`warning: ${source.name} has no keys`)
   if (options.json === true) return printJson({ keys, lines, form, expired })
   const done = options.dryRun === true ? 'would import' : 'imported'
   say(`${done} ${count(keys, 'key')}, read as ${form}`)
+}
+
+function checkFlags({ key, format = 'csv', encoding = 'utf-8' }: Options): void {
+  if (key !== undefined && (key === '' || format !== 'csv')) {
+    throw new HearsayError('BAD_ARGUMENT', '--key: expected the name of a column of a CSV file')
+  }
+  try {
+    new TextDecoder(encoding).decode()
+  } catch (cause) {
+    const message = `--encoding: ${encoding} is unknown; try windows-1252 or another name of the WHATWG standard`
+    throw new HearsayError('BAD_ARGUMENT', message, { cause })
+  }
 }
 
 async function open(source: Source): Promise<void> {

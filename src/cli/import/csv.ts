@@ -1,119 +1,224 @@
 /**
- * CSV with two columns, as spreadsheets save it (RFC 4180). The first line must name the columns, key and value: otherwise
- * it could be a title or a key. It also shows the separator: a comma, a semicolon or a tab, and whether a space follows it. The
- * text of a cell is taken unchanged, with its spaces and line breaks.
+ * CSV as spreadsheets save it (RFC 4180): the two columns key and value, or any columns of which the user names one as the key.
+ *
+ * The header is the first line that names these columns. It also shows the separator, and whether spaces follow it. The text
+ * of a cell is taken unchanged, with its spaces and line breaks.
  */
-import { BadLine, badFile, onLine, textKey } from './file-key.ts'
-import type { FileKey } from './file-key.ts'
+import { CsvError, parse } from 'csv-parse/sync'
 
-/** Names the first column and shows what follows it. */
-const HEADER = /^\s*"?\w+"? *([,;\t])( ?)/
+import { remaking } from '../../control/remade.ts'
+import { count } from '../words.ts'
+import { BadLine, badFile, onLine, textKey } from './file-key.ts'
+import type { FileKey, LeftOut } from './file-key.ts'
+
+const SEPARATORS = [',', ';', '\t', '|']
 
 /** Excel writes it before the header. */
-const SEPARATOR_LINE = /^\s*sep=[,;\t]\r?\n?/i
+const SEPARATOR_LINE = /^\s*sep=[,;\t|]\s*$/i
+
+/** The header is among so many first lines with content. Those above it are a title. */
+const HEADER_LINES_MAX = 10
+
+/** Most spaces after a separator that count as layout. */
+const PADDING_MAX = 200
+
+/** How many columns one message names. */
+const SHOWN_MAX = 20
+
+interface Header {
+  line: number
+  /** Where it begins in the text. */
+  at: number
+  /** Lines with content above it. */
+  titles: number
+  separator: string
+  isPadded: boolean
+  names: string[]
+}
+
+interface Row {
+  line: number
+  cells: string[]
+}
 
 export function looksLikeCsv(line: string): boolean {
   return /[,;\t]/.test(line)
 }
 
 export function isSeparatorLine(line: string): boolean {
-  return SEPARATOR_LINE.exec(line)?.[0] === line
+  return SEPARATOR_LINE.test(line)
 }
 
-export function readCsv(text: string): FileKey[] {
-  const above = SEPARATOR_LINE.exec(text)?.[0] ?? ''
-  const [, begin = '', header = ''] = /^(\s*)([^\r\n]*)/.exec(text.slice(above.length)) ?? []
-  const [, separator = ',', space = ''] = HEADER.exec(header) ?? []
-  const names = header.split(separator).map((name) => name.trim().replace(/^"(.*)"$/, '$1'))
-  const { key: keyAt, value: valueAt } = columnsOf(names)
-  const keys: FileKey[] = []
-  const from = above.length + begin.length + header.length
-  for (const { line, cells } of rows(text, from, { separator, spaced: space !== '' })) {
-    if (cells.every((cell) => cell === '') || (cells.length === 1 && cells[0]?.trim() === ''))
-      continue
-    if (cells.length < 2 || cells.some((cell, at) => cell !== '' && !(names[at] ?? ''))) {
-      throw new BadLine(line, `${cells.length} columns, but there must be two, key and value`)
-    }
-    const [key = '', value = ''] = [cells[keyAt], cells[valueAt]]
-    keys.push({ line, key: onLine(line, () => textKey(key, value)) })
+/** Whether a title stands above a header with key and value. */
+export function hasCsvHeader(text: string): boolean {
+  return headersOf(text).some(({ names }) => pairColumns(names) !== undefined)
+}
+
+/** With `keyColumn` each row becomes a hash. */
+export function readCsv(text: string, leftOut: LeftOut, keyColumn?: string): FileKey[] {
+  const candidates = headersOf(text)
+  const header = candidates.find(({ names }) =>
+    keyColumn === undefined ? pairColumns(names) !== undefined : indexOf(names, keyColumn) !== -1,
+  )
+  if (header === undefined) throw noHeader(candidates, keyColumn)
+  if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
+  const rows = rowsOf(text, header)
+  return keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
+}
+
+/** Each of the first lines with each separator. Within a line, those with more columns come first. */
+function headersOf(text: string): Header[] {
+  const headers: Header[] = []
+  let line = 0
+  let titles = 0
+  for (const { 1: content = '', index: at } of text.matchAll(/([^\r\n]*)(?:\r\n?|\n|$)/g)) {
+    line++
+    if (/^[\s,;|"]*$/.test(content) || isSeparatorLine(content)) continue
+    const ofLine = SEPARATORS.map((separator) => {
+      const first = content.indexOf(separator)
+      const isPadded = first !== -1 && content[first + 1] === ' '
+      return { line, at, titles, separator, isPadded, names: namesOf(text, at, separator) }
+    })
+    headers.push(...ofLine.sort((a, b) => b.names.length - a.names.length))
+    if (++titles === HEADER_LINES_MAX) break
   }
-  return keys
+  return headers
 }
 
-function columnsOf(names: readonly string[]): { key: number; value: number } {
-  const lower = names.map((name) => name.toLowerCase())
-  const key = lower.indexOf(lower.includes('key') ? 'key' : 'name')
-  const value = lower.indexOf('value')
-  if (key === -1 || value === -1) {
-    throw badFile(
-      'it looks like CSV, but its first line does not name the columns: write "key,value" there, with the separator of the file',
+const LINE_ENDS = ['\r\n', '\n', '\r']
+const HEADER_CHARACTERS_MAX = 64 * 1024
+
+/** None if the row that begins here is no CSV with this separator. */
+function namesOf(text: string, at: number, delimiter: string): string[] {
+  try {
+    const options = { delimiter, record_delimiter: LINE_ENDS, trim: true, to: 1 }
+    const [names = []] = parse(text.slice(at, at + HEADER_CHARACTERS_MAX), options)
+    return names.map((name) => name.trim())
+  } catch (error) {
+    if (error instanceof CsvError) return []
+    throw error
+  }
+}
+
+/** A name in the same case wins. */
+function indexOf(names: readonly string[], wanted: string): number {
+  if (names.includes(wanted)) return names.indexOf(wanted)
+  return names.findIndex((name) => name.toLowerCase() === wanted.toLowerCase())
+}
+
+function pairColumns(names: readonly string[]): { key: number; value: number } | undefined {
+  const key = indexOf(names, 'key') === -1 ? indexOf(names, 'name') : indexOf(names, 'key')
+  const value = indexOf(names, 'value')
+  return key === -1 || value === -1 ? undefined : { key, value }
+}
+
+const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
+
+function listed(names: readonly string[]): string {
+  const shown = names.filter((name) => name !== '').map((name) => JSON.stringify(name))
+  const more = shown.length > SHOWN_MAX ? ` and ${shown.length - SHOWN_MAX} more` : ''
+  return shown.slice(0, SHOWN_MAX).join(', ') + more
+}
+
+function noHeader(candidates: readonly Header[], keyColumn: string | undefined): Error {
+  const width = ({ names }: Header): number => names.filter((name) => name !== '').length
+  const likely = candidates.find((one) => width(one) > 1) ?? candidates[0]
+  const names = likely?.names ?? []
+  if (keyColumn !== undefined) {
+    return badFile(
+      `it has no column ${JSON.stringify(keyColumn)}; its columns are ${listed(names)}`,
     )
   }
-  const other = names.find((name, at) => name !== '' && at !== key && at !== value)
-  if (other === undefined) return { key, value }
-  throw badFile(
-    `the CSV column ${JSON.stringify(other)} is neither key nor value: remove it and import again`,
+  if (likely !== undefined && width(likely) > 2) {
+    return badFile(`it is CSV with the columns ${listed(names)}: ${AS_HASHES}`)
+  }
+  // Not shown: two cells may as well be a key and its secret value.
+  return badFile(
+    `it looks like CSV, but its first line does not name the columns key and value: write "key,value" there, with the separator of the file, or ${AS_HASHES}`,
   )
 }
 
-/** Begins after the first line. */
-function* rows(
-  text: string,
-  from: number,
-  { separator, spaced }: { separator: string; spaced: boolean },
-): Generator<{ line: number; cells: string[] }> {
-  const plain = new RegExp(`[^"\\r\\n${separator}]*`, 'y')
-  const lineEnd = /\r\n?|\n|$/y
-  const linesIn = (start: number, end: number): number =>
-    text.slice(start, end).split(/\r\n?|\n/).length - 1
-  let line = 1 + linesIn(0, from)
-  let at = from
-  let cells: string[] = []
-  let rowAt = from
-  while (at < text.length) {
-    lineEnd.lastIndex = at
-    const end = lineEnd.exec(text)
-    if (end !== null) {
-      yield { line, cells }
-      at += end[0].length
-      line += linesIn(rowAt, at)
-      rowAt = at
-      cells = []
-      if (at >= text.length) return
-    } else if (text[at] === separator) {
-      at++
-      if (spaced) while (text[at] === ' ') at++
-    }
-    const cell = cellAt(text, at, plain)
-    if (cell === undefined || !isEnd(text[cell.end], separator)) {
-      throw new BadLine(
-        line,
-        'a quotation mark is not closed, or is inside a cell; put the whole cell in quotation marks, and double the ones inside',
-      )
-    }
-    cells.push(cell.text)
-    at = cell.end
+/** Those below the header that are not blank. */
+function rowsOf(text: string, { at, line: first, separator, isPadded }: Header): Row[] {
+  const bytes = Buffer.from(text.slice(at))
+  // Not the option `ltrim`, which would also trim the first cell.
+  const delimiter = [separator]
+  const paddingMax = isPadded ? PADDING_MAX : 0
+  while (delimiter.length <= paddingMax && bytes.includes(`${delimiter[0]} `)) {
+    delimiter.unshift(`${delimiter[0]} `)
   }
-  if (cells.length > 0) yield { line, cells }
+  const rows: Row[] = []
+  let line = first
+  let from = 0
+  const take = (cells: string[], { bytes: to }: { bytes: number }): undefined => {
+    const isBlank = cells.length === 1 ? cells[0]!.trim() === '' : cells.every((one) => one === '')
+    if (from > 0 && !isBlank) rows.push({ line, cells })
+    // The library counts a CRLF inside a cell as two lines.
+    line += bytes.toString('latin1', from, to).split(/\r\n?|\n/).length - 1
+    from = to
+  }
+  try {
+    const options = { delimiter, record_delimiter: LINE_ENDS, relax_column_count: true }
+    parse(bytes, { ...options, on_record: take })
+  } catch (error) {
+    if (!(error instanceof CsvError)) throw error
+    throw new BadLine(
+      line,
+      'a quotation mark is not closed, or is inside a cell; put the whole cell in quotation marks, and double the ones inside',
+    )
+  }
+  return rows
 }
 
-function isEnd(character: string | undefined, separator: string): boolean {
-  return character === undefined || character === separator || /[\r\n]/.test(character)
+function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
+  const { key: keyAt, value: valueAt } = pairColumns(names)!
+  const other = names.find((name, at) => name !== '' && at !== keyAt && at !== valueAt)
+  if (other !== undefined) {
+    throw badFile(
+      `the CSV column ${JSON.stringify(other)} is neither key nor value. The columns are ${listed(names)}: remove the others, or ${AS_HASHES}`,
+    )
+  }
+  return rows.map(({ line, cells }) => {
+    if (cells.length < 2 || cells.some((cell, at) => cell !== '' && !(names[at] ?? ''))) {
+      throw new BadLine(line, `${cells.length} columns, but there must be two, key and value`)
+    }
+    return { line, key: onLine(line, () => textKey(cells[keyAt] ?? '', cells[valueAt] ?? '')) }
+  })
 }
 
-/** Undefined if a quoted cell does not end. */
-function cellAt(
-  text: string,
-  at: number,
-  plain: RegExp,
-): { text: string; end: number } | undefined {
-  if (text[at] !== '"') {
-    plain.lastIndex = at
-    const found = plain.exec(text)?.[0] ?? ''
-    return { text: found, end: at + found.length }
+/** A column without a name is called by its number if it has any value, as the index that pandas and R write. */
+function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): FileKey[] {
+  const { names } = header
+  const keyAt = indexOf(names, keyColumn)
+  const columns = names
+    .map((name, at) => ({ name: name === '' ? `column${at + 1}` : name, at }))
+    .filter(({ at }) => names[at] !== '' || rows.some(({ cells }) => (cells[at] ?? '') !== ''))
+  const twice = columns.find(({ name }, at) => columns.findIndex((one) => one.name === name) < at)
+  if (twice !== undefined) {
+    throw new BadLine(header.line, `two columns are called ${JSON.stringify(twice.name)}`)
   }
-  let close = text.indexOf('"', at + 1)
-  while (close !== -1 && text[close + 1] === '"') close = text.indexOf('"', close + 2)
-  if (close === -1) return undefined
-  return { text: text.slice(at + 1, close).replaceAll('""', '"'), end: close + 1 }
+  const width = names.findLastIndex((name) => name !== '') + 1
+  const fieldNames = columns.map(({ name }) => Buffer.from(name))
+  const value = new Uint8Array(0)
+  return rows.map(({ line, cells }) => {
+    if (cells.length < width || cells.slice(names.length).some((cell) => cell !== '')) {
+      throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${width}`)
+    }
+    const key = Buffer.from(cells[keyAt]!.trim() === '' ? '' : cells[keyAt]!)
+    // Made when the row is written: for all rows at once they would take many times the memory of the file.
+    return {
+      line,
+      key: {
+        key,
+        siblings: [{ value }],
+        get operations() {
+          const fields = columns.map(({ at }, index) => ({
+            field: fieldNames[index]!,
+            value: Buffer.from(cells[at] ?? ''),
+          }))
+          return remaking(key, { kind: 'hash', value, fields, continued: false })!
+        },
+      },
+    }
+  })
 }

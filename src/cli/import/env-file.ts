@@ -1,89 +1,114 @@
 /**
  * `.env` files: NAME=value.
  *
- * Programs read them in slightly different ways. This reader accepts what all the usual programs read in the same way.
- * Where they differ (variables inside a value, backslashes, a # without a space before it) it refuses the line, and
- * proposes single quotes, which have only one meaning. Messages never show a value, because it may be a password.
+ * This reader accepts what dotenv and Docker Compose read in the same way. Where they differ (variables, most escapes, a #
+ * without a space before it) it refuses the line, or with `literal` takes the text as it stands. Messages never show a value,
+ * because it may be a password.
  */
 import { BadLine, onLine, textKey } from './file-key.ts'
-import type { FileKey } from './file-key.ts'
+import type { FileKey, LeftOut } from './file-key.ts'
 
-const ASSIGNMENT = /(?:export[ \t]+)?([A-Za-z_][\w.-]*)[ \t]*=[ \t]*/y
+const ASSIGNMENT = /[ \t]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=\s|$))([ \t]*)/y
 const COMMENT = /[ \t]*(?:#[^\n]*)?(?:\n|$)/y
-const BARE = /[^\n]*/y
+const REST_OF_LINE = /[^\n]*/y
+/** Other uses of $$, as in `pa$$`, are kept as dotenv keeps them: scripts rely on that. */
+const VARIABLE = /\$(?:[A-Za-z_{]|\$[\d(])/
+/** Compose expands these inside double quotes, and dotenv does not. Both expand \n and \r, and keep all others. */
+const DISPUTED_ESCAPE = /\\(?:[abftv0\\"$]|$)/
 
 export function looksLikeEnvFile(line: string): boolean {
-  ASSIGNMENT.lastIndex = 0
-  return ASSIGNMENT.test(line)
+  return /^(?:export[ \t]+)?[\w.-]+[ \t]*=/.test(line)
 }
 
-export function readEnvFile(content: string): FileKey[] {
+/** If a name is set twice, the later value counts. */
+export function readEnvFile(content: string, leftOut: LeftOut, literal: boolean): FileKey[] {
   const text = content.replaceAll(/\r\n?/g, '\n')
-  const keys: FileKey[] = []
+  const keys = new Map<string, FileKey>()
   let at = 0
   let line = 1
   while (at < text.length) {
     const start = at
     const blank = match(COMMENT, text, at)
     if (blank === undefined) {
-      at += /^[ \t]*/.exec(text.slice(at, at + 80))?.[0].length ?? 0
-      const found = match(ASSIGNMENT, text, at)
+      const [found, name = '', space] = match(ASSIGNMENT, text, at) ?? []
       if (found === undefined) throw new BadLine(line, 'not NAME=value')
-      const name = found[1] ?? ''
-      const value = valueAt(text, at + found[0].length, { name, line })
-      keys.push({ line, key: onLine(line, () => textKey(name, value.text)) })
+      const value = valueAt(text, at + found.length, space !== '')
+      if (value.dispute !== undefined && !literal) {
+        throw new BadLine(
+          line,
+          `the value of ${name} ${value.dispute}: dotenv and Docker Compose read it differently. ` +
+            'Put it in single quotes, or add --literal to take such values as they stand',
+        )
+      }
+      if (keys.delete(name)) leftOut.add('earlier value', ' of a name that is set again')
+      keys.set(name, { line, key: onLine(line, () => textKey(name, value.text)) })
       at = value.end
     } else at += blank[0].length
     line += text.slice(start, at).split('\n').length - 1
   }
-  return keys
+  return [...keys.values()]
 }
 
-interface Place {
-  name: string
-  line: number
+interface Value {
+  text: string
+  /** Where the next line begins. */
+  end: number
+  /** What the programs read differently. */
+  dispute: string | undefined
 }
 
-function valueAt(text: string, from: number, place: Place): { text: string; end: number } {
+function valueAt(text: string, from: number, isAfterSpace: boolean): Value {
   const quote = text.charAt(from)
-  if (quote !== '"' && quote !== "'") {
-    const [bare = ''] = match(BARE, text, from) ?? []
-    return { text: bareValue(bare, place), end: from + bare.length + 1 }
+  const [line = ''] = match(REST_OF_LINE, text, from) ?? []
+  const end = from + line.length + 1
+  if (quote === '#') {
+    return { text: isAfterSpace ? '' : withoutComment(line), end, dispute: 'begins with #' }
   }
-  const close = text.indexOf(quote, from + 1)
-  if (close === -1) throw refusal(place, `has no closing ${quote}`)
+  const isQuote = quote === '"' || quote === "'" || quote === '`'
+  const quoted = isQuote ? quotedAt(text, from) : undefined
+  if (quoted !== undefined) return quoted
+  const bare = withoutComment(line)
+  if (quote === '"' || quote === "'") {
+    const isClosed = text.includes(quote, from + 1)
+    const dispute = isClosed ? `has text after its closing ${quote}` : `has no closing ${quote}`
+    return {
+      text: bare.length > 1 && bare.endsWith(quote) ? bare.slice(1, -1) : bare,
+      end,
+      dispute,
+    }
+  }
+  return { text: bare, end, dispute: bare.includes('#') ? 'has a #' : variableIn(bare) }
+}
+
+/** Undefined unless only a comment follows the closing quotation mark. */
+function quotedAt(text: string, from: number): Value | undefined {
+  const quote = text.charAt(from)
+  let close = text.indexOf(quote, from + 1)
+  while (close !== -1 && text[close - 1] === '\\' && !match(COMMENT, text, close + 1)) {
+    close = text.indexOf(quote, close + 1)
+  }
+  const rest = close === -1 ? undefined : match(COMMENT, text, close + 1)
+  if (rest === undefined) return undefined
   const inside = text.slice(from + 1, close)
-  const rest = match(COMMENT, text, close + 1)
+  const end = close + 1 + rest[0].length
+  if (quote === '`') return { text: inside, end, dispute: 'is in backticks' }
   if (quote === "'") {
-    if (rest === undefined) throw refusal(place, "has text after its closing '")
-    return { text: inside, end: close + 1 + rest[0].length }
+    return { text: inside, end, dispute: inside.includes("'") ? "has a \\'" : undefined }
   }
-  refuseVariables(inside, place)
-  if (/\\(?!n)/.test(inside))
-    throw refusal(place, 'has a backslash, which programs read differently')
-  if (rest === undefined) throw refusal(place, 'has text after its closing "')
-  return { text: inside.replaceAll('\\n', '\n'), end: close + 1 + rest[0].length }
+  const dispute =
+    variableIn(inside) ?? (DISPUTED_ESCAPE.test(inside) ? 'has a backslash' : undefined)
+  const expanded = inside.replaceAll(/\\[\\nr]/g, (escape) => ESCAPES[escape] ?? escape)
+  return { text: expanded, end, dispute }
 }
 
-function bareValue(bare: string, place: Place): string {
-  if (bare.startsWith('#')) throw refusal(place, 'begins with #, which may be a comment')
-  const value = bare.replace(/[ \t]#.*$/, '').trim()
-  if (value.includes('#')) throw refusal(place, 'has a #, which may begin a comment')
-  if (/["'`\\]/.test(value))
-    throw refusal(place, 'has a quotation mark or a backslash, which programs read differently')
-  refuseVariables(value, place)
-  return value
+const ESCAPES: Readonly<Record<string, string>> = { '\\n': '\n', '\\r': '\r' }
+
+function withoutComment(line: string): string {
+  return line.replace(/[ \t]#.*$/, '').trim()
 }
 
-function refuseVariables(value: string, place: Place): void {
-  if (/\$[\w{(]/.test(value)) throw refusal(place, 'has a $, which may stand for a variable')
-}
-
-function refusal({ name, line }: Place, what: string): BadLine {
-  return new BadLine(
-    line,
-    `the value of ${name} ${what}; put it in single quotes, exactly as the program should see it`,
-  )
+function variableIn(value: string): string | undefined {
+  return VARIABLE.test(value) ? 'has a $, which may stand for a variable' : undefined
 }
 
 function match(pattern: RegExp, text: string, at: number): RegExpExecArray | undefined {

@@ -20,7 +20,19 @@ export interface FileKeys {
   close?: () => void
 }
 
+export type Format = 'json' | 'yaml' | 'csv' | 'env'
+
 export interface ReadOptions {
+  /** Instead of recognising it. `json` is one object of settings. */
+  format?: Format
+  /** CSV: the column that has the keys. */
+  key?: string
+  /** Of text that is not UTF-8 and has no byte-order mark. */
+  encoding?: string
+  /** `.env`: takes values that programs read differently as they stand. */
+  literal?: boolean
+  /** etcd: takes an export in which no key has a value. */
+  emptyValues?: boolean
   /** What the caller will put before each key. */
   prefix?: Uint8Array
   /** Called now and then while a snapshot is checked. */

@@ -1,13 +1,15 @@
-/** A JSON document in any layout: a list, a series of objects, an answer of etcd, or one object of names and strings. */
+/** A JSON document in any layout: a list, a series of objects, an answer of etcd, or one object of settings. */
 import { bytesOfText, parseJson } from '../../control/json.ts'
 import type { ImportedKey } from '../../control/import-json.ts'
 import type { JsonObject } from '../../control/json.ts'
+import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'
 import { consul } from './consul.ts'
 import { etcd, isEtcdAnswer, keysOfEtcdAnswer } from './etcd.ts'
 import { badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, JsonForm, LeftOut } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
+import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
 import { jsonValues } from './json-values.ts'
 import { namedValues } from './named-values.ts'
 
@@ -20,8 +22,17 @@ export function jsonFormOf(value: unknown): JsonForm | undefined {
 
 /** Tried last: its error says which fields a key must have. */
 export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): ImportedKey {
-  if (isObject(value)) return form.read(value, leftOut)
-  throw badFile(`not a JSON object, but ${nameOf(value)}`)
+  if (!isObject(value)) throw badFile(`not a JSON object, but ${nameOf(value)}`)
+  try {
+    return form.read(value, leftOut)
+  } catch (error) {
+    // Settings may have one that is called "key" or "value".
+    const isUnknown =
+      error instanceof HearsayError && /^unknown field(?!.*did you mean)/.test(error.message)
+    throw isUnknown
+      ? badFile(`${error.message}; for one object of settings, add --format json`)
+      : error
+  }
 }
 
 export function readDocument(text: string, leftOut: LeftOut): { form: string; keys: FileKey[] } {
@@ -34,7 +45,7 @@ export function readDocument(text: string, leftOut: LeftOut): { form: string; ke
   const { line, value } = first
   const alone = values.length === 1 && !/^\s*\[/.test(text)
   if (alone && isObject(value) && jsonFormOf(value) === undefined && !isMisspelt(value)) {
-    if (!isEtcdAnswer(value)) return { form: 'a JSON object of texts', keys: pairsOf(value, line) }
+    if (!isEtcdAnswer(value)) return readObject(value, { text, line }, leftOut)
     const keys = onLine(line, () =>
       keysOfEtcdAnswer(value, leftOut).map((one) => ({ line, key: readWith(etcd, one, leftOut) })),
     )
@@ -63,17 +74,20 @@ function isMisspelt(object: JsonObject): boolean {
   return meant.includes('key') && meant.includes('value')
 }
 
-function pairsOf(object: JsonObject, line: number): FileKey[] {
-  return Object.entries(object).map(([name, value]) => ({
+function readObject(
+  object: JsonObject,
+  { text, line }: { text: string; line: number },
+  leftOut: LeftOut,
+) {
+  const pairs = Object.entries(object)
+  if (!pairs.every((pair): pair is [string, string] => typeof pair[1] === 'string')) {
+    return { form: JSON_SETTINGS, keys: readJsonSettings(text, leftOut) }
+  }
+  const keys = pairs.map(([name, value]) => ({
     line,
-    key: onLine(line, () => {
-      if (typeof value === 'string') return textKey(name, value)
-      const fix = isObject(value) || Array.isArray(value) ? 'tojson' : 'tostring'
-      throw badFile(
-        `${JSON.stringify(name)} is ${nameOf(value)}, but values must be strings; jq 'map_values(strings // ${fix})' converts them`,
-      )
-    }),
+    key: onLine(line, () => textKey(name, value)),
   }))
+  return { form: 'a JSON object of texts', keys }
 }
 
 function pairOf(value: unknown): ImportedKey {

@@ -12,13 +12,14 @@ import { LineSplitter } from '../../control/lines.ts'
 import type { Line } from '../../control/lines.ts'
 import type { HearsayError } from '../../errors.ts'
 import { consul } from './consul.ts'
-import { isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
+import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
 import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
-import { etcd } from './etcd.ts'
+import { etcd, withValues } from './etcd.ts'
 import { BadLine, badFile, onLine } from './file-key.ts'
-import type { FileKey, FileKeys, JsonForm, LeftOut, ReadOptions } from './file-key.ts'
+import type { FileKey, FileKeys, Format, JsonForm, LeftOut, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { jsonFormOf, readDocument, readWith } from './json-document.ts'
+import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
 import { readLongLine } from './long-line.ts'
 import { commandFormOf } from './redis/command-file.ts'
 import { readPipedSnapshot } from './redis/files.ts'
@@ -26,6 +27,7 @@ import { loadCommands } from './redis/load.ts'
 import { isRdb } from './redis/rdb.ts'
 import { peek, utf8Of } from './text.ts'
 import type { Chunks } from './text.ts'
+import { looksLikeYaml, readYamlSettings } from './yaml-settings.ts'
 
 /** The beginning of the file, by which its format is recognised. */
 const HEAD_BYTES_MAX = 64 * 1024
@@ -49,22 +51,28 @@ export async function readKeys(
   options: ReadOptions = {},
 ): Promise<FileKeys> {
   const { head, all } = await peek(
-    utf8Of(input),
+    utf8Of(input, options.encoding),
     (bytes) =>
       bytes.length >= HEAD_BYTES_MAX || TELLING.exec(bytes.toString('latin1'))?.[2] !== undefined,
   )
   if (isRdb(head)) return readPipedSnapshot(all, leftOut, options)
   const [, line = '', end] = TELLING.exec(head.toString('utf8')) ?? []
-  if (line === '') return { form: 'an empty file', keys: [] }
+  const asText = async (format: Format) => readText(await textOf(all), format, leftOut, options)
+  const chosen = options.format ?? (options.key === undefined ? undefined : 'csv')
+  const isBlank = line === '' || (line.startsWith('#') && end === undefined)
+  if (isBlank && head.length < HEAD_BYTES_MAX) return { form: 'an empty file', keys: [] }
+  if (chosen !== undefined) return asText(chosen)
+  if (isBlank) {
+    throw badFile(`its first ${HEAD_BYTES_MAX} bytes are blank or comments: give --format`)
+  }
   const whole = end !== undefined || head.length < HEAD_BYTES_MAX
   if (/^(?:\{|\[(?![\w .-]+\]\s*$))/.test(line)) {
     // Old programs of the Mac end lines with a single carriage return. JSON has none inside its strings.
     const text =
       head.includes(0x0a) || !/\r[^]/.test(head.toString('latin1')) ? all : withLineFeeds(all)
-    const form = whole ? formOfLine(line) : formOfFields(line)
-    if (form !== undefined) return { form: form.name, keys: keysOfLines(text, form, leftOut) }
-    const { form: name, keys } = readDocument(await textOf(text), leftOut)
-    return { form: name, keys: distinct(keys) }
+    const read = await readJson(text, whole ? formOfLine(line) : formOfFields(line), leftOut)
+    if (read.form !== etcd.name || options.emptyValues === true) return read
+    return { ...read, keys: withValues(read.keys) }
   }
   const commands = commandFormOf(line)
   if (commands !== undefined) return loadCommands(all, commands, leftOut, options)
@@ -72,33 +80,70 @@ export async function readKeys(
     throw badFile('it is only the list of the files that have the data: import their directory')
   }
   if (line.includes('\0')) throw unknownKind(line)
-  if (looksLikeEnvFile(line) && !isSeparatorLine(line))
-    return { form: 'a .env file', keys: distinct(readEnvFile(await textOf(all))) }
-  if (looksLikeCsv(line)) return { form: 'CSV', keys: distinct(readCsv(await textOf(all))) }
-  throw unknownKind(line)
+  if (looksLikeEnvFile(line) && !isSeparatorLine(line)) return asText('env')
+  if (looksLikeYaml(line)) return asText('yaml')
+  if (looksLikeCsv(line)) return asText('csv')
+  const more = await peek(all, (bytes) => bytes.length >= HEAD_BYTES_MAX)
+  if (!hasCsvHeader(more.head.toString('utf8'))) throw unknownKind(line)
+  return readText(await textOf(more.all), 'csv', leftOut, options)
+}
+
+/** Without `form`, the file is one document. */
+async function readJson(
+  text: Chunks,
+  form: JsonForm | undefined,
+  leftOut: LeftOut,
+): Promise<FileKeys> {
+  if (form !== undefined) return { form: form.name, keys: keysOfLines(text, form, leftOut) }
+  const { form: name, keys } = readDocument(await textOf(text), leftOut)
+  return { form: name, keys: distinct(keys) }
+}
+
+function readText(text: string, format: Format, leftOut: LeftOut, options: ReadOptions): FileKeys {
+  if (format === 'json')
+    return { form: JSON_SETTINGS, keys: distinct(readJsonSettings(text, leftOut)) }
+  if (format === 'yaml') return { form: 'YAML', keys: distinct(readYamlSettings(text, leftOut)) }
+  if (format === 'csv') return { form: 'CSV', keys: distinct(readCsv(text, leftOut, options.key)) }
+  return { form: 'a .env file', keys: readEnvFile(text, leftOut, options.literal === true) }
 }
 
 function unknownKind(line: string): HearsayError {
   return badFile(
-    `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON objects with "key" and "value", ` +
-      'exports of Consul and etcd, snapshots and commands of Redis, .env files, and CSV with the columns key and value',
+    `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, CSV, ` +
+      'exports of Consul and etcd, and snapshots and commands of Redis. --format names the format',
   )
 }
+
+/** How many more lines with an empty or a repeated key one message names. */
+const SHOWN_LINES_MAX = 10
 
 /** If a key has two values, nobody can tell which one is right. */
 function distinct(keys: FileKey[]): FileKey[] {
   const lines = new Map<string, number>()
+  const faults: { line: number; name: string }[] = []
   for (const { line, key } of keys) {
     const name = Buffer.from(key.key).toString('latin1')
-    if (name === '') throw new BadLine(line, 'the key is empty')
-    const before = lines.get(name)
-    if (before !== undefined) {
-      const shown = JSON.stringify(Buffer.from(key.key).toString('utf8'))
-      throw new BadLine(line, `the key ${shown} is already on line ${before}; keep one of them`)
-    }
-    lines.set(name, line)
+    if (name === '' || lines.has(name)) faults.push({ line, name })
+    else lines.set(name, line)
   }
-  return keys
+  const [first, ...others] = faults
+  if (first === undefined) return keys
+  const shown = JSON.stringify(Buffer.from(first.name, 'latin1').toString('utf8'))
+  const reason =
+    first.name === ''
+      ? 'the key is empty'
+      : `the key ${shown} is already on line ${lines.get(first.name)}; keep one of them`
+  const more = others
+    .slice(0, SHOWN_LINES_MAX)
+    .map(
+      ({ line, name }) =>
+        `line ${line} ${name === '' ? 'is empty' : `repeats line ${lines.get(name)}`}`,
+    )
+  if (others.length > SHOWN_LINES_MAX) more.push(`and ${others.length - SHOWN_LINES_MAX} more`)
+  throw new BadLine(
+    first.line,
+    more.length === 0 ? reason : `${reason}. Other keys: ${more.join(', ')}`,
+  )
 }
 
 function nameOf(line: string): string {
@@ -108,8 +153,6 @@ function nameOf(line: string): string {
   if (line.startsWith('<')) return 'it looks like XML'
   if (/^(?:\/[/*]|```)/.test(line)) return `its first line begins with ${line.slice(0, 2)}`
   if (line.startsWith('[')) return 'it looks like an INI or TOML file'
-  if (/^(?:---|- |[\w."'-]+:(?:\s|$))/.test(line))
-    return 'it looks like YAML ("yq -o json" makes JSON of it)'
   return 'it is text of another kind'
 }
 
@@ -153,7 +196,7 @@ async function* keysOfLines(
 }
 
 const NOT_UTF8 =
-  'not UTF-8 text: save the file as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8 FILE'
+  'not UTF-8 text: save the file as UTF-8, convert it with iconv, or name its encoding: --encoding windows-1252'
 
 async function textOf(chunks: Chunks): Promise<string> {
   const parts: Buffer[] = []

@@ -2,7 +2,7 @@
  * Turns the bytes of every file into UTF-8 text: gzip is unpacked, UTF-16 is converted, a byte-order mark is skipped. Other
  * archives are refused with their name.
  *
- * Text in an older code page is not converted, because nothing in it says which code page it is. The readers refuse it.
+ * Text in an older code page is converted only if the user names it, because nothing in the file says which one it is.
  */
 import { Readable, pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
@@ -21,10 +21,10 @@ const ARCHIVES: [name: string, mark: number[]][] = [
   ['compressed with bzip2', [0x42, 0x5a, 0x68]],
 ]
 
-export async function* utf8Of(input: Chunks): Chunks {
+export async function* utf8Of(input: Chunks, encoding?: string): Chunks {
   const { head, all } = await peek(input, (bytes) => bytes.length >= MARK_BYTES)
   const begins = (...mark: number[]): boolean => mark.every((byte, i) => head[i] === byte)
-  if (begins(0x1f, 0x8b)) yield* utf8Of(unzipped(all))
+  if (begins(0x1f, 0x8b)) yield* utf8Of(unzipped(all), encoding)
   else if (begins(0xef, 0xbb, 0xbf)) yield* without(3, all)
   else if (begins(0xff, 0xfe) || (head[0] !== 0 && head[1] === 0 && head[3] === 0)) {
     yield* converted(all, 'utf-16le')
@@ -37,7 +37,7 @@ export async function* utf8Of(input: Chunks): Chunks {
         `it is ${archive[0]}: unpack it first, or save it as text; gzip is read as it is`,
       )
     }
-    yield* all
+    yield* encoding === undefined ? all : converted(all, encoding)
   }
 }
 
@@ -97,6 +97,7 @@ async function* converted(chunks: Chunks, encoding: string): Chunks {
     yield Buffer.from(decoder.decode())
   } catch (cause) {
     if (!(cause instanceof TypeError)) throw cause
-    throw badFile('the UTF-16 text is incomplete or damaged: save it as UTF-8')
+    const name = encoding.startsWith('utf-16') ? 'UTF-16' : encoding
+    throw badFile(`the ${name} text is incomplete or damaged: save it as UTF-8`)
   }
 }

@@ -22,6 +22,54 @@ describe('hearsay import', () => {
     assert.deepEqual(map(), { a: '1', b: '2' })
   })
 
+  it('puts --prefix before each key, inside its database', async () => {
+    writeFileSync(disk.at('file'), 'SET a 1\nSELECT 1\nSET b 2\n')
+    const { out } = await hearsay('import ~/file --prefix p/ --dry-run')
+    assert.match(out, /^p\/a\n\$'.+d.+p\/b'\n$/)
+    file(A, B)
+    await hearsay('import ~/file --prefix p/')
+    assert.deepEqual(map(), { 'p/a': '1', 'p/b': '2' })
+  })
+
+  for (const content of ['', '\n# nothing', '{}', '[]', '---\n', 'key,value\n']) {
+    it(`warns that ${JSON.stringify(content)} has no keys`, async () => {
+      writeFileSync(disk.at('file'), content)
+      const { code, err } = await hearsay('import ~/file')
+      assert.match(err, /^hearsay: warning: ~\/file has no keys\n/)
+      assert.equal(code, 0)
+    })
+  }
+
+  it('leaves out the locks of Consul, and says so', async () => {
+    const key = (Key: string, more: string) => `{"Key":"${Key}","Value":"MQ==",${more}}`
+    const keys = [
+      key('a', '"Flags":0,"LockIndex":1'),
+      key('held', '"Flags":0,"Session":"00000000-0000-4000-8000-000000000001"'),
+      key('lock', '"Flags":3304740253564472344'),
+    ]
+    writeFileSync(disk.at('file'), `[${keys.join(',')}]`)
+    assert.match(
+      (await hearsay('import ~/file')).err,
+      /left out: 2 keys of a Consul lock or session/,
+    )
+    assert.deepEqual(map(), { a: '1' })
+  })
+
+  it('overwrites nothing with an etcd export that has no values, unless told to', async () => {
+    file(A)
+    await hearsay('import ~/file')
+    file({ header: {}, kvs: [{ key: 'YQ==', mod_revision: 1 }], count: 1 })
+    assert.deepEqual([(await hearsay('import ~/file')).code, map()], [1, { a: '1' }])
+    assert.deepEqual([(await hearsay('import ~/file --empty-values')).code, map()], [0, { a: '' }])
+  })
+
+  for (const flags of ['--encoding klingon', '--key a --format yaml', '--format xml']) {
+    it(`refuses ${flags}`, async () => {
+      file(A)
+      assert.deepEqual([(await hearsay(`import ~/file ${flags}`)).code, map()], [2, {}])
+    })
+  }
+
   it('begins at --from-line', async () => {
     file(A, B)
     assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --from-line 2 --json'))), {

@@ -4,9 +4,10 @@ import assert from 'node:assert/strict'
 import { readCsv } from '../../../src/cli/import/csv.ts'
 import { LeftOut } from '../../../src/cli/import/file-key.ts'
 import { readKeys } from '../../../src/cli/import/read-file.ts'
+import { pieces, read, readRedis, refusal as refusalOf } from './reading.ts'
 
 const pairs = (text: string) =>
-  readCsv(text).map(({ key }) =>
+  readCsv(text, new LeftOut()).map(({ key }) =>
     [key.key, key.siblings[0]!.value].map((bytes) => Buffer.from(bytes).toString()),
   )
 
@@ -62,5 +63,71 @@ describe('import: CSV', () => {
     ['\nkey,value\na,"b', { line: 3, message: /is not closed/ }],
   ] as const) {
     it(`refuses ${JSON.stringify(text)}`, () => assert.throws(() => pairs(text), refusal))
+  }
+})
+
+describe('import: a catalogue in CSV', () => {
+  const CLEAN = 'sku,title,price\nt-1,"Tea, green",3.50\nt-2,Tee €,\n'
+  const HASHES = {
+    't-1': ['price=3.50', 'sku=t-1', 'title=Tea, green'],
+    't-2': ['price=', 'sku=t-2', `title=${Buffer.from('Tee €').toString('latin1')}`],
+  }
+  async function hashes(content: string | Buffer, options = {}) {
+    const leftOut = new LeftOut()
+    const keys = await readKeys(pieces(Buffer.from(content), 7), leftOut, {
+      key: 'SKU',
+      ...options,
+    })
+    return readRedis(keys, leftOut)
+  }
+
+  const same = {
+    'as it is': CLEAN,
+    'from Excel':
+      '\ufeffsep=;\r\nsku;title;price;\r\nt-1;Tea, green;3.50;\r\n;;;\r\nt-2;Tee €;;\r\n',
+    'as Unicode text': Buffer.from(
+      '\ufeffsku\ttitle\tprice\r\nt-1\tTea, green\t3.50\r\nt-2\tTee €\t',
+      'utf16le',
+    ),
+    'with a title': `Products, 2024\n,,\n${CLEAN}`,
+    'with old line ends': CLEAN.replaceAll('\n', '\r'),
+  }
+  for (const [name, content] of Object.entries(same)) {
+    it(`makes a hash of each row: ${name}`, async () => {
+      assert.deepEqual((await hashes(content)).found, HASHES)
+    })
+  }
+
+  it('reads the code page of Windows if it is named', async () => {
+    const bytes = Buffer.from(CLEAN.replace('€', '\x80'), 'latin1')
+    assert.match((await refusalOf(bytes, { key: 'sku' })).message, /--encoding windows-1252/)
+    assert.deepEqual((await hashes(bytes, { encoding: 'windows-1252' })).found, HASHES)
+  })
+
+  it('counts a title, and numbers a column without a name', async () => {
+    const { found, leftOut } = await hashes('Products\n,sku\n0,a\n')
+    assert.deepEqual([found, leftOut], [{ a: ['column1=0', 'sku=a'] }, ['1 line above the header']])
+    assert.deepEqual((await read('Settings\n\nkey,value\na,b\n', 3)).keys, { a: 'b' })
+  })
+
+  const refused: [text: string, key: string | undefined, line: number | undefined, RegExp][] = [
+    [CLEAN, undefined, undefined, /columns "sku", "title", "price": .*--key COLUMN/],
+    [CLEAN, 'id', undefined, /no column "id"; its columns are "sku", "title", "price"$/],
+    [
+      'a,b\n1,"x\r\ny"\n1,x\n ,x\n1,x\n',
+      'a',
+      4,
+      /"1" is already on line 2.*line 5 is empty, line 6 repeats line 2$/,
+    ],
+    ['a,b,c\n1,2\n', 'a', 2, /^2 columns, but the header has 3$/],
+    ['a,b\n1,2,3\n', 'a', 2, /^3 columns, but the header has 2$/],
+    ['a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
+  ]
+  for (const [text, key, line, message] of refused) {
+    it(`says ${message.source}`, async () => {
+      const found = await refusalOf(text, key === undefined ? {} : { key })
+      assert.match(found.message, message)
+      assert.equal(found.line, line)
+    })
   }
 })

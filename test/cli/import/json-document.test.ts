@@ -10,7 +10,12 @@ describe('import: JSON', () => {
     ['{"Value":"a","unit":"b"}', { Value: 'a', unit: 'b' }],
     ['{\n"key":"a",\n"valueBase64":"Yg=="}', { a: 'b' }],
     ['{"header":{},"count":"2"}', {}, ['2 key']],
-    ['{"header":{},"kvs":[{"key":"YQ==","mod_revision":1}]}', { a: '' }],
+    [
+      '{"header":{},"kvs":[{"key":"YQ==","mod_revision":1},{"key":"Yg==","mod_revision":1,"value":"MQ=="}]}',
+      { a: '', b: '1' },
+    ],
+    ['{"header":{"title":"a"}}', { 'header/title': 'a' }],
+    ['{"header":"a","count":2}', { header: 'a', count: '2' }],
     ['[{"Key":"a","Flags":0,"Value":null}]', { a: '' }],
     ['{"name":"a",\n"value":"1"}\n{"name":"b","value":"2"}', { a: '1', b: '2' }],
     ['{"key":"a","siblings":[{"kind":"counter","value":"5"}]}', { a: '5' }],
@@ -29,11 +34,14 @@ describe('import: JSON', () => {
   }
 
   const refused: [text: string, message: RegExp][] = [
-    ['{"a":null}', /^"a" is null, .*tostring/],
-    ['{"a":true}', /^"a" is a boolean, .*tostring/],
-    ['{"a":[]}', /^"a" is a list, .*tojson/],
-    ['{"a":{}}', /^"a" is an object, .*tojson/],
     ['{"a":"1"} {"b":"2"}', /^unknown field "a"/],
+    ['{"key":"a","port":80}', /^unknown field "port".*--format json/],
+    [
+      '{"header":{},"kvs":[{"key":"YQ==","mod_revision":1}]}',
+      /^no key .* has a value.*--keys-only/,
+    ],
+    ['{"key":"YQ==","mod_revision":1}\n', /^no key .* has a value.*--empty-values/],
+    ['{"key":"YQ==","mod_revision":1}\n5', /^line 2: not a JSON object/],
     ['["a","b"]', /^not a JSON object, but a string$/],
     ['[{"key":"a","value":"1"},[]]', /^not a JSON object, but a list$/],
     ['[null,null]', /^not a JSON object, but null$/],

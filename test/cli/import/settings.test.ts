@@ -1,0 +1,155 @@
+/** Settings as people keep them: JSON, YAML and `.env`. */
+import assert from 'node:assert/strict'
+import { read, refusal } from './reading.ts'
+
+describe('import: nested settings', () => {
+  const KEYS = {
+    on: 'true',
+    price: '1.50',
+    id: '12345678901234567890',
+    'db/host': 'a, b',
+    'db/pool/size': '1e3',
+    hosts: '["a",1.0,null,{"b":false}]',
+    note: 'one\ntwo\n',
+  }
+  const JSON_TEXT = `{
+  "on": true, "price": 1.50, "id": 12345678901234567890,
+  "db": { "host": "a, b", "pool": { "size": 1e3 }, "unset": null, "empty": {} },
+  "hosts": [ "\\u0061", 1.0, null,
+    { "b": false } ],
+  "note": "one\\ntwo\\n"
+}`
+  const YAML = `# settings
+on: true
+price: 1.50
+id: 12345678901234567890
+db:
+  host: a, b
+  pool: { size: 1e3 }
+  unset:
+  empty: {}
+hosts:
+  - a
+  - 1.0
+  - ~
+  - b: False
+note: |
+  one
+  two
+`
+  for (const [form, text] of [
+    ['JSON settings', JSON_TEXT],
+    ['YAML', YAML],
+    ['YAML', `---\n${YAML}---\n`],
+  ] as const) {
+    it(`reads ${form} with numbers as they are written, also from Windows`, async () => {
+      const windows = `\ufeff${text.replaceAll('\n', '\r\n')}`
+      for (const content of [text, windows, Buffer.from(windows, 'utf16le')]) {
+        const found = await read(content)
+        assert.deepEqual(
+          [found.form, found.keys, found.leftOut],
+          [form, KEYS, ['1 setting', '1 empty object']],
+        )
+      }
+    })
+  }
+
+  const taken: [text: string, keys: Record<string, string>][] = [
+    [
+      'a: no\nb: 007\nc: [0x1F, .inf]\n1.10: 2024-01-02',
+      { a: 'no', b: '007', c: '["0x1F",".inf"]', '1.10': '2024-01-02' },
+    ],
+    ['hosts: a, b; c', { hosts: 'a, b; c' }],
+    [
+      'a: &x { b: 1, c: 2 }\nd:\n  c: 3\n  <<: *x',
+      { 'a/b': '1', 'a/c': '2', 'd/b': '1', 'd/c': '3' },
+    ],
+    ['{"a":1,"a":2,"__proto__":{"b":3}}', { a: '2', '__proto__/b': '3' }],
+  ]
+  for (const [text, keys] of taken) {
+    it(`reads ${JSON.stringify(text)}`, async () => assert.deepEqual((await read(text)).keys, keys))
+  }
+
+  it('takes the format that the user names', async () => {
+    const keys = { key: 'a', value: '1' }
+    assert.deepEqual((await read('{"key":"a","value":1}', 9, { format: 'json' })).keys, keys)
+    assert.deepEqual((await read('{key: a, value: 1}', 9, { format: 'yaml' })).keys, keys)
+    assert.deepEqual((await read('key: a\nvalue=1', 9, { format: 'env' })).keys, keys)
+  })
+
+  const laughs = Array.from({ length: 30 }, (_, n) => `a${n + 1}: &a${n + 1} [*a${n}, *a${n}]`)
+  const refused: [text: string, line: number, message: RegExp][] = [
+    ['{"a/b": 1,\n"a": {"b": 2}}', 2, /the key "a\/b" is already on line 1/],
+    ['a: 1\na: 2', 2, /the key "a" is already on line 1/],
+    ['a: 1\n---\nb: 2', 2, /a second YAML document/],
+    ['a: 1\nb: "open', 2, /^not YAML: .* at column \d+$/],
+    ['a:\n\tb: 1', 2, /^not YAML: tab as indent/],
+    ['a: 1\nb: !vault x', 2, /a tag that import does not know/],
+    ['a: &a [*a]', 1, /no anchor before it/],
+    ['a: {{ b }}', 1, /quote a \{\{template\}\}/],
+    ['- a\n- b', 1, /must be "name: value"/],
+    [`${'{"a":'.repeat(5000)}1${'}'.repeat(5000)}`, 1, /nested more than 100 levels/],
+    [`a: ${'['.repeat(200)}${']'.repeat(200)}`, 1, /nested more than 100 levels/],
+    [[`a0: &a0 ${'x'.repeat(20_000)}`, ...laughs].join('\n'), 14, /expand to more than/],
+  ]
+  for (const [text, line, message] of refused) {
+    it(`refuses ${JSON.stringify(text.slice(0, 30))}`, async () => {
+      const found = await refusal(text)
+      assert.match(found.message, message)
+      assert.equal(found.line, line)
+    })
+  }
+})
+
+/** The values are what dotenv 18 and `docker compose config` make of these lines. */
+describe('import: .env', () => {
+  const agreed: [line: string, value: string][] = [
+    ['A={"foo": "bar"}', '{"foo": "bar"}'],
+    ["A=it's", "it's"],
+    ['A=a`b', 'a`b'],
+    [String.raw`A=C:\new\table`, String.raw`C:\new\table`],
+    [String.raw`A="C:\Users\x"`, String.raw`C:\Users\x`],
+    [String.raw`A="a\r\nb"`, 'a\r\nb'],
+    ['A=$1 $(x) $', '$1 $(x) $'],
+    ['A="a"#c', 'a'],
+    ['A: b', 'b'],
+    ['A=1\nA=2', '2'],
+  ]
+  for (const [line, value] of agreed) {
+    it(`reads ${line}`, async () => {
+      assert.deepEqual((await read(`1B=1\n${line}`)).keys, { '1B': '1', A: value })
+    })
+  }
+
+  it('keeps $$ at the end of a value, as dotenv does', async () => {
+    assert.deepEqual((await read('A=pa$$')).keys, { A: 'pa$$' })
+  })
+
+  const disputed: [line: string, literal: string][] = [
+    ['A=${HOME}/bin', '${HOME}/bin'],
+    ['A="$HOME"', '$HOME'],
+    ['A=a$$b', 'a$$b'],
+    ['A=a#b # c', 'a#b'],
+    ['A=#fff', '#fff'],
+    ['A= # c', ''],
+    ['A=`a`', 'a'],
+    [String.raw`A="a\tb\\n"`, String.raw`a\tb\\n`],
+    [String.raw`A="a\"b"`, String.raw`a\"b`],
+    [String.raw`A='a\'b'`, String.raw`a\'b`],
+    ['A="{"a":"b"}"', '{"a":"b"}'],
+    ['A="open', '"open'],
+  ]
+  for (const [line, literal] of disputed) {
+    it(`takes ${line} only with --literal`, async () => {
+      const text = `B=1\n${line}\nC=2\n`
+      const found = await refusal(text)
+      assert.match(found.message, /^the value of A .*--literal/)
+      assert.equal(found.line, 2)
+      assert.deepEqual((await read(text, 9, { literal: true })).keys, {
+        B: '1',
+        A: literal,
+        C: '2',
+      })
+    })
+  }
+})
