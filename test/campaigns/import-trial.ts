@@ -1,10 +1,4 @@
-/**
- * Imports from real servers: `npm run import-trial -- [--seeds N] [--keys N] [--record] [PROGRAM...]`.
- *
- * Each PROGRAM is a redis-server or a valkey-server. Random data must be equal in hearsay after each of the three ways in.
- * `--keys N` instead imports a snapshot, an append-only directory and a server of N keys, and prints time and peak memory.
- * `--record` instead writes the sample snapshots of the tests.
- */
+/** Imports from real Redis and Valkey servers. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { copyFileSync } from 'node:fs'
@@ -14,14 +8,29 @@ import { SAMPLE_COMMANDS, SNAPSHOTS } from '../cli/import/snapshot-sample.ts'
 import { Fleet, PROJECT_ROOT } from '../support/daemons.ts'
 import { compareImports, rewriteAppendOnlyFile, startRedis } from '../support/redis-source.ts'
 
+const USAGE = `npm run import-trial -- [--seeds N] [--keys N] [--record] [PROGRAM...]
+
+Each PROGRAM is a redis-server or a valkey-server. Random data must be equal in
+hearsay after an import of its snapshot, its append-only file, and the server.
+
+  --seeds N   runs for each server (4)
+  --keys N    instead: import N keys in each way; print time and peak memory
+  --record    instead: write the sample snapshots of the tests`
+
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     seeds: { type: 'string', default: '4' },
     keys: { type: 'string' },
     record: { type: 'boolean' },
+    help: { type: 'boolean' },
   },
 })
+
+if (values.help === true) {
+  console.log(USAGE)
+  process.exit(0)
+}
 
 const PRINT_PEAK =
   'data:text/javascript,process.on("exit",()=>console.log(process.resourceUsage().maxRSS))'

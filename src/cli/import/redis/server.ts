@@ -86,7 +86,10 @@ class Server {
     })
     const info = String(await this.#ask('INFO'))
     if (/^loading:1/m.test(info)) throw failed('the server is still loading its data: try again')
-    if (!/^# Keyspace/m.test(info)) throw failed('the server has no keyspace: is it a Sentinel?')
+    if (!/^# Keyspace/m.test(info))
+      throw failed(
+        'INFO lists no keyspace: for a Sentinel, name its primary; for hearsay, use "export"',
+      )
     if (/^cluster_enabled:1/m.test(info)) {
       say('warning: this is one node of a cluster, with a part of the keys: import each primary')
     }
@@ -191,7 +194,7 @@ const HINTS: readonly [RegExp, string][] = [
   [/NOAUTH/, 'give the password with --password-file or REDISCLI_AUTH'],
   [/SELF_SIGNED|UNABLE_TO_(?:VERIFY|GET_ISSUER)/, 'give the certificate of its CA with --tls-ca'],
   [/certificate required/, 'give a client certificate with --tls-cert and --tls-key'],
-  [/Protocol error/, 'this is no Redis server'],
+  [/Protocol error|Unknown RESP type/, 'this is no Redis server'],
   [/WRONGTYPE/, 'a key changed its type meanwhile: stop the writers and import again'],
   [/ECONNRESET|EPIPE|Connection is closed/, 'the server closed the connection'],
 ]
