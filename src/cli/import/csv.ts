@@ -79,10 +79,18 @@ function headersOf(text: string): Header[] {
       const isPadded = first !== -1 && content[first + 1] === ' '
       return { line, at, titles, separator, isPadded, names: namesOf(text, at, separator) }
     })
-    headers.push(...ofLine.sort((a, b) => b.names.length - a.names.length))
+    // A title is narrower than the header. Otherwise a row could pass for the header.
+    const wider = ofLine.filter((one) =>
+      headers.every((above) => above.separator !== one.separator || width(above) < width(one)),
+    )
+    headers.push(...wider.sort((a, b) => b.names.length - a.names.length))
     if (++titles === HEADER_LINES_MAX) break
   }
   return headers
+}
+
+function width({ names }: Header): number {
+  return names.filter((name) => name !== '').length
 }
 
 const LINE_ENDS = ['\r\n', '\n', '\r']
@@ -121,7 +129,6 @@ function listed(names: readonly string[]): string {
 }
 
 function noHeader(candidates: readonly Header[], keyColumn: string | undefined): Error {
-  const width = ({ names }: Header): number => names.filter((name) => name !== '').length
   const likely = candidates.find((one) => width(one) > 1) ?? candidates[0]
   const names = likely?.names ?? []
   if (keyColumn !== undefined) {
@@ -197,12 +204,12 @@ function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): File
   if (twice !== undefined) {
     throw new BadLine(header.line, `two columns are called ${JSON.stringify(twice.name)}`)
   }
-  const width = names.findLastIndex((name) => name !== '') + 1
+  const needed = names.findLastIndex((name) => name !== '') + 1
   const fieldNames = columns.map(({ name }) => Buffer.from(name))
   const value = new Uint8Array(0)
   return rows.map(({ line, cells }) => {
-    if (cells.length < width || cells.slice(names.length).some((cell) => cell !== '')) {
-      throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${width}`)
+    if (cells.length < needed || cells.slice(names.length).some((cell) => cell !== '')) {
+      throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${needed}`)
     }
     const key = Buffer.from(cells[keyAt]!.trim() === '' ? '' : cells[keyAt]!)
     // Made when the row is written: for all rows at once they would take many times the memory of the file.

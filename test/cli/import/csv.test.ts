@@ -105,8 +105,11 @@ describe('import: a catalogue in CSV', () => {
   })
 
   it('counts a title, and numbers a column without a name', async () => {
-    const { found, leftOut } = await hashes('Products\n,sku\n0,a\n')
-    assert.deepEqual([found, leftOut], [{ a: ['column1=0', 'sku=a'] }, ['1 line above the header']])
+    const { found, leftOut } = await hashes('Products\n,sku,n\n0,a,1\n')
+    assert.deepEqual(
+      [found, leftOut],
+      [{ a: ['column1=0', 'n=1', 'sku=a'] }, ['1 line above the header']],
+    )
     assert.deepEqual((await read('Settings\n\nkey,value\na,b\n', 3)).keys, { a: 'b' })
   })
 
@@ -119,6 +122,7 @@ describe('import: a catalogue in CSV', () => {
       4,
       /"1" is already on line 2.*line 5 is empty, line 6 repeats line 2$/,
     ],
+    ['a,b\n1,id\n2,x\n', 'id', undefined, /no column "id"; its columns are "a", "b"$/],
     ['a,b,c\n1,2\n', 'a', 2, /^2 columns, but the header has 3$/],
     ['a,b\n1,2,3\n', 'a', 2, /^3 columns, but the header has 2$/],
     ['a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
