@@ -19,6 +19,7 @@ READY PROFILES
   ${path.join(CONFIG_DIR, 'one-machine.yaml')}
   ${path.join(CONFIG_DIR, 'lan.yaml')}
   ${path.join(CONFIG_DIR, 'wan.yaml')}
+  ${path.join(CONFIG_DIR, 'metered.yaml')}
 
 Each has only the settings that differ from the defaults, with the reason. Copy
 one to /etc/hearsay/hearsay.yaml and adapt it. In the same directory:
