@@ -64,6 +64,7 @@ describe('an address as people write it', () => {
   const reasons: Record<string, string> = {
     '10.0.0.5:65536': 'it is not a host with a port',
     '[10.0.0.5]:1': 'it is not a host with a port',
+    '[fe80::5%eth0]:4001': 'zones are not supported',
     '/nonsense/x': 'it is not a multiaddr',
     '/ip4/10.0.0.5/udp/1': 'it does not name a TCP port',
     '/dnsaddr/db1.example/tcp/1': 'it does not name a TCP port',

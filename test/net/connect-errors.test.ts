@@ -24,6 +24,13 @@ describe('a failed attempt to connect', () => {
       'refused',
       /closed the connection/,
     ],
+    [
+      'the address is link-local',
+      new Error('connect EINVAL fe80::6:4001'),
+      'unreachable',
+      /needs a zone/,
+    ],
+    ['a firewall rejects it', new Error('connect EPERM 10.0.0.5:4001'), 'unreachable', /firewall/],
     ['nobody knows why', new Error('a riddle'), 'unreachable', /^Error: a riddle$/],
     [
       'the reason is behind another one',
@@ -71,6 +78,13 @@ describe('a failed attempt to listen', () => {
       assert.ok(message.startsWith(`cannot listen on ${bad}: `), message)
     })
   }
+
+  it('blames a missing zone only for a link-local address', () => {
+    const causeOf = (address: string): string =>
+      listenFailed([address], new Error(`${address}: listen EINVAL`)).message
+    assert.match(causeOf('/ip6/fe80::5/tcp/4001'), /needs a zone/)
+    assert.doesNotMatch(causeOf(bad), /zone/)
+  })
 
   it('names all addresses if the error names none', () => {
     const { message } = listenFailed([good, bad], new Error('a riddle'))

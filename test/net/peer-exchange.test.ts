@@ -7,6 +7,7 @@ import { decode, encode } from 'it-length-prefixed'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { AddressBook, TOLD_ADDRESSES_MAX } from '../../src/net/address-book.ts'
 import { decodeTelling, PeerExchange, PEERS_PROTOCOL } from '../../src/net/peer-exchange.ts'
+import type { ExchangeDeps } from '../../src/net/peer-exchange.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { follow, stateOf } from '../support/turns.ts'
@@ -132,12 +133,13 @@ describe('what a peer hears of others', () => {
   let line: MemoryConnection
   let exchange: PeerExchange
   let events: object[]
+  let deps: ExchangeDeps
 
   beforeEach(async () => {
     book = await AddressBook.open(undefined, notingLog([]))
     line = new MemoryConnection()
     events = []
-    exchange = new PeerExchange({
+    deps = {
       self: SELF,
       neighbours: () => [A, B],
       connectionTo: (peer) => ([A, B].includes(peer) ? line.connection : undefined),
@@ -147,7 +149,8 @@ describe('what a peer hears of others', () => {
       about: () => ({}),
       learned: (learned) => events.push({ learned }),
       leaving: (leaving) => events.push({ leaving }),
-    })
+    }
+    exchange = new PeerExchange(deps)
   })
 
   const entry = (peer: string, more: object = {}): object => ({ peer, addresses: [FAR], ...more })
@@ -236,6 +239,39 @@ describe('what a peer hears of others', () => {
       [events, await lossesTold()],
       [[{ leaving: X }], { lost: [], lostElsewhere: [] }],
     )
+  })
+
+  it('is answered with changes only, if both keep a member list', async () => {
+    const told: string[][] = []
+    const stream = Object.assign(new EventTarget(), {
+      writeStatus: 'writable',
+      send: (bytes: Uint8ArrayList) => {
+        for (const one of decode([bytes])) {
+          told.push(
+            decodeTelling(one.subarray())
+              .peers.map(({ peer }) => peer)
+              .sort(),
+          )
+        }
+        return true
+      },
+      close: () => Promise.resolve(),
+    }) as unknown as Stream
+    line.newStream = () => Promise.resolve(stream)
+    const members = { about: () => ({}), isReachable: () => true, isGone: () => false }
+    exchange = new PeerExchange({ ...deps, neighbours: () => [A, B, X], members })
+    for (const peer of [A, B, X]) book.saw(peer, [FAR])
+    await hear(A, { memberList: true })
+    await hear(B, {})
+    const tell = async (peer: string): Promise<string[][]> => {
+      await exchange.tell(peer)
+      return told.splice(0)
+    }
+    assert.deepEqual(await tell(A), [[B, X].sort()])
+    assert.deepEqual(await tell(A), [])
+    book.saw(X, ['/ip4/10.0.0.6/tcp/4001'])
+    assert.deepEqual(await tell(A), [[X]])
+    for (let i = 0; i < 2; i++) assert.deepEqual(await tell(B), [[A, X].sort()], 'an older release')
   })
 
   it('must come within ten seconds', async () => {
