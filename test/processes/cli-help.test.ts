@@ -63,6 +63,7 @@ describe('help on the command line', function () {
         'id',
         'import',
         'incr',
+        'leave',
         'list',
         'members',
         'metrics',

@@ -59,6 +59,7 @@ describe('commands without a daemon', function () {
       ['backup', 'somewhere'],
       ['id'],
       ['web'],
+      ['leave'],
       ['forget', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
       ['allow', 'list'],
       ['network-key', 'reload'],

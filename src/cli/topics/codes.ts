@@ -94,6 +94,8 @@ const MEANINGS: Record<ErrorCode, string> = {
 
 /** Codes that appear only in the log of a daemon. */
 const LOGGED: Record<string, string> = {
+  NOT_DRAINED:
+    'The daemon stopped before a peer had stored its last changes. Keep its data directory, and start it again to pass them on.',
   DOT_CONFLICT:
     'A change has two different contents: a data directory was copied, or replaced by an older copy. All daemons keep the same content; the other one is in conflicts.jsonl in the data directory.',
   EVENT_LOOP_STALLED:
