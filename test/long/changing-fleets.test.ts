@@ -120,6 +120,20 @@ describe('a fleet that changes', function () {
       }
     })
 
+    it('is compared no more often than it allows, if it is metered', async () => {
+      const { repair } = defaultConfig('')
+      const { a, b } = await star((name) => ({
+        repair: { ...repair, pullDelay: 0, interval: name === 'hub' ? 100 : 3_600_000 },
+        connections: { ...connections, metered: name === 'a' },
+      }))
+      const times = new Map([a, b].map((one) => [one, new Set<number | undefined>()]))
+      await until('30 comparisons with the other spoke', async () => {
+        for (const [one, seen] of times) seen.add((await one.status()).peers[0]?.lastDigest?.at)
+        return times.get(b)!.size >= 30
+      })
+      assert.ok(times.get(a)!.size < 10)
+    })
+
     it('names the limit of a full hub on both sides', async () => {
       const { hub } = await star((name) =>
         name === 'hub' ? { connections: { ...connections, max: 2 } } : {},

@@ -24,6 +24,12 @@ const ELSEWHERE: Record<string, string> = {
   'limits.memory': 'test/processes/memory.test.ts',
   'connections.wanted': 'test/daemon/network-tuning.test.ts',
   'connections.max': 'test/daemon/network-tuning.test.ts',
+  'connections.pingAfter': 'test/processes/changing-networks.test.ts',
+  'connections.metered': 'test/long/changing-fleets.test.ts',
+  drainTimeout: 'test/processes/leave.test.ts',
+  bootstrapExpect: 'test/long/changing-fleets.test.ts',
+  'members.leaveOnStop': 'test/long/changing-fleets.test.ts',
+  'members.forgetAfter': 'test/long/changing-fleets.test.ts',
 }
 
 /** The core gets these as one object, and the simulator runs it with many values. */
