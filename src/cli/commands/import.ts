@@ -8,6 +8,7 @@ import type { GlobalOptions } from '../command.ts'
 import type { ReadOptions } from '../import/file-key.ts'
 import { Import } from '../import/import-run.ts'
 import type { ServerFlags } from '../import/redis/server-address.ts'
+import { checkSizes } from '../import/sizes.ts'
 import type { Source } from '../import/source.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { LineWriter, printJson, say } from '../output.ts'
@@ -157,7 +158,8 @@ async function show(source: Source, print: boolean): Promise<number> {
   const lines = new LineWriter()
   let found = 0
   try {
-    for await (const { key } of source.keys()) {
+    for await (const { line, key } of source.keys()) {
+      checkSizes({ line, key })
       if (key.continued === true) continue
       found++
       if (print) await lines.write(formatKey(key.key, 'text'))

@@ -17,6 +17,7 @@ import { isAppendOnlyPart, manifestIn } from './redis/files.ts'
 import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
 import { isServerUrl, serverAddress } from './redis/server-address.ts'
 import type { ServerFlags } from './redis/server-address.ts'
+import { checkSizes } from './sizes.ts'
 import type { Chunks } from './text.ts'
 
 export interface SourceOptions extends ReadOptions, ServerFlags {
@@ -49,6 +50,7 @@ export class Source {
     const read = await this.#reader({ ...this.#options, onChecked })
     try {
       this.#read = await read()
+      this.#checkSizes()
     } catch (error) {
       throw this.explained(error, 'nothing was imported')
     }
@@ -57,6 +59,17 @@ export class Source {
       'BAD_ARGUMENT',
       `--from-line: ${this.form} has no lines; import all of it again`,
     )
+  }
+
+  /** Of a file that is in memory as a whole. Keys of Redis that are too large are left out instead. */
+  #checkSizes(): void {
+    const { keys } = this.#read
+    if (!Array.isArray(keys)) return
+    const { fromLine, prefix } = this.#options
+    for (const { line, key } of keys as FileKey[]) {
+      if (line < fromLine) continue
+      checkSizes({ line, key: prefix === undefined ? key : withPrefix(key, prefix) })
+    }
   }
 
   close(): void {

@@ -70,6 +70,39 @@ describe('hearsay import', () => {
     })
   }
 
+  const LONG = 'k'.repeat(1020)
+  const oversized: [what: string, content: string, flags: string, message: RegExp][] = [
+    ['a long path', `a: 1\n${LONG}: { port: 1 }\n`, '', /the key has 1025 bytes/],
+    ['a key with its prefix', `a=1\n${LONG}=1\n`, ' --prefix shop/', /the key has 1025 bytes/],
+    ['a key with a column', `id\n${LONG}\na\n`, ' --key id', /together have \d+ bytes/],
+    ['a large value', `a=1\nb=${'v'.repeat(2 ** 24 + 1)}`, '', /value has 16777217 bytes/],
+    ['a large cell', `id,b\n1,${'v'.repeat(2 ** 24 + 1)}`, ' --key id', /value has 16777217/],
+  ]
+  for (const [what, content, flags, message] of oversized) {
+    it(`writes nothing of a file with ${what}, and --dry-run says so too`, async () => {
+      writeFileSync(disk.at('file'), content)
+      for (const command of ['import', 'import --dry-run']) {
+        const { code, err } = await hearsay(`${command} ~/file${flags}`)
+        assert.match(err, /^hearsay: ~\/file:2: .*; nothing was imported/)
+        assert.match(err, message)
+        assert.deepEqual([code, map()], [1, {}])
+      }
+    })
+  }
+
+  it('takes the longest key, and skips a longer one before --from-line', async () => {
+    writeFileSync(disk.at('file'), `${LONG}12345=1\n${LONG}1234=2\n`)
+    await hearsay('import ~/file --from-line 2')
+    assert.deepEqual(map(), { [`${LONG}1234`]: '2' })
+  })
+
+  it('finds a long key in lines of JSON with --dry-run', async () => {
+    file(A, { key: `${LONG}12345`, value: '' })
+    const { code, err } = await hearsay('import ~/file --dry-run')
+    assert.match(err, /file:2: the key has 1025 bytes.*before it: 1 key/)
+    assert.equal(code, 1)
+  })
+
   it('begins at --from-line', async () => {
     file(A, B)
     assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --from-line 2 --json'))), {
