@@ -57,10 +57,11 @@ export function hasCsvHeader(text: string): boolean {
 /** With `keyColumn` each row becomes a hash. */
 export function readCsv(text: string, leftOut: LeftOut, keyColumn?: string): FileKey[] {
   const candidates = headersOf(text)
-  const header = candidates.find(({ names }) =>
-    keyColumn === undefined ? pairColumns(names) !== undefined : indexOf(names, keyColumn) !== -1,
-  )
-  if (header === undefined) throw noHeader(candidates, keyColumn)
+  const header =
+    keyColumn === undefined
+      ? candidates.find(({ names }) => pairColumns(names) !== undefined)
+      : headerWith(keyColumn, candidates, text)
+  if (header === undefined) throw noHeader(text, candidates, keyColumn)
   if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
   const rows = rowsOf(text, header)
   return keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
@@ -79,9 +80,8 @@ function headersOf(text: string): Header[] {
       const isPadded = first !== -1 && content[first + 1] === ' '
       return { line, at, titles, separator, isPadded, names: namesOf(text, at, separator) }
     })
-    // A title is narrower than the header. Otherwise a row could pass for the header.
     const wider = ofLine.filter((one) =>
-      headers.every((above) => above.separator !== one.separator || width(above) < width(one)),
+      headers.every((above) => above.separator !== one.separator || mayBeTitle(above, one)),
     )
     headers.push(...wider.sort((a, b) => b.names.length - a.names.length))
     if (++titles === HEADER_LINES_MAX) break
@@ -89,8 +89,49 @@ function headersOf(text: string): Header[] {
   return headers
 }
 
+/** A title is narrower than the header. Otherwise a row could pass for the header. */
+function mayBeTitle(above: Header, below: Header): boolean {
+  // pandas and R number the rows in a first column without a name.
+  const hasIndex = above.names.lastIndexOf('') === 0 && /^\d+$/.test(below.names[0] ?? '')
+  return width(above) + (hasIndex ? 1 : 0) < width(below)
+}
+
 function width({ names }: Header): number {
   return names.filter((name) => name !== '').length
+}
+
+function headerWith(column: string, candidates: Header[], text: string): Header | undefined {
+  const naming = candidates.filter(({ names }) => indexOf(names, column) !== -1)
+  if (naming.length > 0) return naming.find((one) => fitsNextRow(one, text)) ?? naming[0]
+  const likely = likelyHeader(candidates, text)
+  return indexOf(columnNames(likely?.names ?? []), column) === -1 ? undefined : likely
+}
+
+/** If no line has the names that are looked for. */
+function likelyHeader(candidates: readonly Header[], text: string): Header | undefined {
+  const tables = candidates.filter(
+    (one) => width(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
+  )
+  return tables.find((one) => fitsNextRow(one, text)) ?? tables[0] ?? candidates[0]
+}
+
+/** Otherwise it is a title, or the file has a mistake in that row. */
+function fitsNextRow({ at, separator, names }: Header, text: string): boolean {
+  const [, cells] = firstRows(text, at, separator, 2)
+  return cells !== undefined && fits(cells, names)
+}
+
+function fits(cells: readonly string[], names: readonly string[]): boolean {
+  return cells.length >= cellsNeeded(names) && cells.slice(names.length).every((one) => one === '')
+}
+
+function cellsNeeded(names: readonly string[]): number {
+  return names.findLastIndex((name) => name !== '') + 1
+}
+
+/** A column without a name is called by its number. */
+function columnNames(names: readonly string[]): string[] {
+  return names.map((name, at) => (name === '' ? `column${at + 1}` : name))
 }
 
 const LINE_ENDS = ['\r\n', '\n', '\r']
@@ -98,10 +139,20 @@ const HEADER_CHARACTERS_MAX = 64 * 1024
 
 /** None if the row that begins here is no CSV with this separator. */
 function namesOf(text: string, at: number, delimiter: string): string[] {
+  const [names = []] = firstRows(text, at, delimiter, 1)
+  return names.map((name) => name.trim())
+}
+
+function firstRows(text: string, at: number, delimiter: string, to: number): string[][] {
   try {
-    const options = { delimiter, record_delimiter: LINE_ENDS, trim: true, to: 1 }
-    const [names = []] = parse(text.slice(at, at + HEADER_CHARACTERS_MAX), options)
-    return names.map((name) => name.trim())
+    return parse(text.slice(at, at + HEADER_CHARACTERS_MAX), {
+      delimiter,
+      record_delimiter: LINE_ENDS,
+      relax_column_count: true,
+      skip_empty_lines: true,
+      trim: true,
+      to,
+    })
   } catch (error) {
     if (error instanceof CsvError) return []
     throw error
@@ -123,20 +174,23 @@ function pairColumns(names: readonly string[]): { key: number; value: number } |
 const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
 
 function listed(names: readonly string[]): string {
-  const shown = names.filter((name) => name !== '').map((name) => JSON.stringify(name))
+  const shown = columnNames(names.slice(0, cellsNeeded(names))).map((name) => JSON.stringify(name))
   const more = shown.length > SHOWN_MAX ? ` and ${shown.length - SHOWN_MAX} more` : ''
   return shown.slice(0, SHOWN_MAX).join(', ') + more
 }
 
-function noHeader(candidates: readonly Header[], keyColumn: string | undefined): Error {
-  const likely = candidates.find((one) => width(one) > 1) ?? candidates[0]
+function noHeader(text: string, candidates: readonly Header[], keyColumn?: string): Error {
+  const likely = likelyHeader(candidates, text)
   const names = likely?.names ?? []
   if (keyColumn !== undefined) {
+    if (names.length === 0 || /^\s*(?:\{|\[\s*[{["])/.test(text)) {
+      return badFile('--key is only for CSV, and this file is not CSV with a header')
+    }
     return badFile(
       `it has no column ${JSON.stringify(keyColumn)}; its columns are ${listed(names)}`,
     )
   }
-  if (likely !== undefined && width(likely) > 2) {
+  if (cellsNeeded(names) > 2) {
     return badFile(`it is CSV with the columns ${listed(names)}: ${AS_HASHES}`)
   }
   // Not shown: two cells may as well be a key and its secret value.
@@ -193,25 +247,26 @@ function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
   })
 }
 
-/** A column without a name is called by its number if it has any value, as the index that pandas and R write. */
+/** A column without a name becomes a field only if it has any value. */
 function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): FileKey[] {
   const { names } = header
-  const keyAt = indexOf(names, keyColumn)
-  const columns = names
-    .map((name, at) => ({ name: name === '' ? `column${at + 1}` : name, at }))
+  const keyAt = indexOf(indexOf(names, keyColumn) === -1 ? columnNames(names) : names, keyColumn)
+  const columns = columnNames(names)
+    .map((name, at) => ({ name, at }))
     .filter(({ at }) => names[at] !== '' || rows.some(({ cells }) => (cells[at] ?? '') !== ''))
   const twice = columns.find(({ name }, at) => columns.findIndex((one) => one.name === name) < at)
   if (twice !== undefined) {
     throw new BadLine(header.line, `two columns are called ${JSON.stringify(twice.name)}`)
   }
-  const needed = names.findLastIndex((name) => name !== '') + 1
+  const needed = cellsNeeded(names)
   const fieldNames = columns.map(({ name }) => Buffer.from(name))
   const value = new Uint8Array(0)
   return rows.map(({ line, cells }) => {
-    if (cells.length < needed || cells.slice(names.length).some((cell) => cell !== '')) {
+    if (!fits(cells, names)) {
       throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${needed}`)
     }
-    const key = Buffer.from(cells[keyAt]!.trim() === '' ? '' : cells[keyAt]!)
+    const keyCell = cells[keyAt] ?? ''
+    const key = Buffer.from(keyCell.trim() === '' ? '' : keyCell)
     // Made when the row is written: for all rows at once they would take many times the memory of the file.
     return {
       line,

@@ -90,6 +90,7 @@ describe('import: a catalogue in CSV', () => {
       'utf16le',
     ),
     'with a title': `Products, 2024\n,,\n${CLEAN}`,
+    'with a title that begins in the second column': `,Products,2024\n${CLEAN}`,
     'with old line ends': CLEAN.replaceAll('\n', '\r'),
   }
   for (const [name, content] of Object.entries(same)) {
@@ -113,6 +114,15 @@ describe('import: a catalogue in CSV', () => {
     assert.deepEqual((await read('Settings\n\nkey,value\na,b\n', 3)).keys, { a: 'b' })
   })
 
+  it('takes a column without a name as the key', async () => {
+    const { found } = await hashes(',n\n0,a\n1,b\n', { key: 'column1' })
+    assert.deepEqual(found, { 0: ['column1=0', 'n=a'], 1: ['column1=1', 'n=b'] })
+  })
+
+  it('prefers the header to a title that has the name of the key column', async () => {
+    assert.deepEqual((await hashes(`Sorted by,sku\n${CLEAN}`)).found, HASHES)
+  })
+
   const refused: [text: string, key: string | undefined, line: number | undefined, RegExp][] = [
     [CLEAN, undefined, undefined, /columns "sku", "title", "price": .*--key COLUMN/],
     [CLEAN, 'id', undefined, /no column "id"; its columns are "sku", "title", "price"$/],
@@ -123,6 +133,11 @@ describe('import: a catalogue in CSV', () => {
       /"1" is already on line 2.*line 5 is empty, line 6 repeats line 2$/,
     ],
     ['a,b\n1,id\n2,x\n', 'id', undefined, /no column "id"; its columns are "a", "b"$/],
+    [',a,b\n0,x,y\n', undefined, undefined, /columns "column1", "a", "b": .*--key COLUMN/],
+    [',a,b\n0,id,y\n1,z,y\n', 'id', undefined, /its columns are "column1", "a", "b"$/],
+    [`Products, 2024\n${CLEAN}`, undefined, undefined, /with the columns "sku", "title", "price"/],
+    [`Products, 2024\n${CLEAN}`, 'nr', undefined, /its columns are "sku", "title", "price"$/],
+    ['[{"id":1,"n":"a"}]', 'id', undefined, /^--key is only for CSV, and this file is not CSV/],
     ['a,b,c\n1,2\n', 'a', 2, /^2 columns, but the header has 3$/],
     ['a,b\n1,2,3\n', 'a', 2, /^3 columns, but the header has 2$/],
     ['a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
