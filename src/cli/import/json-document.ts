@@ -27,10 +27,13 @@ export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): Impo
     return form.read(value, leftOut)
   } catch (error) {
     // Settings may have one that is called "key" or "value".
-    const isUnknown =
-      error instanceof HearsayError && /^unknown field(?!.*did you mean)/.test(error.message)
-    throw isUnknown
-      ? badFile(`${error.message}; for one object of settings, add --format json`)
+    const mayBeSettings =
+      error instanceof HearsayError &&
+      /^(?:unknown field|"(?:key|value)" must be a string)/.test(error.message)
+    throw mayBeSettings
+      ? badFile(
+          `${error.message}${error.message.endsWith('?') ? ' For' : '; for'} one object of settings, add --format json`,
+        )
       : error
   }
 }

@@ -35,6 +35,8 @@ describe('import: JSON', () => {
 
   const refused: [text: string, message: RegExp][] = [
     ['{"a":"1"} {"b":"2"}', /^unknown field "a"/],
+    ['{"name":"shop","value":3}', /^unknown field "name".*--format json/],
+    ['{"key":"a","value":3}', /^"value" must be a string.*--format json/],
     ['{"key":"a","port":80}', /^unknown field "port".*--format json/],
     [
       '{"header":{},"kvs":[{"key":"YQ==","mod_revision":1}]}',
