@@ -93,7 +93,11 @@ describe('import: Redis commands', () => {
     ],
     [['SELECT 16', 'SET a 1', 'SELECT 0', 'SET b 2', 'SELECT 16', 'MOVE a 0'], { a: '1', b: '2' }],
     [[`SETNX ${'k'.repeat(1024)} 1`], { ['k'.repeat(1024)]: '1' }],
-    [[`HSET h ${'f'.repeat(1022)} 1`], {}, ['1 field with a name of more than 1024 bytes']],
+    [
+      [`HSET h ${'f'.repeat(1022)} 1`],
+      {},
+      ['1 field with a name of more than 1024 bytes, counting the key'],
+    ],
     // The moment 5 was still to come when Redis wrote these commands.
     [
       ['SET a 1 PXAT 5', `PEXPIREAT a ${far}`, 'SADD s m', 'PEXPIREAT s 5', 'PERSIST s'],
@@ -106,7 +110,7 @@ describe('import: Redis commands', () => {
     [
       [`SADD s a ${'k'.repeat(1022)}`],
       { s: ['a'] },
-      ['1 member with a name of more than 1024 bytes'],
+      ['1 member with a name of more than 1024 bytes, counting the key'],
     ],
     [['SET a 1', 'MULTI', 'SET a 2', 'DISCARD', 'MULTI', 'INCR a', 'EXEC'], { a: '2' }],
     [

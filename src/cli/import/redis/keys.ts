@@ -18,6 +18,7 @@ export function skipped(one: string, why = ''): Skipped {
 }
 
 const LONG_NAME = ` with a name of more than ${KEY_BYTES_MAX} bytes`
+const LONG_ENTRY = `${LONG_NAME}, counting the key`
 const LARGE_VALUE = ` with a value of more than ${VALUE_BYTES_MAX} bytes`
 
 export const LIST = skipped('list')
@@ -127,7 +128,7 @@ export class Converter {
     for (const entry of entries) {
       const { name, value } = entry
       const one = value === undefined ? 'member' : 'field'
-      if (name.length > nameBytesMax) this.#leftOut.add(one, LONG_NAME)
+      if (name.length > nameBytesMax) this.#leftOut.add(one, LONG_ENTRY)
       else if ((value?.length ?? 0) > VALUE_BYTES_MAX) this.#leftOut.add(one, LARGE_VALUE)
       else {
         part.push(entry)
