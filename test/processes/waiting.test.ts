@@ -47,10 +47,7 @@ describe('waiting for other daemons, with processes', function () {
     a!.pause()
     const stale = await hearsay(b!, 'get', 'k', '--max-staleness', '1', '--timeout', '1s')
     assert.equal(stale.code, 5)
-    assert.match(
-      stale.err,
-      new RegExp(`${a!.peerId} wrote in the last \\d+ ms may be missing.*TOO_STALE`),
-    )
+    assert.match(stale.err, new RegExp(`${a!.peerId}\\) was last compared \\d+ ms ago.*TOO_STALE`))
     a!.resume()
     const last = await tokenOf('put', 'k', 'again')
     const fresh = await hearsay(b!, 'get', 'k', '--max-staleness', '0')
