@@ -209,8 +209,8 @@ function neverMet(
 }
 
 /**
- * A missing daemon whose name a later one has: its disk or its pod was replaced. If several running daemons share a name,
- * as those of one machine do by default, the successor must have its address, too.
+ * A missing daemon whose name a later one has: its disk or its pod was replaced. If a third daemon has had that name in its
+ * lifetime or since, as those of one machine do by default, the successor must have its address, too.
  */
 function withReplaced(
   members: readonly Member[],
@@ -223,11 +223,21 @@ function withReplaced(
     const { name, lastSeen, cause: _cause, reason: _reason, ...rest } = member
     if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
+    const since = entries.get(member.peer ?? '')?.firstSeen ?? 0
+    const isShared =
+      namesakes.length > 1 ||
+      [...entries.values()].some(
+        ({ record, isReachable, lastSeen: until }) =>
+          record.name === name &&
+          record.peer !== member.peer &&
+          !isReachable &&
+          record.replacedBy === undefined &&
+          until > since,
+      )
     const successor = namesakes.find(
       ({ peer = '', addresses }) =>
         (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
-        (namesakes.length === 1 ||
-          addresses.some((one) => member.addresses.includes(endpointOf(one)))),
+        (!isShared || addresses.some((one) => member.addresses.includes(endpointOf(one)))),
     )
     if (successor?.peer === undefined) return member
     return { ...rest, name, lastSeen, state: 'replaced', replacedBy: successor.peer }

@@ -189,6 +189,12 @@ describe('members of a fleet', () => {
     assert.equal(stateOfX(entries, at(ADDRESS)), 'replaced')
   })
 
+  it('shares its name with one that has stopped since, but not with a predecessor', () => {
+    const third = (lastSeen: number) => entry(Z, { name: 'x', isGone: true }, { lastSeen })
+    assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(11)]), 'away')
+    assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(9)]), 'replaced')
+  })
+
   it('is too old for counters if it reports its name and no version', () => {
     const all = look([x(REACHABLE), entry(Y, { name: 'y', release: '0.2.0' }, REACHABLE)])
     assert.deepEqual(
