@@ -97,12 +97,12 @@ export interface PeerFreshness {
 
 export interface DrainResult {
   /**
-   * `stored`: a running peer has everything, or there is nothing. `exchanged`: all peers are stopping too, and have everything.
+   * `stored`: a running peer has everything. `exchanged`: all peers are stopping too, and have everything.
    * `no-peer`, `timeout`: nobody has confirmed it.
    */
   outcome: 'stored' | 'exchanged' | 'no-peer' | 'timeout'
   /** Those that have everything; after a timeout, those that were waited for. */
   peers: string[]
-  /** At most this many changes of this run are only here. */
+  /** At most this many changes are only here. */
   unconfirmed: number
 }

@@ -138,9 +138,12 @@ export class Engine extends EngineView {
       case 'drain':
         // First, so that a peer that confirms the drain has also heard whether this daemon leaves.
         links.members?.hurry()
-        return questions.drain.begin(event.id, event.withinMs)
+        return questions.drain.begin(event.id, event.withinMs, event.leaves)
       case 'removals':
         return this.#decide(event.decision)
+      case 'last':
+        completeness.isLast = event.isLast
+        return
       case 'searched':
         return completeness.searched()
       case 'joining':

@@ -56,11 +56,13 @@ export type CoreEvent =
   /** A client wants to know how old the data here may be, and that it is not older; answered by `freshness`. */
   | { type: 'fresh'; id: number; staleMs: number; withinMs: number }
   /** The daemon stops, and takes no more writes; answered by `drained` when others have its data, or after this time. */
-  | { type: 'drain'; id: number; withinMs: number }
+  | { type: 'drain'; id: number; withinMs: number; leaves: boolean }
   /** An operator's decision about removals that are held back (R13). */
   | { type: 'removals'; decision: 'approve' | 'refuse' }
   /** Each address that was known at the start was dialled once, with any result; or the expected fleet has met. */
   | { type: 'searched' }
+  /** Whether this daemon is the only member that remains. */
+  | { type: 'last'; isLast: boolean }
   /** An operator will connect this daemon to another one now. */
   | { type: 'joining' }
 

@@ -62,6 +62,8 @@ interface Step<T> {
 export class LocalWrites {
   readonly #host: LocalWritesHost
   #writer: Writer | undefined
+  /** In this run, under any actor. */
+  mayHaveWritten = false
   /** For the waiting mutations. */
   #bytes = 0
 
@@ -208,6 +210,7 @@ export class LocalWrites {
     if (writer !== undefined && change.head(writer.actor) > writer.head) {
       this.retire('another process wrote under it')
     }
+    this.mayHaveWritten = true
     return (this.#writer ??= this.#mintWriter())
   }
 

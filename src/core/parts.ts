@@ -83,6 +83,7 @@ export function connectParts(
     clock,
     completeness,
     writer: () => writes.writer,
+    mayHaveWritten: () => writes.mayHaveWritten,
     complete: wasComplete,
     lossAt: () => loss.since,
     storeFailed: () => commits.failure !== undefined,

@@ -31,6 +31,7 @@ export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
   /** Absent if a network key tells maps apart. */
   identity: MapIdentity | undefined
+  mayHaveWritten(): boolean
 }
 
 export class PeerLinks {
@@ -62,6 +63,7 @@ export class PeerLinks {
       peers: this.peers,
       now,
       hasLoss: () => host.lossAt() > 0,
+      isNew: () => !host.complete() && !host.mayHaveWritten(),
       emit: (effect) => host.emit(effect),
       submit: (work) => host.submit(work),
       send,

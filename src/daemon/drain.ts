@@ -11,33 +11,46 @@ export interface DrainHost {
   timeoutMs: number
   /** False for a daemon without a fleet: nobody is expected to have its data. */
   hasFleet: boolean
+  leaves: boolean
   log: Log
 }
 
-export async function drain({ driver, timeoutMs, hasFleet, log }: DrainHost): Promise<DrainResult> {
+export async function drain({
+  driver,
+  timeoutMs,
+  hasFleet,
+  leaves,
+  log,
+}: DrainHost): Promise<DrainResult> {
   await driver.endWrites()
   const by = performance.now() + timeoutMs
   const slow = setTimeout(() => {
-    log.warn({ timeoutMs }, 'draining: no peer has stored the latest changes yet')
+    log.warn({ timeoutMs }, 'draining: waiting for peers to store the latest changes')
   }, SLOW_MS)
   const ask = async (): Promise<DrainResult> => {
     const withinMs = Math.max(0, by - performance.now())
     // A store that is opened again replaces the engine, and with it the question.
-    return driver.ask({ type: 'drain', withinMs }).then(({ result }) => result, ask)
+    return driver.ask({ type: 'drain', withinMs, leaves }).then(({ result }) => result, ask)
   }
   const result = await ask()
   clearTimeout(slow)
-  if (hasFleet) report(result, log)
+  if (hasFleet) report(result, leaves, log)
   return result
 }
 
-function report({ outcome, peers, unconfirmed }: DrainResult, log: Log): void {
+function report({ outcome, peers, unconfirmed }: DrainResult, leaves: boolean, log: Log): void {
   if (outcome === 'stored') return log.info({ peers }, 'drained: a running peer has all changes')
   if (outcome === 'exchanged') {
     return log.info({ peers }, 'drained: all peers are stopping too, and have all changes')
   }
+  if (leaves) {
+    log.warn(
+      { peers },
+      'no peer has confirmed that this daemon leaves. If it is listed as missing, run "hearsay forget --fleet" there',
+    )
+  }
   if (outcome === 'no-peer' && unconfirmed === 0) {
-    return log.info({}, 'not drained: no peer is connected; nothing changed since the last contact')
+    return log.info({}, 'not drained: no peer is connected, and there is nothing to hand over')
   }
   const why =
     outcome === 'no-peer' ? 'no peer is connected' : 'no peer confirmed within drainTimeout'

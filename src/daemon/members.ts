@@ -28,6 +28,7 @@ export interface MembersHost {
   dots(): number
   /** The list has something to tell the peers. */
   changed(): void
+  last(isLast: boolean): void
   log: Log
 }
 
@@ -39,6 +40,10 @@ export class Members implements MemberView {
   /** A fleet that leaves together needs its addresses to meet again. */
   #isStopping = false
   #hasNewNotes = false
+  /** It has seen the other members go in this run. */
+  #isSurvivor = false
+  #hadOthers = false
+  #wasLast = false
   #saved: { revision: number; at: number }
   #saving: Promise<void> = Promise.resolve()
 
@@ -90,6 +95,18 @@ export class Members implements MemberView {
     return this.list.get(peer)?.record.isGone === true
   }
 
+  /**
+   * Whether it is the whole fleet, and not partitioned from it. After a restart others may have returned, so then the
+   * bootstrap addresses must lead only here.
+   */
+  isLast(): boolean {
+    const transport = this.#host?.transport
+    if (transport === undefined || this.list.hasOthers || transport.neighbours().length > 0)
+      return false
+    const endpoints = transport.bootstrapped()
+    return this.#isSurvivor || (endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn))
+  }
+
   /** Call this every second or so: it also does the upkeep. */
   all(): Member[] {
     const host = this.#host
@@ -98,7 +115,10 @@ export class Members implements MemberView {
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
     this.list.report(transport.toldOf())
     this.#note(host, linked)
+    this.#noteLast(host)
     this.#purge(transport, linked)
+    // After the purge: members that only fell silent make no survivor.
+    this.#hadOthers = this.list.hasOthers
     const members = membersOf({
       self: transport.self,
       addresses: transport.addresses(),
@@ -148,6 +168,14 @@ export class Members implements MemberView {
       this.#notes.set(peer, { ...notes, configuredAt: [...configuredAt, configured] })
       this.#hasNewNotes = true
     }
+  }
+
+  #noteLast(host: MembersHost): void {
+    this.#isSurvivor = !this.list.hasOthers && (this.#isSurvivor || this.#hadOthers)
+    const isLast = this.isLast()
+    // Repeated, because a store that is opened again brings a new engine.
+    if (isLast || this.#wasLast) host.last(isLast)
+    this.#wasLast = isLast
   }
 
   /** Nobody dials a member that is gone, or has been silent for too long. */

@@ -63,6 +63,7 @@ export class FleetMembership implements Membership {
       },
       dots: () => driver.dots,
       changed: this.#changed,
+      last: (isLast) => driver.handle({ type: 'last', isLast }),
       log,
     })
   }
@@ -70,6 +71,12 @@ export class FleetMembership implements Membership {
   /** The drain begins. `leaves`: the fleet is told not to expect this daemon any more. */
   stopping(leaves: boolean): void {
     this.#parts.members.stopping(leaves)
+  }
+
+  /** Whether this daemon is the whole fleet. */
+  isLast(): boolean {
+    this.members()
+    return this.#parts.members.isLast()
   }
 
   /** The member list, with this daemon. */

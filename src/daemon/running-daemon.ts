@@ -117,7 +117,7 @@ export class RunningDaemon implements Daemon {
     this.waits = new Waits({
       driver: () => this.#driver,
       members: () => parts.membership.members(),
-      expectsPeers: parts.config.bootstrap.length > 0,
+      expectsPeers: () => parts.config.bootstrap.length > 0 && !parts.membership.isLast(),
     })
     this.#hour = new HourWatch(parts.config.repair.interval, nowOfProcess())
     this.#views.knowPeer(this.peerId)
@@ -389,11 +389,13 @@ export class RunningDaemon implements Daemon {
 
   #drain(): Promise<Drained> {
     const { config, options } = this.#parts
-    this.membership.stopping(this.#leaving !== undefined || config.members?.leaveOnStop === true)
+    const leaves = this.#leaving !== undefined || config.members?.leaveOnStop === true
+    this.membership.stopping(leaves)
     return (this.#draining ??= drain({
       driver: this.#driver,
       timeoutMs: config.drainTimeout ?? DRAIN_TIMEOUT_MS,
       hasFleet: config.bootstrap.length > 0 || this.membership.members().length > 1,
+      leaves,
       log: options.log,
     }))
   }

@@ -24,7 +24,7 @@ export interface WaitsHost {
   driver(): CoreDriver
   members(): Member[]
   /** Whether peers are configured. */
-  expectsPeers: boolean
+  expectsPeers(): boolean
 }
 
 export class Waits {
@@ -48,14 +48,13 @@ export class Waits {
   async converged({ timeoutMs }: WaitOptions): Promise<Converged> {
     const asked = { type: 'converged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedView(result, this.#others(), this.#host.expectsPeers)
+    return convergedView(result, this.#others(), this.#host.expectsPeers())
   }
 
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
-    const { expectsPeers } = this.#host
     const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedFleetView(result, this.#others(), expectsPeers)
+    return convergedFleetView(result, this.#others(), this.#host.expectsPeers())
   }
 
   /** The peers that have saved the write. Resolves when there are enough of them, or when the time is over. */
@@ -115,7 +114,7 @@ export class Waits {
       .filter(isMissing)
       .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
     if (away.length > 0) refuse([...stale, ...away], FORGET_HINT)
-    if (stale.length > 0 || (peers.length === 0 && this.#host.expectsPeers)) refuse(stale)
+    if (stale.length > 0 || (peers.length === 0 && this.#host.expectsPeers())) refuse(stale)
     const ageMs = Math.max(0, ...peers.map((one) => one.ageMs ?? 0))
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))

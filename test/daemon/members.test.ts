@@ -71,6 +71,7 @@ describe('what a daemon remembers of the members', () => {
       linked: () => world.linked,
       dots: () => 10,
       changed: () => undefined,
+      last: () => undefined,
       log: log.logger,
     })
     return members

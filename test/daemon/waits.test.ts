@@ -38,7 +38,7 @@ function world(
       ...away.map((peer) => member(peer, 'away')),
       ...far.map((peer) => member(peer, 'known')),
     ],
-    expectsPeers,
+    expectsPeers: () => expectsPeers,
   })
   return { waits, asked }
 }

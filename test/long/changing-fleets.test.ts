@@ -4,6 +4,7 @@ import dns from 'node:dns/promises'
 import { writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock } from 'node:test'
+import { setTimeout as rest } from 'node:timers/promises'
 import { lookAt } from '../../src/cli/health/checks.ts'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
@@ -27,6 +28,16 @@ const sees = (at: Daemon, ...expected: string[]): Promise<unknown> =>
 const isReady = (one: Daemon): boolean => one.completeness().state !== 'syncing'
 const problems = async (at: Daemon): Promise<string> =>
   lookAt(await at.status(), Date.now()).problems.join(' ')
+
+const QUICK = { ...defaultConfig('').repair, interval: 100, pullDelay: 0 }
+
+async function isContentAlone(last: Daemon): Promise<void> {
+  // Longer than a confirmation of a peer lasts.
+  await rest(10 * QUICK.interval)
+  await until('no problem', async () => (await problems(last)) === '')
+  assert.equal(last.completeness().state, 'complete')
+  await last.waits.freshen({ staleMs: 0, ...TIMEOUT })
+}
 
 describe('a fleet that changes', function () {
   this.timeout(120_000)
@@ -194,6 +205,21 @@ describe('a fleet that changes', function () {
       await sees(b, 'b self', 'c linked')
     })
 
+    it('is complete and fresh as its last member, but after a restart looks for its bootstrap peer', async () => {
+      const a = await daemons.start('a', { repair: QUICK })
+      const settings = { repair: QUICK, bootstrap: (await a.status()).addresses }
+      const b = await daemons.start('b', settings)
+      await a.put(KEY, VALUE)
+      await until('its copy', () => isReady(b))
+      await sees(b, 'a linked', 'b self')
+      await a.leave()
+      await sees(b, 'b self')
+      await isContentAlone(b)
+      await b.stop()
+      const again = await daemons.start('b', settings)
+      await assert.rejects(again.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
+    })
+
     it('forgets a silent member after the time of the setting', async () => {
       const a = await daemons.start('a', { members: { forgetAfter: 3_000 } })
       const b = await join('b', a)
@@ -275,6 +301,16 @@ describe('a fleet that changes', function () {
       await pod(5, { bootstrap: [`${host(4)}:${port}`] })
       listed = [2, 3, 4]
       await until('the write of the other fleet', () => far.get(KEY) !== undefined)
+    })
+
+    it('is a whole fleet after a restart if the name lists only itself', async () => {
+      listed = [2]
+      const settings = { bootstrapExpect: 1, repair: QUICK }
+      const only = await pod(2, settings)
+      await until('it to be ready', () => isReady(only))
+      await only.put(KEY, VALUE)
+      await only.stop()
+      await isContentAlone(await pod(2, settings))
     })
 
     it('refuses first beside bootstrapExpect', async () => {

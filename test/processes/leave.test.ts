@@ -76,7 +76,7 @@ describe('a daemon that ends', function () {
     const ended = b.expectEnd()
     const { code, err } = await hearsay(b, 'leave')
     assert.equal(code, 5)
-    assert.match(err, /no peer was connected: up to 1 change may be only on its disk/)
+    assert.match(err, /no peer was connected: up to 1 change may be on no running daemon/)
     assert.deepEqual(await within('its end', ended), CLEAN)
   })
 })

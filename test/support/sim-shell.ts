@@ -67,6 +67,7 @@ const EVENT_CODES: Record<CoreEvent['type'], number> = {
   drain: 21,
   linkProgress: 22,
   linkSuspect: 23,
+  last: 24,
 }
 
 export interface ShellHost {

@@ -22,8 +22,8 @@ stored all it has, tells the fleet, and ends with exit code 0. The others no
 longer list it, dial it or wait for it. Its data directory stays: if it is
 started again, it joins with its data.
 
-Exit code 5: it has stopped, but no peer confirmed within drainTimeout. Keep its
-disk, start it again, and repeat this when it is connected.
+Exit code 5: it has stopped, but no running peer confirmed within drainTimeout.
+Keep its disk, start it again, and repeat this when it is connected.
 
 The setting members.leaveOnStop does the same at every stop. For a machine that
 is dead already: "hearsay forget --fleet NAME" on any other one.`,
@@ -40,20 +40,24 @@ async function leave(options: GlobalOptions): Promise<void> {
   const isAlone = members.length === 1
   const peers = result.peers.map(namesOf(members)).join(', ')
   if (options.json === true) await printJson(result)
-  if (result.outcome === 'timeout' || (result.outcome === 'no-peer' && !isAlone)) {
+  if (result.outcome !== 'stored' && !(result.outcome === 'no-peer' && isAlone)) {
     throw notHandedOver(result, peers)
   }
   if (options.json === true) return
   if (peers === '') return printLine('no other daemon is known. The daemon stops now')
-  const also = result.outcome === 'exchanged' ? ', which is stopping too' : ''
-  await printLine(`left the fleet; all changes are on ${peers}${also}. The daemon stops now`)
+  await printLine(`left the fleet; all changes are on ${peers}. The daemon stops now`)
 }
 
 function notHandedOver({ outcome, unconfirmed }: Drained, peers: string): HearsayError {
-  const why = outcome === 'no-peer' ? 'no peer was connected' : `${peers} did not confirm in time`
-  const what = unconfirmed === 0 ? 'some changes' : `up to ${count(unconfirmed, 'change')}`
+  const why =
+    outcome === 'no-peer'
+      ? 'no peer was connected'
+      : outcome === 'exchanged'
+        ? `all its peers (${peers}) are stopping too`
+        : `${peers} did not confirm in time`
+  const what = unconfirmed === 0 ? 'changes' : `up to ${count(unconfirmed, 'change')}`
   return new HearsayError(
     'TOO_FEW_PEERS',
-    `the daemon stops, but ${why}: ${what} may be only on its disk, and the fleet may still expect it. Start it again, and repeat this when it is connected`,
+    `the daemon stops, but ${why}: ${what} may be on no running daemon, and the fleet may still expect it. Start it again, and repeat this when it is connected`,
   )
 }

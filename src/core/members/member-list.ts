@@ -123,6 +123,11 @@ export class MemberList {
     return this.#self
   }
 
+  /** Whether some other member is not gone. */
+  get hasOthers(): boolean {
+    return [...this.#entries.values()].some((entry) => entry !== this.#self && !entry.record.isGone)
+  }
+
   get(peer: string): Readonly<MemberEntry> | undefined {
     return this.#entries.get(peer)
   }

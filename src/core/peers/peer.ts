@@ -82,6 +82,8 @@ export class Peer {
   isSuspect = false
   /** Absent unless it has said that it stops. */
   stopping: 'draining' | 'drained' | undefined
+  /** It has said that it stops for good. */
+  leaves = false
   session: RepairSession | undefined
   /** Ids of `repair` commands that wait for the running session, or for the next one. */
   waiting: number[] = []

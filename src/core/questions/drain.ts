@@ -2,7 +2,10 @@
  * Drain: before a daemon stops, another one must have stored what only this one has. Its disk may go with it.
  *
  * The daemon says `stopping`, and asks its running peers to prove that they have everything (`convergeAsk`, which every
- * release answers). The first yes is enough. If all its peers are stopping too, it asks each of them instead.
+ * release answers). If all its peers are stopping too, it asks each of them instead.
+ *
+ * One yes keeps the data. But it may come from the spoke that wrote it, which is partitioned once its hub has stopped. So
+ * the daemon also waits for running peers that are no neighbours of one that said yes, while their links work.
  *
  * A peer says `stopping` on the same lane as its answers. So a yes either comes after that word and does not count as one
  * of a running peer, or comes before it, and then the peer's own drain covers this daemon's writes.
@@ -25,6 +28,11 @@ const ANSWER_PART = 0.9
 /** Apart from the numbers of `converge.ts`, which count up from 0. */
 const FIRST_ID = 0xffff_ffff
 
+export interface DrainHost extends ConvergeHost {
+  /** Whether this replica has never been complete, and has no writes of its own. */
+  isNew(): boolean
+}
+
 interface Ask {
   id: number
   /** How many dots this replica had when it asked. */
@@ -36,6 +44,8 @@ interface Ask {
 
 interface Run {
   id: number
+  /** It leaves the fleet. Only an answer shows that a peer has heard that. */
+  leaves: boolean
   /** Monotonic times. */
   silentAt: number
   by: number
@@ -47,23 +57,26 @@ interface Run {
 }
 
 export class Drain {
-  readonly #host: ConvergeHost
+  readonly #host: DrainHost
   #run: Run | undefined
-  /** Dots that are not from this run, or that some peer was seen to have. */
-  #sharedDots: number
+  /** Dots that a member was seen to have in this run. */
+  #sharedDots = 0
+  /** It began empty, and every peer that it has had still runs and is linked. */
+  #hasAllSources: boolean
   #nextId = FIRST_ID
 
-  constructor(host: ConvergeHost) {
+  constructor(host: DrainHost) {
     this.#host = host
-    this.#sharedDots = host.replica.context.dots
+    this.#hasAllSources = host.replica.context.dots === 0
   }
 
   /** The shell accepts no more writes, and has had the answers to all earlier ones. */
-  begin(id: number, withinMs: number): void {
+  begin(id: number, withinMs: number, leaves: boolean): void {
     const { mono } = this.#host.now()
     this.#run = {
       id,
-      silentAt: mono + SILENT_PEER_MS,
+      leaves,
+      silentAt: mono + Math.min(SILENT_PEER_MS, withinMs),
       by: mono + withinMs,
       asks: new Map(),
       stored: undefined,
@@ -81,11 +94,14 @@ export class Drain {
 
   linkLost(peer: Peer): void {
     this.#noteShared(peer)
+    this.#hasAllSources &&= peer.hello === undefined
     this.#run?.asks.delete(peer)
     this.advance()
   }
 
-  onStopping(peer: Peer, { drained }: LinkBodies['stopping']): void {
+  onStopping(peer: Peer, { drained, leaves }: LinkBodies['stopping']): void {
+    this.#hasAllSources = false
+    peer.leaves = leaves
     const isNews = drained && peer.stopping !== 'drained'
     peer.stopping = drained ? 'drained' : 'draining'
     const run = this.#run
@@ -118,7 +134,7 @@ export class Drain {
     if (run === undefined) return
     const { mono } = this.#host.now()
     if (mono >= run.silentAt) run.silentAt = Infinity
-    run.stored ??= this.#stored(run)
+    run.stored ??= this.#stored(run, mono >= run.by)
     const peers = [...this.#host.peers.values()]
     const isDone = run.stored !== undefined
     if (isDone && !run.isDrained) {
@@ -144,15 +160,30 @@ export class Drain {
     return peers.filter(({ hello }) => hello !== undefined)
   }
 
-  #stored(run: Run): Run['stored'] {
+  /** It is still copying the map, and has only what its peers have. A proof would take as long as the copy. */
+  #isPartialCopy(): boolean {
+    return this.#hasAllSources && this.#host.isNew()
+  }
+
+  #stored(run: Run, isLate: boolean): Run['stored'] {
     const { dots } = this.#host.replica.context
-    const hasAll = (peer: Peer): boolean =>
-      run.asks.get(peer)?.answer?.standing === 'has-all' ||
-      (run.silentAt === Infinity && agreedDots(peer) === dots)
+    const isCopy = this.#isPartialCopy()
+    const hasAll = (peer: Peer): boolean => {
+      const answer = run.asks.get(peer)?.answer
+      if (answer !== undefined && (isCopy || answer.standing === 'has-all')) return true
+      return !run.leaves && run.silentAt === Infinity && (isCopy || agreedDots(peer) === dots)
+    }
     const running = this.#running()
-    const one = running.find(hasAll)
+    const holders = running.filter(hasAll)
+    const [one] = holders
     if (one !== undefined) {
-      return { outcome: 'stored', peers: [one.id], dots: run.asks.get(one)?.dots ?? dots }
+      const dependsOnThis = (peer: Peer): boolean =>
+        peer.hello !== undefined &&
+        !peer.isSuspect &&
+        !holders.some((holder) => holder === peer || holder.neighbours.has(peer.hello!.nonce))
+      if (!isLate && running.some(dependsOnThis)) return undefined
+      const asked = holders.map((holder) => run.asks.get(holder)?.dots ?? dots)
+      return { outcome: 'stored', peers: holders.map(({ id }) => id), dots: Math.min(...asked) }
     }
     const peers = [...this.#host.peers.values()]
     if (running.length > 0 || peers.length === 0 || !peers.every(hasAll)) return undefined
@@ -163,17 +194,18 @@ export class Drain {
     const id = this.#nextId--
     const { dots } = this.#host.replica.context
     run.asks.set(peer, { id, dots, againAt: Infinity, answer: run.asks.get(peer)?.answer })
-    const withinMs = Math.ceil((run.by - this.#host.now().mono) * ANSWER_PART)
+    const leftMs = this.#isPartialCopy() ? 0 : run.by - this.#host.now().mono
+    const withinMs = Math.ceil(leftMs * ANSWER_PART)
     this.#host.send(peer, 'convergeAsk', { id, withinMs })
   }
 
   #announce(peer: Peer): void {
     if (this.#run === undefined || peer.hello === undefined) return
-    this.#host.send(peer, 'stopping', { drained: this.#run.isDrained })
+    this.#host.send(peer, 'stopping', { drained: this.#run.isDrained, leaves: this.#run.leaves })
   }
 
   #noteShared(peer: Peer): void {
-    this.#sharedDots = Math.max(this.#sharedDots, agreedDots(peer))
+    if (!peer.leaves) this.#sharedDots = Math.max(this.#sharedDots, agreedDots(peer))
   }
 
   #end(run: Run): void {
@@ -183,9 +215,8 @@ export class Drain {
 
   #result({ stored, asks }: Run): DrainResult {
     const { dots } = this.#host.replica.context
-    if (stored !== undefined || dots === 0) {
-      return { outcome: stored?.outcome ?? 'stored', peers: stored?.peers ?? [], unconfirmed: 0 }
-    }
+    if (stored !== undefined)
+      return { outcome: stored.outcome, peers: stored.peers, unconfirmed: 0 }
     const peers = [...this.#host.peers.values()]
     for (const peer of peers) this.#noteShared(peer)
     const lacking = [...asks.values()].flatMap(({ answer }) => answer?.lacking ?? [])

@@ -4,6 +4,7 @@
  */
 import { Converge } from './converge.ts'
 import { Drain } from './drain.ts'
+import type { DrainHost } from './drain.ts'
 import { WriteConfirmations } from './write-confirmations.ts'
 import { FleetWaves } from './fleet-wave.ts'
 import type { WaveHost } from './fleet-wave.ts'
@@ -13,7 +14,7 @@ import { Proofs } from '../peers/proofs.ts'
 import type { ProofsHost } from '../peers/proofs.ts'
 import type { LinkMessage } from '../wire/link.ts'
 
-type QuestionsHost = Omit<WaveHost, 'proofs'> & ProofsHost
+type QuestionsHost = Omit<WaveHost & DrainHost, 'proofs'> & ProofsHost
 
 export class Questions {
   readonly proofs: Proofs

@@ -36,6 +36,8 @@ export class CompletenessWatch {
   asOf: number
   /** Alone by configuration: complete for as long as there never was a peer. */
   #alone: boolean
+  /** No other member remains, so there is nobody to confirm it. */
+  isLast = false
   /** Monotonic time of the latest confirmation in this run. */
   #confirmedAt: number | undefined
   #offered: (Target & { peer: string }) | undefined
@@ -87,7 +89,7 @@ export class CompletenessWatch {
   state(mono: number, freshMs: number): Completeness {
     if (this.asOf === 0) return { state: 'syncing' }
     const fresh = this.#confirmedAt !== undefined && mono - this.#confirmedAt <= freshMs
-    return this.#alone || fresh
+    return this.#alone || this.isLast || fresh
       ? { state: 'complete' }
       : { state: 'complete-as-of', asOf: this.asOf }
   }
@@ -98,6 +100,7 @@ export class CompletenessWatch {
 
   peerSeen(): void {
     this.#alone = false
+    this.isLast = false
   }
 
   /**

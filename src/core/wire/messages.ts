@@ -5735,6 +5735,7 @@ export namespace ConvergeAnswer {
 
 export interface Stopping {
   drained: boolean
+  leaves: boolean
 }
 
 export namespace Stopping {
@@ -5752,12 +5753,18 @@ export namespace Stopping {
           w.bool(obj.drained)
         }
 
+        if ((obj.leaves != null && obj.leaves !== false)) {
+          w.uint32(16)
+          w.bool(obj.leaves)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
-          drained: false
+          drained: false,
+          leaves: false
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -5768,6 +5775,10 @@ export namespace Stopping {
           switch (tag >>> 3) {
             case 1: {
               obj.drained = reader.bool()
+              break
+            }
+            case 2: {
+              obj.leaves = reader.bool()
               break
             }
             default: {
@@ -5792,6 +5803,13 @@ export namespace Stopping {
               }
               break
             }
+            case 2: {
+              yield {
+                field: `${prefix}.leaves`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -5809,6 +5827,11 @@ export namespace Stopping {
     value: boolean
   }
 
+  export interface StoppingLeavesFieldEvent {
+    field: '$.leaves'
+    value: boolean
+  }
+
   export function encode (obj: Partial<Stopping>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Stopping.codec())
   }
@@ -5817,7 +5840,7 @@ export namespace Stopping {
     return decodeMessage(buf, Stopping.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Stopping>): Generator<StoppingDrainedFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Stopping>): Generator<StoppingDrainedFieldEvent | StoppingLeavesFieldEvent> {
     return streamMessage(buf, Stopping.codec(), opts)
   }
 }

@@ -1,7 +1,7 @@
 /** A stopping daemon hands its writes over. Gossip loses everything here, so only the drain can bring them. */
 import assert from 'node:assert/strict'
 import type { DrainResult } from '../../../src/core/answers.ts'
-import { binary, Fleet } from '../../support/fleet.ts'
+import { binary, Fleet, SETTINGS } from '../../support/fleet.ts'
 import type { FleetOptions, SimNode } from '../../support/fleet.ts'
 
 const LIMIT_MS = 20_000
@@ -9,9 +9,10 @@ const chain = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) =
 
 class World extends Fleet {
   readonly ends = new Map<SimNode, DrainResult & { ms: number }>()
+  leaves = false
   #stoppedAt = 0
 
-  constructor(options: Partial<FleetOptions> & { nodes: number }) {
+  constructor(options: Partial<FleetOptions> & { nodes: number }, started = options.nodes) {
     super({ seed: 1, ...options, faults: { gossipLoss: 1, ...options.faults } })
     this.observers.push({
       after: (node, _event, effects) => {
@@ -24,7 +25,8 @@ class World extends Fleet {
         }
       },
     })
-    this.startAll()
+    if (started === options.nodes) this.startAll()
+    else for (const node of this.nodes.slice(0, started)) this.start(node)
     this.pass(5_000)
   }
 
@@ -35,7 +37,9 @@ class World extends Fleet {
 
   drain(...nodes: SimNode[]): (DrainResult & { ms: number })[] {
     this.#stoppedAt = this.time
-    for (const node of nodes) this.ask(node, (id) => ({ type: 'drain', id, withinMs: LIMIT_MS }))
+    const { leaves } = this
+    for (const node of nodes)
+      this.ask(node, (id) => ({ type: 'drain', id, withinMs: LIMIT_MS, leaves }))
     assert.ok(this.until(() => nodes.every((node) => this.ends.has(node)), LIMIT_MS + 1))
     return nodes.map((node) => this.ends.get(node)!)
   }
@@ -98,6 +102,83 @@ describe('a drain', () => {
       assert.equal(end!.ms < 1_000, !lacks)
     }
   })
+
+  it('counts what no peer has confirmed since a restart', () => {
+    const world = new World({ nodes: 2 })
+    const [a, b] = world.nodes as [SimNode, SimNode]
+    world.crash(b)
+    world.put(a, 'k')
+    world.keysOnDisk(a)
+    assert.equal(world.drain(a)[0]?.unconfirmed, 1)
+  })
+
+  it('counts what it has taken over from a peer that left', () => {
+    const world = new World({ nodes: 2 })
+    const [a, b] = world.nodes as [SimNode, SimNode]
+    world.put(a, 'k')
+    world.pass(20_000)
+    world.leaves = true
+    world.drain(a)
+    world.pass(5_000)
+    assert.equal(world.drain(b)[0]?.unconfirmed, 1)
+  })
+
+  it('needs an answer if it leaves, even with nothing to hand over', () => {
+    const world = new World({ nodes: 2 })
+    const [a, b] = world.nodes as [SimNode, SimNode]
+    b.stopped = []
+    world.leaves = true
+    assert.equal(world.drain(a)[0]?.outcome, 'timeout')
+  })
+
+  it('waits for a peer that gets nothing without this daemon', () => {
+    const world = new World({ nodes: 3, topology: chain })
+    const [spoke, hub, core] = world.nodes as [SimNode, SimNode, SimNode]
+    core.stopped = []
+    world.put(spoke, 'k')
+    assert.ok(world.until(() => hub.live.replica.size === 1, 10_000))
+    world.schedule(3_000, () => world.resume(core))
+    assert.ok(world.drain(hub)[0]!.ms >= 3_000)
+    assert.deepEqual(world.keysOnDisk(core), ['k'])
+  })
+
+  it('does not wait for such a peer if its link is suspect, nor beyond the limit', () => {
+    for (const isSuspect of [true, false]) {
+      const world = new World({ nodes: 3, topology: chain })
+      const [a, hub, b] = world.nodes as [SimNode, SimNode, SimNode]
+      b.stopped = []
+      world.dispatch(hub, { type: 'linkSuspect', peer: b.id, isSuspect })
+      world.put(hub, 'k')
+      const [end] = world.drain(hub)
+      assert.deepEqual([end?.outcome, end?.peers], ['stored', [a.id]])
+      assert.equal(end!.ms < 1_000, isSuspect)
+    }
+  })
+
+  for (const hasWritten of [false, true]) {
+    it(`of a daemon that is still copying the map ${hasWritten ? 'hands over its own write' : 'ends at once'}`, () => {
+      const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024, windowBytes: 64 * 1024 }
+      const world = new World({ nodes: 2, settings: { ...SETTINGS, repair } }, 1)
+      const [a, b] = world.nodes as [SimNode, SimNode]
+      for (let i = 0; i < 100; i++)
+        world.write(
+          a,
+          Array.from({ length: 200 }, (_, n) => ({
+            op: 'put',
+            key: `${i}/${n}`,
+            value: new Uint8Array(200),
+          })),
+        )
+      world.start(b)
+      world.connect(a, b)
+      assert.ok(world.until(() => b.live.replica.size > 0, 10_000))
+      if (hasWritten) world.put(b, 'own')
+      world.leaves = true
+      const [end] = world.drain(b)
+      if (hasWritten) assert.equal(a.live.replica.size, 20_001)
+      else assert.deepEqual([end?.outcome, end!.ms < 1_000], ['stored', true])
+    })
+  }
 
   it('does not rely on a peer that stops at the same moment', () => {
     const world = new World({ nodes: 3 })
