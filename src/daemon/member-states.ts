@@ -223,17 +223,8 @@ function withReplaced(
     const { name, lastSeen, cause: _cause, reason: _reason, ...rest } = member
     if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
-    const since = entries.get(member.peer ?? '')?.firstSeen ?? 0
-    const isShared =
-      namesakes.length > 1 ||
-      [...entries.values()].some(
-        ({ record, isReachable, lastSeen: until }) =>
-          record.name === name &&
-          record.peer !== member.peer &&
-          !isReachable &&
-          record.replacedBy === undefined &&
-          until > since,
-      )
+    if (namesakes.length === 0) return member
+    const isShared = namesakes.length > 1 || hadNamesake(member, entries)
     const successor = namesakes.find(
       ({ peer = '', addresses }) =>
         (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
@@ -242,4 +233,20 @@ function withReplaced(
     if (successor?.peer === undefined) return member
     return { ...rest, name, lastSeen, state: 'replaced', replacedBy: successor.peer }
   })
+}
+
+/** Whether a daemon that is unreachable now had the name of this member, and was no predecessor of it. */
+function hadNamesake(
+  { peer = '', name }: Member,
+  entries: ReadonlyMap<PeerId, MemberEntry>,
+): boolean {
+  const since = entries.get(peer)?.firstSeen ?? 0
+  return [...entries.values()].some(
+    ({ record, isReachable, lastSeen }) =>
+      record.name === name &&
+      record.peer !== peer &&
+      !isReachable &&
+      record.replacedBy === undefined &&
+      lastSeen > since,
+  )
 }
