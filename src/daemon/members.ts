@@ -151,7 +151,7 @@ export class Members implements MemberView {
   forget(peer: PeerId, inFleet: boolean): void {
     if (inFleet) this.list.retire(peer, nowOfProcess())
     else {
-      this.list.forget(peer)
+      this.list.forget(peer, nowOfProcess())
       this.#notes.delete(peer)
     }
     this.#host?.changed()

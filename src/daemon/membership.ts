@@ -106,7 +106,7 @@ export class FleetMembership implements Membership {
     }
     const entry = members.list.get(peer)
     // What was forgotten here may still be missed elsewhere.
-    const isListed = entry !== undefined && (fleet || !isHidden(entry))
+    const isListed = entry !== undefined && (fleet || !(entry.isForgotten || isHidden(entry)))
     if (!transport.forget(peer) && !isListed) {
       throw new HearsayError('UNKNOWN_PEER', `peer ${peer} is not known; \`members\` lists who is`)
     }

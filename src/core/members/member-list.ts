@@ -70,6 +70,8 @@ export interface MemberListOptions {
 interface Entry extends MemberEntry {
   /** When its link with this daemon was last heard, if that has ended; monotonic. */
   lost?: { at: number; heardAt: number }
+  /** Monotonic. */
+  forgottenAt?: number
 }
 
 export class MemberList {
@@ -164,10 +166,11 @@ export class MemberList {
   }
 
   /** Hides an unreachable member on this daemon until it returns. Removed, it would come back with the next list of a peer. */
-  forget(peer: string): void {
+  forget(peer: string, { mono }: Now): void {
     const entry = this.#entries.get(peer)
     if (entry === undefined) return
     entry.isForgotten = true
+    entry.forgottenAt = mono
     this.revision++
   }
 
@@ -211,6 +214,11 @@ export class MemberList {
 
   /** Removes the members that have been unreachable for too long, and returns them. */
   expire({ mono }: Now): string[] {
+    for (const entry of this.#entries.values()) {
+      // It was running when it was forgotten, so its next absence must show.
+      const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
+      if (hasStayed) entry.isForgotten = false
+    }
     const old = [...this.#entries.values()].filter(
       ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
     )

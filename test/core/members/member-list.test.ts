@@ -68,6 +68,20 @@ describe('the member list', () => {
     assert.equal(lists.reachableFrom(a).length, 4)
   })
 
+  it('hides a forgotten member that has just stopped, but not one that went on running', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 4, topology: star })
+    const [, a, stopped, running] = nodes
+    const list = lists.of(a)
+    fleet.crash(stopped)
+    for (const { id } of [stopped, running]) list.forget(id, fleet.now(a))
+    fleet.pass(120_000)
+    list.expire(fleet.now(a))
+    assert.deepEqual(
+      [stopped, running].map(({ id }) => list.get(id)?.isForgotten),
+      [true, false],
+    )
+  })
+
   it('has all forty spokes at each spoke, and sends nothing while nothing changes', () => {
     const { fleet, sent, isExact } = begin({ nodes: 41, topology: star })
     isExact()
