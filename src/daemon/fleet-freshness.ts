@@ -4,6 +4,7 @@
  */
 import type { FleetConvergence } from '../core/answers.ts'
 import type { Now } from '../core/now.ts'
+import { endsWithin } from '../ends-within.ts'
 import { nowOfProcess } from './now.ts'
 
 export interface Wave {
@@ -54,10 +55,4 @@ export class FleetFreshness {
 export function ageOf({ began }: Wave, asked: Now): number {
   if (began.mono >= asked.mono) return 0
   return Math.max(asked.mono - began.mono, Math.abs(asked.wall - began.wall))
-}
-
-async function endsWithin(wave: Promise<Wave>, ms: number): Promise<boolean> {
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<boolean>((resolve) => (timer = setTimeout(resolve, ms, false)))
-  return Promise.race([wave.then(() => true), late]).finally(() => clearTimeout(timer))
 }

@@ -1,5 +1,6 @@
 /** INFO: lines of `name:value` in sections, for monitors and libraries. A field that has no true value here is left out. */
 import { arch, release, type } from 'node:os'
+import { endsWithin } from '../ends-within.ts'
 import type { Arguments } from './arguments.ts'
 import type { Caller, Shared } from './commands.ts'
 import { shaped } from './reply.ts'
@@ -102,16 +103,10 @@ export function info({ shared, mayWait }: Caller, args: Arguments): Reply | Prom
   const wantsKeys = isAll || names.has('keyspace')
   const counting = isPlain || wantsKeys ? shared.keyCounts.refresh() : undefined
   if (counting === undefined || !mayWait) return reply()
-  return (wantsKeys ? counting : within(COUNT_WAIT_MS, counting)).then(reply)
+  return (wantsKeys ? counting : endsWithin(counting, COUNT_WAIT_MS)).then(reply)
 }
 
 function textOf(name: string, fields: Fields): string {
   const lines = Object.entries(fields).map(([field, value]) => `${field}:${value}\r\n`)
   return `# ${name}\r\n${lines.join('')}`
-}
-
-function within(ms: number, work: Promise<void>): Promise<void> {
-  let timer: NodeJS.Timeout
-  const over = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)))
-  return Promise.race([work, over]).finally(() => clearTimeout(timer))
 }
