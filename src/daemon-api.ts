@@ -208,8 +208,13 @@ export interface Daemon {
      */
     freshen(options: WaitOptions & { staleMs: number }): Promise<Freshness>
   }
-  /** One atomic step on the local map, in the order of the calls: all of it or nothing. Resolves when it is on disk. */
-  write(operations: readonly Operation[]): Promise<Written[]>
+  /**
+   * One atomic step on the local map, in the order of the calls: all of it or nothing. Resolves when it is on disk.
+   *
+   * A write whose token names values that have not arrived waits up to two seconds for them. Writes of other keys pass it,
+   * unless they are given the same object as `stream`.
+   */
+  write(operations: readonly Operation[], stream?: object): Promise<Written[]>
   put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written>
   delete(key: Uint8Array, options?: { token?: string }): Promise<Written>
   get(key: Uint8Array): EntryView | undefined

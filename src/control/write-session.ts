@@ -133,7 +133,7 @@ export class WriteSession {
     try {
       const { daemon, anySiblings, waiting } = this.#parts
       const mutation = { ...mutationOfJson(line.text), ...(anySiblings ? { anySiblings } : {}) }
-      const writing = daemon.write([mutation])
+      const writing = daemon.write([mutation], this)
       const done = waiting.wait === undefined ? writing : this.#confirmed(mutation.key, writing)
       done.then(
         ([written]) => this.#settle(slot, answerJson(slot.number, written)),

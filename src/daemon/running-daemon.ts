@@ -206,10 +206,11 @@ export class RunningDaemon implements Daemon {
     }
   }
 
-  write(operations: readonly Operation[]): Promise<Written[]> {
+  write(operations: readonly Operation[], stream?: object): Promise<Written[]> {
     if (this.#stopping !== undefined || this.#leaving !== undefined)
       return Promise.reject(stopping())
-    return writeAll(this.#driver, operations, this.#parts.engineOptions.settings.limits, this.waits)
+    const { limits } = this.#parts.engineOptions.settings
+    return writeAll(this.#driver, operations, limits, this.waits, stream)
   }
 
   async put(key: Uint8Array, value: Uint8Array, options: WriteOptions = {}): Promise<Written> {

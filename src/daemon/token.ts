@@ -1,7 +1,7 @@
 /**
  * Version tokens: the dots of a key's values, as a reader has seen them. Clients must not interpret them. They are safe in
- * URLs. A checksum binds a token to its key, so a shortened, mixed up or invented token is refused, and cannot replace
- * values that nobody has seen.
+ * URLs. A checksum binds a token to its key, so a shortened or mixed up token is refused. The checksum is no secret:
+ * a write trusts no dot of a token until it holds that item, and sees its key.
  *
  * Bytes: format (1), checksum (4), then for each dot the actor (16) and the counter (varint).
  *

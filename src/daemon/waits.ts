@@ -18,6 +18,7 @@ import type { CoreDriver } from './core-driver.ts'
 import { ageOf, FleetFreshness } from './fleet-freshness.ts'
 import { isMissing } from './member-states.ts'
 import { nowOfProcess } from './now.ts'
+import { TokenWaits } from './token-waits.ts'
 import { DOTS_MAX, readToken } from './token.ts'
 
 export interface WaitsHost {
@@ -28,6 +29,7 @@ export interface WaitsHost {
 }
 
 export class Waits {
+  readonly tokens = new TokenWaits(() => this.#host.driver())
   readonly #host: WaitsHost
   /** What writes changed that may have more to wait for than their tokens name. */
   readonly #changes = new WeakMap<Written, Target>()

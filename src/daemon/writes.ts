@@ -19,11 +19,14 @@ export async function writeAll(
   mutations: readonly Operation[],
   limits: WriteLimits,
   waits: Waits,
+  stream?: object,
 ): Promise<Written[]> {
   for (const mutation of mutations) checkTypes(mutation)
-  const all = mutations.every(isPlain)
-    ? await writePlain(driver, mutations, waits)
-    : await operate(driver, mutations, limits, waits)
+  const all = await waits.tokens.inTurn(mutations, stream, () =>
+    mutations.every(isPlain)
+      ? writePlain(driver, mutations, waits)
+      : operate(driver, mutations, limits, waits),
+  )
   const objection = driver.view.clockObjection(nowOfProcess())
   if (objection !== undefined) {
     for (const [index, written] of all.entries()) {

@@ -23,13 +23,11 @@ export class Naive {
     return [...this.held.values()].filter((item) => item.key === key).sort(winnerFirst)
   }
 
-  /** The dots that a local mutation has seen, each once. */
+  /** The dots that a local mutation replaces, each once. */
   observed({ key, observed }: LocalMutation): Dot[] {
     const dots = observed ?? this.siblings(key)
     const distinct = new Map(dots.map((dot) => [textOf(dot), dot]))
-    return [...distinct.values()].filter(
-      (dot) => this.held.has(textOf(dot)) || !this.seen.has(textOf(dot)),
-    )
+    return [...distinct.values()].filter((dot) => this.held.has(textOf(dot)))
   }
 
   delta({ dot, item, supersedes, announcedBytes }: Delta): void {

@@ -2,8 +2,8 @@
  * Local writes: limits, dots, timestamps, and the items that a put or a delete replaces.
  *
  * A put replaces exactly the held items of its key that its writer had seen: those that are held now, expired ones
- * included, or those that its version token names. If the token names an item that this replica has never seen, it is
- * replaced all the same, because the writer saw it elsewhere. If the token names a dead one, nothing has to be done for it.
+ * included, or those that its version token names. A dot that is not held here is left alone: it may belong to any key,
+ * and a write must change only its own.
  *
  * Rules: docs/protocol.md#the-rules and docs/kinds.md#the-rules
  */
@@ -162,8 +162,8 @@ function applyOne(
   hash: Hash,
   deltas: Delta[],
 ): LocalResult {
-  const { held, unseen, isAll } = observedNow(change, mutation)
-  const superseded: readonly Dot[] = unseen.length === 0 ? held : [...held, ...unseen]
+  const { held, isAll } = observedNow(change, mutation)
+  const superseded: readonly Dot[] = held
   let dot: Dot | undefined
   let rest = superseded
   if (mutation.op === 'put') {
@@ -184,7 +184,6 @@ function applyOne(
     deltas.push({ dot: removal, supersedes, announcedBytes: 0 })
   }
   for (const item of held) change.remove(item)
-  for (const one of unseen) change.see(one.actor, one.counter)
   // Nearly always nothing else is left, and another search would cost as much as the first one.
   const left = mutation.op === 'put' && dot !== undefined ? [dotOf(dot)] : []
   return {
@@ -208,23 +207,18 @@ function dotOf({ actor, counter }: Dot): Dot {
 }
 
 /** `isAll`: nothing of the key is left besides `held`. */
-function observedNow(
-  change: Change,
-  mutation: LocalMutation,
-): { held: Item[]; unseen: readonly Dot[]; isAll: boolean } {
+function observedNow(change: Change, mutation: LocalMutation): { held: Item[]; isAll: boolean } {
   if (mutation.observed === undefined) {
     const siblings = change.siblings(mutation.key)
     const held = siblings.filter((item) => item.field === '')
-    return { held, unseen: NONE, isAll: held.length === siblings.length }
+    return { held, isAll: held.length === siblings.length }
   }
   const held: Item[] = []
-  const unseen: Dot[] = []
   for (const dot of distinct(mutation.observed)) {
     const item = change.held(dot.actor, dot.counter)
     if (item !== undefined) held.push(item)
-    else if (!change.covers(dot.actor, dot.counter)) unseen.push(dot)
   }
-  return { held, unseen, isAll: false }
+  return { held, isAll: false }
 }
 
 /** A token may come from any source, and may name a dot twice. */
