@@ -18,6 +18,7 @@ export const ERROR_CODES = [
   'BAD_KEY_FILE',
   'BAD_ALLOW_LIST',
   'BAD_IMPORT_LINE',
+  'BAD_TEMPLATE',
   'BAD_TOKEN',
   'BAD_ADDRESS',
   'EMPTY_KEY',

@@ -5,29 +5,17 @@
  * lease ends, the address is gone on every machine.
  */
 import { spawn } from 'node:child_process'
-import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
 import { connect } from 'hearsay/client'
-import type { Client } from 'hearsay/client'
+import type { Client, Lease } from 'hearsay/client'
 import type { Scene } from './scene.ts'
 
 const LEASE_MS = 3000
 
-/** For the service. One late renewal does no harm. When `stopped` aborts, callers need not wait for the end of the lease. */
-export async function announce(
-  map: Client,
-  service: string,
-  address: string,
-  stopped?: AbortSignal,
-): Promise<void> {
-  const key = `services/${service}/${address}`
-  for (;;) {
-    await map.put(key, 'ready', { ttlMs: LEASE_MS })
-    await setTimeout(LEASE_MS / 3, undefined, { signal: stopped }).catch(() => undefined)
-    if (stopped?.aborted === true) break
-  }
-  await map.delete(key)
+/** For the service. After `release()`, callers need not wait for the lease to expire. */
+export function announce(map: Client, service: string, address: string): Promise<Lease> {
+  return map.lease(`services/${service}/${address}`, 'ready', { ttlMs: LEASE_MS })
 }
 
 /** For callers: the addresses of a service, now and after each change. */
@@ -46,13 +34,19 @@ export async function* addresses(map: Client, service: string): AsyncGenerator<s
 
 const PROGRAM = fileURLToPath(import.meta.url)
 // The service, as a process of its own on the machine of its daemon: node registry.js ADDRESS
-if (process.argv[1] === PROGRAM) await announce(await connect(), 'api', process.argv[2] ?? '')
+if (process.argv[1] === PROGRAM) {
+  await announce(await connect({ patienceMs: Infinity }), 'api', process.argv[2] ?? '')
+  // A real service listens on its port. This one runs until its input ends.
+  process.stdin.resume()
+}
 
 export async function play({ berlin, oslo, rome }: Scene): Promise<void> {
   const env = { ...process.env, HEARSAY_SOCKET: berlin.socket }
-  const service = spawn(process.execPath, [PROGRAM, '10.0.0.1:8080'], { env, stdio: 'ignore' })
-  const stop = new AbortController()
-  const other = announce(oslo, 'api', '10.0.0.2:8080', stop.signal)
+  const service = spawn(process.execPath, [PROGRAM, '10.0.0.1:8080'], {
+    env,
+    stdio: ['pipe', 'ignore', 'inherit'],
+  })
+  const other = await announce(oslo, 'api', '10.0.0.2:8080')
 
   for await (const known of addresses(rome, 'api')) {
     console.log(`rome can call: ${known.sort().join(', ') || 'nobody'}`)
@@ -61,8 +55,7 @@ export async function play({ berlin, oslo, rome }: Scene): Promise<void> {
       service.kill('SIGKILL')
     } else if (service.killed && known.length === 1) {
       console.log('the service in oslo is stopped')
-      stop.abort()
+      await other.release()
     } else if (service.killed) break
   }
-  await other
 }

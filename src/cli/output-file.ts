@@ -1,11 +1,14 @@
 /**
  * A file that a command writes, at the path that the user gave.
  *
- * A regular file appears at its path only when it is complete and on the disk, and only its owner can read it. Links are
+ * A regular file appears at its path only when it is complete and on the disk, and by default only its owner can read it. Links are
  * followed. A pipe or a device at the path is written to, because a new file would replace it.
  */
+import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
+import type { Stats } from 'node:fs'
 import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 
 import { reasonOf } from '../config/yaml-file.ts'
@@ -15,14 +18,19 @@ import { whenInterrupted } from './interrupt.ts'
 
 export type Write = (bytes: string | Uint8Array) => Promise<void>
 
-/** Returns what `fill` returns. Throws BAD_REQUEST when the file cannot be written. */
+/**
+ * Returns what `fill` returns. Throws BAD_REQUEST when the file cannot be written.
+ *
+ * `forOthers`: other programs read the file. It keeps its mode and owner, and a new one follows the umask.
+ */
 export async function writeOutputFile<T>(
   file: string,
   fill: (write: Write) => Promise<T>,
+  { forOthers = false } = {},
 ): Promise<T> {
   try {
     const { target, regular } = await find(file)
-    return await (regular ? writeWhole(target, fill) : writeInto(target, fill))
+    return await (regular ? writeWhole(target, fill, forOthers) : writeInto(target, fill))
   } catch (error) {
     if (error instanceof HearsayError) throw error
     throw new HearsayError('BAD_REQUEST', `${file}: ${reasonOf(error)}`, { cause: error })
@@ -45,13 +53,21 @@ async function find(file: string): Promise<{ target: string; regular: boolean }>
   }
 }
 
-async function writeWhole<T>(target: string, fill: (write: Write) => Promise<T>): Promise<T> {
-  const part = `${target}.part`
+async function writeWhole<T>(
+  target: string,
+  fill: (write: Write) => Promise<T>,
+  forOthers: boolean,
+): Promise<T> {
+  // Hidden from a reader that includes `DIRECTORY/*`, and not shared with a second writer.
+  const hidden = `${path.dirname(target)}/.hearsay-${randomBytes(6).toString('hex')}.part`
+  const part = forOthers ? hidden : `${target}.part`
+  const old = forOthers ? await stat(target).catch(() => undefined) : undefined
   // A leftover would keep its own mode, and may be a link.
   await rm(part, { force: true })
-  const handle = await open(part, 'wx', 0o600)
+  const handle = await open(part, 'wx', forOthers && old === undefined ? 0o666 : 0o600)
   const forget = whenInterrupted(() => rmSync(part, { force: true }))
   try {
+    if (old !== undefined) await inherit(handle, old)
     const result = await fill((bytes) => handle.appendFile(bytes))
     await handle.sync()
     await rename(part, target)
@@ -65,6 +81,15 @@ async function writeWhole<T>(target: string, fill: (write: Write) => Promise<T>)
     forget()
     await handle.close()
   }
+}
+
+async function inherit(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
+  // Only root may give a file away. Others may still keep its group, if they are in it.
+  await handle
+    .chown(uid, gid)
+    .catch(() => handle.chown(-1, gid))
+    .catch(() => undefined)
+  await handle.chmod(mode & 0o777)
 }
 
 async function writeInto<T>(target: string, fill: (write: Write) => Promise<T>): Promise<T> {

@@ -32,7 +32,9 @@ import { networkKeyCommand } from './commands/network-key.ts'
 import { peersCommand } from './commands/peers.ts'
 import { persistCommand } from './commands/persist.ts'
 import { putCommand } from './commands/put.ts'
+import { registerCommand } from './commands/register.ts'
 import { removalsCommand } from './commands/removals.ts'
+import { renderCommand } from './commands/render.ts'
 import { repairCommand } from './commands/repair.ts'
 import { restoreCommand } from './commands/restore.ts'
 import { saddCommand } from './commands/sadd.ts'
@@ -63,6 +65,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     importCommand,
     exportCommand,
   ],
+  'Service discovery and config files:': [registerCommand, renderCommand],
   'Counters, hashes and sets:': [
     incrCommand,
     decrCommand,
@@ -142,7 +145,9 @@ Examples:
 
 /** Without options and other names, which the command's own help has: so a line is enough for most. */
 function shortUsage(command: Command): string {
-  const names = command.registeredArguments.map((argument) => {
+  // The command after `--` would widen the whole column.
+  const own = command.registeredArguments.filter((argument) => argument.name() !== 'command')
+  const names = own.map((argument) => {
     const name = `${argument.name()}${argument.variadic ? '...' : ''}`
     return argument.required ? `<${name}>` : `[${name}]`
   })

@@ -3,6 +3,7 @@ import type { ControlClient } from '../control/client.ts'
 import { refuseUnknownFields } from '../control/json.ts'
 import type { SiblingView, Written } from '../daemon-api.ts'
 import { HearsayError } from '../errors.ts'
+import type { Lease, LeaseOptions } from './lease.ts'
 import { operationOf } from './operations.ts'
 import type { Write } from './operations.ts'
 import { lasting, lastingRead } from './restarts.ts'
@@ -76,6 +77,7 @@ export interface WatchOptions {
 
 /** A misspelt one would be passed over, and a value kept for ever that was meant to expire. */
 const PUT_FIELDS = new Set(['ttlMs', 'wait', 'timeoutMs'])
+const LEASE_FIELDS = new Set(['ttlMs', 'check', 'onStatus'])
 
 /**
  * Every method rejects with a `HearsayError`, whose `code` is for programs. There is nothing to close.
@@ -125,6 +127,19 @@ export class Client {
     refuseUnknownFields({ ...options }, PUT_FIELDS)
     const [name, bytes] = [bytesOfKey(key), bytesOfValue(value)]
     return this.#writing(() => this.#control.put(name, bytes, options))
+  }
+
+  /**
+   * Keeps the key in the map while this process runs and `check` passes, until `release()`. Resolves after the first attempt,
+   * also if no daemon runs or the check fails: it keeps trying. A lease does not keep the process running.
+   */
+  async lease(key: string, value: Value, options: LeaseOptions = {}): Promise<Lease> {
+    refuseUnknownFields({ ...options }, LEASE_FIELDS)
+    // Loaded only here, because most programs hold no lease.
+    const { LeaseKeeper } = await import('./lease.ts')
+    const lease = new LeaseKeeper(this.#control, bytesOfKey(key), bytesOfValue(value), options)
+    await lease.start()
+    return lease
   }
 
   /** Whether there was something to delete. */

@@ -12,6 +12,8 @@ export type {
   PutOptions,
   WatchOptions,
 } from './client.ts'
+export type { HealthCheck } from './health-check.ts'
+export type { Lease, LeaseOptions, LeaseStatus } from './lease.ts'
 export type { Write } from './operations.ts'
 export { HearsayError } from '../errors.ts'
 export type { ErrorCode } from '../errors.ts'

@@ -120,7 +120,7 @@ async function again(
   throw loss
 }
 
-function isOutage(error: unknown): boolean {
+export function isOutage(error: unknown): boolean {
   return error instanceof HearsayError && OUTAGES.has(error.code)
 }
 

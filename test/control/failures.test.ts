@@ -11,6 +11,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'BAD_REQUEST',
     'BAD_ARGUMENT',
     'BAD_IMPORT_LINE',
+    'BAD_TEMPLATE',
     'BAD_TOKEN',
     'BAD_ADDRESS',
     'EMPTY_KEY',

@@ -43,6 +43,7 @@ describe('commands without a daemon', function () {
       ['sismember', 'k', 'm'],
       ['list'],
       ['watch'],
+      ['render', '/dev/null', '-'],
       ['export'],
       ['import', '-'],
       ['status'],
@@ -79,7 +80,7 @@ describe('commands without a daemon', function () {
 
     it('all commands that need one are tried above', async () => {
       // A batch is read first; `kinds.test.ts` tries it.
-      const needNone = ['help', 'network-key', 'completion', 'restore', 'batch']
+      const needNone = ['help', 'network-key', 'completion', 'restore', 'batch', 'register']
       const tried = new Set([...needing.map(([name]) => name), ...needNone])
       assert.deepEqual(
         (await commandNames(home)).filter((name) => !tried.has(name)),

@@ -1,9 +1,11 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 
 import { parseDuration } from '../../config/units.ts'
 import type { FollowEvent } from '../../control/client.ts'
 import { changeJsonPieces } from '../../control/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
+import { debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
+import { execOnChange } from '../act/exec.ts'
 import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../bytes.ts'
 import type { Form, FormOptions } from '../bytes.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -11,16 +13,35 @@ import type { GlobalOptions } from '../command.ts'
 import { print, printLine, say, styleFor, warnIfIncomplete } from '../output.ts'
 import { valueText } from '../printed-value.ts'
 
-type Options = GlobalOptions & FormOptions & { after?: string; timeout: string }
+type Options = GlobalOptions &
+  FormOptions & { after?: string; timeout: string; exec?: boolean; debounce: string }
+
+const EXEC_USAGE = '[prefix] --exec -- <command...>'
 
 export function watchCommand(): Command {
   const command = new Command('watch')
     .description('print changes of keys as they happen; Ctrl-C ends it')
     .argument('[prefix]', 'only keys that begin with this')
+    .argument('[command...]', 'for --exec, after --')
+    .addOption(
+      new Option('--exec', 'run the command at the start, and when values have changed').conflicts(
+        'after',
+      ),
+    )
+    .addOption(debounceOption())
     .option('--after <cursor>', 'first print what has changed since this cursor')
     .option('--timeout <duration>', 'how long to wait for a daemon that is being restarted', '1m')
-    .action(async (prefix: string | undefined, _options: unknown, self: Command) =>
-      watch(prefix ?? '', self.optsWithGlobals<Options>()),
+    .action(
+      async (prefix: string | undefined, command: string[], _options: unknown, self: Command) => {
+        const options = self.optsWithGlobals<Options>()
+        if (options.exec === true) return exec(self, options)
+        if (command.length > 0 || self.getOptionValueSource('debounce') === 'cli') {
+          const problem =
+            command.length > 0 ? 'too many arguments; a command needs' : '--debounce needs'
+          throw new HearsayError('BAD_ARGUMENT', `${problem} --exec: hearsay watch ${EXEC_USAGE}`)
+        }
+        return watch(prefix ?? '', options)
+      },
     )
     .addHelpText(
       'after',
@@ -35,14 +56,33 @@ changed meanwhile. A script can do the same: with --json, each line has a
 "cursor". Keep the last one, and give it to --after. If the daemon does not know
 the cursor, or it is empty, every key is printed. Lines with a "notice" then say
 where this begins ("anew") and when it is done ("caught-up"). Keys that were not
-printed in between are gone, unless the daemon is still syncing.`,
+printed in between are gone, unless the daemon is still syncing.
+
+To act on changes, use --exec instead of a shell loop: the lines above have no
+initial state, and include every renewal of a TTL. With --exec the command runs
+once when the daemon has the whole map, and then whenever values differ from its
+last run. It never runs twice at a time. It gets all keys of the prefix on
+standard input, [{"key":"a","value":"1"},…], and no shell sees them. If it
+fails, the watch goes on. Only an explicit --timeout ends the wait for a daemon.
+
+To keep a config file up to date, see "hearsay help render".`,
     )
   return withExamples(withFormOptions(command), [
     'hearsay watch',
     'hearsay watch services/',
-    'hearsay watch services/ --json | while read -r change; do ./reload "$change"; done',
+    'hearsay watch services/ --exec -- ./reload',
+    'hearsay watch flags/ --exec -- jq from_entries',
     'hearsay watch services/ --json --after "$(cat cursor)"',
   ])
+}
+
+async function exec(self: Command, options: Options): Promise<void> {
+  const expected = { usage: EXEC_USAGE, least: 0, most: 1, needsCommand: true }
+  const { own, command } = splitAtDashes(self, expected)
+  const prefix = parseKey(own[0] ?? '', formOf(options), 'PREFIX')
+  const isLimited = self.getOptionValueSource('timeout') === 'cli'
+  const timing = timingOf(options.debounce, isLimited ? options.timeout : undefined)
+  await withClient(options, (client) => execOnChange(client, prefix, command, timing))
 }
 
 async function watch(prefix: string, options: Options): Promise<void> {

@@ -30,7 +30,13 @@ export interface CommandWords {
   commands: CommandWords[]
 }
 
-const PLACES: Record<string, Place> = { key: 'keys', prefix: 'keys', peer: 'peers', file: 'files' }
+const PLACES: Record<string, Place> = {
+  key: 'keys',
+  prefix: 'keys',
+  peer: 'peers',
+  file: 'files',
+  template: 'files',
+}
 
 export function wordsOf(command: Command): CommandWords {
   const root = rootOf(command)

@@ -15,6 +15,8 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The file allow.json in the data directory is damaged. Restore it, or delete it and set "allow" in the configuration: without this file, removed peers could join again.',
   BAD_IMPORT_LINE:
     'A line of an import is wrong. The message names it, and says what was imported. Correct the line, and continue with --from-line.',
+  BAD_TEMPLATE:
+    'The template of "hearsay render" cannot be read, or fails with the keys that are in the map. The message names line and column. The old file stays.',
   BAD_TOKEN:
     'The version token is damaged or belongs to another key. Read the key again for a new one.',
   BAD_ADDRESS:
@@ -85,7 +87,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   TOO_FEW_PEERS:
     'The write is saved here, but too few other daemons confirmed it in time. It will still reach them, so do not write again. The message names those that have it.',
   NOT_HERE_YET:
-    'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind.',
+    'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind. "render" and "watch --exec" say the same if the daemon is still syncing after --timeout.',
   TOO_STALE:
     'The data here may be older than you allowed. The message names the peers whose writes may be missing. If one of them will not return: "hearsay forget --fleet NAME".',
   NOT_CONVERGED:

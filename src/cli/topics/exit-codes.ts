@@ -13,6 +13,8 @@ hearsay
   ${EXIT.noDaemon}   no daemon answers on the socket
   ${EXIT.waited}   other daemons did not confirm in time (--wait, --after,
       --max-staleness); your write is saved here
+  "register" and "render" pass on the exit code of their command. 126 and 127
+  mean that it could not start.
 
 hearsayd
   ${EXIT.done}   stopped by a signal

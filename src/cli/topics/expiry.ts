@@ -8,6 +8,8 @@ A duration is a number with ms, s, m, h or d.
 
   Renew     "hearsay expire KEY 30s", before the time is over. It works for
             every key, also for a counter, a hash or a set.
+  Lease     "hearsay register KEY VALUE -- COMMAND" renews the key while the
+            command runs.
   Keep      "hearsay persist KEY": then it stays.
   Look      "hearsay ttl KEY" prints how long the key still lives.
   Be told   "hearsay watch" prints "- KEY" when the key is gone.

@@ -1,0 +1,47 @@
+/** What the command lines of `watch --exec`, `render` and `register` share. */
+import { Option } from 'commander'
+import type { Command } from 'commander'
+
+import { HearsayError } from '../../errors.ts'
+import { parseDurationFlag } from '../durations.ts'
+import type { Timing } from './react.ts'
+
+/**
+ * The arguments before `--`, and the user's command after it. Without `--`, options of that command would be taken for
+ * ours. Throws BAD_ARGUMENT.
+ */
+export function splitAtDashes(
+  self: Command,
+  expected: { usage: string; least: number; most: number; needsCommand: boolean },
+): { own: string[]; command: string[] } {
+  // Commander drops the dashes, but keeps the whole line at the root.
+  const { rawArgs } = (self.parent ?? self) as Command & { rawArgs: string[] }
+  const dashes = rawArgs.indexOf('--')
+  const command = dashes === -1 ? [] : rawArgs.slice(dashes + 1)
+  const own = self.args.slice(0, self.args.length - command.length)
+  const refuse = (problem: string): HearsayError =>
+    new HearsayError('BAD_ARGUMENT', `${problem}: hearsay ${self.name()} ${expected.usage}`)
+  if (own.length > expected.most) throw refuse('too many arguments; the command goes after --')
+  if (own.length < expected.least) throw refuse('an argument is missing before --')
+  if ((expected.needsCommand || dashes !== -1) && (command[0] ?? '') === '') {
+    throw refuse('the command is missing')
+  }
+  return { own, command }
+}
+
+export function debounceOption(): Option {
+  return new Option('--debounce <duration>', 'act when changes have paused for this long').default(
+    '200ms',
+  )
+}
+
+/** Without a timeout it waits for ever. Throws BAD_ARGUMENT. */
+export function timingOf(debounce: string, timeout: string | undefined): Timing {
+  return {
+    debounceMs: parseDurationFlag('--debounce', debounce, { like: '200ms or 5s', most: 3_600_000 }),
+    timeoutMs:
+      timeout === undefined
+        ? Infinity
+        : parseDurationFlag('--timeout', timeout, { like: '30s or 5m' }),
+  }
+}

@@ -1,0 +1,123 @@
+/** The user's command after `--`. It runs without a shell, and gets the signals that this process gets. */
+import { spawn } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { constants } from 'node:os'
+import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+
+import { printable } from '../bytes.ts'
+
+/** These ask a process to exit. */
+const STOPS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
+const PASSED: readonly NodeJS.Signals[] = [...STOPS, 'SIGUSR1', 'SIGUSR2', 'SIGWINCH']
+/** A terminal sends these to its whole foreground process group. Many programs take a second SIGINT for "exit at once". */
+const OF_TERMINAL: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGWINCH']
+/** These end Node without a core dump. */
+const RAISED: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL']
+
+export interface Outcome {
+  /** As a shell reports it: 126 or 127 if the command could not start, 128 + N after signal N. */
+  code: number
+  /** Which has killed the command. */
+  signal?: NodeJS.Signals
+  /** For people; absent after exit code 0. */
+  problem?: string
+  started: boolean
+  /** This process was asked to exit while the command ran. */
+  stoppedBy?: NodeJS.Signals
+}
+
+interface RunOptions {
+  /** Its standard input; that of this process if absent. */
+  input?: Iterable<string>
+  onStart?: () => void
+  /** Signals cannot interrupt it. */
+  cleanUp?: () => Promise<void>
+}
+
+/** Resolves when the command has exited. */
+export async function runChild(words: readonly string[], options: RunOptions): Promise<Outcome> {
+  const { input, onStart, cleanUp } = options
+  const [program = '', ...args] = words
+  let stopped: Pick<Outcome, 'stoppedBy'> = {}
+  let child: ReturnType<typeof spawn> | undefined
+  const pass = (signal: NodeJS.Signals): void => {
+    if (STOPS.includes(signal)) stopped = { stoppedBy: signal }
+    // Without a pid, kill() would signal the whole process group.
+    if (child?.pid === undefined) return
+    if (!OF_TERMINAL.includes(signal) || !isInForeground()) child.kill(signal)
+  }
+  for (const signal of PASSED) process.on(signal, pass)
+  try {
+    const outcome = await new Promise<Outcome>((resolve, reject) => {
+      const stdin = input === undefined ? 'inherit' : 'pipe'
+      const own = spawn(program, args, { stdio: [stdin, 'inherit', 'inherit'] })
+      child = own
+      own.on('error', (error) => own.pid === undefined && reject(error))
+      own.once('exit', (code, signal) => resolve(exited(program, code, signal)))
+      own.once('spawn', () => {
+        onStart?.()
+        // A command need not read its input.
+        if (input !== undefined) pipeline(Readable.from(input), own.stdin!).catch(() => undefined)
+      })
+    }).catch((error: unknown) => notStarted(program, error as NodeJS.ErrnoException))
+    await cleanUp?.()
+    return { ...outcome, ...stopped }
+  } finally {
+    for (const signal of PASSED) process.off(signal, pass)
+  }
+}
+
+/** For a command that is one step of many: if this process was asked to exit meanwhile, it does so afterwards. */
+export async function runStep(words: readonly string[], input: Iterable<string>): Promise<Outcome> {
+  const outcome = await runChild(words, { input })
+  const { stoppedBy: signal } = outcome
+  if (signal !== undefined) exitLike({ code: codeOf(signal), signal })
+  return outcome
+}
+
+/** A supervisor sees the same exit code or signal as it would without this process in between. */
+export function exitLike({ code, signal }: Pick<Outcome, 'code' | 'signal'>): never {
+  if (signal !== undefined && RAISED.includes(signal)) process.kill(process.pid, signal)
+  // Process 1 of a container survives its own signal.
+  process.exit(code)
+}
+
+function exited(program: string, code: number | null, signal: NodeJS.Signals | null): Outcome {
+  const name = printable(program)
+  if (signal !== null) {
+    return {
+      code: codeOf(signal),
+      signal,
+      problem: `${name} was killed by ${signal}`,
+      started: true,
+    }
+  }
+  const problem = code === 0 ? {} : { problem: `${name} exited with code ${code}` }
+  return { code: code ?? 1, ...problem, started: true }
+}
+
+function notStarted(program: string, { code, message }: NodeJS.ErrnoException): Outcome {
+  const hint = /\s/.test(program) ? '; no shell reads it, so give each word as an argument' : ''
+  const reasons: Record<string, string> = {
+    ENOENT: `no such program${hint}`,
+    EACCES: 'permission denied',
+  }
+  const problem = printable(`cannot run ${program}: ${reasons[code ?? ''] ?? message}`)
+  return { code: code === 'ENOENT' ? 127 : 126, problem, started: false }
+}
+
+function codeOf(signal: NodeJS.Signals): number {
+  return 128 + constants.signals[signal]
+}
+
+/** Whether this process, and so the command, is in the foreground process group of a terminal. */
+function isInForeground(): boolean {
+  try {
+    const stat = readFileSync('/proc/self/stat', 'latin1')
+    const [, , group, , , foreground] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+    return group === foreground
+  } catch {
+    return process.stdin.isTTY
+  }
+}

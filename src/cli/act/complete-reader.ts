@@ -1,0 +1,87 @@
+/** Reads only from a daemon that has the whole map, and waits for one that is syncing or restarting. */
+import { setTimeout } from 'node:timers/promises'
+
+import type { ControlClient } from '../../control/client.ts'
+import { isOutage } from '../../control/follow.ts'
+import { HearsayError } from '../../errors.ts'
+import { say, warnIfIncomplete } from '../output.ts'
+import { span } from '../words.ts'
+import { refuseSyncing, View } from './view.ts'
+
+const POLL_MS = 200
+/**
+ * The leases of other machines expire in a daemon that is down. After its start it shows none of them until it has caught
+ * up with a peer. The wait for that is limited, because a partitioned machine must go on working.
+ */
+const CATCH_UP_MS = 10_000
+
+export class CompleteReader {
+  readonly #client: ControlClient
+  readonly #timeoutMs: number
+  /** If no daemon answers at the start, the socket is probably the wrong one. */
+  #hasAnswered = false
+  #mayHaveRestarted = true
+  #awaited: string | undefined
+
+  /** `timeoutMs`: how long each read waits. */
+  constructor(client: ControlClient, timeoutMs: number) {
+    this.#client = client
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** The connection to the daemon broke. */
+  lost(): void {
+    this.#mayHaveRestarted = true
+  }
+
+  /** `task` may run several times, so it must only read. */
+  async read<T>(task: (view: View) => Promise<T>): Promise<T> {
+    const deadline = performance.now() + this.#timeoutMs
+    for (;;) {
+      try {
+        await this.#caughtUp(Math.min(deadline, performance.now() + CATCH_UP_MS))
+        const result = await task(new View(this.#client))
+        if (this.#awaited !== undefined) say('the daemon is ready')
+        this.#awaited = undefined
+        return result
+      } catch (error) {
+        const isSyncing = error instanceof HearsayError && error.code === 'NOT_HERE_YET'
+        if (!this.#hasAnswered || !(isSyncing || isOutage(error))) throw error
+        if (performance.now() >= deadline) throw isSyncing ? this.#tooLate() : error
+        this.lost()
+        this.#await(isSyncing ? 'to finish syncing' : 'to return')
+      }
+      await setTimeout(POLL_MS)
+    }
+  }
+
+  async #caughtUp(deadline: number): Promise<void> {
+    for (;;) {
+      const { completeness } = await this.#client.ready()
+      this.#hasAnswered = true
+      // Status 503 may also carry an error.
+      if (completeness === undefined) throw new HearsayError('STOPPING', 'the daemon is stopping')
+      refuseSyncing(completeness)
+      if (!this.#mayHaveRestarted) return
+      if (completeness.state === 'complete' || performance.now() >= deadline) {
+        warnIfIncomplete(completeness)
+        this.#mayHaveRestarted = false
+        return
+      }
+      this.#await('to catch up with a peer')
+      await setTimeout(POLL_MS)
+    }
+  }
+
+  #await(what: string): void {
+    if (what !== this.#awaited) say(`waiting for the daemon ${what}`)
+    this.#awaited = what
+  }
+
+  #tooLate(): HearsayError {
+    return new HearsayError(
+      'NOT_HERE_YET',
+      `the daemon is still syncing after ${span(this.#timeoutMs)}, so keys may be missing; "hearsay status" says why`,
+    )
+  }
+}

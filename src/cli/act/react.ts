@@ -1,0 +1,183 @@
+/**
+ * Reads, acts, and does both again when what was read has changed.
+ *
+ * Watches only say when to read again. The state always comes from a new reading, which says whether the map is complete,
+ * so nothing has to be repaired after a restart of the daemon or a lost disk.
+ */
+import { setTimeout } from 'node:timers/promises'
+
+import type { ControlClient, FollowEvent } from '../../control/client.ts'
+import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
+import { CompleteReader } from './complete-reader.ts'
+import type { View } from './view.ts'
+
+/** Changes that never pause delay the action by at most this many debounce times. */
+const DEBOUNCES_MAX = 10
+/** A daemon takes a limited number of watchers. Beyond this, one watch of the common prefix replaces all. */
+const WATCHES_MAX = 16
+const RETRY_MS = { first: 1000, most: 60_000 }
+
+export interface Timing {
+  debounceMs: number
+  /** How long to wait for a daemon that is absent or syncing. */
+  timeoutMs: number
+}
+
+export interface Reaction<T> {
+  /** Only reads; it may run without `act`. */
+  read(view: View): Promise<T>
+  /** Never runs twice at a time. `retry`: run again with backoff, even without a change. */
+  act(result: T): Promise<'done' | 'retry'>
+}
+
+/** Ends only with an error. */
+export async function react<T>(
+  client: ControlClient,
+  { debounceMs, timeoutMs }: Timing,
+  reaction: Reaction<T>,
+): Promise<never> {
+  const reader = new CompleteReader(client, timeoutMs)
+  const changes = new Changes(client, () => reader.lost())
+  const delayMs = DEBOUNCES_MAX * debounceMs
+  let dueAt = performance.now() + delayMs
+  let retryMs = RETRY_MS.first
+  try {
+    for (;;) {
+      const result = await reader.read((view) => changes.during(view, () => reaction.read(view)))
+      // A reading is no snapshot: if something changed meanwhile, it may have half of a batch.
+      if (!changes.isOutdated || performance.now() >= dueAt) {
+        const isDone = (await reaction.act(result)) === 'done'
+        await changes.next(isDone ? undefined : retryMs)
+        retryMs = isDone ? RETRY_MS.first : Math.min(2 * retryMs, RETRY_MS.most)
+        dueAt = performance.now() + delayMs
+      }
+      await changes.quiet(debounceMs, dueAt)
+    }
+  } finally {
+    changes.close()
+  }
+}
+
+/** Watches what the latest view has read. */
+class Changes {
+  readonly #client: ControlClient
+  readonly #lost: () => void
+  /** By prefix, as Latin-1. */
+  readonly #watches = new Map<string, AbortController>()
+  #view: View | undefined
+  /** The latest event of each key, while a view is being read and cannot be compared yet. */
+  #early: Map<string, FollowEvent> | undefined
+  /** Monotonic time of the latest change since the view was begun. */
+  #changedAt: number | undefined
+  #failure: { error: unknown } | undefined
+  #wake: (() => void) | undefined
+
+  constructor(client: ControlClient, lost: () => void) {
+    this.#client = client
+    this.#lost = lost
+  }
+
+  get isOutdated(): boolean {
+    return this.#changedAt !== undefined
+  }
+
+  /** Runs `read`, which fills `view`. From its beginning on, no change of what it reads is missed. */
+  async during<T>(view: View, read: () => Promise<T>): Promise<T> {
+    const early = new Map<string, FollowEvent>()
+    this.#early = early
+    this.#changedAt = undefined
+    try {
+      const result = await read()
+      // Nothing has reported the changes before a new watch began.
+      if (await this.#cover(view.prefixes)) this.#changedAt = -Infinity
+      this.#view = view
+      if ([...early.values()].some((event) => view.isOutdatedBy(event))) this.#changed()
+      return result
+    } finally {
+      this.#early = undefined
+    }
+  }
+
+  /** Resolves when the view is outdated, or after `timeoutMs`. Throws what has ended a watch. */
+  async next(timeoutMs: number | undefined): Promise<void> {
+    if (!this.isOutdated && this.#failure === undefined) {
+      let timer: NodeJS.Timeout | undefined
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+        if (timeoutMs !== undefined) timer = globalThis.setTimeout(resolve, timeoutMs)
+      })
+      clearTimeout(timer)
+    }
+    if (this.#failure !== undefined) throw this.#failure.error
+  }
+
+  /** Resolves when nothing has changed for `ms`, or at `dueAt`. */
+  async quiet(ms: number, dueAt: number): Promise<void> {
+    for (;;) {
+      const left = Math.min((this.#changedAt ?? -Infinity) + ms, dueAt) - performance.now()
+      if (left <= 0) return
+      await setTimeout(left)
+    }
+  }
+
+  close(): void {
+    for (const watch of this.#watches.values()) watch.abort()
+    this.#watches.clear()
+  }
+
+  /** Whether a watch had to begin. Watches only widen, so a template that reads other keys each time comes to rest. */
+  async #cover(prefixes: string[]): Promise<boolean> {
+    const watched = [...this.#watches.keys()]
+    let missing = outermost([...watched, ...prefixes]).filter((one) => !this.#watches.has(one))
+    if (watched.length + missing.length > WATCHES_MAX) {
+      missing = [commonPrefix([...watched, ...missing])]
+      this.close()
+    }
+    for (const prefix of missing) await this.#watch(prefix)
+    return missing.length > 0
+  }
+
+  async #watch(prefix: string): Promise<void> {
+    const watch = new AbortController()
+    const events = await this.#client.follow(bytesOfLatin1(prefix), { signal: watch.signal })
+    this.#watches.set(prefix, watch)
+    const consume = async (): Promise<void> => {
+      for await (const event of events) this.#note(event)
+    }
+    consume().catch((error: unknown) => {
+      this.#failure = { error }
+      this.#wake?.()
+    })
+  }
+
+  #note(event: FollowEvent): void {
+    if (event.notice === 'caught-up') return
+    if (event.notice !== undefined) {
+      this.#lost()
+      this.#changed()
+    } else if (this.#early !== undefined) this.#early.set(latin1Of(event.key), event)
+    else if (this.#view?.isOutdatedBy(event) === true) this.#changed()
+  }
+
+  #changed(): void {
+    this.#changedAt = performance.now()
+    this.#wake?.()
+  }
+}
+
+/** Without those that begin with another one. */
+function outermost(prefixes: string[]): string[] {
+  const kept: string[] = []
+  for (const prefix of prefixes.toSorted()) {
+    if (kept.length === 0 || !prefix.startsWith(kept.at(-1)!)) kept.push(prefix)
+  }
+  return kept
+}
+
+function commonPrefix(prefixes: string[]): string {
+  return prefixes.reduce((common, prefix) => {
+    let length = 0
+    while (length < common.length && common[length] === prefix[length]) length++
+    return common.slice(0, length)
+  })
+}

@@ -1,0 +1,94 @@
+/** `hearsay render`: keeps a file equal to the result of a template, and runs a command after each change of the file. */
+import { readFile, stat } from 'node:fs/promises'
+
+import type { ControlClient } from '../../control/client.ts'
+import { HearsayError } from '../../errors.ts'
+import { printable } from '../bytes.ts'
+import { refusalText } from '../exit.ts'
+import { writeOutputFile } from '../output-file.ts'
+import { print, printLine, say } from '../output.ts'
+import { exitLike, runStep } from './child.ts'
+import { CompleteReader } from './complete-reader.ts'
+import { react } from './react.ts'
+import type { Timing } from './react.ts'
+import type { Template } from './template.ts'
+
+export interface Rendering extends Timing {
+  template: Template
+  /** `-` is standard output. */
+  file: string
+  /** Empty if there is none. */
+  command: readonly string[]
+  json: boolean
+}
+
+export async function renderOnce(client: ControlClient, rendering: Rendering): Promise<void> {
+  const { template, file, command, json, timeoutMs } = rendering
+  const text = await new CompleteReader(client, timeoutMs).read(template)
+  if (text instanceof HearsayError) throw text
+  if (file === '-') return print(text)
+  const changed = await update(file, text)
+  await report(file, changed, json)
+  if (!changed || command.length === 0) return
+  const outcome = await runStep(command, [])
+  if (outcome.problem === undefined) return
+  say(outcome.problem)
+  exitLike(outcome)
+}
+
+export function renderOnChange(client: ControlClient, rendering: Rendering): Promise<never> {
+  const { template, file, command, json } = rendering
+  let isFirst = true
+  /** The file has changed, and the command has not succeeded since. */
+  let isCommandDue = false
+  /** Why the file is out of date. Each reason is said once. */
+  let problem: string | undefined
+  const keepOld = (error: HearsayError): void => {
+    if (error.message !== problem) say(`${refusalText(error)}; ${printable(file)} stays as it is`)
+    problem = error.message
+  }
+  const write = async (text: string): Promise<boolean> => {
+    try {
+      const changed = await update(file, text)
+      if (changed || isFirst || problem !== undefined) await report(file, changed, json)
+      if (changed) isCommandDue = command.length > 0
+      isFirst = false
+      problem = undefined
+      return true
+    } catch (error) {
+      // At the start the path is probably wrong. Later the disk may be full for a while.
+      if (isFirst || !(error instanceof HearsayError)) throw error
+      keepOld(error)
+      return false
+    }
+  }
+  return react(client, rendering, {
+    read: template,
+    async act(text) {
+      if (text instanceof HearsayError) keepOld(text)
+      else if (!(await write(text))) return 'retry'
+      if (!isCommandDue) return 'done'
+      const outcome = await runStep(command, [])
+      isCommandDue = outcome.problem !== undefined
+      if (isCommandDue) say(`${outcome.problem}; it will run again`)
+      return isCommandDue ? 'retry' : 'done'
+    },
+  })
+}
+
+/** Whether the file had to be written. */
+async function update(file: string, text: string): Promise<boolean> {
+  const bytes = Buffer.from(text)
+  const old = await stat(file).catch(() => undefined)
+  if (old?.isFile() === true && old.size === bytes.length) {
+    const content = await readFile(file).catch(() => undefined)
+    if (content?.equals(bytes) === true) return false
+  }
+  await writeOutputFile(file, (write) => write(bytes), { forOthers: true })
+  return true
+}
+
+async function report(file: string, changed: boolean, json: boolean): Promise<void> {
+  if (json) await printLine(JSON.stringify({ file, changed }))
+  else say(changed ? `wrote ${printable(file)}` : `${printable(file)} is up to date`)
+}

@@ -1,0 +1,110 @@
+/** Liquid templates that read the map, with the filters `list`, `get` and `parse_json`. Values are data, never templates. */
+import { isUtf8 } from 'node:buffer'
+import { readFile } from 'node:fs/promises'
+import path from 'node:path'
+import { Liquid, LiquidError, toValue } from 'liquidjs'
+
+import { textOf } from '../../client/text.ts'
+import { reasonOf } from '../../config/yaml-file.ts'
+import { isOutage } from '../../control/follow.ts'
+import { HearsayError } from '../../errors.ts'
+import { formatKey } from '../bytes.ts'
+import type { Item, View } from './view.ts'
+
+const RENDER_MS_MAX = 60_000
+/** Characters and array elements that one rendering may create. */
+const RENDER_MEMORY_MAX = 500_000_000
+
+/** The text, or why this state of the map gives none. It throws if the daemon could not be read. */
+export type Template = (view: View) => Promise<string | HearsayError>
+
+/** Throws BAD_TEMPLATE. A template renders one view at a time. */
+export async function loadTemplate(file: string): Promise<Template> {
+  let view: View
+  const liquid = new Liquid({
+    root: path.dirname(path.resolve(file)),
+    cache: true,
+    // A misspelt name must not become an empty place in a configuration.
+    strictVariables: true,
+    strictFilters: true,
+    lenientIf: true,
+    // As in the original Liquid, `{%-` and `-%}` take all white space on their side.
+    greedy: true,
+    renderLimit: RENDER_MS_MAX,
+    memoryLimit: RENDER_MEMORY_MAX,
+  })
+  liquid.registerFilter('list', (prefix: unknown) => list(view, bytesOf(prefix, 'list')))
+  liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
+    get(view, bytesOf(key, 'get'), fallback),
+  )
+  liquid.registerFilter('parse_json', parseJson)
+  const bad = (cause: unknown): HearsayError => {
+    const reason = cause instanceof LiquidError ? cause.message : reasonOf(cause)
+    return new HearsayError('BAD_TEMPLATE', `${file}: ${reason}`, { cause })
+  }
+  let parsed: ReturnType<Liquid['parse']>
+  try {
+    const source = await readFile(file)
+    if (!isUtf8(source)) throw new Error('is not UTF-8 text')
+    parsed = liquid.parse(source.toString())
+  } catch (error) {
+    throw bad(error)
+  }
+  return async (current) => {
+    view = current
+    try {
+      return String(await liquid.render(parsed))
+    } catch (error) {
+      const cause = error instanceof LiquidError ? error.originalError : undefined
+      const isSyncing = cause instanceof HearsayError && cause.code === 'NOT_HERE_YET'
+      if (isSyncing || isOutage(cause)) throw cause
+      return bad(error)
+    }
+  }
+}
+
+function bytesOf(input: unknown, filter: string): Uint8Array {
+  const text: unknown = toValue(input)
+  if (typeof text === 'string') return Buffer.from(text)
+  throw new Error(`${filter} needs a text before it, as in "services/" | ${filter}`)
+}
+
+async function list(view: View, prefix: Uint8Array): Promise<object[]> {
+  const items = await view.list(prefix)
+  return items
+    .filter(({ key }) => isUtf8(key))
+    .map((item) => ({
+      key: textOf(item.key),
+      name: textOf(item.key.subarray(prefix.length)),
+      // A binary value is an error only where it is used.
+      get value() {
+        return valueOf(item)
+      },
+    }))
+}
+
+async function get(view: View, key: Uint8Array, fallback: unknown[]): Promise<unknown> {
+  const item = await view.get(key)
+  if (item !== undefined) return valueOf(item)
+  if (fallback.length > 0) return fallback[0]
+  throw new Error(`${formatKey(key, 'text')} is not in the map ("get: DEFAULT" allows that)`)
+}
+
+function valueOf({ key, value, fields, members }: Item): unknown {
+  const text = (bytes: Uint8Array): string => {
+    if (isUtf8(bytes)) return textOf(bytes)
+    throw new Error(`the value of ${formatKey(key, 'text')} is not UTF-8 text`)
+  }
+  if (members !== undefined) return members.map(text)
+  if (fields === undefined) return text(value)
+  return Object.fromEntries(fields.map((one) => [text(one.field), text(one.value)]))
+}
+
+function parseJson(text: unknown, ...fallback: unknown[]): unknown {
+  try {
+    return JSON.parse(String(toValue(text)))
+  } catch (cause) {
+    if (fallback.length > 0) return fallback[0]
+    throw new Error(`parse_json: ${(cause as Error).message}`, { cause })
+  }
+}

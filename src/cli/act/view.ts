@@ -1,0 +1,131 @@
+/** One reading of parts of the map. It remembers what was read, so it can tell a change from the renewal of a TTL. */
+import type { ControlClient, Stream } from '../../control/client.ts'
+import type { Completeness, SiblingView, WatchEvent } from '../../daemon-api.ts'
+import { HearsayError } from '../../errors.ts'
+import { latin1Of } from '../../latin1.ts'
+import { bytesInWords } from '../words.ts'
+
+/** All of it is held in memory. */
+const VIEW_BYTES_MAX = 256 * 1024 * 1024
+
+/** A key with the value that `get` shows. */
+export interface Item {
+  key: Uint8Array
+  kind: SiblingView['kind']
+  /** Empty for a hash or a set. */
+  value: Uint8Array
+  fields?: { field: Uint8Array; value: Uint8Array }[]
+  members?: Uint8Array[]
+}
+
+/** Reads throw NOT_HERE_YET while the daemon is syncing. In the maps, keys are bytes as Latin-1. */
+export class View {
+  readonly #client: ControlClient
+  readonly #lists = new Map<string, Map<string, Item>>()
+  readonly #keys = new Map<string, Item | undefined>()
+  #bytes = 0
+
+  constructor(client: ControlClient) {
+    this.#client = client
+  }
+
+  /** Watches of these prefixes see every change of what was read. */
+  get prefixes(): string[] {
+    return [...this.#lists.keys(), ...this.#keys.keys()]
+  }
+
+  /** In the order of the keys. */
+  async list(prefix: Uint8Array): Promise<Item[]> {
+    let items = this.#lists.get(latin1Of(prefix))
+    if (items === undefined) {
+      items = new Map()
+      const listed = await this.#all(
+        this.#client.list({ prefix, values: true }),
+        ({ key, value }) => key.length + (value?.length ?? 0),
+      )
+      for (const { key, kind = 'register', value = new Uint8Array() } of listed) {
+        const item = await this.#withParts({ key, kind, value })
+        if (item !== undefined) items.set(latin1Of(key), item)
+      }
+      this.#lists.set(latin1Of(prefix), items)
+    }
+    return [...items.values()]
+  }
+
+  async get(key: Uint8Array): Promise<Item | undefined> {
+    const name = latin1Of(key)
+    if (!this.#keys.has(name)) {
+      const { completeness, entry } = await this.#client.getAll(key)
+      refuseSyncing(completeness)
+      const shown = entry?.siblings[0]
+      this.#count(key.length + (shown?.value.length ?? 0))
+      const item = shown && (await this.#withParts({ key, kind: shown.kind, value: shown.value }))
+      this.#keys.set(name, item)
+    }
+    return this.#keys.get(name)
+  }
+
+  /** Whether another reading could have another result after this change. */
+  isOutdatedBy({ key, entry }: Pick<WatchEvent, 'key' | 'entry'>): boolean {
+    const name = latin1Of(key)
+    const now = entry?.siblings[0]
+    if (this.#keys.has(name) && mayDiffer(this.#keys.get(name), now)) return true
+    for (const [prefix, items] of this.#lists) {
+      if (name.startsWith(prefix) && mayDiffer(items.get(name), now)) return true
+    }
+    return false
+  }
+
+  /** Undefined if the key was deleted or replaced meanwhile; a watch reports that. */
+  async #withParts(item: Item): Promise<Item | undefined> {
+    const { kinds } = this.#client
+    try {
+      if (item.kind === 'hash') {
+        const fields = await this.#all(
+          kinds.fields(item.key),
+          ({ field, value }) => field.length + value.length,
+        )
+        return { ...item, fields }
+      }
+      if (item.kind !== 'set') return item
+      return { ...item, members: await this.#all(kinds.members(item.key), ({ length }) => length) }
+    } catch (error) {
+      const code = error instanceof HearsayError ? error.code : undefined
+      if (code === 'NOT_FOUND' || code === 'WRONG_KIND') return undefined
+      throw error
+    }
+  }
+
+  async #all<T>(asked: Promise<Stream<T>>, bytesOf: (one: T) => number): Promise<T[]> {
+    const stream = await asked
+    const all: T[] = []
+    for await (const one of stream) {
+      // Inside the loop, because leaving the loop is what ends the request.
+      refuseSyncing(stream.completeness)
+      this.#count(bytesOf(one))
+      all.push(one)
+    }
+    refuseSyncing(stream.completeness)
+    return all
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes
+    if (this.#bytes <= VIEW_BYTES_MAX) return
+    throw new HearsayError(
+      'VALUE_TOO_LARGE',
+      `the keys and values have more than ${bytesInWords(VIEW_BYTES_MAX)}: choose a longer prefix`,
+    )
+  }
+}
+
+export function refuseSyncing({ state }: Completeness): void {
+  if (state === 'syncing') throw new HearsayError('NOT_HERE_YET', 'the daemon is still syncing')
+}
+
+/** The event of a hash or a set does not have its contents. */
+function mayDiffer(read: Item | undefined, now: SiblingView | undefined): boolean {
+  if (read === undefined || now === undefined) return read !== now
+  if (read.kind !== now.kind || now.kind === 'hash' || now.kind === 'set') return true
+  return Buffer.compare(read.value, now.value) !== 0
+}

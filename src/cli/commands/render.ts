@@ -1,0 +1,83 @@
+import { stat } from 'node:fs/promises'
+import { Command } from 'commander'
+
+import { HearsayError } from '../../errors.ts'
+import { debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
+import { renderOnce, renderOnChange } from '../act/render.ts'
+import { withClient, withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+
+type Options = GlobalOptions & { watch?: boolean; debounce: string; timeout?: string }
+
+const USAGE = '<template> <file> [options] [-- <command...>]'
+
+export function renderCommand(): Command {
+  const command = new Command('render')
+    .description('write a file from a template and the map')
+    .usage(USAGE)
+    .argument('<template>', 'a file in the Liquid template language')
+    .argument('<file>', 'where the result goes; "-" prints it')
+    .argument('[command...]', 'runs after the file has changed, without a shell')
+    .option('--watch', 'keep the file up to date; Ctrl-C ends it')
+    .addOption(debounceOption())
+    .option(
+      '--timeout <duration>',
+      'how long to wait for a daemon that is syncing or restarting (1m; with --watch no limit)',
+    )
+    .action(async (...all: unknown[]) => render(all.at(-1) as Command))
+    .addHelpText(
+      'after',
+      `
+The file is replaced atomically, only if the result differs, and never while the
+daemon is syncing. It keeps its mode. If the template fails, the old file stays.
+With --watch, a command that fails runs again with backoff. Without it, the
+command's exit code is that of "render".
+
+Beside all of Liquid, a template has three filters:
+
+  "PREFIX" | list      the keys in order, each with .key, .value and .name (the
+                       key without the prefix)
+  "KEY" | get          the value; an error if the key is missing
+  "KEY" | get: 80      the same with a default
+  TEXT | parse_json    the data in a JSON text; it takes a default, too
+
+A hash is an object and a set is an array. For example:
+
+  {% assign backends = "services/web/" | list -%}
+  upstream web {
+  {%- for backend in backends %}
+    server {{ backend.value }};
+  {%- else %}
+    server 127.0.0.1:1 down;
+  {%- endfor %}
+  }`,
+    )
+  return withExamples(command, [
+    'hearsay render upstreams.liquid -',
+    'hearsay render upstreams.liquid upstreams.conf --watch -- nginx -s reload',
+  ])
+}
+
+async function render(self: Command): Promise<void> {
+  const options = self.optsWithGlobals<Options>()
+  const expected = { usage: USAGE, least: 2, most: 2, needsCommand: false }
+  const { own, command } = splitAtDashes(self, expected)
+  const [source = '', file = ''] = own
+  const { watch = false, json = false } = options
+  const timing = timingOf(options.debounce, options.timeout ?? (watch ? undefined : '1m'))
+  if (file === '-' && (watch || command.length > 0)) {
+    throw new HearsayError('BAD_ARGUMENT', '--watch and a command need a file, not "-"')
+  }
+  if (await isSameFile(source, file)) {
+    throw new HearsayError('BAD_ARGUMENT', `${file} is the template, which would be overwritten`)
+  }
+  // Loaded only here, so that other commands start without the template engine.
+  const { loadTemplate } = await import('../act/template.ts')
+  const rendering = { ...timing, template: await loadTemplate(source), file, command, json }
+  await withClient(options, (client) => (watch ? renderOnChange : renderOnce)(client, rendering))
+}
+
+async function isSameFile(...files: [string, string]): Promise<boolean> {
+  const [a, b] = await Promise.all(files.map((file) => stat(file).catch(() => undefined)))
+  return a?.isFile() === true && a.dev === b?.dev && a.ino === b.ino
+}

@@ -1,0 +1,202 @@
+/**
+ * A key that exists while its holder runs and is healthy.
+ *
+ * Each renewal writes the value again with its TTL. So the key also returns after it has expired, was deleted, or was lost
+ * with the daemon's disk. No failure ends a lease: it tries again until it is released.
+ */
+import { setTimeout } from 'node:timers/promises'
+
+import type { ControlClient } from '../control/client.ts'
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../control/limits.ts'
+import { HearsayError } from '../errors.ts'
+import type { ErrorCode } from '../errors.ts'
+import { checkOfUrl } from './health-check.ts'
+import type { HealthCheck } from './health-check.ts'
+
+const DAY_MS = 86_400_000
+export const LEASE_TTL_MS = { usual: 15_000, least: 100, most: 30 * DAY_MS }
+/** One lost renewal does no harm. */
+const RENEWALS_PER_TTL = 3
+/** However long the TTL is, a failing service is noticed this soon. */
+const CHECK_INTERVAL_MS_MAX = 10_000
+/** While the key is not held. */
+const RETRY_MS = 500
+/** A stalled daemon must not keep a service from exiting. */
+const RELEASE_MS = 3000
+
+/** Trying again would not help. */
+const REFUSALS = new Set<ErrorCode>(['RESERVED_KEY', 'KEY_TOO_LARGE', 'VALUE_TOO_LARGE'])
+
+export interface LeaseOptions {
+  /** The key expires this long after the last renewal. 15,000 if absent. */
+  ttlMs?: number
+  /**
+   * Runs before each renewal; while it fails, the key is deleted. An `http:` or `https:` URL must answer with a status below
+   * 400, and a `tcp:` URL must accept a connection.
+   */
+  check?: string | URL | HealthCheck
+  /** Called when the key is written for the first time or again, and when the reason why it is not changes. */
+  onStatus?: (status: LeaseStatus) => void
+}
+
+/** `error`: a `HearsayError` if the write failed, any other if the check did. `clockDoubt`: as for `put`. */
+export type LeaseStatus = { held: true; clockDoubt?: string } | { held: false; error: Error }
+
+export interface Lease {
+  /** Whether the latest renewal succeeded. */
+  readonly held: boolean
+  /** Stops renewing, and deletes the value. If no daemon answers, it resolves all the same, and the value expires. */
+  release(): Promise<void>
+}
+
+export class LeaseKeeper implements Lease {
+  readonly #control: ControlClient
+  readonly #key: Uint8Array
+  readonly #value: Uint8Array
+  readonly #ttlMs: number
+  readonly #intervalMs: number
+  readonly #check: HealthCheck | undefined
+  readonly #onStatus: LeaseOptions['onStatus']
+  readonly #released = new AbortController()
+  #status: LeaseStatus | undefined
+  /** Names the latest write, so that a delete spares the value of a successor. */
+  #token: string | undefined
+  #running: Promise<void> | undefined
+
+  /** Writes nothing yet. Throws for a key, a value or an option that can never work. */
+  constructor(control: ControlClient, key: Uint8Array, value: Uint8Array, options: LeaseOptions) {
+    const { ttlMs = LEASE_TTL_MS.usual, check, onStatus } = options
+    refuseImpossible(key, value, ttlMs)
+    this.#control = control
+    this.#key = key
+    this.#value = value
+    this.#ttlMs = ttlMs
+    const most = check === undefined ? Infinity : CHECK_INTERVAL_MS_MAX
+    this.#intervalMs = Math.min(Math.floor(ttlMs / RENEWALS_PER_TTL), most)
+    this.#check =
+      check === undefined || typeof check === 'function' ? check : checkOfUrl(check, 'check')
+    this.#onStatus = onStatus
+  }
+
+  get held(): boolean {
+    return this.#status?.held === true && !this.#released.signal.aborted
+  }
+
+  /** Resolves after the first attempt. Rejects only if the daemon will never take the write; the lease has ended then. */
+  async start(): Promise<void> {
+    const began = performance.now()
+    const first = this.#renew()
+    this.#running = first.then(() => this.#keep(began))
+    const status = await first
+    if (status.held || !(status.error instanceof HearsayError)) return
+    if (!REFUSALS.has(status.error.code)) return
+    await this.release()
+    throw status.error
+  }
+
+  async release(): Promise<void> {
+    this.#released.abort()
+    const done = new AbortController()
+    const late = setTimeout(RELEASE_MS, undefined, { signal: done.signal }).catch(() => undefined)
+    await Promise.race([this.#running, late])
+    done.abort()
+  }
+
+  async #keep(firstAt: number): Promise<void> {
+    const { signal } = this.#released
+    for (let began = firstAt; ;) {
+      const interval = this.held ? this.#intervalMs : Math.min(this.#intervalMs, RETRY_MS)
+      const pause = Math.max(0, began + interval - performance.now())
+      // A process that has nothing else to do is no service any more, so this timer does not keep it running.
+      await setTimeout(pause, undefined, { signal, ref: false }).catch(() => undefined)
+      if (signal.aborted) return this.#withdraw()
+      began = performance.now()
+      await this.#renew()
+    }
+  }
+
+  async #renew(): Promise<LeaseStatus> {
+    const status = await this.#attempt()
+    const isNews = this.#status === undefined || summaryOf(this.#status) !== summaryOf(status)
+    this.#status = status
+    // Outside of the loop, so that an exception of the listener is the program's own and does not end the renewals.
+    if (isNews && !this.#released.signal.aborted) queueMicrotask(() => this.#onStatus?.(status))
+    return status
+  }
+
+  async #attempt(): Promise<LeaseStatus> {
+    try {
+      await this.#runCheck()
+    } catch (cause) {
+      await this.#withdraw()
+      const error = new Error(`the health check failed: ${reasonOf(cause)}`, { cause })
+      return { held: false, error }
+    }
+    try {
+      const ttlMs = this.#ttlMs
+      const { token, clockDoubt } = await this.#control.put(this.#key, this.#value, { ttlMs })
+      this.#token = token
+      return { held: true, ...(clockDoubt === undefined ? {} : { clockDoubt }) }
+    } catch (error) {
+      return { held: false, error: error as Error }
+    }
+  }
+
+  async #runCheck(): Promise<void> {
+    if (this.#check === undefined) return
+    const ended = new AbortController()
+    const end = (): void => ended.abort()
+    const { signal } = ended
+    this.#released.signal.addEventListener('abort', end)
+    const late = setTimeout(this.#intervalMs, undefined, { signal }).then(() => {
+      throw new Error(`no answer within ${this.#intervalMs} ms`)
+    })
+    try {
+      const result = await Promise.race([late, (async () => this.#check?.(signal))()])
+      if (result === false) throw new Error('it returned false')
+    } finally {
+      this.#released.signal.removeEventListener('abort', end)
+      end()
+    }
+  }
+
+  async #withdraw(): Promise<void> {
+    if (this.#token === undefined) return
+    try {
+      await this.#control.delete(this.#key, { token: this.#token })
+      this.#token = undefined
+    } catch {
+      // The next failed check tries again, and the TTL removes the value in any case.
+    }
+  }
+}
+
+function refuseImpossible(key: Uint8Array, value: Uint8Array, ttlMs: number): void {
+  const { least, most } = LEASE_TTL_MS
+  if (!Number.isInteger(ttlMs) || ttlMs < least || ttlMs > most) {
+    const message = `ttlMs: expected whole milliseconds from ${least} to ${most}, found ${ttlMs}`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  if (key.length === 0) {
+    throw new HearsayError('EMPTY_KEY', 'the key is empty: give at least one byte')
+  }
+  if (key.length > KEY_BYTES_MAX) {
+    const message = `the key has ${key.length} bytes; at most ${KEY_BYTES_MAX} are allowed`
+    throw new HearsayError('KEY_TOO_LARGE', message)
+  }
+  if (value.length > VALUE_BYTES_MAX) {
+    const message = `the value has ${value.length} bytes; at most ${VALUE_BYTES_MAX} are allowed`
+    throw new HearsayError('VALUE_TOO_LARGE', message)
+  }
+}
+
+function summaryOf(status: LeaseStatus): string {
+  if (status.held) return ''
+  return status.error instanceof HearsayError ? status.error.code : status.error.message
+}
+
+/** A failed connection to a name with several addresses has a code, but no message. */
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  return error.message || ((error as NodeJS.ErrnoException).code ?? error.name)
+}

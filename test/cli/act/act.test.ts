@@ -1,0 +1,148 @@
+/** Templates, the loop that reacts to changes, and wrong command lines, beside a daemon in this process. */
+import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { setTimeout } from 'node:timers/promises'
+
+import { react } from '../../../src/cli/act/react.ts'
+import { loadTemplate } from '../../../src/cli/act/template.ts'
+import { View } from '../../../src/cli/act/view.ts'
+import { ControlClient } from '../../../src/control/client.ts'
+import { bytes } from '../../support/daemons.ts'
+import { EmbeddedDaemons } from '../../support/embedded.ts'
+import { typingAt } from '../../support/typing.ts'
+
+describe('acting on changes', function () {
+  this.timeout(60_000)
+  const daemons = new EmbeddedDaemons()
+  let client: ControlClient
+  const socket = (): string => daemons.path('a', 'hearsay.sock')
+  const put = (key: string, value: string) => client.put(bytes(key), bytes(value))
+
+  before(async () => {
+    await daemons.start('a')
+    client = new ControlClient({ socketPath: socket() })
+    await client.batch([
+      { op: 'put', key: bytes('s/b'), value: bytes('{{ 1 | plus: 1 }} <&>') },
+      { op: 'put', key: bytes('s/a'), value: bytes('{"port":80}') },
+      { op: 'put', key: bytes('binary'), value: Uint8Array.of(255) },
+      { op: 'hset', key: bytes('hash'), field: bytes('city'), value: bytes('Bern') },
+      { op: 'sadd', key: bytes('set'), member: bytes('ben') },
+      { op: 'sadd', key: bytes('set'), member: bytes('anna') },
+      { op: 'incr', key: bytes('counter'), by: 7n },
+    ])
+  })
+  after(() => daemons.end())
+
+  async function rendered(source: string): Promise<string | Error> {
+    writeFileSync(daemons.path('t'), source)
+    return (await loadTemplate(daemons.path('t')))(new View(client))
+  }
+
+  it('a template reads every kind of key, and takes values for data', async () => {
+    writeFileSync(daemons.path('part'), '{{ "counter" | get }}')
+    for (const [source, expected] of [
+      ['{{ "s/" | list | map: "name" | join: "," }}', 'a,b'],
+      ['{{ "bin" | list | map: "key" }}', 'binary'],
+      ['{{ "s/b" | get }}', '{{ 1 | plus: 1 }} <&>'],
+      ['{% assign a = "s/a" | get | parse_json %}{{ a.port }} {{ a.host | default: "h" }}', '80 h'],
+      ['{{ "s/b" | get | parse_json: "none" }} {{ "absent" | get: 8080 }}', 'none 8080'],
+      ['{% assign a = "absent" | get: nil %}{% if a %}yes{% else %}no{% endif %}', 'no'],
+      ['{{ "hash" | get | json }} {{ "set" | get | json }}', '{"city":"Bern"} ["anna","ben"]'],
+      ['{% render "part" %}', '7'],
+    ] as const) {
+      assert.equal(await rendered(source), expected, source)
+    }
+  })
+
+  it('a template that fails names the cause and the place', async () => {
+    for (const [source, cause] of [
+      ['\n{{ prot }}', /undefined variable: prot, line:2/],
+      ['{{ "absent" | get }}', /absent is not in the map/],
+      ['{{ "binary" | get }}', /the value of binary is not UTF-8/],
+      ['{{ "s/b" | get | parse_json }}', /parse_json: /],
+      ['{{ 1 | list }}', /list needs a text/],
+    ] as const) {
+      const error = await rendered(source)
+      assert.ok(error instanceof Error, source)
+      assert.match(error.message, cause)
+    }
+    await assert.rejects(rendered('{% for a in b %}'), {
+      code: 'BAD_TEMPLATE',
+      message: /not closed/,
+    })
+    await assert.rejects(rendered('{{ "a" | lsit }}'), /undefined filter: lsit/)
+  })
+
+  it('a renewal does not outdate a view, another value does', async () => {
+    const view = new View(client)
+    await put('v/a', '1')
+    await view.list(bytes('v/'))
+    const isOutdated = async (key: string, value: string): Promise<boolean> => {
+      await client.put(bytes(key), bytes(value), { ttlMs: 600_000 })
+      const { entry } = await client.getAll(bytes(key))
+      return view.isOutdatedBy({ key: bytes(key), entry: entry! })
+    }
+    assert.equal(await isOutdated('v/a', '1'), false)
+    assert.equal(await isOutdated('other', '1'), false)
+    assert.equal(await isOutdated('v/a', '2'), true)
+    assert.equal(await isOutdated('v/b', '1'), true)
+    assert.equal(view.isOutdatedBy({ key: bytes('v/a') }), true)
+  })
+
+  const ENOUGH = new Error('enough')
+  const timing = { debounceMs: 20, timeoutMs: Infinity }
+
+  it('misses no change that is made during a reading, of however many keys', async () => {
+    const keys = Array.from({ length: 40 }, (_, i) => `many/${i + 10}`)
+    let readings = 0
+    const reacting = react(client, timing, {
+      async read(view) {
+        let found = 0
+        for (const key of keys) if ((await view.get(bytes(key))) !== undefined) found++
+        // First before any watch has begun, then while one runs.
+        if (readings < 3) await put(keys[readings++]!, 'x')
+        return found
+      },
+      act: (found) => (found === 3 ? Promise.reject(ENOUGH) : Promise.resolve('done')),
+    })
+    await assert.rejects(reacting, ENOUGH)
+  })
+
+  it('acts although the changes never pause', async () => {
+    const stop = new AbortController()
+    const writing = (async () => {
+      for (let i = 0; !stop.signal.aborted; i++)
+        await Promise.all([put('busy', `${i}`), setTimeout(1)])
+    })()
+    let runs = 0
+    const reacting = react(client, timing, {
+      read: (view) => view.get(bytes('busy')),
+      act: () => (++runs === 3 ? Promise.reject(ENOUGH) : Promise.resolve('done')),
+    })
+    await assert.rejects(reacting, ENOUGH).finally(() => stop.abort())
+    await writing
+  })
+
+  it('refuses wrong command lines before it runs anything', async () => {
+    const template = daemons.path('t')
+    writeFileSync(template, 'text')
+    for (const [line, message] of [
+      ['watch a/ --exec', /the command is missing/],
+      ['watch a/ --exec cat', /the command goes after --/],
+      ['watch a/ -- cat', /a command needs --exec/],
+      ['watch a/ --debounce 1s', /--debounce needs --exec/],
+      ['watch --debounce 5 --exec -- cat', /--debounce: .*lacks a unit/],
+      ['register k -- sleep 1', /an argument is missing before --/],
+      ['register k v', /the command is missing/],
+      ['register k v --ttl 1ms -- true', /--ttl: expected a duration from 100ms/],
+      ['register k v --check localhost:80 -- true', /--check: expected a URL/],
+      [`render ${template} - --watch`, /need a file/],
+      [`render ${template} ${template}`, /is the template/],
+    ] as const) {
+      const { code, err } = await typingAt(socket())(line)
+      assert.match(err, message)
+      assert.equal(code, 2, line)
+    }
+    assert.equal(readFileSync(template, 'utf8'), 'text')
+  })
+})
