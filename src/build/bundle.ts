@@ -11,7 +11,7 @@
  * comments are left out, and licences are in files of their own. Names stay, and lines are short, for stack traces.
  *
  * What is imported dynamically stays in separate files, and is loaded when it is needed. Machine code cannot be bundled:
- * classic-level and crc32 come from `node_modules`. Programs that use hearsay as a library load `dist/src` and their own
+ * classic-level, crc32 and Lua come from `node_modules`. Programs that use hearsay as a library load `dist/src` and their own
  * packages.
  */
 import { readdir, rm } from 'node:fs/promises'
@@ -23,8 +23,8 @@ import { removeStale } from './stale.ts'
 /** This file runs in dist/src/build. */
 const DIST = path.resolve(import.meta.dirname, '../..')
 const OUT = path.join(DIST, 'program')
-/** `store/trial.ts` starts the last one, so it must be in the same directory in both forms. */
-const PROGRAMS = ['cli/hearsayd', 'cli/hearsay', 'store/level-trial']
+/** `store/trial.ts` and `redis/scripts/lua.ts` start the last two, so each must be beside its starter in both forms. */
+const PROGRAMS = ['cli/hearsayd', 'cli/hearsay', 'store/level-trial', 'redis/scripts/lua-thread']
 
 /** Packages in CommonJS load Node's modules with `require`, which does not exist in an ES module. */
 const REQUIRE =
@@ -44,7 +44,7 @@ const { metafile } = await build({
   target: 'node20.19',
   // Many packages contain both forms, and only ES modules can be reduced to the parts that are used.
   mainFields: ['module', 'main'],
-  external: ['classic-level', '@node-rs/crc32'],
+  external: ['classic-level', '@node-rs/crc32', 'lua-redis-wasm'],
   banner: { js: REQUIRE },
   minifyWhitespace: true,
   lineLimit: 120,

@@ -11,6 +11,7 @@ import type { Password } from './password.ts'
 import type { MapPort } from './port.ts'
 import type { Posts } from './posts.ts'
 import type { Protocol, Reply } from './reply.ts'
+import type { Scripts } from './scripts/scripts.ts'
 import type { Stats } from './stats.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
@@ -33,6 +34,7 @@ export interface Shared {
   readonly events: KeyspaceEvents
   readonly driver: Pick<MapPort, 'map'>
   readonly stats: Stats
+  readonly scripts: Scripts
   readonly keyCounts: KeyCounts
   readonly backlogs: Readonly<Record<'replies' | 'commands', Budget>>
   readonly memoryBytes: number
@@ -117,10 +119,25 @@ export interface ClientCommand extends Common {
   readonly waits: boolean
   /** The next commands of a transaction see another part of the map. */
   readonly isOfMap: boolean
+  /** Whether a script may call it. */
+  readonly inScript: boolean
+  /** Of a command that sends a message: its reply, without sending. A script sends when its writes are on the disk. */
+  readonly foresee: ((caller: Caller, args: Arguments) => Reply) | undefined
 }
 
-export type Command = ReadCommand | SurveyCommand | WriteCommand | ClientCommand
+/** Runs a Lua script, which calls other commands. */
+export interface ScriptCommand extends Common {
+  readonly does: 'script'
+  readonly given: 'source' | 'sha'
+  readonly isReadOnly: boolean
+}
+
+export type Command = ReadCommand | SurveyCommand | WriteCommand | ClientCommand | ScriptCommand
 export type Commands = Readonly<Record<string, Command>>
+
+export function hasArity({ arity }: Command, words: number): boolean {
+  return arity > 0 ? words === arity : words >= -arity
+}
 
 const ONE_KEY = [1, 1, 1] as const
 export const ALL_KEYS = [1, -1, 1] as const
@@ -146,12 +163,20 @@ export function write(
   return { does: 'write', arity, keys, prepare }
 }
 
-type TalkOptions = Pick<ClientCommand, 'isAlone' | 'waits' | 'isOfMap'>
+type TalkOptions = Pick<ClientCommand, 'isAlone' | 'waits' | 'isOfMap' | 'inScript' | 'foresee'>
+
+export const IN_SCRIPT = { inScript: true }
 
 export function talk(
   arity: number,
   run: ClientCommand['run'],
-  { isAlone = false, waits = false, isOfMap = false }: Partial<TalkOptions> = {},
+  {
+    isAlone = false,
+    waits = false,
+    isOfMap = false,
+    inScript = false,
+    foresee,
+  }: Partial<TalkOptions> = {},
 ): ClientCommand {
-  return { does: 'talk', arity, keys: NO_KEYS, run, isAlone, waits, isOfMap }
+  return { does: 'talk', arity, keys: NO_KEYS, run, isAlone, waits, isOfMap, inScript, foresee }
 }

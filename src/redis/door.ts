@@ -10,6 +10,7 @@ import type { Password } from './password.ts'
 import type { MapPort } from './port.ts'
 import { Posts } from './posts.ts'
 import { RefusalLog } from './refusals.ts'
+import { Scripts } from './scripts/scripts.ts'
 import { Stats } from './stats.ts'
 import { Subscriptions } from './subscriptions.ts'
 import { COMMANDS } from './table.ts'
@@ -55,6 +56,7 @@ export class Door implements Shared {
   readonly memoryBytes: number
   readonly clientsMax: number
   readonly stats = new Stats()
+  readonly scripts = new Scripts()
   readonly keyCounts = new KeyCounts(() => lookAt(this.driver.map, Date.now()))
   readonly commands = COMMANDS
   readonly cursors = new Cursors()
@@ -64,6 +66,7 @@ export class Door implements Shared {
   readonly input: Budget = { taken: 0, max: INPUT_BYTES_MAX }
   readonly backlogs: Shared['backlogs']
   readonly disconnects: ThrottledLog
+  readonly scriptLog: ThrottledLog
   readonly refusals: RefusalLog
   readonly subscriptions = new Subscriptions(() => this.posts.audienceChanged())
   readonly posts: Posts
@@ -83,6 +86,7 @@ export class Door implements Shared {
     const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
     this.backlogs = { replies: { taken: 0, max }, commands: { taken: 0, max } }
     this.disconnects = new ThrottledLog(log)
+    this.scriptLog = new ThrottledLog(log)
     this.refusals = new RefusalLog(log)
     this.posts = new Posts({
       send: post,

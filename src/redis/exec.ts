@@ -1,23 +1,13 @@
-/** EXEC: runs the commands of a transaction in one commit. */
+/** EXEC and EVAL: several commands in one commit. */
 import type { Draft } from '../core/kinds/draft.ts'
 import { Arguments } from './arguments.ts'
 import type { Client } from './client.ts'
-import type { Notify } from './events.ts'
-import { failureInside } from './failures.ts'
-import { lookInto } from './look.ts'
-import type { WholeLook } from './look.ts'
+import type { ScriptCommand } from './commands.ts'
 import { Failure, shaped, spoken } from './reply.ts'
 import type { Reply } from './reply.ts'
-import { Lookups } from './stats.ts'
+import { evaluate } from './scripts/evaluation.ts'
 import type { Queued } from './transaction.ts'
-
-/** Where the commands of a transaction are done. */
-interface Inside {
-  draft: Draft
-  look: WholeLook
-  notify: Notify
-  lookups: Lookups
-}
+import { orFailure, WholeWrite } from './whole-write.ts'
 
 export function commit(client: Client): Reply | Promise<Reply> {
   const { transaction, database } = client
@@ -29,47 +19,67 @@ export function commit(client: Client): Reply | Promise<Reply> {
     return new Failure('EXECABORT Transaction discarded because of previous errors.')
   }
   const events = client.shared.events.begin()
-  let lookups = new Lookups()
+  let write: WholeWrite
+  /** For each command, the messages of its script. */
+  const effects: (() => unknown)[][] = []
   const run = (draft: Draft): Reply => {
-    lookups = new Lookups()
+    write = new WholeWrite(client, draft, events.notify)
     if (isTouched(draft)) return shaped('none', [])
-    const look = lookInto(draft)
-    return queue.map((one) => inside(client, one, { draft, look, notify: events.notify, lookups }))
+    return queue.map((one, at) => {
+      const reply = inside(write, one)
+      effects[at] = write.afterwards.splice(0)
+      return reply
+    })
   }
   return client.writes.whole(run, bytes).then((value) => {
     const isDone = !(value instanceof Failure)
-    if (!isDone) client.database = database
-    if (Array.isArray(value)) {
-      client.shared.stats.commands += queue.length
-      client.shared.stats.lookups.add(lookups)
-    }
-    const answer = Array.isArray(value) ? afterwards(client, queue, value as Reply[]) : value
+    if (isDone) write.done()
+    else client.database = database
+    const answer = Array.isArray(value)
+      ? afterwards(client, queue, value as Reply[], effects)
+      : value
     events.end(isDone)
     return answer
   })
 }
 
-/** Commands that do not concern the map run when the others are on the disk. So nobody hears of what did not happen. */
-function inside(
+/** Later commands of the client need not wait: the scripts of a pipeline are saved together. */
+export async function runScript(
   client: Client,
-  { command, args: words }: Queued,
-  { draft, look, notify, lookups }: Inside,
-): Reply {
-  try {
-    const args = new Arguments(words, client.database)
-    if (command.does === 'read') return lookups.read(command, look, args)
-    if (command.does === 'write') return command.prepare(args, notify)(draft)
-    if (command.does === 'survey') return toEnd(command.run(look, args, client.shared.cursors))
-    return command.isOfMap ? (command.run(client, args) as Reply) : null
-  } catch (error) {
-    const failure = failureInside(error)
-    if (failure === undefined) throw error
-    return failure
-  }
+  command: ScriptCommand,
+  args: Arguments,
+): Promise<Reply> {
+  const events = client.shared.events.begin()
+  let write: WholeWrite
+  let reply: Reply = null
+  const refusal = await client.writes.whole((draft) => {
+    write = new WholeWrite(client, draft, events.notify)
+    reply = orFailure(() => evaluate(write, command, args))
+    return null
+  }, args.bytesOfAll)
+  events.end(refusal === null)
+  if (refusal === null) write!.done()
+  return refusal ?? reply
 }
 
-function afterwards(client: Client, queue: readonly Queued[], replies: readonly Reply[]): Reply {
+/** Commands that do not concern the map run when the others are on the disk. So nobody hears of what did not happen. */
+function inside(write: WholeWrite, { command, args: words }: Queued): Reply {
+  const { client } = write
+  const args = new Arguments(words, client.database)
+  write.commands++
+  if (command.does === 'script') return orFailure(() => evaluate(write, command, args))
+  if (command.does !== 'talk') return write.run(command, args)
+  return command.isOfMap ? orFailure(() => command.run(client, args) as Reply) : null
+}
+
+function afterwards(
+  client: Client,
+  queue: readonly Queued[],
+  replies: readonly Reply[],
+  effects: readonly (() => unknown)[][],
+): Reply {
   return queue.map(({ name, command, args }, at) => {
+    for (const effect of effects[at]!) effect()
     const told =
       command.does !== 'talk' || command.isOfMap
         ? [replies[at]!]
@@ -79,11 +89,4 @@ function afterwards(client: Client, queue: readonly Queued[], replies: readonly 
     for (const reply of told) client.note(name, reply)
     return spoken(client.protocol, told)
   })
-}
-
-function toEnd(steps: Generator<void, Reply>): Reply {
-  for (;;) {
-    const step = steps.next()
-    if (step.done === true) return step.value
-  }
 }

@@ -8,15 +8,16 @@
 import { Arguments, wrongNumber } from './arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
+import { hasArity } from './commands.ts'
 import type { Command, SurveyCommand } from './commands.ts'
 import type { Door } from './door.ts'
-import { commit } from './exec.ts'
+import { commit, runScript } from './exec.ts'
 import { failureOrThrow } from './failures.ts'
 import { lookAt } from './look.ts'
 import type { WholeLook } from './look.ts'
 import type { Request } from './parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
-import { Refusal, UnknownCommand } from './refusals.ts'
+import { flushRefusal, Refusal, UnknownCommand } from './refusals.ts'
 import { Failure, Status } from './reply.ts'
 import type { Reply } from './reply.ts'
 import { commandOf } from './table.ts'
@@ -25,8 +26,6 @@ import type { Found } from './table.ts'
 /** How many answers one client may wait for. After that its next commands wait. */
 const WAITING_MAX = 4096
 const QUEUED_BYTES_MAX = 64 * 1024 * 1024
-const NO_FLUSH =
-  'ERR FLUSHDB would delete all keys on all machines: it is allowed with the setting redis.allowFlush'
 const QUEUED = new Status('QUEUED')
 /** These run at once, also inside a transaction. */
 const AT_ONCE = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
@@ -113,8 +112,7 @@ export class Execution {
     if (found instanceof Failure) return found
     const { client } = this
     const { name, command } = found
-    const { arity } = command
-    if (arity > 0 ? args.length !== arity : args.length < -arity) return wrongNumber(name)
+    if (!hasArity(command, args.length)) return wrongNumber(name)
     if (!client.isKnown && !BEFORE_AUTH.has(name))
       return new Refusal('NOAUTH Authentication required.')
     if (client.subscribed > 0 && client.protocol === 2 && !FOR_SUBSCRIBERS.has(name)) {
@@ -122,7 +120,8 @@ export class Execution {
         `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
       )
     }
-    if (name === 'flushdb' && !this.#door.allowFlush) return new Refusal(NO_FLUSH)
+    const noFlush = flushRefusal(name, this.#door)
+    if (noFlush !== undefined) return noFlush
     if (client.transaction === undefined || DISCARDING.has(name)) return undefined
     if (command.does === 'talk' && command.isAlone) {
       return new Refusal('ERR Command not allowed inside a transaction')
@@ -139,6 +138,9 @@ export class Execution {
       if (command.does === 'write') {
         const write = new PendingWrite(command, args, this.#door.events)
         return client.writes.add(write.answeredBy(client.tellLater()))
+      }
+      if (command.does === 'script') {
+        return void runScript(client, command, args).then(client.tellLater())
       }
       if (command.does === 'read') {
         const { lookups } = this.#door.stats

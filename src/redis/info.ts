@@ -35,7 +35,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     maxclients: clientsMax,
     blocked_clients: [...clients.values()].filter(({ isBlocked }) => isBlocked).length,
   }),
-  Memory: ({ memoryBytes, driver, backlogs }) => {
+  Memory: ({ memoryBytes, driver, backlogs, scripts }) => {
     const rss = process.memoryUsage.rss()
     return {
       ...sized('used_memory', rss),
@@ -44,6 +44,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
       used_memory_dataset: driver.map.bytes,
       ...sized('maxmemory', memoryBytes),
       maxmemory_policy: EVICTION_POLICY,
+      number_of_cached_scripts: scripts.count,
       mem_clients_normal: backlogs.replies.taken + backlogs.commands.taken,
     }
   },

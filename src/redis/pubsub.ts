@@ -1,6 +1,6 @@
 /** Channels: messages that go to everybody who listens, on all machines, and are kept nowhere. */
 import type { Arguments } from './arguments.ts'
-import { talk } from './commands.ts'
+import { IN_SCRIPT, talk } from './commands.ts'
 import type { Caller, ClientCommand, Commands } from './commands.ts'
 import { globOf } from './glob.ts'
 import { MESSAGE_BYTES_MAX } from './posts.ts'
@@ -36,16 +36,23 @@ function unsubscribing(word: string, way: Way): ClientCommand {
   })
 }
 
-function publish(client: Caller, args: Arguments): Reply {
+/** How many would get the message. Throws if it cannot be sent. */
+function audience(client: Caller, args: Arguments): number {
   const { posts, subscriptions } = client.shared
   const [channel, text] = [args.text(1), args.text(2)]
   if (channel.length + text.length > MESSAGE_BYTES_MAX) {
     const message = `ERR the channel and the message have ${channel.length + text.length} bytes, at most ${MESSAGE_BYTES_MAX} are sent through a fleet`
     throw new Refusal(message)
   }
-  posts.say(channel, text)
-  subscriptions.deliver(channel, text)
   return subscriptions.reached(channel) + posts.reached(channel)
+}
+
+function publish(client: Caller, args: Arguments): Reply {
+  const reached = audience(client, args)
+  const [channel, text] = [args.text(1), args.text(2)]
+  client.shared.posts.say(channel, text)
+  client.shared.subscriptions.deliver(channel, text)
+  return reached
 }
 
 function sum({ shared }: Caller, of: Way): Map<string, number> {
@@ -61,14 +68,22 @@ export const PUBSUB: Commands = {
   unsubscribe: unsubscribing('unsubscribe', 'channels'),
   punsubscribe: unsubscribing('punsubscribe', 'patterns'),
   // Whoever hears it reads what was written before it.
-  publish: talk(3, publish, { waits: true }),
-  'pubsub|channels': talk(-2, (client, args) => {
-    const matches = args.length > 2 ? globOf(args.text(2)) : () => true
-    return [...sum(client, 'channels').keys()].filter(matches)
-  }),
-  'pubsub|numsub': talk(-2, (client, args) => {
-    const counts = sum(client, 'channels')
-    return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
-  }),
-  'pubsub|numpat': talk(2, (client) => sum(client, 'patterns').size),
+  publish: talk(3, publish, { waits: true, inScript: true, foresee: audience }),
+  'pubsub|channels': talk(
+    -2,
+    (client, args) => {
+      const matches = args.length > 2 ? globOf(args.text(2)) : () => true
+      return [...sum(client, 'channels').keys()].filter(matches)
+    },
+    IN_SCRIPT,
+  ),
+  'pubsub|numsub': talk(
+    -2,
+    (client, args) => {
+      const counts = sum(client, 'channels')
+      return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
+    },
+    IN_SCRIPT,
+  ),
+  'pubsub|numpat': talk(2, (client) => sum(client, 'patterns').size, IN_SCRIPT),
 }

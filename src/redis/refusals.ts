@@ -28,6 +28,17 @@ export class UnknownCommand extends Refusal {
   }
 }
 
+/** Also inside a script. */
+export function flushRefusal(
+  name: string,
+  { allowFlush }: { allowFlush: boolean },
+): Refusal | undefined {
+  if (allowFlush || (name !== 'flushdb' && name !== 'flushall')) return undefined
+  return new Refusal(
+    `ERR ${name.toUpperCase()} would delete all keys on all machines: it is allowed with the setting redis.allowFlush`,
+  )
+}
+
 interface Sender {
   id: number
   address: string

@@ -11,6 +11,7 @@ export type Reply =
   | Uint8Array
   | Status
   | Failure
+  | Scalar
   | Shaped
   | Spoken
   | readonly Reply[]
@@ -28,6 +29,17 @@ export const OK = new Status('OK')
 
 /** An error answer. Programs look at its first word. It can be thrown or returned. */
 export class Failure extends Error {}
+
+/** A boolean (`1` or `0`), double, big number or verbatim string (`txt:…`) of RESP3. RESP2 has an integer or a string instead. */
+export class Scalar {
+  readonly sign: '#' | ',' | '(' | '='
+  readonly text: string
+
+  constructor(sign: Scalar['sign'], text: string) {
+    this.sign = sign
+    this.text = text
+  }
+}
 
 /** A value that has its own type in RESP3, and is an array or a bulk string in RESP2. */
 export interface Shaped {
@@ -93,9 +105,17 @@ export class Output {
     else if (typeof reply === 'number' || typeof reply === 'bigint') this.#text(`:${reply}\r\n`)
     else if (reply instanceof Status) this.#text(`+${reply.text}\r\n`)
     else if (reply instanceof Failure) this.#text(`-${oneLine(reply.message)}\r\n`)
+    else if (reply instanceof Scalar) this.#scalar(reply, protocol)
     else if ('shape' in reply) this.#shaped(reply, protocol)
     else if ('told' in reply) for (const one of reply.told) this.add(one, reply.protocol)
     else this.#array('*', reply.length, reply, protocol)
+  }
+
+  #scalar({ sign, text }: Scalar, protocol: Protocol): void {
+    if (sign === '#')
+      this.#text(protocol === 2 ? `:${text}\r\n` : `#${text === '1' ? 't' : 'f'}\r\n`)
+    else if (protocol === 2) this.add(sign === '=' ? text.slice(4) : text, protocol)
+    else this.#text(sign === '=' ? `=${text.length}\r\n${text}\r\n` : `${sign}${text}\r\n`)
   }
 
   #shaped({ shape, items }: Shaped, protocol: Protocol): void {

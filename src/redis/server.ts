@@ -104,6 +104,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     await Promise.all(closed)
     clearTimeout(cut)
     door.posts.stop()
+    door.scripts.stop()
   }
   try {
     const socket = await openSocket(serverFor(false), config, log)

@@ -2,7 +2,7 @@
 import { DATABASE_COUNT } from '../core/kinds/databases.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
-import { ALL_KEYS, talk } from './commands.ts'
+import { ALL_KEYS, IN_SCRIPT, talk } from './commands.ts'
 import type { Caller, Command, Commands } from './commands.ts'
 import { globOf } from './glob.ts'
 import { EVICTION_POLICY, info, REDIS_VERSION } from './info.ts'
@@ -136,9 +136,14 @@ function configSet({ shared }: Caller, args: Arguments): Reply {
   return OK
 }
 
+function flagsOf(command: Command): string[] {
+  if (command.does === 'script')
+    return [command.isReadOnly ? 'readonly' : 'write', 'noscript', 'movablekeys']
+  return command.does === 'write' ? ['write'] : command.does === 'talk' ? [] : ['readonly']
+}
+
 function describe(name: string, command: Command): Reply {
-  const flags = command.does === 'write' ? ['write'] : command.does === 'talk' ? [] : ['readonly']
-  const statuses = flags.map((flag) => new Status(flag))
+  const statuses = flagsOf(command).map((flag) => new Status(flag))
   return [name, command.arity, statuses, ...command.keys, [], [], [], []]
 }
 
@@ -160,25 +165,29 @@ const namesOf = ({ shared }: Caller): string[] =>
   Object.keys(shared.commands).filter((name) => !name.includes('|'))
 
 export const SESSION: Commands = {
-  ping: talk(-1, (client, args) => {
-    if (args.length > 2) throw wrongNumber('ping')
-    if (client.subscribed > 0 && client.protocol === 2) {
-      return ['pong', args.length === 2 ? args.bytes(1) : '']
-    }
-    return args.length === 2 ? args.bytes(1) : PONG
-  }),
-  echo: talk(2, (_client, args) => args.bytes(1)),
+  ping: talk(
+    -1,
+    (client, args) => {
+      if (args.length > 2) throw wrongNumber('ping')
+      if (client.subscribed > 0 && client.protocol === 2) {
+        return ['pong', args.length === 2 ? args.bytes(1) : '']
+      }
+      return args.length === 2 ? args.bytes(1) : PONG
+    },
+    IN_SCRIPT,
+  ),
+  echo: talk(2, (_client, args) => args.bytes(1), IN_SCRIPT),
   auth: talk(-2, auth),
   hello: talk(-1, hello),
-  select: talk(2, select, { isOfMap: true }),
+  select: talk(2, select, { isOfMap: true, inScript: true }),
   quit: talk(-1, (client) => {
     client.end()
     return OK
   }),
   reset: talk(1, reset),
-  time: talk(1, time),
+  time: talk(1, time, IN_SCRIPT),
   wait: talk(3, wait, { waits: true }),
-  info: talk(-1, info, { waits: true }),
+  info: talk(-1, info, { waits: true, inScript: true }),
   'client|id': talk(2, (client) => client.id),
   'client|getname': talk(2, (client) => (client.name === '' ? null : client.name)),
   'client|setname': talk(3, (client, args) => {

@@ -11,6 +11,7 @@ import { KEYSPACE } from './keyspace.ts'
 import { PUBSUB } from './pubsub.ts'
 import { UnknownCommand } from './refusals.ts'
 import type { Failure } from './reply.ts'
+import { SCRIPTING } from './scripts/commands.ts'
 import { SESSION } from './session.ts'
 import { SETS } from './sets.ts'
 import { STRINGS } from './strings.ts'
@@ -25,6 +26,7 @@ export const COMMANDS: Commands = {
   ...HASHES,
   ...SETS,
   ...PUBSUB,
+  ...SCRIPTING,
   ...FLEET,
 }
 

@@ -1,10 +1,13 @@
 /** Each command once, with its answer. What Redis itself has is compared with redis-server in `comparison.test.ts`, too. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import type { Fleet } from '../../src/redis/commands.ts'
 import { COMMANDS } from '../../src/redis/table.ts'
 import { until } from '../support/control.ts'
 import { RedisWorld, shown } from '../support/redis.ts'
 import { peer, status } from '../support/status-fixture.ts'
+
+const SHA = createHash('sha1').update('return(7)').digest('hex')
 
 /** A command, two or more spaces, and the answer as `redis-cli` would print it in one line; `/…/` is a pattern. */
 const TOUR = `
@@ -121,6 +124,14 @@ DISCARD                             +OK
 MULTI                               +OK
 DEL s                               +QUEUED
 EXEC                                *[:1]
+EVAL return(KEYS[1]) 1 k            "k"
+EVAL_RO return(ARGV[1]) 0 a         "a"
+SCRIPT LOAD return(7)               "${SHA}"
+SCRIPT EXISTS ${SHA} x  *[:1 :0]
+EVALSHA ${SHA} 0  :7
+EVALSHA_RO ${SHA} 0  :7
+SCRIPT FLUSH                        +OK
+SCRIPT KILL                         /^-NOTBUSY/
 FLUSHDB                             +OK
 SUBSCRIBE news                      *["subscribe" "news" :1]
 PSUBSCRIBE n*                       *["psubscribe" "n*" :2]

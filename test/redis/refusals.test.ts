@@ -46,18 +46,18 @@ describe('a refused Redis command', () => {
 
   it('is logged once a minute, with its client and the number left out', async () => {
     const client = redis.client()
-    await client.say('CLIENT SETNAME shop; EVAL a 0; eval b 0; EVAL c 0')
-    const first = redis.log.take('warn', /EVAL/)
+    await client.say('CLIENT SETNAME shop; FCALL a 0; fcall b 0; FCALL c 0')
+    const first = redis.log.take('warn', /FCALL/)
     assert.deepEqual(
       [first['command'], first['client']],
-      ['EVAL', { id: 1, address: 'unix:0', name: 'shop' }],
+      ['FCALL', { id: 1, address: 'unix:0', name: 'shop' }],
     )
     redis.clock.tick(59_999)
-    await redis.client().say('EVAL a 0')
+    await redis.client().say('FCALL a 0')
     assert.equal(lines(), 0)
     redis.clock.tick(1)
-    await client.say('EVAL a 0')
-    assert.equal(redis.log.take('warn', /EVAL/)['suppressed'], 3)
+    await client.say('FCALL a 0')
+    assert.equal(redis.log.take('warn', /FCALL/)['suppressed'], 3)
   })
 
   it('is logged for at most 20 commands in a minute', async () => {

@@ -147,6 +147,7 @@ export class MemoryRedis {
   async #end(): Promise<void> {
     try {
       this.releaseDisk()
+      this.door.scripts.stop()
       await this.#drivers.end()
     } finally {
       this.clock.uninstall()

@@ -1,0 +1,43 @@
+/** EVAL and SCRIPT. `evaluation.ts` runs a script. */
+import type { Arguments } from '../arguments.ts'
+import { talk } from '../commands.ts'
+import type { Caller, Commands, ScriptCommand } from '../commands.ts'
+import { Failure, OK } from '../reply.ts'
+import type { Reply } from '../reply.ts'
+
+function script(given: ScriptCommand['given'], { isReadOnly = false } = {}): ScriptCommand {
+  return { does: 'script', arity: -3, keys: [0, 0, 0], given, isReadOnly }
+}
+
+function flush({ shared }: Caller, args: Arguments): Reply {
+  const mode = args.length === 2 ? 'SYNC' : args.word(2)
+  if (args.length > 3 || (mode !== 'SYNC' && mode !== 'ASYNC')) {
+    throw new Failure('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
+  }
+  shared.scripts.flush()
+  return OK
+}
+
+/** Scripts that were sent before the command run before it, and those behind it see its effect. */
+const IN_ORDER = { waits: true, isOfMap: true }
+
+export const SCRIPTING: Commands = {
+  eval: script('source'),
+  evalsha: script('sha'),
+  eval_ro: script('source', { isReadOnly: true }),
+  evalsha_ro: script('sha', { isReadOnly: true }),
+  'script|load': talk(
+    3,
+    ({ shared }, args) => shared.scripts.add(args.bytes(2), 'load').sha,
+    IN_ORDER,
+  ),
+  'script|exists': talk(
+    -3,
+    ({ shared }, args) =>
+      args.texts(2).map((sha) => (shared.scripts.find(sha.toLowerCase()) ? 1 : 0)),
+    IN_ORDER,
+  ),
+  'script|flush': talk(-2, flush, IN_ORDER),
+  // The daemon reads no command while a script runs. The budget ends it instead.
+  'script|kill': talk(2, () => new Failure('NOTBUSY No scripts in execution right now.')),
+}

@@ -1,0 +1,159 @@
+/** One run of a script. Its commands go into the draft of its client's write, like those of a transaction. */
+import { RefusedWrite } from '../../core/kinds/draft.ts'
+import { Arguments } from '../arguments.ts'
+import { hasArity } from '../commands.ts'
+import type { ClientCommand, ScriptCommand } from '../commands.ts'
+import { flushRefusal, Refusal, UnknownCommand } from '../refusals.ts'
+import { Failure, OK } from '../reply.ts'
+import type { Reply } from '../reply.ts'
+import { commandOf } from '../table.ts'
+import type { Found } from '../table.ts'
+import { orFailure } from '../whole-write.ts'
+import type { WholeWrite } from '../whole-write.ts'
+import { failureOfScript, forLua, replyOf } from './conversions.ts'
+import { Stopped } from './lua.ts'
+import type { LuaHost } from './lua.ts'
+import type { Script } from './scripts.ts'
+
+/** Of all its writes and messages, which stay in memory until it ends. */
+const WRITTEN_BYTES_MAX = 64 * 1024 * 1024
+const COMMAND_BYTES = 128
+/** These make a whole new value of a few bytes, and reply with its length. */
+const GROWING = new Set(['append', 'setrange'])
+
+const NOT_ALLOWED = 'ERR This Redis command is not allowed from script'
+const WRONG_NUMBER = 'ERR Wrong number of args calling Redis command from script'
+
+/** An error of the script is its reply, and its writes stay. Throws `RefusedWrite` if nothing may be written. */
+export function evaluate(write: WholeWrite, command: ScriptCommand, args: Arguments): Reply {
+  const { scripts } = write.client.shared
+  const keyCount = args.integer(2)
+  if (keyCount > args.length - 3) {
+    throw new Failure("ERR Number of keys can't be greater than number of args")
+  }
+  if (keyCount < 0) throw new Failure("ERR Number of keys can't be negative")
+  const script =
+    command.given === 'sha'
+      ? scripts.find(args.text(1).toLowerCase())
+      : scripts.add(args.bytes(1), 'eval')
+  if (script === undefined) throw new Failure('NOSCRIPT No matching script. Please use EVAL.')
+  const hasNoWrites = script.flags?.has('no-writes')
+  if (command.isReadOnly && hasNoWrites === false) {
+    throw new Failure('ERR Can not execute a script with write flag using *_ro command.')
+  }
+  const isReadOnly = command.isReadOnly || hasNoWrites === true
+  const words = args.texts(3)
+  const evaluation = new Evaluation(write, args.database, isReadOnly)
+  return evaluation.run(script, words.slice(0, keyCount), words.slice(keyCount))
+}
+
+class Evaluation implements LuaHost {
+  readonly #write: WholeWrite
+  readonly #isReadOnly: boolean
+  /** SELECT in a script does not concern its client. */
+  #database: number
+  #writtenBytes = 0
+  /** A draft cannot undo half a command. So this refuses the whole write, even if the script catches its error. */
+  #refused: RefusedWrite | undefined
+
+  constructor(write: WholeWrite, database: number, isReadOnly: boolean) {
+    this.#write = write
+    this.#database = database
+    this.#isReadOnly = isReadOnly
+  }
+
+  run(script: Script, keys: string[], args: string[]): Reply {
+    const { client, budget } = this.#write
+    try {
+      const tokens = client.shared.scripts.run(script, keys, args, budget, this)
+      if (this.#refused !== undefined) throw this.#refused
+      return tokens[0] === 'failed' ? failureOfScript(tokens, script) : replyOf(tokens)
+    } catch (error) {
+      if (!(error instanceof Stopped)) throw error
+      const message = `the script was stopped, and nothing was written: ${error.message}`
+      throw this.#refused ?? new RefusedWrite('WRITE_TOO_LARGE', message)
+    }
+  }
+
+  call(words: string[], protocol: 2 | 3): ReturnType<LuaHost['call']> {
+    const bytes = words.map((word) => Buffer.from(word, 'latin1'))
+    return forLua(this.#reply(new Arguments(bytes, this.#database)), protocol)
+  }
+
+  /** Redis logs notices and warnings by default. */
+  log(level: number, text: string): void {
+    if (level < 2) return
+    this.#write.client.shared.scriptLog.warn(text, {}, `a Lua script says: ${text}`)
+  }
+
+  #reply(args: Arguments): Reply {
+    if (this.#refused !== undefined) return new Failure(`ERR ${this.#refused.message}`)
+    if (args.length === 0) {
+      return new Failure('ERR Please specify at least one argument for this redis lib call')
+    }
+    const { client } = this.#write
+    const found = commandOf(args.all)
+    if (found instanceof UnknownCommand) {
+      client.note(found.command, found)
+      return new Failure('ERR Unknown Redis command called from script')
+    }
+    if (found instanceof Failure) return new Failure(WRONG_NUMBER)
+    try {
+      const reply = this.#refusal(found, args) ?? this.#execute(found, args)
+      if (reply instanceof Refusal) client.note(found.name, reply)
+      return reply
+    } catch (error) {
+      if (!(error instanceof RefusedWrite)) throw error
+      this.#refused = error
+      return new Failure(`ERR ${error.message}`)
+    }
+  }
+
+  #refusal({ name, command }: Found, args: Arguments): Failure | undefined {
+    if (!hasArity(command, args.length)) return new Failure(WRONG_NUMBER)
+    if (command.does === 'script' || (command.does === 'talk' && !command.inScript)) {
+      return new Failure(NOT_ALLOWED)
+    }
+    const writes =
+      command.does === 'write' || (command.does === 'talk' && command.foresee !== undefined)
+    if (writes && this.#isReadOnly) {
+      return new Failure('ERR Write commands are not allowed from read-only scripts.')
+    }
+    return flushRefusal(name, this.#write.client.shared)
+  }
+
+  #execute({ name, command }: Found, args: Arguments): Reply {
+    this.#write.commands++
+    if (command.does === 'talk') return this.#talk(name, command, args)
+    if (command.does === 'script') return new Failure(NOT_ALLOWED)
+    const reply = this.#write.run(command, args)
+    if (command.does === 'write') {
+      this.#count(args.bytesOfAll + (GROWING.has(name) && typeof reply === 'number' ? reply : 0))
+    }
+    return reply
+  }
+
+  #talk(name: string, command: ClientCommand, args: Arguments): Reply {
+    const { client } = this.#write
+    return orFailure(() => {
+      if (name === 'select') {
+        this.#database = args.databaseAt(1)
+        return OK
+      }
+      if (command.foresee === undefined) {
+        return client.toldBy(() => command.run(client, args) as Reply)[0] ?? null
+      }
+      const reply = command.foresee(client, args)
+      this.#count(args.bytesOfAll + COMMAND_BYTES)
+      this.#write.afterwards.push(() => command.run(client, args))
+      return reply
+    })
+  }
+
+  #count(bytes: number): void {
+    this.#writtenBytes += bytes
+    if (this.#writtenBytes <= WRITTEN_BYTES_MAX) return
+    const message = `a script writes and publishes at most ${WRITTEN_BYTES_MAX} bytes`
+    throw new RefusedWrite('WRITE_TOO_LARGE', message)
+  }
+}

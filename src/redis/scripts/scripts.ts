@@ -1,0 +1,147 @@
+/** The scripts that a daemon knows, and their engine. As in Redis, they are neither stored nor replicated. */
+import { createHash } from 'node:crypto'
+import { latin1Of } from '../../latin1.ts'
+import { Refusal } from '../refusals.ts'
+import { Failure } from '../reply.ts'
+import type { Tokens } from './channel.ts'
+import { Lua, Stopped } from './lua.ts'
+import type { Budget, LuaHost } from './lua.ts'
+
+/** For one script, and for all scripts of one transaction. The daemon does nothing else meanwhile. */
+const BUDGET_MS = 2_000
+/** For the scripts of SCRIPT LOAD, and as much again for those of EVAL. */
+const CACHE_BYTES_MAX = 16 * 1024 * 1024
+const ENTRY_BYTES = 256
+const SCRIPT_BYTES_MAX = 4 * 1024 * 1024
+
+const FLAGS = new Set([
+  'no-writes',
+  'allow-oom',
+  'allow-stale',
+  'no-cluster',
+  'allow-cross-slot-keys',
+])
+const NO_HOST: LuaHost = { call: () => null, log: () => undefined }
+
+export interface Script {
+  sha: string
+  /** Without its shebang, but with the same line numbers. */
+  source: string
+  /** Undefined without a shebang. */
+  flags: ReadonlySet<string> | undefined
+}
+
+/** Drops the least recently used scripts. Clients send a script again when they get NOSCRIPT. */
+class Cache {
+  readonly scripts = new Map<string, Script>()
+  #bytes = 0
+
+  use(sha: string): Script | undefined {
+    const script = this.scripts.get(sha)
+    if (script !== undefined) this.add(script)
+    return script
+  }
+
+  add(script: Script): void {
+    this.remove(script.sha)
+    this.scripts.set(script.sha, script)
+    this.#bytes += script.source.length + ENTRY_BYTES
+    if (this.#bytes <= CACHE_BYTES_MAX) return
+    for (const oldest of this.scripts.keys()) {
+      if (this.#bytes <= CACHE_BYTES_MAX) return
+      this.remove(oldest)
+    }
+  }
+
+  remove(sha: string): void {
+    const script = this.scripts.get(sha)
+    if (this.scripts.delete(sha)) this.#bytes -= script!.source.length + ENTRY_BYTES
+  }
+}
+
+export class Scripts {
+  budgetMs = BUDGET_MS
+  readonly #lua = new Lua()
+  /** Apart, so that a program that generates scripts for EVAL displaces no loaded one. */
+  #caches = { load: new Cache(), eval: new Cache() }
+  /** Scripts that were stopped in this turn of the event loop. */
+  readonly #stopped = new Set<string>()
+
+  get count(): number {
+    return this.#caches.load.scripts.size + this.#caches.eval.scripts.size
+  }
+
+  budget(): Budget {
+    return { ms: this.budgetMs, usedMs: 0 }
+  }
+
+  find(sha: string): Script | undefined {
+    return this.#caches.load.use(sha) ?? this.#caches.eval.use(sha)
+  }
+
+  /** Throws a `Failure` if it does not compile. */
+  add(bytes: Uint8Array, by: 'load' | 'eval'): Script {
+    const sha = createHash('sha1').update(bytes).digest('hex')
+    const known = this.find(sha)
+    if (known !== undefined && by === 'eval') return known
+    const script = known ?? this.#compile(sha, bytes)
+    this.#caches.eval.remove(sha)
+    this.#caches[by].add(script)
+    return script
+  }
+
+  flush(): void {
+    this.#caches = { load: new Cache(), eval: new Cache() }
+  }
+
+  /** Throws `Stopped`. */
+  run(script: Script, keys: string[], args: string[], budget: Budget, host: LuaHost): Tokens {
+    // A pipeline of one endless script would take the budget again and again, before anybody else is served.
+    if (this.#stopped.has(script.sha)) throw new Stopped('it was over its budget a moment ago')
+    try {
+      return this.#lua.run({ source: script.source, keys, args, runs: true }, budget, host)
+    } catch (error) {
+      if (this.#stopped.size === 0) setImmediate(() => this.#stopped.clear())
+      this.#stopped.add(script.sha)
+      throw error
+    }
+  }
+
+  stop(): void {
+    this.#lua.stop()
+  }
+
+  #compile(sha: string, bytes: Uint8Array): Script {
+    if (bytes.length > SCRIPT_BYTES_MAX) {
+      throw new Refusal(
+        `ERR the script has ${bytes.length} bytes, at most ${SCRIPT_BYTES_MAX} are taken`,
+      )
+    }
+    const script = { sha, ...withoutShebang(latin1Of(bytes)) }
+    const job = { source: script.source, keys: [], args: [], runs: false }
+    try {
+      const [outcome, problem] = this.#lua.run(job, this.budget(), NO_HOST)
+      if (outcome === '_') return script
+      throw new Failure(`ERR Error compiling script (new function): ${problem}`)
+    } catch (error) {
+      if (!(error instanceof Stopped)) throw error
+      throw new Refusal(`ERR the script was not compiled: ${error.message}`)
+    }
+  }
+}
+
+/** `#!lua flags=no-writes,allow-stale` */
+function withoutShebang(text: string): Omit<Script, 'sha'> {
+  if (!text.startsWith('#!')) return { source: text, flags: undefined }
+  const end = text.indexOf('\n')
+  if (end === -1) throw new Failure('ERR Invalid script shebang')
+  const [engine, ...options] = text.slice(0, end).trim().split(/\s+/)
+  if (engine !== '#!lua') throw new Failure(`ERR Unexpected engine in script shebang: ${engine}`)
+  const flags = options.flatMap((option) => {
+    if (!option.startsWith('flags=')) throw new Failure(`ERR Unknown lua shebang option: ${option}`)
+    return option === 'flags=' ? [] : option.slice('flags='.length).split(',')
+  })
+  const unknown = flags.find((flag) => !FLAGS.has(flag))
+  if (unknown !== undefined) throw new Failure(`ERR Unexpected flag in script shebang: ${unknown}`)
+  return { source: text.slice(end), flags: new Set(flags) }
+}

@@ -1,0 +1,67 @@
+/** Commands that share one draft and are written as a whole: those of a transaction, or of a script. */
+import type { Draft } from '../core/kinds/draft.ts'
+import type { Arguments } from './arguments.ts'
+import type { Client } from './client.ts'
+import type { ReadCommand, SurveyCommand, WriteCommand } from './commands.ts'
+import type { Notify } from './events.ts'
+import { failureInside } from './failures.ts'
+import { lookInto } from './look.ts'
+import type { WholeLook } from './look.ts'
+import type { Reply } from './reply.ts'
+import type { Budget } from './scripts/lua.ts'
+import { Lookups } from './stats.ts'
+
+export class WholeWrite {
+  readonly client: Client
+  readonly draft: Draft
+  readonly budget: Budget
+  /** What happens when the write is on the disk. So nobody hears of what did not happen. */
+  readonly afterwards: (() => unknown)[] = []
+  /** How many have run. */
+  commands = 0
+  readonly #look: WholeLook
+  readonly #notify: Notify
+  readonly #lookups = new Lookups()
+
+  constructor(client: Client, draft: Draft, notify: Notify) {
+    this.client = client
+    this.draft = draft
+    this.budget = client.shared.scripts.budget()
+    this.#look = lookInto(draft)
+    this.#notify = notify
+  }
+
+  /** Throws `RefusedWrite` if nothing may be written. Other errors are replies. */
+  run(command: ReadCommand | SurveyCommand | WriteCommand, args: Arguments): Reply {
+    return orFailure(() => {
+      if (command.does === 'read') return this.#lookups.read(command, this.#look, args)
+      if (command.does === 'write') return command.prepare(args, this.#notify)(this.draft)
+      return toEnd(command.run(this.#look, args, this.client.shared.cursors))
+    })
+  }
+
+  /** It is on the disk. */
+  done(): void {
+    const { stats } = this.client.shared
+    stats.commands += this.commands
+    stats.lookups.add(this.#lookups)
+    for (const effect of this.afterwards) effect()
+  }
+}
+
+export function orFailure(run: () => Reply): Reply {
+  try {
+    return run()
+  } catch (error) {
+    const failure = failureInside(error)
+    if (failure === undefined) throw error
+    return failure
+  }
+}
+
+function toEnd(steps: Generator<void, Reply>): Reply {
+  for (;;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+  }
+}

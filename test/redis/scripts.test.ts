@@ -1,0 +1,157 @@
+/** What Lua scripts do here beyond Redis: commits, budgets and limits. `scripts-comparison.test.ts` has the rest. */
+import assert from 'node:assert/strict'
+import { encodeCommand } from '../support/redis.ts'
+import { MemoryRedis } from '../support/redis-memory.ts'
+import type { MemoryClient } from '../support/redis-memory.ts'
+
+const SET = "redis.call('set', 'k', 1) redis.call('publish', 'news', 1) "
+const STOPPED = /^-ERR the script was stopped, and nothing was written: /
+
+function send(client: MemoryClient, ...scripts: string[]): void {
+  client.socket.push(Buffer.concat(scripts.map((script) => encodeCommand(['EVAL', script, 0]))))
+}
+
+async function evaluate(client: MemoryClient, ...scripts: string[]): Promise<string> {
+  send(client, ...scripts)
+  return (await client.received()).join('; ')
+}
+
+describe('a Lua script', function () {
+  this.timeout(60_000)
+  const redis = MemoryRedis.forEachTest()
+
+  async function listening(): Promise<MemoryClient> {
+    const listener = redis.client()
+    await listener.say('CONFIG SET notify-keyspace-events EA; PSUBSCRIBE *')
+    return listener
+  }
+
+  it('is one commit, and nobody sees or hears of it before', async () => {
+    const [client, other, listener] = [redis.client(), redis.client(), await listening()]
+    redis.holdDisk()
+    assert.equal(await evaluate(client, `${SET} return redis.call('sadd', 's', 1, 2)`), '')
+    assert.equal(await other.say('EXISTS k s'), ':0')
+    assert.deepEqual(await listener.received(), [])
+    redis.releaseDisk()
+    assert.deepEqual(await client.received(), [':2'])
+    assert.equal((await listener.received()).length, 3)
+    assert.equal(await other.say('EXISTS k s'), ':2')
+    assert.equal(redis.commits, 1)
+  })
+
+  it('shares its commit with the others of a pipeline, in their order', async () => {
+    const line = 'EVAL return(redis.call("incr","n")) 0; INCR n; GET n'
+    assert.equal(await redis.client().say(`${line}; ${line}`), ':1; :2; "2"; :3; :4; "4"')
+    assert.equal(redis.commits, 1)
+  })
+
+  it('sets a TTL that ends', async () => {
+    const client = redis.client()
+    await evaluate(client, "redis.call('incr', 'n') redis.call('pexpire', 'n', 1000)")
+    redis.clock.tick(1000)
+    assert.equal(await evaluate(client, "return redis.call('incr', 'n')"), ':1')
+  })
+
+  for (const [what, script] of [
+    ['loops for ever', 'while true do end'],
+    ['loops around pcall', 'while true do pcall(function() while true do end end) end'],
+    ['loops over commands', "while true do redis.pcall('get', 'k') end"],
+    ['backtracks in a pattern', "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')"],
+  ] as const) {
+    it(`writes nothing if it ${what}`, async () => {
+      const [client, listener] = [redis.client(), await listening()]
+      await client.say('SCRIPT LOAD return')
+      redis.door.scripts.budgetMs = 200
+      const reply = await evaluate(client, SET + script)
+      assert.match(reply, /nothing was written: it ran for more than 200 ms$/)
+      redis.door.scripts.budgetMs = 30_000
+      assert.equal(await evaluate(client, "return redis.call('exists', 'k')"), ':0')
+      assert.deepEqual(await listener.received(), [])
+    })
+  }
+
+  const BIG = "local big = ('x'):rep(1024):rep(1024) "
+  for (const [what, script, error] of [
+    [
+      'hoards memory',
+      `${BIG} local t = {} pcall(function() for i = 1, 99 do t[i] = big .. i end end)`,
+      /nothing was written: it needs more than 64 MiB/,
+    ],
+    [
+      'overflows the C stack',
+      "local function f(n) return n > 0 and ('x'):gsub('x', function() return f(n - 1) end) end f(45)",
+      STOPPED,
+    ],
+    [
+      'writes too many bytes',
+      `for i = 1, 99 do redis.pcall('setrange', 'big', 1e6, i) end`,
+      /at most 67108864 bytes/,
+    ],
+    [
+      'writes too many members',
+      "for i = 0, 10 do local t = {} for j = 1, 1000 do t[j] = i * 1000 + j end redis.pcall('sadd', 's', unpack(t)) end",
+      /at most 10000 fields/,
+    ],
+    [
+      'swallows the refusal of a long key',
+      "redis.pcall('mset', 'a', 1, ('k'):rep(2000), 1) return 1",
+      /have 2000 bytes/,
+    ],
+  ] as const) {
+    it(`writes nothing if it ${what}, and the next one runs`, async () => {
+      const client = redis.client()
+      redis.door.scripts.budgetMs = 30_000
+      assert.match(await evaluate(client, SET + script), error)
+      assert.equal(await evaluate(client, "return redis.call('dbsize')"), ':0')
+      redis.log.take('warn', /refused the Redis command EVAL: /)
+    })
+  }
+
+  it('that is stopped takes its transaction with it, and is not run again for a pipeline', async () => {
+    const client = redis.client()
+    const sha = (await client.say('SCRIPT LOAD repeat\tuntil\tfalse')).slice(1, -1)
+    redis.door.scripts.budgetMs = 100
+    const [first, second] = (await client.say(`EVALSHA ${sha} 0; EVALSHA ${sha} 0`)).split('; ')
+    assert.match(first!, /ran for more than 100 ms/)
+    assert.match(second!, /over its budget a moment ago/)
+    const replies = await client.say(`MULTI; SET k 1; EVALSHA ${sha} 0; EXEC; GET k`)
+    assert.match(replies, /QUEUED; -ERR the script was stopped.* 100 ms; \$-1$/)
+  })
+
+  it('may return a table that contains itself', async () => {
+    const reply = await evaluate(redis.client(), 'local t = {} t[1] = t return t')
+    assert.match(reply, /^(\*\[){200}-ERR reached lua stack limit\]{200}$/)
+  })
+
+  it('gets an error instead of a wrong integer of 8 bytes from struct', async () => {
+    assert.match(await evaluate(redis.client(), "return struct.pack('>I8', 2^40)"), /at most 4 b/)
+  })
+
+  it('sees only the globals of Redis, and cannot flush against the setting', async () => {
+    const door = redis.anotherDoor({ allowFlush: false })
+    const client = redis.client(door)
+    const names = 'local t = {} for name in pairs(_G) do t[#t + 1] = name end table.sort(t)'
+    assert.equal(
+      await evaluate(client, `${names} return table.concat(t, ' ')`),
+      '"ARGV KEYS _G _VERSION __hearsay assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string struct table tonumber tostring type unpack xpcall"',
+    )
+    assert.match(await evaluate(client, "redis.call('flushdb')"), /redis\.allowFlush/)
+    door.scripts.stop()
+  })
+
+  it('has its unknown commands and its own lines logged', async () => {
+    await evaluate(redis.client(), "redis.pcall('geoadd') redis.log(redis.LOG_WARNING, 'odd', 7)")
+    redis.log.take('warn', /refused the Redis command GEOADD/)
+    redis.log.take('warn', /a Lua script says: odd 7$/)
+  })
+
+  it('that was loaded outlives many generated ones, which are dropped', async () => {
+    const client = redis.client()
+    const sha = (await client.say('SCRIPT LOAD return(1)')).slice(1, -1)
+    redis.door.scripts.budgetMs = 30_000
+    const padding = 'x'.repeat(1024 * 1024)
+    for (let at = 0; at < 18; at++) await evaluate(client, `return ${at} --${padding}`)
+    assert.equal(await client.say(`EVALSHA ${sha} 0`), ':1')
+    assert.equal(redis.door.scripts.count, 16)
+  })
+})
