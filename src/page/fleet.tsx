@@ -9,7 +9,7 @@ import { namesOf } from './names.ts'
 import { askJson } from './server.ts'
 import { Sign } from './signs.tsx'
 import { Time } from './time.tsx'
-import { verdictOf } from './verdict.ts'
+import { sinceOf, verdictOf } from './verdict.ts'
 
 const FLEET_EVERY_MS = 3_000
 const HOUR_EVERY_MS = 2_000
@@ -61,7 +61,7 @@ function Since({ hour, level, now }: { hour: LastHour | undefined; level: string
   if (hour === undefined || hour.settled !== (level === 'good')) return null
   return (
     <span class="since">
-      Since <Time at={hour.since} now={now} />.
+      Since <Time at={sinceOf(hour)} now={now} />.
     </span>
   )
 }

@@ -3,16 +3,20 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { KeyRow, Row } from '../cli/web/answers.ts'
 import { bytesInWords, count, number } from '../cli/words.ts'
 import { RowPages } from './row-pages.ts'
-import { changes, rows } from './server.ts'
+import { changes, rows, textOf } from './server.ts'
 
 const ROW_PX = 34
 const ROWS_BESIDE = 10
 const REFRESH_EVERY_MS = 500
+/** After it has repeated a search, the list rests this many times as long, to spare the daemon. */
+const SEARCH_REST = 4
 /** As long as the style sheet marks a row. */
 const MARKED_MS = 2_000
 
 interface Props {
   prefix: string
+  /** Text in the names of keys; empty for the folder itself. */
+  search: string
   selected: string | undefined
   open: (row: Row) => void
   up: () => void
@@ -20,19 +24,22 @@ interface Props {
   changed: (keys: string[] | undefined) => void
 }
 
-export function List({ prefix, selected, open, up, changed }: Props) {
+export function List({ prefix, search, selected, open, up, changed }: Props) {
   const box = useRef<HTMLDivElement>(null)
   const [top, setTop] = useState(0)
   const [height, setHeight] = useState(600)
   const [, draw] = useState(0)
   const [active, setActive] = useState(0)
+  // A search may read the whole map, so it must end when nobody waits for it.
+  const left = useMemo(() => new AbortController(), [prefix, search])
+  useEffect(() => () => left.abort(), [left])
   const pages = useMemo(
     () =>
       new RowPages(
-        (after) => rows(prefix, after),
+        (after) => rows(prefix, search, after, left.signal),
         () => draw((n) => n + 1),
       ),
-    [prefix],
+    [left],
   )
   const marked = useRef(new Map<string, number>())
   const first = Math.max(0, Math.floor(top / ROW_PX) - ROWS_BESIDE)
@@ -55,7 +62,11 @@ export function List({ prefix, selected, open, up, changed }: Props) {
     for (const [key, end] of marked.current) if (end < Date.now()) marked.current.delete(key)
     for (const key of keys ?? []) marked.current.set(key, until)
     changed(keys)
+    const wanted = search.toLowerCase()
+    if (keys?.some((key) => textOf(key).toLowerCase().includes(wanted)) === false) return
+    const began = performance.now()
     await pages.refresh(...shown.current)
+    if (search !== '') await pause(SEARCH_REST * (performance.now() - began))
   })
 
   const move = (to: number): void => {
@@ -121,7 +132,7 @@ export function List({ prefix, selected, open, up, changed }: Props) {
           )
         })}
       </div>
-      {pages.length === 0 && <Nothing pages={pages} prefix={prefix} />}
+      {pages.length === 0 && <Nothing pages={pages} prefix={prefix} search={search} />}
     </div>
   )
 }
@@ -133,9 +144,10 @@ function isMarked(row: Row | undefined, marked: ReadonlyMap<string, number>): bo
   return [...marked].some(([key, until]) => until > now && key.startsWith(row.folder))
 }
 
-function Nothing({ pages, prefix }: { pages: RowPages; prefix: string }) {
+function Nothing({ pages, prefix, search }: { pages: RowPages; prefix: string; search: string }) {
   if (pages.failure !== undefined) return <p class="empty">{pages.failure.message}</p>
   if (!pages.isLoaded) return <p class="empty">Loading…</p>
+  if (search !== '') return <p class="empty">No key here contains this text.</p>
   if (prefix !== '') return <p class="empty">No key begins like this.</p>
   return (
     <p class="empty">

@@ -1,6 +1,7 @@
 /** The map: folders and keys on one side, the chosen key on the other. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Row } from '../cli/web/answers.ts'
+import { folderEnds } from '../cli/web/folders.ts'
 import { number } from '../cli/words.ts'
 import type { Member, Status } from '../daemon-api.ts'
 import { Entry } from './entry.tsx'
@@ -8,7 +9,9 @@ import type { Place } from './hooks.ts'
 import { List } from './list.tsx'
 import { namesOf } from './names.ts'
 import { NewKey } from './new-key.tsx'
-import { encodeText, textOf } from './server.ts'
+import { bytesOf, encode, textOf } from './server.ts'
+
+const TYPING_PAUSE_MS = 200
 
 interface Props {
   place: Place
@@ -22,6 +25,13 @@ export function MapView({ place, go, status, members }: Props) {
   const [version, setVersion] = useState(0)
   const [isNew, setNew] = useState(false)
   const search = useRef<HTMLInputElement>(null)
+  const [typed, setTyped] = useState('')
+  const [wanted, setWanted] = useState('')
+  useEffect(() => {
+    const timer = setTimeout(() => setWanted(typed), TYPING_PAUSE_MS)
+    return () => clearTimeout(timer)
+  }, [typed])
+  const label = prefix === '' ? 'Search key names' : `Search key names in ${textOf(prefix)}`
   const open = (row: Row): void => {
     setNew(false)
     if ('folder' in row) go({ view: 'map', prefix: row.folder })
@@ -49,14 +59,12 @@ export function MapView({ place, go, status, members }: Props) {
           <input
             ref={search}
             type="search"
-            aria-label="Keys that begin with"
-            placeholder="Keys that begin with…  ( / )"
-            value={textOf(prefix)}
+            aria-label={label}
+            placeholder={`${label}…  ( / )`}
+            value={typed}
             autocomplete="off"
             spellcheck={false}
-            onInput={({ currentTarget }) =>
-              go({ view: 'map', prefix: encodeText(currentTarget.value) })
-            }
+            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
           />
           <button type="button" onClick={() => setNew(true)}>
             New key
@@ -65,6 +73,7 @@ export function MapView({ place, go, status, members }: Props) {
         <Crumbs prefix={prefix} keys={status?.keys} />
         <List
           prefix={prefix}
+          search={wanted}
           selected={key}
           open={open}
           up={() => go({ view: 'map', prefix: parentOf(prefix) })}
@@ -101,15 +110,22 @@ export function MapView({ place, go, status, members }: Props) {
   )
 }
 
-const FOLDER = /[^]*?(?:%2F|%3A)|[^]+$/g
+/** The folders of a prefix, and what follows the last one. */
+function partsOf(prefix: string): string[] {
+  const bytes = bytesOf(prefix)
+  const ends = [...folderEnds(bytes), bytes.length]
+  return ends
+    .map((end, i) => encode(bytes.subarray(ends[i - 1] ?? 0, end)))
+    .filter((part) => part !== '')
+}
 
 /** The folder around a prefix. */
 function parentOf(prefix: string): string {
-  return (prefix.match(FOLDER) ?? []).slice(0, -1).join('')
+  return partsOf(prefix).slice(0, -1).join('')
 }
 
 function Crumbs({ prefix, keys }: { prefix: string; keys: number | undefined }) {
-  const parts = prefix.match(FOLDER) ?? []
+  const parts = partsOf(prefix)
   return (
     <nav class="crumbs" aria-label="Folders">
       <a href="#map/">All keys{keys === undefined ? '' : ` (${number(keys)})`}</a>

@@ -45,8 +45,15 @@ export async function askJson<T>(path: string, signal?: AbortSignal): Promise<T>
   return (await response.json()) as T
 }
 
-export function rows(prefix: string, after: string | undefined): Promise<Rows> {
-  return askJson(`/rows?prefix=${prefix}${after === undefined ? '' : `&after=${after}`}`)
+/** `search`: plain text that the keys contain. If it is empty, the rows are those of the folder. */
+export function rows(
+  prefix: string,
+  search: string,
+  after: string | undefined,
+  signal: AbortSignal,
+): Promise<Rows> {
+  const from = after === undefined ? '' : `&after=${after}`
+  return askJson(`/rows?prefix=${prefix}&search=${encodeText(search)}${from}`, signal)
 }
 
 export function findings(): Promise<Finding[]> {

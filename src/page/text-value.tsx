@@ -1,7 +1,8 @@
 /** A string: shown as it is, and changed in place. */
-import { useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import { number } from '../cli/words.ts'
 import { Draft } from './draft.tsx'
+import { formattedJson } from './json.ts'
 import { shownValue } from './sibling.ts'
 import type { Sibling } from './sibling.ts'
 
@@ -18,6 +19,11 @@ interface Props {
 export function TextValue({ name, sibling, token, again }: Props) {
   const [isEdited, setEdited] = useState(false)
   const { value, expiresAt } = sibling
+  const [isRaw, setRaw] = useState(false)
+  const formatted = useMemo(
+    () => (value === undefined || value.length > CHARACTERS_MAX ? undefined : formattedJson(value)),
+    [value],
+  )
   if (isEdited) {
     const close = (isWritten: boolean): void => {
       setEdited(false)
@@ -27,9 +33,10 @@ export function TextValue({ name, sibling, token, again }: Props) {
   }
   const shown = shownValue(sibling)
   const isLong = shown.length > CHARACTERS_MAX
+  const raw = isLong ? `${shown.slice(0, CHARACTERS_MAX)}…` : shown || ' '
   return (
     <div class="text">
-      <pre tabIndex={0}>{isLong ? `${shown.slice(0, CHARACTERS_MAX)}…` : shown || ' '}</pre>
+      <pre tabIndex={0}>{isRaw ? raw : (formatted ?? raw)}</pre>
       {isLong && (
         <p class="hint">
           These are the first {number(CHARACTERS_MAX)} of {number(shown.length)} characters.
@@ -40,6 +47,11 @@ export function TextValue({ name, sibling, token, again }: Props) {
           <button type="button" onClick={() => setEdited(true)}>
             Edit
           </button>
+          {formatted !== undefined && formatted !== value && (
+            <button type="button" onClick={() => setRaw(!isRaw)}>
+              {isRaw ? 'Format JSON' : 'Show as stored'}
+            </button>
+          )}
         </div>
       )}
     </div>

@@ -1,6 +1,6 @@
 /** Has the fleet converged? What one daemon knows of it, in a sentence. */
 import { count, span } from '../cli/words.ts'
-import type { ConvergedFleet, Member, Status } from '../daemon-api.ts'
+import type { ConvergedFleet, LastHour, Member, Status } from '../daemon-api.ts'
 
 export interface Verdict {
   /** `busy`: on its way, nobody has to do anything. */
@@ -54,6 +54,16 @@ export function verdictOf(
   const detail =
     late.length === 0 ? 'Changes are on their way.' : `Still exchanging changes: ${listed(late)}.`
   return { level: 'busy', title: 'Converging', detail }
+}
+
+/**
+ * Since when the verdict has held. A daemon calls a fleet settled while changes arrive within moments, but "the same data"
+ * cannot be older than the latest lag in the chart.
+ */
+export function sinceOf({ settled, since, samples }: LastHour): number {
+  if (!settled) return since
+  const lag = samples.findLast((one) => one.lackedHere + one.lackedElsewhere + one.missing > 0)
+  return Math.max(since, lag?.at ?? 0)
 }
 
 const NAMED_MAX = 4

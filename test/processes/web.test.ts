@@ -141,6 +141,41 @@ describe('hearsay web', function () {
       await page.locator('pre', { hasText: 'a later value' }).waitFor()
     })
 
+    it('finds text inside key names, and formats JSON without changing its numbers', async () => {
+      const { client } = stage.daemons[0]!
+      const stored = '{"id":12345678901234567890,"tags":["a, b","\\"{"],"none":{}}'
+      await client.put(bytes('services/web/10.0.0.1:8080'), bytes(stored))
+      await open('#map/')
+      await page.getByRole('searchbox').fill('0.1:80')
+      await page.getByRole('option', { name: 'services/web/10.0.0.1:8080' }).click()
+      assert.equal(await page.getByRole('option').count(), 1)
+      const value = page.locator('pre', { hasText: 'tags' })
+      const formatted =
+        '{\n  "id": 12345678901234567890,\n  "tags": [\n    "a, b",\n    "\\"{"\n  ],\n  "none": {}\n}'
+      assert.equal(await value.textContent(), formatted)
+      await page.getByRole('button', { name: 'Show as stored' }).click()
+      await page.getByRole('button', { name: 'Format JSON' }).waitFor()
+      assert.equal(await value.textContent(), stored)
+      await client.put(bytes('services/db/10.0.0.1:80'), bytes('new'))
+      await page.getByRole('option', { name: 'services/db/10.0.0.1:80' }).waitFor()
+      await page.getByRole('searchbox').fill('')
+    })
+
+    it('does not claim the same data since a time before the lag in its chart', async () => {
+      const now = Date.now()
+      const samples = [7, 0].map((lackedElsewhere, i) => {
+        const at = now - 20_000 + i * 10_000
+        return { at, changes: 0, repaired: 0, lackedHere: 0, lackedElsewhere, missing: 0 }
+      })
+      const json = { intervalMs: 10_000, settled: true, since: now - 60_000, samples }
+      const tab = await page.context().newPage()
+      await tab.route('**/v1/last-hour', (route) => route.fulfill({ json }))
+      await tab.goto(link)
+      const since = await tab.locator('.since time').getAttribute('datetime')
+      assert.equal(since, new Date(now - 20_000).toISOString())
+      await tab.close()
+    })
+
     it('writes, and deletes after a question', async () => {
       const { client } = stage.daemons[0]!
       await page.getByRole('button', { name: 'New key' }).click()

@@ -3,6 +3,7 @@
  * listing jumps over them. A million keys in one folder cost as much as one.
  */
 import { isUtf8 } from 'node:buffer'
+import { textOf } from '../../client/text.ts'
 import type { ControlClient } from '../../control/client.ts'
 import type { ListedKey } from '../../control/entry-json.ts'
 import { KEY_BYTES_MAX } from '../../control/limits.ts'
@@ -10,9 +11,8 @@ import { percentEncode } from '../../control/percent.ts'
 import { formatKey } from '../bytes.ts'
 import { escaped } from '../escapes.ts'
 import type { Row, Rows } from './answers.ts'
+import { folderEnds } from './folders.ts'
 
-/** The ends of folders: `/` and `:`. */
-const ENDS = new Set([0x2f, 0x3a])
 const ROWS_MAX = 200
 /** After a folder, the next row may be a folder, too: then most of a long listing would be skipped. */
 const STEP_MIN = 8
@@ -49,10 +49,42 @@ export async function rowsOf(
   return from === undefined ? { rows } : { rows, next: percentEncode(from) }
 }
 
+/**
+ * The keys under a prefix, at any depth, whose names contain `text` in upper or lower case. This reads every name until the
+ * page is full or `signal` aborts, but only the values of those that match.
+ */
+export async function matchingRows(
+  client: Pick<ControlClient, 'list'>,
+  prefix: Uint8Array,
+  after: Uint8Array | undefined,
+  { text, signal }: { text: string; signal: AbortSignal },
+): Promise<Rows> {
+  const wanted = text.toLowerCase()
+  const found: ListedKey[] = []
+  for await (const listed of await client.list({
+    prefix,
+    ...(after === undefined ? {} : { after }),
+  })) {
+    signal.throwIfAborted()
+    if (textOf(listed.key).toLowerCase().includes(wanted)) found.push(listed)
+    if (found.length === ROWS_MAX) break
+  }
+  const rows: Row[] = []
+  for (const listed of found) {
+    let shown = listed
+    for await (const whole of await client.list({ prefix: listed.key, limit: 1, values: true })) {
+      // A key that was deleted meanwhile keeps its row, because the page counts on full pages.
+      if (whole.key.length === listed.key.length) shown = whole
+    }
+    rows.push(keyRow(shown, prefix))
+  }
+  return found.length < ROWS_MAX ? { rows } : { rows, next: percentEncode(found.at(-1)!.key) }
+}
+
 /** Up to the first end of a folder behind the prefix. A key that ends there is a key. */
 function folderOf(key: Uint8Array, from: number): Uint8Array | undefined {
-  const end = key.findIndex((byte, at) => at >= from && ENDS.has(byte))
-  return end === -1 || end === key.length - 1 ? undefined : key.subarray(0, end + 1)
+  const end = folderEnds(key).find((one) => one > from)
+  return end === undefined || end === key.length ? undefined : key.subarray(0, end)
 }
 
 function startsWith(key: Uint8Array, start: Uint8Array): boolean {

@@ -19,10 +19,10 @@ import { percentEncode, queryBytes } from '../../control/percent.ts'
 import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../version.ts'
 import { examine } from '../commands/doctor.ts'
-import type { Session } from './answers.ts'
+import type { Rows, Session } from './answers.ts'
 import { changesOf } from './changes.ts'
 import { Guard } from './guard.ts'
-import { rowsOf } from './rows.ts'
+import { matchingRows, rowsOf } from './rows.ts'
 
 const HOST = '127.0.0.1'
 /** To read the paths of requests. */
@@ -130,7 +130,7 @@ async function answer(
   }
   if (PASSED.has(name)) return pass(context, request, response, url)
   if (name === 'GET /key') return pass(context, request, response, keyPath(url))
-  if (name === 'GET /rows') return sendJson(response, await rows(context, url))
+  if (name === 'GET /rows') return sendJson(response, await rows(context, url, response))
   if (name === 'GET /doctor') return sendJson(response, await examine(context.client))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
@@ -149,8 +149,14 @@ function sendJson(response: ServerResponse, value: unknown): void {
   response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(value))
 }
 
-function rows({ client }: Context, url: string): ReturnType<typeof rowsOf> {
-  return rowsOf(client, queryBytes(url, 'prefix') ?? new Uint8Array(), queryBytes(url, 'after'))
+function rows({ client }: Context, url: string, response: ServerResponse): Promise<Rows> {
+  const prefix = queryBytes(url, 'prefix') ?? new Uint8Array()
+  const after = queryBytes(url, 'after')
+  const text = new URL(url, ORIGIN).searchParams.get('search') ?? ''
+  if (text === '') return rowsOf(client, prefix, after)
+  const ended = new AbortController()
+  response.once('close', () => ended.abort())
+  return matchingRows(client, prefix, after, { text, signal: ended.signal })
 }
 
 /** In the query, because browsers change a path with dots in it, which a key may have. */

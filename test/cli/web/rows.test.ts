@@ -1,6 +1,6 @@
 /** The folders of `hearsay web`: the pages together have each folder and each key exactly once, in order. */
 import assert from 'node:assert/strict'
-import { rowsOf } from '../../../src/cli/web/rows.ts'
+import { matchingRows, rowsOf } from '../../../src/cli/web/rows.ts'
 import type { Row } from '../../../src/cli/web/answers.ts'
 import type { ListOptions } from '../../../src/control/client.ts'
 import type { ListedKey } from '../../../src/control/entry-json.ts'
@@ -67,7 +67,8 @@ describe('the folders of the page', () => {
       const expected = new Set<string>()
       for (const name of [...new Set(names)].sort()) {
         if (!name.startsWith(prefix)) continue
-        const end = name.slice(prefix.length).search(/[/:]/) + prefix.length
+        const separator = prefix.includes('/') ? /\// : /[/:]/
+        const end = name.slice(prefix.length).search(separator) + prefix.length
         const isKey = end < prefix.length || end === name.length - 1
         const bytes = Buffer.from(isKey ? name : name.slice(0, end + 1), 'latin1')
         expected.add(`${isKey ? 'key' : 'folder'} ${percentEncode(bytes)}`)
@@ -93,13 +94,54 @@ describe('the folders of the page', () => {
 
   it('are named without the prefix, unless nothing would be left', async () => {
     const rows = await allRows(
-      mapOf(['a/', 'a//x', 'a/b', 'a/c:', 'a/d:1', 'a/d:2', 'a/e', 'z']),
+      mapOf(['a/', 'a//x', 'a/b', 'a/c/', 'a/d/1', 'a/d/2', 'a/e', 'z']),
       'a/',
     )
     assert.deepEqual(
       rows.map((row) => `${'folder' in row ? 'folder' : 'key'} ${row.name}`),
-      ['key a/', 'folder /', 'key b', 'key c:', 'folder d:', 'key e'],
+      ['key a/', 'folder /', 'key b', 'key c/', 'folder d/', 'key e'],
     )
+  })
+
+  it('do not end inside an address or a time', async () => {
+    const map = mapOf([
+      '10.0.0.1:80',
+      'a/10.0.0.1:80',
+      'a/12:00',
+      'a/web1:80',
+      'b:10.0.0.1:80',
+      'b:17:name',
+      'b:[fd00::1]:80',
+    ])
+    const names = async (prefix: string) => (await allRows(map, prefix)).map(({ name }) => name)
+    assert.deepEqual(await names(''), ['10.0.0.1:80', 'a/', 'b:'])
+    assert.deepEqual(await names('a/'), ['10.0.0.1:80', '12:00', 'web1:80'])
+    assert.deepEqual(await names('b:'), ['10.0.0.1:80', '17:', '[fd00::1]:80'])
+  })
+
+  it('give way to the keys that contain a text, page by page', async () => {
+    const names = Array.from(
+      { length: 900 },
+      (_, i) => `a/${100 + i}/${i % 3 === 0 ? 'Mail' : 'name'}`,
+    )
+    const map = mapOf([...names, 'mail'])
+    const search = { text: 'mAI', signal: new AbortController().signal }
+    const first = await matchingRows(map, Buffer.from('a/'), undefined, search)
+    const second = await matchingRows(
+      map,
+      Buffer.from('a/'),
+      percentDecode(first.next!, 'next'),
+      search,
+    )
+    assert.deepEqual([first.rows.length, second.next], [200, undefined])
+    assert.deepEqual(
+      [...first.rows, ...second.rows].map((row) => 'preview' in row && [row.name, row.preview]),
+      names.filter((name) => name.endsWith('Mail')).map((name) => [name.slice(2), name]),
+    )
+    const left = { text: 'x', signal: AbortSignal.abort() }
+    await assert.rejects(matchingRows(map, new Uint8Array(), undefined, left), {
+      name: 'AbortError',
+    })
   })
 
   it('have all that the list shows of a key', async () => {
