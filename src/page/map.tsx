@@ -9,7 +9,7 @@ import type { Place } from './hooks.ts'
 import { List } from './list.tsx'
 import { namesOf } from './names.ts'
 import { NewKey } from './new-key.tsx'
-import { bytesOf, encode, textOf } from './server.ts'
+import { bytesOf, encode, encodeText, textOf } from './server.ts'
 
 const TYPING_PAUSE_MS = 200
 
@@ -31,6 +31,12 @@ export function MapView({ place, go, status, members }: Props) {
     const timer = setTimeout(() => setWanted(typed), TYPING_PAUSE_MS)
     return () => clearTimeout(timer)
   }, [typed])
+  // A search reads every name. A prefix is found at once, however large the map is.
+  const jump = (): void => {
+    go({ view: 'map', prefix: prefix + encodeText(typed) })
+    setTyped('')
+    setWanted('')
+  }
   const label = prefix === '' ? 'Search key names' : `Search key names in ${textOf(prefix)}`
   const open = (row: Row): void => {
     setNew(false)
@@ -65,6 +71,7 @@ export function MapView({ place, go, status, members }: Props) {
             autocomplete="off"
             spellcheck={false}
             onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+            onKeyDown={(event) => event.key === 'Enter' && !event.isComposing && jump()}
           />
           <button type="button" onClick={() => setNew(true)}>
             New key

@@ -158,7 +158,10 @@ describe('hearsay web', function () {
       assert.equal(await value.textContent(), stored)
       await client.put(bytes('services/db/10.0.0.1:80'), bytes('new'))
       await page.getByRole('option', { name: 'services/db/10.0.0.1:80' }).waitFor()
-      await page.getByRole('searchbox').fill('')
+      await page.getByRole('searchbox').fill('services/web/')
+      await page.keyboard.press('Enter')
+      await page.getByRole('option', { name: /^10\.0\.0\.1:8080/ }).waitFor()
+      await open('#map/')
     })
 
     it('does not claim the same data since a time before the lag in its chart', async () => {

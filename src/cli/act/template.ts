@@ -1,7 +1,6 @@
 /** Liquid templates that read the map, with the filters `list`, `get` and `parse_json`. Values are data, never templates. */
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
-import path from 'node:path'
 import { Liquid, LiquidError, toValue } from 'liquidjs'
 
 import { textOf } from '../../client/text.ts'
@@ -22,8 +21,6 @@ export type Template = (view: View) => Promise<string | HearsayError>
 export async function loadTemplate(file: string): Promise<Template> {
   let view: View
   const liquid = new Liquid({
-    root: path.dirname(path.resolve(file)),
-    cache: true,
     // A misspelt name must not become an empty place in a configuration.
     strictVariables: true,
     strictFilters: true,
@@ -33,6 +30,8 @@ export async function loadTemplate(file: string): Promise<Template> {
     renderLimit: RENDER_MS_MAX,
     memoryLimit: RENDER_MEMORY_MAX,
   })
+  // A template is one file: the time limit does not stop one that includes itself.
+  for (const tag of ['include', 'render', 'layout']) delete liquid.tags[tag]
   liquid.registerFilter('list', (prefix: unknown) => list(view, bytesOf(prefix, 'list')))
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
     get(view, bytesOf(key, 'get'), fallback),

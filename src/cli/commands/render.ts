@@ -33,7 +33,7 @@ daemon is syncing. It keeps its mode. If the template fails, the old file stays.
 With --watch, a command that fails runs again with backoff. Without it, the
 command's exit code is that of "render".
 
-Beside all of Liquid, a template has three filters:
+A template is one file, without includes. It has three more filters:
 
   "PREFIX" | list      the keys in order, each with .key, .value and .name (the
                        key without the prefix)

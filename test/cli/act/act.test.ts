@@ -3,17 +3,20 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 
+import { CompleteReader } from '../../../src/cli/act/complete-reader.ts'
 import { react } from '../../../src/cli/act/react.ts'
 import { loadTemplate } from '../../../src/cli/act/template.ts'
 import { View } from '../../../src/cli/act/view.ts'
 import { ControlClient } from '../../../src/control/client.ts'
 import { bytes } from '../../support/daemons.ts'
 import { EmbeddedDaemons } from '../../support/embedded.ts'
+import { useReplacements } from '../../support/replacements.ts'
 import { typingAt } from '../../support/typing.ts'
 
 describe('acting on changes', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedDaemons()
+  const replace = useReplacements()
   let client: ControlClient
   const socket = (): string => daemons.path('a', 'hearsay.sock')
   const put = (key: string, value: string) => client.put(bytes(key), bytes(value))
@@ -39,7 +42,6 @@ describe('acting on changes', function () {
   }
 
   it('a template reads every kind of key, and takes values for data', async () => {
-    writeFileSync(daemons.path('part'), '{{ "counter" | get }}')
     for (const [source, expected] of [
       ['{{ "s/" | list | map: "name" | join: "," }}', 'a,b'],
       ['{{ "bin" | list | map: "key" }}', 'binary'],
@@ -48,7 +50,7 @@ describe('acting on changes', function () {
       ['{{ "s/b" | get | parse_json: "none" }} {{ "absent" | get: 8080 }}', 'none 8080'],
       ['{% assign a = "absent" | get: nil %}{% if a %}yes{% else %}no{% endif %}', 'no'],
       ['{{ "hash" | get | json }} {{ "set" | get | json }}', '{"city":"Bern"} ["anna","ben"]'],
-      ['{% render "part" %}', '7'],
+      ['{{ "counter" | get }}', '7'],
     ] as const) {
       assert.equal(await rendered(source), expected, source)
     }
@@ -70,6 +72,7 @@ describe('acting on changes', function () {
       code: 'BAD_TEMPLATE',
       message: /not closed/,
     })
+    await assert.rejects(rendered('{% include "t" %}'), /tag "include" not found/)
     await assert.rejects(rendered('{{ "a" | lsit }}'), /undefined filter: lsit/)
   })
 
@@ -87,6 +90,22 @@ describe('acting on changes', function () {
     assert.equal(await isOutdated('v/a', '2'), true)
     assert.equal(await isOutdated('v/b', '1'), true)
     assert.equal(view.isOutdatedBy({ key: bytes('v/a') }), true)
+  })
+
+  it('waits for a restarted daemon to catch up, but not for a partition to heal', async () => {
+    replace(process.stderr, 'write', () => true)
+    let asked = 0
+    let completeAt = 3
+    replace(client, 'ready', async () => ({
+      ready: true,
+      completeness:
+        ++asked < completeAt ? { state: 'complete-as-of', asOf: 1 } : { state: 'complete' },
+    }))
+    const askedBeforeReading = (timeoutMs: number) =>
+      new CompleteReader(client, timeoutMs).read(async () => asked)
+    assert.equal(await askedBeforeReading(Infinity), 3)
+    completeAt = Infinity
+    assert.equal(await askedBeforeReading(0), 4)
   })
 
   const ENOUGH = new Error('enough')
