@@ -1,7 +1,7 @@
 /** The map for readers: keys with their visible siblings. */
 import { fromBinary, toBinary, toHex } from '../core/dots/bytes.ts'
 import { cellName } from '../core/kinds/cells.ts'
-import { ofThisLife, stateOf } from '../core/kinds/life.ts'
+import { ofThisLife, stateOf } from '../core/kinds/format1/life.ts'
 import { entriesOf, isOver, readCellOf, viewOf } from '../core/kinds/reading.ts'
 import { shownOf, shownOfCell } from '../core/kinds/shown.ts'
 import type { Shown } from '../core/kinds/shown.ts'

@@ -6,7 +6,7 @@
  */
 import { parseCell } from '../core/kinds/cells.ts'
 import type { Cell } from '../core/kinds/cells.ts'
-import { stateOf, withName } from '../core/kinds/life.ts'
+import { stateOf, withName } from '../core/kinds/format1/life.ts'
 import { isOver, isVisible, lifeOf, readCellOf } from '../core/kinds/reading.ts'
 import type { Item } from '../core/map/item.ts'
 import { databaseOf, userKey } from './databases.ts'

@@ -1,7 +1,7 @@
 /** What Redis has no word for: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../control/limits.ts'
 import { cellName } from '../core/kinds/cells.ts'
-import { ofThisLife, stateOf } from '../core/kinds/life.ts'
+import { ofThisLife, stateOf } from '../core/kinds/format1/life.ts'
 import { shownOfCell } from '../core/kinds/shown.ts'
 import { askUntil } from '../control/patient-question.ts'
 import type { Arguments } from './arguments.ts'

@@ -9,7 +9,7 @@ import type { Item } from '../map/item.ts'
 import { keyOfCell } from './cells.ts'
 import { Unfinished } from './draft.ts'
 import type { Command, Draft } from './draft.ts'
-import { stateOf, withName } from './life.ts'
+import { stateOf, withName } from './format1/life.ts'
 import type { Counts } from './tallies.ts'
 import { countsOf } from './trace.ts'
 

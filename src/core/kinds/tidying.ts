@@ -16,7 +16,7 @@
 import type { Item } from '../map/item.ts'
 import { keyOfCell } from './cells.ts'
 import type { Draft } from './draft.ts'
-import { lifeOf, ofThisLife, stateOf } from './life.ts'
+import { lifeOf, ofThisLife, stateOf } from './format1/life.ts'
 import { countsOf, isTrace, isVisible } from './reading.ts'
 import {
   isCounted,

@@ -2,7 +2,7 @@
 import type { Replica } from '../map/replica.ts'
 import { cellPrefix, isCell, parseCell } from './cells.ts'
 import type { Cell } from './cells.ts'
-import { stateOf } from './life.ts'
+import { stateOf } from './format1/life.ts'
 import { entriesOf, isTrace, viewOf } from './reading.ts'
 
 const CELLS = cellPrefix('').slice(0, 2)

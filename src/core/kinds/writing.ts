@@ -19,7 +19,7 @@ import {
   lifeForWrite,
   livesOf,
   writeEnd,
-} from './life-writes.ts'
+} from './format1/life-writes.ts'
 import {
   EXPIRY_MAX,
   isNamed,
@@ -30,7 +30,7 @@ import {
   namesOf,
   ofThisLife,
   stateOf,
-} from './life.ts'
+} from './format1/life.ts'
 import { counted } from './own-counts.ts'
 import { integerOf, kindOf, readCell, readCellOf } from './reading.ts'
 import type { KeyKind } from './reading.ts'

@@ -3,12 +3,12 @@
  *
  * Rules: docs/kinds.md#the-rules
  */
-import { KIND_PART } from '../map/item.ts'
-import type { Item } from '../map/item.ts'
-import { cellsAfter, endOfTrace } from './cell-items.ts'
-import { cellName } from './cells.ts'
-import { Unfinished } from './draft.ts'
-import type { Draft } from './draft.ts'
+import { KIND_PART } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { cellsAfter, endOfTrace } from '../cell-items.ts'
+import { cellName } from '../cells.ts'
+import { Unfinished } from '../draft.ts'
+import type { Draft } from '../draft.ts'
 import {
   encodeEnd,
   isOver,
@@ -21,10 +21,10 @@ import {
   withName,
 } from './life.ts'
 import type { End, Lives } from './life.ts'
-import { isVisible, kindOf } from './reading.ts'
-import { renew } from './renewing.ts'
-import { MEMORY_MS } from './tallies.ts'
-import { isTrace } from './trace.ts'
+import { isVisible, kindOf } from '../reading.ts'
+import { renew } from '../renewing.ts'
+import { MEMORY_MS } from '../tallies.ts'
+import { isTrace } from '../trace.ts'
 
 /** A value that is written to a key expires with the key. If the key has expired, a new life begins. */
 export function lifeForWrite(draft: Draft, key: string): { expiry: number; isNew: boolean } {

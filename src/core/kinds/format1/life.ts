@@ -11,10 +11,10 @@
  * The value of such a cell is `until;goes on;over`: when the key expires, and two lists of moments at which cells of a life
  * expire. Empty parts at the end are left out. Its own expiry is that of the cells, so it is in no list.
  */
-import type { Item } from '../map/item.ts'
-import { cellName } from './cells.ts'
-import type { MapView } from './map-view.ts'
-import { isTrace } from './trace.ts'
+import type { Item } from '../../map/item.ts'
+import { cellName } from '../cells.ts'
+import type { MapView } from '../map-view.ts'
+import { isTrace } from '../trace.ts'
 
 const NAMES = 10_000
 /** With more earlier lives, a key loses them. What several daemons know of them together must fit into a text. */
