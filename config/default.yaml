@@ -99,6 +99,11 @@ members:
   # a longer partition the two sides meet again only through bootstrap addresses or mDNS. From 10s to 3650d.
   forgetAfter: 14d
 
+upgrade:
+  # auto: the fleet switches to format 2 when all members can read it, and then refuses older daemons. 1: stay in the format of
+  # 0.2.0, so that daemons can be rolled back. Set it before the upgrade; one member is enough (docs/store.md).
+  format: auto
+
 log:
   # trace, debug, info, warn, error, fatal or silent.                                          Flag: --log-level LEVEL
   level: info
@@ -173,16 +178,20 @@ limits:
   # Largest number of readers of "watch". Needs memory for up to this times watchKeys keys.
   watchersMax: 256
 
-# An expired value is hidden at once, and deleted from the store after skew and grace have passed as well.
+# An expired value is hidden at once. It is deleted when all members have confirmed that none of them has extended its TTL
+# (docs/expiry.md).
 expiry:
-  # Largest difference that is normal between the clocks of the fleet. If a peer differs by more, "hearsay peers" shows it. While
-  # a daemon doubts its own clock, it deletes no expired values.
+  # Largest difference that is normal between the clocks of the fleet. If a peer differs by more, "hearsay peers" shows it. A member
+  # whose clock is further behind counts as absent when expired values are deleted.
   skew: 1m
-  # Further time before an expired value is deleted: if a clock was wrong and is corrected, a value that is still valid must not be
-  # gone. At least 1m, because daemons compare the values that expire after the current minute, and all must still have them.
+  # How long after its deadline a key is kept that an absent member may have extended. After that a quorum deletes it, and the
+  # extension is lost. From 1s to 3650d.
+  hold: 24h
+  # If such keys take a tenth of the memory for the map, they are kept only for skew + grace. Values with a TTL of format 1 are
+  # always deleted after skew + grace. At least 1m, because daemons compare those that expire after the current minute.
   grace: 10m
-  # How often expired values are deleted.
-  purgeInterval: 30s
+  # How often expired values are deleted. Sooner if memory is short.
+  purgeInterval: 10s
 
 connections:
   # How many connections to other daemons this one opens by itself. If the fleet has at most one daemon more than this, all are

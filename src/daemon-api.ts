@@ -107,8 +107,8 @@ export interface WatchEvent {
 
 /** The description of a backup. Identifiers and hashes are hexadecimal digits. */
 export interface BackupManifest {
-  /** Version of the layout of the backup. */
-  format: 1
+  /** The format of the store. */
+  format: 1 | 2
   /** Wall clock, milliseconds, when the copy was begun. The backup shows that moment. */
   at: number
   /** Version of hearsay. */

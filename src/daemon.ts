@@ -144,6 +144,7 @@ function engineOptionsOf(
     release: VERSION,
     hasPeers,
     first: config.first,
+    formatMax: config.upgrade?.format === 1 ? 1 : 2,
     searches: true,
     expectsFleet: config.bootstrapExpect !== undefined,
     peersMax: config.connections.max,

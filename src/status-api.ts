@@ -127,6 +127,10 @@ export interface Status {
   /** Time since the map last changed here, milliseconds. */
   quietMs: number
   itemsExpired: number
+  /** Expired data of format 2 that is not freed yet, and the members that it waits for. Absent up to 0.2.0. */
+  garbage?: CoreStatus['garbage']
+  /** The format that this daemon writes, the latest one that it offers, and the members that do not. Absent up to 0.2.0. */
+  format?: CoreStatus['format']
   digest: DigestView
   context: CoreStatus['context']
   clock: ClockState

@@ -9,6 +9,7 @@
 import { homedir, hostname } from 'node:os'
 import path from 'node:path'
 
+import { HOLD_MS } from '../core/settings.ts'
 import type { CoreSettings } from '../core/settings.ts'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
@@ -64,6 +65,10 @@ export interface DaemonConfig extends CoreSettings {
     leaveOnStop?: boolean
     /** How long a silent member is remembered. If absent, 14 days. */
     forgetAfter?: number
+  }
+  upgrade?: {
+    /** 1 keeps the fleet in the format of 0.2.0. If absent, `auto`. */
+    format?: 1 | 'auto'
   }
   log: {
     level: LogLevel
@@ -186,6 +191,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     first: false,
     drainTimeout: DRAIN_TIMEOUT_MS,
     members: { leaveOnStop: false, forgetAfter: FORGET_AFTER_MS },
+    upgrade: { format: 'auto' },
     log: { level: 'info', pretty: 'auto' },
     repair: {
       interval: 5 * SECOND_MS,
@@ -208,7 +214,12 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
       watchKeys: 10_000,
       watchersMax: 256,
     },
-    expiry: { skew: MINUTE_MS, grace: 10 * MINUTE_MS, purgeInterval: 30 * SECOND_MS },
+    expiry: {
+      skew: MINUTE_MS,
+      grace: 10 * MINUTE_MS,
+      hold: HOLD_MS,
+      purgeInterval: 10 * SECOND_MS,
+    },
     connections: {
       wanted: 24,
       max: 100,

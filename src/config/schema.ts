@@ -258,6 +258,11 @@ export function settingsSchema(base: PathBase) {
       leaveOnStop: flag(),
       forgetAfter: duration('14d', 10 * SECOND, 3650 * DAY),
     }),
+    upgrade: section({
+      format: knob('auto or 1', (found) =>
+        found === 'auto' ? 'auto' : String(found) === '1' ? 1 : undefined,
+      ),
+    }),
     log: section({
       level: knob(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
         LOG_LEVELS.find((level) => level === String(found).toLowerCase()),
@@ -293,7 +298,8 @@ export function settingsSchema(base: PathBase) {
     expiry: section({
       skew: duration('1m', SECOND, DAY),
       grace: duration('10m', MINUTE, 30 * DAY),
-      purgeInterval: duration('30s', 100 * MS, DAY),
+      hold: duration('24h', SECOND, 3650 * DAY),
+      purgeInterval: duration('10s', 100 * MS, DAY),
     }),
     connections: section({
       wanted: count(6, 1_000),

@@ -43,6 +43,8 @@ import {
   wallClock,
 } from './schema-objects.ts'
 
+const namedPeers = listOf(object({ peer: text, name: text }))
+
 const texts = listOf(text)
 const numbers = { type: 'object', additionalProperties: { type: 'number' } }
 
@@ -136,7 +138,7 @@ const StoreCheck = object<StoreCheck>({
 })
 
 const BackupManifest = object<BackupManifest>({
-  format: { const: 1 },
+  format: { enum: [1, 2] },
   at: wallClock,
   version: text,
   name: text,
@@ -177,6 +179,12 @@ const Status = object<Status>({
   siblingsMax: count,
   quietMs: ms,
   itemsExpired: count,
+  garbage: optional(
+    object<NonNullable<Status['garbage']>>({ items: count, bytes: count, waitsFor: namedPeers }),
+  ),
+  format: optional(
+    object<NonNullable<Status['format']>>({ active: count, offered: count, heldBy: namedPeers }),
+  ),
   digest: object<DigestView>({ context: hex32, fingerprint: hex32, dots: count, items: count }),
   context: object<Status['context']>({
     actors: count,

@@ -31,10 +31,13 @@ export class Commits {
     else work.done(false)
   }
 
-  /** Puts as much as fits into an empty change. Returns whether a caller waits until it is on disk. */
-  begin(change: Change): boolean {
+  /** Puts as much as fits into an empty change, then what `last` adds to that. Returns whether a caller waits until it is on disk. */
+  begin(change: Change, last: () => Work | undefined = () => undefined): boolean {
     const works = this.#take()
     for (const work of works) work.run(change)
+    const added = last()
+    added?.run(change)
+    if (added !== undefined) works.push(added)
     this.#underWay = { change, works }
     return works.some((work) => work.durable)
   }

@@ -14,6 +14,7 @@
  */
 import { Change } from './map/change.ts'
 import type { CoreEffect, CoreEvent } from './events.ts'
+import { keepingRecords } from './expiry/deleting.ts'
 import { EngineHost } from './host.ts'
 import { renewing } from './kinds/renewing.ts'
 import type { Meta } from './map/record-layout.ts'
@@ -153,7 +154,7 @@ export class Engine extends EngineView {
 
   /** What the time alone brings, and then the next commit if none is in progress. */
   #advance(now: Now): void {
-    const { tidier, keyEnds, purge, clock, links, completeness, own } = this.#parts
+    const { tidier, keyEnds, purge, clock, links, completeness, format, own } = this.#parts
     tidier.run(now)
     const over = keyEnds.over(now)
     if (over.size > 0) this.#changed(over)
@@ -165,30 +166,41 @@ export class Engine extends EngineView {
     })
     if (completeness.mayClaim && links.hasAllOfPeers()) completeness.claim(now.wall, now.mono)
     links.members?.advance()
+    format.advance()
+    links.collector.advance()
     own.keep()
     while (this.#host.commits.mayBegin) this.#beginCommit(now)
   }
 
   #beginCommit(now: Now): void {
     const change = new Change(this.replica, now.wall)
-    const sync = this.#host.commits.begin(change)
+    const { writes, format, own } = this.#parts
+    const sync = this.#host.commits.begin(change, () => {
+      // Only peers remove a record before its values.
+      const keeping = format.isProvisional ? undefined : keepingRecords(change)
+      return keeping && writes.workOf(keeping)
+    })
     if (change.empty) return this.#finish(true)
-    this.#host.emit({ type: 'commit', batch: this.#parts.own.batchOf(change), sync })
+    this.#host.emit({ type: 'commit', batch: own.batchOf(change), sync, format: change.format })
   }
 
   #onCommitted(now: Now): void {
     const { change } = this.#host.commits
     if (change === undefined) return
-    const { replica, trust, links, tidier, keyEnds, completeness } = this.#parts
+    const { replica, trust, links, tidier, keyEnds, completeness, format } = this.#parts
+    const keys = change.keysChanged(keyEnds.toldUntil)
+    const before = replica.format
+    links.collector.committing(change)
     change.apply()
+    if (replica.format > before) format.follow()
     replica.changes.committed()
     trust.removed(change.removed)
     for (const { answerer } of links.peers.values()) answerer.removed(change.removed)
     tidier.committed(change, now)
     keyEnds.committed(change)
+    links.collector.committed(change)
     this.#host.count('commits', 1)
     this.#finish(true)
-    const keys = change.keysChanged()
     if (keys.size > 0) this.#changed(keys)
     completeness.check(replica.context, now.mono)
     links.questions.confirmations.committed()

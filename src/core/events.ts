@@ -12,7 +12,7 @@ import type {
 } from './answers.ts'
 import type { Told } from './map/missed.ts'
 import type { Command } from './kinds/draft.ts'
-import type { Dot, Item } from './map/item.ts'
+import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/raw-batch.ts'
 import type { Receipt } from './repair/receipt.ts'
 import type { LocalMutation, LocalResult } from './map/writes.ts'
@@ -75,8 +75,8 @@ export type CommandOutcome =
   { ok: true; value: unknown; dots: Dot[]; removed: Dot[] } | Extract<WriteOutcome, { ok: false }>
 
 export type CoreEffect =
-  /** The store must answer with `committed` or `commitFailed`. There is never a second commit before that. */
-  | { type: 'commit'; batch: RawBatch; sync: boolean }
+  /** The store must answer with `committed` or `commitFailed`. There is never a second commit before that. `format`: of the store after it. */
+  | { type: 'commit'; batch: RawBatch; sync: boolean; format: Format }
   | { type: 'send'; peer: string; lane: 'control' | 'bulk'; bytes: Uint8Array }
   | { type: 'publish'; bytes: Uint8Array }
   | { type: 'disconnect'; peer: string; reason: string; retryMs: number }

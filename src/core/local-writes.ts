@@ -21,6 +21,7 @@ import { applyWrite, refuseBySize } from './map/writes.ts'
 import type { LocalMutation, LocalResult, Writer } from './map/writes.ts'
 import type { Now } from './now.ts'
 import type { EngineOptions } from './settings.ts'
+import { barrier } from './work.ts'
 import type { Work } from './work.ts'
 
 /**
@@ -44,6 +45,8 @@ interface LocalWritesHost {
   submit(work: Work): void
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
+  /** Whether this many more bytes should wait for memory, until `release`. */
+  waitsForMemory(bytes: number): boolean
   /** Accepts what may be sent now. */
   broadcast(deltas: readonly Delta[]): void
 }
@@ -66,6 +69,11 @@ export class LocalWrites {
   mayHaveWritten = false
   /** For the waiting mutations. */
   #bytes = 0
+  /** Writes of clients that wait for memory, or for an exclusive command, in their order. */
+  readonly #held: Step<unknown>[] = []
+  #isExclusive = false
+  /** Steps that wait for a commit, or are in one. */
+  #submitted = 0
 
   constructor(host: LocalWritesHost) {
     this.#host = host
@@ -88,7 +96,7 @@ export class LocalWrites {
       this.#host.emit({ type: 'written', id, outcome })
     if (refusal !== undefined) return written({ ok: false, refusal })
     let command: Command<LocalResult[]> | undefined
-    this.#submit<LocalResult[]>({
+    this.#accept<LocalResult[]>({
       bytes,
       run: (change) => {
         // One that has begun goes on as it began: it may have written its value already.
@@ -113,7 +121,7 @@ export class LocalWrites {
       this.#host.emit({ type: 'commanded', id, outcome })
     const refusal = this.#refuse(bytes)
     if (refusal !== undefined) return commanded({ ok: false, refusal })
-    this.#submit({
+    this.#accept({
       bytes: bytes + MUTATION_OVERHEAD_BYTES,
       run: (change) => this.#attempt(change, command, isWhole),
       finish: (done) => {
@@ -124,11 +132,58 @@ export class LocalWrites {
     })
   }
 
-  /** Writes that the engine makes by itself. */
-  tidy(command: Command<unknown>): void {
+  /** Writes that the engine makes by itself. `done` gets undefined if they were refused. */
+  tidy<T>(command: Command<T>, done?: (value: T | undefined) => void): void {
     if (this.#host.storeFailed() !== undefined) return
-    const run = (change: Change): Attempt<unknown> => this.#attempt(change, command, false)
-    this.#submit({ bytes: 0, run, finish: () => undefined })
+    this.#submit(this.#ownStep(command, done))
+  }
+
+  /** The same for the commit that is being made. */
+  workOf(command: Command<unknown>): Work {
+    return this.#work(this.#ownStep(command))
+  }
+
+  /** The same after the writes so far, while later ones wait. */
+  exclusively(command: Command<void>, done: () => void): void {
+    this.#isExclusive = true
+    const end = (): void => {
+      this.#isExclusive = false
+      done()
+      this.release()
+    }
+    // A write that takes several commits would go on beside the command.
+    const begin = (): void =>
+      this.#submitted > 0
+        ? this.#host.submit(barrier((ok) => (ok ? begin() : end())))
+        : this.tidy(command, end)
+    begin()
+  }
+
+  /** Writes that were held go on. */
+  release(): void {
+    if (this.#isExclusive) return
+    for (const step of this.#held.splice(0)) {
+      this.#bytes -= step.bytes
+      this.#submit(step)
+    }
+  }
+
+  #ownStep<T>(command: Command<T>, done?: (value: T | undefined) => void): Step<T> {
+    return {
+      bytes: 0,
+      run: (change) => this.#attempt(change, command, false),
+      finish: (outcome) => done?.('refusal' in outcome ? undefined : outcome.value),
+    }
+  }
+
+  #accept<T>(step: Step<T>): void {
+    const waits =
+      this.#isExclusive ||
+      this.#held.length > 0 ||
+      this.#host.waitsForMemory(this.#bytes + step.bytes)
+    if (!waits) return this.#submit(step)
+    this.#bytes += step.bytes
+    this.#held.push(step)
   }
 
   /** The next write begins a new actor. Dots of the old one are never used again (R7, R14). */
@@ -156,14 +211,20 @@ export class LocalWrites {
 
   /** A step that has not finished continues in the next commit. `before`: what it did in earlier ones. */
   #submit<T>(step: Step<T>, before?: Mutated): void {
+    this.#host.submit(this.#work(step, before))
+  }
+
+  #work<T>(step: Step<T>, before?: Mutated): Work {
     let done: Attempt<T>
     this.#bytes += step.bytes
-    this.#host.submit({
+    this.#submitted++
+    return {
       bytes: step.bytes,
       durable: true,
       run: (change) => (done = step.run(change)),
       done: (committed) => {
         this.#bytes -= step.bytes
+        this.#submitted--
         if (!committed) return step.finish({ refusal: this.#storeFailed() })
         if ('refusal' in done) return step.finish(done)
         const mutated = mutatedBy(done, before)
@@ -173,7 +234,7 @@ export class LocalWrites {
         } else this.#submit(step, mutated)
         this.#broadcast(done.deltas)
       },
-    })
+    }
   }
 
   #writePlain(change: Change, mutations: LocalMutation[]): Attempt<LocalResult[]> {

@@ -7,11 +7,13 @@ import { KeyEnds } from './kinds/key-ends.ts'
 import { Tidier } from './kinds/tidier.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
+import { NO_HISTORY } from './map/record-layout.ts'
 import type { Meta } from './map/record-layout.ts'
 import type { Replica } from './map/replica.ts'
 import { PeerLinks } from './peer-links.ts'
 import { ClockWatch } from './self/clock.ts'
 import { CompletenessWatch } from './self/completeness.ts'
+import { FormatSwitch } from './self/format.ts'
 import { LossWatch } from './self/loss.ts'
 import { MapIdentity } from './self/map-identity.ts'
 import { OwnState } from './self/own-state.ts'
@@ -28,6 +30,7 @@ export interface EngineParts {
   /** Absent if a network key tells maps apart. */
   identity: MapIdentity | undefined
   writes: LocalWrites
+  format: FormatSwitch
   tidier: Tidier
   keyEnds: KeyEnds
   purge: Purge
@@ -51,7 +54,7 @@ export function connectParts(
   const broadcasts = new Broadcasts({
     ...shared,
     settings,
-    hasPeers: () => links.peers.size > 0,
+    hasPeers: () => links.peers.size > 0 && !format.isProvisional,
     untold: (mutations) => trust.untold(mutations),
   })
   const wasComplete = (): boolean => completeness.ever
@@ -64,8 +67,27 @@ export function connectParts(
     clockInDoubt: () => clock.state(now()).doubt,
     committedAt: () => own.meta.clock,
     storeFailed: () => commits.failure,
+    waitsForMemory: (bytes) => links.collector.holdsWrite(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
+  const store = (): void => own.commit()
+  const format: FormatSwitch = new FormatSwitch(
+    {
+      ...shared,
+      options,
+      replica,
+      store,
+      peers: () => links.peers.values(),
+      isComplete: wasComplete,
+      isIdle: () => commits.idle,
+      knowsMembers: () => links.members?.isSettled === true,
+      switched: () => links.tellFormat(),
+      exclusively: (command, done) => writes.exclusively(command, done),
+    },
+    meta,
+  )
+  const { hadFleet, quorumNumber, quorumSize, forcedAt } = meta.format2 ?? NO_HISTORY
+  const history = { hadFleet, quorumNumber, quorumSize, forcedAt }
   const tidied = {
     replica,
     random,
@@ -80,6 +102,13 @@ export function connectParts(
     options,
     replica,
     recent: broadcasts.recent,
+    format,
+    collecting: {
+      history,
+      store,
+      write: (command, done) => writes.tidy(command, done),
+      release: () => writes.release(),
+    },
     clock,
     completeness,
     writer: () => writes.writer,
@@ -91,12 +120,17 @@ export function connectParts(
   })
   const loss = new LossWatch(meta.lossAt, { replica, peers: links.peers, hasPeers })
   const stored = { replica, clock, completeness, loss, identity }
-  const own = new OwnState({ ...meta }, { ...shared, ...stored, options })
+  const format2 = (): NonNullable<Meta['format2']> => ({
+    ...history,
+    isShared: !format.isProvisional,
+  })
+  const own: OwnState = new OwnState({ ...meta }, { ...shared, ...stored, options, format2 })
   return {
     ...stored,
     broadcasts,
     trust,
     writes,
+    format,
     tidier,
     keyEnds: new KeyEnds(replica, now()),
     purge: new Purge(replica, settings.expiry, now()),

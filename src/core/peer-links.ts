@@ -1,12 +1,18 @@
 /**
  * The links to peers: brings each event and message to the part that handles it. Those are the greeting, the sessions with
- * their schedule (`peers/`), the answers to peers that repair (`repair/answerer.ts`), the questions, and the member list.
+ * their schedule (`peers/`), the answers to peers that repair (`repair/answerer.ts`), the questions, the member list, and
+ * garbage collection.
  *
  * Rules: docs/protocol.md#the-rules
  */
+import { Collector } from './expiry/collector.ts'
+import type { CollectorHost } from './expiry/collector.ts'
+import type { RoundHistory } from './map/record-layout.ts'
+import type { FormatSwitch } from './self/format.ts'
 import type { Delta } from './map/delta.ts'
 import type { RecentDots } from './gossip/recent-dots.ts'
 import { isFollowed } from './map/item.ts'
+import type { Dot } from './map/item.ts'
 import { MemberGossip } from './members/member-gossip.ts'
 import { Greeting, REFUSED_RETRY_MS } from './peers/greeting.ts'
 import { NeighbourWatch } from './peers/neighbours.ts'
@@ -31,6 +37,8 @@ export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
   /** Absent if a network key tells maps apart. */
   identity: MapIdentity | undefined
+  format: FormatSwitch
+  collecting: Pick<CollectorHost, 'write' | 'release' | 'store'> & { history: RoundHistory }
   mayHaveWritten(): boolean
 }
 
@@ -40,6 +48,7 @@ export class PeerLinks {
   readonly questions: Questions
   readonly pulls: PullScheduler
   readonly sessions: Sessions
+  readonly collector: Collector
   /** Absent if the shell keeps no member list. */
   readonly members: MemberGossip | undefined
   /** The shortest time that any peer wants between two comparisons. */
@@ -82,9 +91,11 @@ export class PeerLinks {
     this.greeting = new Greeting(options, host.identity, {
       emit: (effect) => host.emit(effect),
       count: (name, by) => host.count(name, by),
+      offer: () => host.format.offer(),
+      met: (theirs) => host.format.met(theirs),
       greeted: () => this.#greeted().length,
       send,
-      disconnect: (peer, reason) => this.#disconnect(peer, reason),
+      disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
       violation: (peer, what) => this.#violation(peer, what),
     })
     const isNew = (): boolean => !host.complete()
@@ -92,6 +103,20 @@ export class PeerLinks {
     this.members =
       options.members &&
       new MemberGossip(options.members, { peers, hash: options.hash, now, isNew, send })
+    const lastDot = (): Dot | undefined => {
+      const writer = host.writer()
+      return writer && { actor: writer.actor, counter: writer.head }
+    }
+    const collecting = {
+      ...host,
+      ...host.collecting,
+      peers,
+      proofs,
+      send,
+      lastDot,
+      isComplete: () => host.complete(),
+    }
+    this.collector = new Collector(collecting, host.collecting.history)
     const answerers = (): Answerer[] => [...this.peers.values()].map(({ answerer }) => answerer)
     this.pulls = new PullScheduler(new Budget(repair, now().mono), repair.sessionsMax, answerers)
   }
@@ -108,12 +133,18 @@ export class PeerLinks {
     })
     peer.dialled = dialled
     this.peers.set(id, peer)
+    this.collector.linkUp(id)
     this.greeting.say(peer)
   }
 
   /** The map has an identity now that some peers do not know yet. */
   tellIdentity(): void {
     for (const peer of this.peers.values()) this.greeting.tellIdentity(peer)
+  }
+
+  /** This daemon has switched to another format. */
+  tellFormat(): void {
+    for (const peer of this.peers.values()) this.greeting.tellFormat(peer)
   }
 
   /** `silentMs`: for how long nothing had come. */
@@ -126,6 +157,7 @@ export class PeerLinks {
     peer.session?.fail('the link was lost', this.#host.now())
     this.members?.linkLost(peer, silentMs)
     this.questions.linkLost(peer)
+    this.collector.linkLost(peer)
     this.#peersChanged()
     this.#host.clock.peerGone(id)
   }
@@ -161,7 +193,8 @@ export class PeerLinks {
       if (this.members?.onDigest(peer, message.body) !== false) return
       return this.#violation(peer, 'a malformed digest of members')
     }
-    const question = this.questions.message(peer, message)
+    let question = this.questions.message(peer, message)
+    if (question === 'unknown') question = this.collector.message(peer, message)
     if (question === 'malformed') return this.#violation(peer, `a malformed ${message.type}`)
     if (question === 'done') return
     if (message.type === 'digestAsk') {
@@ -229,6 +262,7 @@ export class PeerLinks {
     const others = Math.min(
       this.questions.deadline(),
       this.pulls.dueAt(),
+      this.collector.deadline(),
       this.members?.deadline() ?? Infinity,
     )
     let deadline = Math.min(this.#schedule.deadline(), this.#neighbours.tellAt, others)
@@ -277,6 +311,7 @@ export class PeerLinks {
     this.#host.completeness.peerSeen()
     this.members?.linked(peer)
     this.questions.linked(peer)
+    this.collector.linked(peer)
     this.#peersChanged()
     const now = this.#host.now()
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0
@@ -303,9 +338,9 @@ export class PeerLinks {
     this.#disconnect(peer, `PROTOCOL_VIOLATION: ${what}`)
   }
 
-  #disconnect(peer: Peer, reason: string): void {
+  #disconnect(peer: Peer, reason: string, retryMs = REFUSED_RETRY_MS): void {
     this.down(peer.id)
-    this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs: REFUSED_RETRY_MS })
+    this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
   }
 
   #answererFor(id: string): Answerer {

@@ -1,6 +1,9 @@
-import type { Hash } from './map/item.ts'
+import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
 import type { RepairSizes } from './repair/sizes.ts'
+
+/** The default of `expiry.hold`. */
+export const HOLD_MS = 24 * 60 * 60_000
 
 /** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
 export interface CoreSettings {
@@ -40,8 +43,10 @@ export interface CoreSettings {
   expiry: {
     /** How far the clocks of the fleet may normally differ. */
     skew: number
-    /** Further time between the expiry of an item and its removal from the store. */
+    /** Further time before an item with a TTL of format 1 is removed, or a generation if absent members hold up much garbage. */
     grace: number
+    /** For how long after its deadline a quorum keeps a generation that absent members may have extended. A day if absent. */
+    hold?: number
     purgeInterval: number
   }
 }
@@ -79,6 +84,8 @@ export interface EngineOptions {
   keyless?: boolean
   /** The member list to exchange with peers. After changing it, the shell gives the engine a `tick`. */
   members?: MemberList
+  /** The latest format that it offers; 1 if absent. The switch needs `members`. */
+  formatMax?: Format
   /** Whether it founds a new fleet together with others. The event `searched` then says that they have met. */
   expectsFleet?: boolean
   /** Peers that connect beyond this number are refused. */

@@ -1,6 +1,8 @@
 /** What a shell shows of the core: copies, so that nothing outside reads what the engine works with. */
 import type { ActorId } from './dots/bytes.ts'
 import type { Context } from './dots/context.ts'
+import type { GarbageState } from './expiry/collector.ts'
+import type { FormatState } from './self/format.ts'
 import type { Hello, Peer } from './peers/peer.ts'
 import type { Digest } from './repair/digest.ts'
 import type { Receipt } from './repair/receipt.ts'
@@ -16,6 +18,8 @@ export interface CoreStatus {
   clock: ClockState
   keys: number
   itemsExpired: number
+  garbage: GarbageState
+  format: FormatState
   digest: Digest
   context: {
     actors: number

@@ -1,5 +1,6 @@
 /** What a shell may read of an engine between events. All answers are copies. */
 import type { ActorId } from './dots/bytes.ts'
+import type { GarbageState } from './expiry/collector.ts'
 import type { EngineHost } from './host.ts'
 import { missedSince } from './map/missed.ts'
 import type { Missed, Told } from './map/missed.ts'
@@ -39,6 +40,8 @@ export class EngineView {
       clock: this.clock(now),
       keys: replica.keys,
       itemsExpired: this.itemsExpired(now.wall),
+      garbage: this.garbage(now.wall),
+      format: this.#parts.format.state(),
       digest: makeDigest(replica, self, now.wall, now.wall),
       context: {
         actors: context.actors,
@@ -101,9 +104,16 @@ export class EngineView {
     return this.#parts.trust.heldBack(most).map((one) => ({ ...one, items: [...one.items] }))
   }
 
-  /** Held items that are hidden because they have expired. */
+  /** Held items that are hidden because they have expired, and expiry records that nothing needs any more. */
   itemsExpired(wall: number): number {
-    return this.#parts.replica.sum(boundAt(1, 0), boundAt(1, Math.floor(wall) + 1)).count
+    const { replica } = this.#parts
+    const ofFormat1 = replica.sum(boundAt(1, 0), boundAt(1, Math.floor(wall) + 1)).count
+    return ofFormat1 + replica.generations.garbage(wall).items
+  }
+
+  /** What garbage collection has not deleted yet. */
+  garbage(wall: number): GarbageState {
+    return this.#parts.links.collector.state(wall)
   }
 
   /** Wall clock when lost records were found that are not all back yet; 0 if there are none. */

@@ -89,7 +89,7 @@ export class CoreDriver {
       refused: (refusal) => this.#refused(refusal),
     })
     this.#writer = new StoreWriter({
-      store: () => host.data.store,
+      data: host.data,
       committed: () => this.handle({ type: 'committed' }),
       failed: (error) => this.#commitFailed(error),
     })
@@ -220,7 +220,7 @@ export class CoreDriver {
     const { transport, log } = this.#host
     switch (effect.type) {
       case 'commit':
-        return this.#writer.commit(effect.batch, effect.sync)
+        return this.#writer.commit(effect.batch, effect.sync, effect.format)
       case 'send':
         transport.send(effect.peer, effect.lane, effect.bytes)
         return undefined
@@ -265,8 +265,12 @@ export class CoreDriver {
   }
 
   #refused({ code, message }: Extract<WriteOutcome, { ok: false }>['refusal']): HearsayError {
-    if (code === 'MEMORY_FULL') this.#memory.full()
-    return new HearsayError(code, message)
+    if (code !== 'MEMORY_FULL') return new HearsayError(code, message)
+    this.#memory.full()
+    const absent = this.#engine.garbage(Date.now()).waitsFor.map(({ peer, name }) => name || peer)
+    if (absent.length === 0) return new HearsayError(code, message)
+    const advice = `Expired keys cannot be freed without ${absent.slice(0, 5).join(', ')}: bring them back, or run "hearsay forget --fleet NAME"`
+    return new HearsayError(code, `${message}. ${advice}`)
   }
 
   /**

@@ -45,6 +45,21 @@ export const GAUGES: readonly GaugeEntry[] = [
     read: (s) => s.itemsExpired,
   },
   {
+    name: 'hearsay_garbage_bytes',
+    help: 'Memory of expired data that is not freed yet.',
+    read: (s) => s.garbage?.bytes ?? 0,
+  },
+  {
+    name: 'hearsay_garbage_absent_members',
+    help: 'Absent members for which expired data waits; the status names them.',
+    read: (s) => s.garbage?.waitsFor.length ?? 0,
+  },
+  {
+    name: 'hearsay_format',
+    help: 'The format that this daemon writes.',
+    read: (s) => s.format?.active ?? 1,
+  },
+  {
     name: 'hearsay_context_actors',
     help: 'Writers that this daemon knows; each run of a daemon counts as one.',
     read: (s) => s.context.actors,
@@ -217,6 +232,21 @@ export const COUNTERS: readonly CounterEntry[] = [
     name: 'hearsay_writes_refused_for_memory_total',
     help: 'Writes refused because they would enlarge the map and the memory is nearly full (MEMORY_FULL).',
     from: 'counters.writesRefusedForMemory',
+  },
+  {
+    name: 'hearsay_collection_rounds_total',
+    help: 'Rounds of garbage collection that this daemon has led.',
+    from: 'counters.collectionRounds',
+  },
+  {
+    name: 'hearsay_items_collected_total',
+    help: 'Expired values and expiry records that this daemon has deleted for the fleet.',
+    from: 'counters.itemsCollected',
+  },
+  {
+    name: 'hearsay_extensions_lost_total',
+    help: 'Keys whose TTL this daemon had extended, and that were gone when it returned.',
+    from: 'counters.extensionsLost',
   },
   {
     name: 'hearsay_items_left_out_total',

@@ -45,10 +45,10 @@ export async function* snapshot(
   }
   const damage = loader.check()
   if (damage.length > 0) throw unfit(damage)
-  const { items, fingerprint, context, dots, actors } = loader.summary()
+  const { format, items, fingerprint, context, dots, actors } = loader.summary()
   yield {
     manifest: {
-      format: 1,
+      format,
       at,
       ...origin,
       records: checksum.records,

@@ -48,6 +48,8 @@ export async function statusOf(sources: StatusSources): Promise<Status> {
     keys: core.keys,
     siblingsMax: config.limits.siblings,
     itemsExpired: core.itemsExpired,
+    garbage: core.garbage,
+    format: core.format,
     digest: {
       context: toHex(digest.contextHash),
       fingerprint: toHex(digest.fingerprint),

@@ -1,10 +1,10 @@
 /** Gives the batches of the core to the store, and holds them back while the store is replaced. */
 import type { RawBatch } from '../core/map/raw-batch.ts'
-import type { Store } from '../store/store.ts'
+import type { Format } from '../core/map/item.ts'
+import type { DataDirectory } from '../store/data-dir.ts'
 
 export interface StoreWriterHost {
-  /** The store that is open now. */
-  store(): Store
+  data: Pick<DataDirectory, 'store' | 'inFormat'>
   committed(): void
   failed(error: unknown): void
 }
@@ -27,11 +27,12 @@ export class StoreWriter {
     return this.#since === undefined ? undefined : Math.round(performance.now() - this.#since)
   }
 
-  commit(batch: RawBatch, sync: boolean): void {
+  commit(batch: RawBatch, sync: boolean, format: Format): void {
     this.#handled = this.#gate
       .then(() => {
         this.#since = performance.now()
-        return this.#host.store().commit(batch, { sync })
+        const { data } = this.#host
+        return data.inFormat(format, () => data.store.commit(batch, { sync }))
       })
       .then(
         () => {

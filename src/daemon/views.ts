@@ -1,8 +1,8 @@
 /** The map for readers: keys with their visible siblings. */
 import { fromBinary, toBinary, toHex } from '../core/dots/bytes.ts'
 import { cellName } from '../core/kinds/cells.ts'
-import { ofThisLife, stateOf } from '../core/kinds/format1/life.ts'
-import { entriesOf, isOver, readCellOf, viewOf } from '../core/kinds/reading.ts'
+import { unexpiredIn } from '../core/kinds/expiring.ts'
+import { entriesOf, kindOf, readCellOf, viewOf } from '../core/kinds/reading.ts'
 import { shownOf, shownOfCell } from '../core/kinds/shown.ts'
 import type { Shown } from '../core/kinds/shown.ts'
 import { keysFrom } from '../core/kinds/user-keys.ts'
@@ -69,7 +69,7 @@ export class Views {
   ): PartView[] {
     const view = viewOf(replica)
     const parts: PartView[] = []
-    if (isOver(view, key, wallMs)) return parts
+    if (kindOf(view, key, wallMs) === undefined) return parts
     const last = after === undefined ? undefined : toBinary(after)
     for (const { field } of entriesOf(view, key, letter, wallMs, last)) {
       if (parts.length >= limit) break
@@ -89,11 +89,8 @@ export class Views {
   }
 
   #fieldSiblings(replica: Replica, key: string, field: string, wallMs: number): SiblingView[] {
-    const { isOver, hidden } = stateOf(viewOf(replica), key, wallMs)
-    if (isOver) return []
-    const held = ofThisLife(replica.siblings(cellName(key, 'f', field)), hidden)
-    // When a cell expires is the store's own matter: the key has one end.
-    return shownOfCell(held, wallMs).map((one) => this.#sibling({ ...one, expiry: 0 }))
+    const held = unexpiredIn(viewOf(replica), key, cellName(key, 'f', field), wallMs)
+    return shownOfCell(held, wallMs).map((one) => this.#sibling(one))
   }
 
   #sibling({ item, kind, value, expiry, size }: Shown): SiblingView {

@@ -4,15 +4,17 @@
  * What Redis clients of this daemon write is told with Redis's names, once it is on the disk. Of all other changes, made on other
  * machines or over HTTP, only the result is known: the event says what changed.
  */
-import { parseCell } from '../core/kinds/cells.ts'
+import { cellName, parseCell } from '../core/kinds/cells.ts'
 import type { Cell } from '../core/kinds/cells.ts'
-import { stateOf, withName } from '../core/kinds/format1/life.ts'
-import { isOver, isVisible, lifeOf, readCellOf } from '../core/kinds/reading.ts'
+import { unexpiredIn } from '../core/kinds/expiring.ts'
+import { isOver, lifeOf, stateOf, withName } from '../core/kinds/format1/life.ts'
+import type { Generation } from '../core/kinds/generation-index.ts'
+import { isTrace, isVisible, readCellOf } from '../core/kinds/reading.ts'
 import type { Item } from '../core/map/item.ts'
 import { databaseOf, userKey } from './databases.ts'
 import type { Look } from './look.ts'
 import { Failure } from './reply.ts'
-import { isThere } from './values.ts'
+import { endOf, isThere } from './values.ts'
 
 /** Letters that stand for kinds of events, in the order in which Redis shows them; `A` is all of these. */
 const ALL = 'g$lshzxetd'
@@ -54,8 +56,8 @@ export class KeyspaceEvents {
   #letters = new Set<string>()
   /** Keys with events that are told by `Told`, by their number. */
   readonly #own = new Map<string, number>()
-  /** Ends of keys that were told as `expired`. */
-  readonly #toldEnds = new WeakSet<Item>()
+  /** The deadlines that were told as `expired`: of generations, and of TTLs of format 1. */
+  readonly #toldEnds = new WeakMap<Generation | Item, number>()
 
   constructor(deliver: (channel: string, text: string) => void) {
     this.#deliver = deliver
@@ -110,10 +112,7 @@ export class KeyspaceEvents {
       const cell = parseCell(name)
       const key = cell?.key ?? name
       if (this.#own.has(key)) continue
-      if (isOver(now, key, now.wall)) {
-        this.#tellEnd(lifeOf(now, key)!.item, key)
-        continue
-      }
+      if (this.#tellEnd(now, key, cell)) continue
       const event = cell === undefined ? ofString(now, key) : ofCell(now, name, cell)
       if (event === undefined || told.has(event + key)) continue
       told.add(event + key)
@@ -124,11 +123,14 @@ export class KeyspaceEvents {
     }
   }
 
-  /** Only once, although the core names the key again when its cells expire. */
-  #tellEnd(end: Item, key: string): void {
-    if (this.#toldEnds.has(end)) return
-    this.#toldEnds.add(end)
-    this.#tell('expired', key)
+  /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
+  #tellEnd(look: Look, key: string, cell: Cell | undefined): boolean {
+    const end = endedBy(look, key, cell)
+    if (end === undefined || isThere(look, key)) return false
+    const deadline = 'id' in end ? end.deadline : 0
+    if (this.#toldEnds.get(end) !== deadline) this.#tell('expired', key)
+    this.#toldEnds.set(end, deadline)
+    return true
   }
 
   #tell(event: string, name: string): void {
@@ -140,6 +142,20 @@ export class KeyspaceEvents {
   }
 }
 
+/** The expired generation, or the TTL of format 1, that may be why the core has named a key or one of its cells. */
+function endedBy(look: Look, key: string, cell: Cell | undefined): Generation | Item | undefined {
+  const { generations } = look.committed
+  const isOfKey = cell === undefined || cell.letter === 'e'
+  const values = look.siblings(isOfKey ? key : cellName(key, cell.letter, cell.field))
+  const all = [
+    ...values.flatMap((item) => (isTrace(item) ? [] : (generations.of(item) ?? []))),
+    ...(isOfKey ? generations.withCells(key) : []),
+  ]
+  const expired = all.filter(({ deadline }) => deadline <= look.wall)
+  const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
+  return latest ?? (isOver(look, key, look.wall) ? lifeOf(look, key)!.item : undefined)
+}
+
 function ofString(look: Look, key: string): string | undefined {
   const value = readCellOf(look, key, key, look.wall)
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
@@ -149,10 +165,9 @@ function ofString(look: Look, key: string): string | undefined {
 }
 
 function ofCell(look: Look, name: string, { key, letter }: Cell): string | undefined {
-  if (letter === 't') {
+  if (letter === 't' || letter === 'e') {
     if (!isThere(look, key)) return undefined
-    const life = lifeOf(look, key)
-    return life === undefined || life.until === 0 ? 'persist' : 'expire'
+    return endOf(look, key) === 0 ? 'persist' : 'expire'
   }
   const isHere = readCellOf(look, key, name, look.wall) !== undefined
   if (!isHere && isLeftOver(look, key, name)) return undefined
@@ -160,9 +175,10 @@ function ofCell(look: Look, name: string, { key, letter }: Cell): string | undef
   return isHere ? 'sadd' : 'srem'
 }
 
-/** A cell of an earlier life of the key expires. It was hidden until then, so readers see no change. */
+/** A cell that was hidden already has changed, so readers see nothing. */
 function isLeftOver(look: Look, key: string, name: string): boolean {
   const items = look.siblings(name)
+  if (items.length > 0 && unexpiredIn(look, key, name, look.wall).length === 0) return true
   const wasHidden = (item: Item): boolean =>
     !isVisible(item, look.wall) && withName(item, stateOf(look, key, item.expiry - 1).hidden)
   return items.length > 0 && items.every(wasHidden)

@@ -1,7 +1,7 @@
 /** What Redis has no word for: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../control/limits.ts'
 import { cellName } from '../core/kinds/cells.ts'
-import { ofThisLife, stateOf } from '../core/kinds/format1/life.ts'
+import { unexpiredIn } from '../core/kinds/expiring.ts'
 import { shownOfCell } from '../core/kinds/shown.ts'
 import { askUntil } from '../control/patient-question.ts'
 import type { Arguments } from './arguments.ts'
@@ -49,7 +49,7 @@ function siblings(look: Look, args: Arguments): Reply {
   const isHere = isField ? isKind(look, key, 'hash') : stringAt(look, key) !== undefined
   if (!isHere) return []
   const name = isField ? cellName(key, 'f', args.text(2)) : key
-  const items = ofThisLife(look.siblings(name), stateOf(look, key, look.wall).hidden)
+  const items = unexpiredIn(look, key, name, look.wall)
   return shownOfCell(items, look.wall).map(({ value }) => value)
 }
 

@@ -1,20 +1,16 @@
 /** The map for commands that read: the committed state, or the state inside a write. */
-import { cellPrefix, cellsOf, isCell, keyOfCell } from '../core/kinds/cells.ts'
-import type { Letter } from '../core/kinds/cells.ts'
+import { keyOfCell } from '../core/kinds/cells.ts'
 import type { Draft } from '../core/kinds/draft.ts'
-import { NO_NAMES } from '../core/kinds/map-view.ts'
+import { CommittedView } from '../core/kinds/map-view.ts'
 import { entriesOf } from '../core/kinds/reading.ts'
 import type { MapView } from '../core/kinds/reading.ts'
 import { keysFrom, sizeOfKey } from '../core/kinds/user-keys.ts'
-import type { Item } from '../core/map/item.ts'
 import type { Replica } from '../core/map/replica.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 
 /** The map at one moment: what is committed, or a write in the making. */
 export interface Look extends MapView {
   readonly wall: number
-  /** Whether anything may be more than a plain string. */
-  readonly hasKinds: boolean
 }
 
 /** With all of its keys. */
@@ -28,51 +24,27 @@ export function lookAt(replica: Replica, wall: number): WholeLook {
   return new CommittedLook(replica, wall)
 }
 
-const NONE: readonly Item[] = []
-
-/** Made for each command: a class costs nothing but its two fields. */
-class CommittedLook implements WholeLook {
-  readonly #replica: Replica
+class CommittedLook extends CommittedView implements WholeLook {
   readonly wall: number
 
   constructor(replica: Replica, wall: number) {
-    this.#replica = replica
+    super(replica)
     this.wall = wall
   }
 
-  get hasKinds(): boolean {
-    return this.#replica.hasKinds
-  }
-
-  siblings(name: string): readonly Item[] {
-    // A map of plain strings has no cells to search for.
-    return isCell(name) && !this.#replica.hasKinds ? NONE : this.#replica.siblings(name)
-  }
-
-  cells(key: string, letter: Letter, after?: string): Iterable<string> {
-    return cellsOf(this.#replica, cellPrefix(key, letter), after)
-  }
-
-  get committed(): Replica {
-    return this.#replica
-  }
-
-  changed(): readonly ReadonlySet<string>[] {
-    return NO_NAMES
-  }
-
   keysFrom(database: number, from?: string): Iterable<string> {
-    return keysOf(this.#replica, database, from)
+    return keysOf(this.committed, database, from)
   }
 
   sizeOf(key: string, letter: 'f' | 'm'): number {
-    return sizeOfKey(this.#replica, key, letter, this.wall)
+    return sizeOfKey(this.committed, key, letter, this.wall)
   }
 }
 
 export function lookInto(draft: Draft): WholeLook {
   return {
     wall: draft.wall,
+    format: draft.format,
     get hasKinds() {
       return draft.hasKinds
     },
@@ -80,6 +52,7 @@ export function lookInto(draft: Draft): WholeLook {
     cells: (key, letter, after) => draft.cells(key, letter, after),
     committed: draft.committed,
     changed: (key, letter) => draft.changed(key, letter),
+    countChanges: (key) => draft.countChanges(key),
     keysFrom: (database, from = '') => {
       const names = new Set(keysOf(draft.committed, database, from))
       for (const name of draft.namesChanged()) {

@@ -2,6 +2,7 @@
 import type { Draft } from '../core/kinds/draft.ts'
 import { VALUE_BYTES_MAX } from '../control/limits.ts'
 import { increment, removeKey, setString } from '../core/kinds/writing.ts'
+import type { Until } from '../core/kinds/writing.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
 import { ALL_KEYS, read, write } from './commands.ts'
@@ -13,7 +14,7 @@ import type { Look } from './look.ts'
 import { Refusal } from './refusals.ts'
 import { Failure, OK } from './reply.ts'
 import type { Reply } from './reply.ts'
-import { bytesAt, endOf, isThere } from './values.ts'
+import { bytesAt, isThere } from './values.ts'
 
 const NOTHING = new Uint8Array(0)
 const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
@@ -55,17 +56,17 @@ function setting(
   notify: Notify,
 ): Write {
   const progress = {}
-  let decided: { until: number; reply: Reply } | undefined
+  let decided: { until: Until; reply: Reply } | undefined
   return (draft) => {
     if (decided === undefined) {
       const before = gets === true ? bytesAt(draft, key) : null
       const isMet = needs === undefined || isThere(draft, key) === (needs === 'key')
       if (!isMet) return before
-      const until = end?.(draft.wall) ?? (keepsEnd === true ? endOf(draft, key) : 0)
+      const until = end?.(draft.wall) ?? (keepsEnd === true ? 'keep' : 0)
       decided = { until, reply: gets === true ? before : OK }
     }
     const { until, reply } = decided
-    if (until !== 0 && until <= draft.wall) removeKey(draft, key)
+    if (until !== 'keep' && until !== 0 && until <= draft.wall) removeKey(draft, key)
     else setString(draft, key, value, until, progress)
     notify('set', key)
     if (end !== undefined) notify('expire', key)
@@ -162,17 +163,17 @@ function changing(
   notify: Notify,
 ): Write {
   const progress = {}
-  let next: { value: Uint8Array; until: number } | undefined
+  let next: Uint8Array | undefined
   return (draft) => {
     if (next === undefined) {
       const old = bytesAt(draft, key) ?? NOTHING
       const value = change(old)
       if (value === old) return old.length
-      next = { value, until: endOf(draft, key) }
+      next = value
     }
-    setString(draft, key, next.value, next.until, progress)
+    setString(draft, key, next, 'keep', progress)
     notify(event, key)
-    return next.value.length
+    return next.length
   }
 }
 

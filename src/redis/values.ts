@@ -1,6 +1,6 @@
 /** Strings and expiry times in the form of Redis. */
 import type { Draft } from '../core/kinds/draft.ts'
-import { bytesOf, isOver, kindOf, lifeOf, readCell, readCellOf } from '../core/kinds/reading.ts'
+import { bytesOf, expiryOf, kindOf, readCellOf } from '../core/kinds/reading.ts'
 import type { CellValue, KeyKind } from '../core/kinds/reading.ts'
 import type { Look } from './look.ts'
 import { Failure } from './reply.ts'
@@ -9,9 +9,8 @@ export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong k
 
 /** Undefined if the key does not exist. Throws WRONGTYPE for a hash or a set. */
 export function stringAt(look: Look, key: string): CellValue | undefined {
-  if (!look.hasKinds) return readCell(look.siblings(key), look.wall)
   const value = readCellOf(look, key, key, look.wall)
-  if (value === undefined && kindOf(look, key, look.wall) !== undefined) {
+  if (value === undefined && look.hasKinds && kindOf(look, key, look.wall) !== undefined) {
     throw new Failure(WRONG_TYPE)
   }
   return value
@@ -32,8 +31,7 @@ export function isKind(look: Look, key: string, kind: KeyKind): boolean {
 
 /** Wall-clock milliseconds; 0 for never, and for a key that has expired: what is written next is a new key. */
 export function endOf(look: Look, key: string): number {
-  if (isOver(look, key, look.wall)) return 0
-  return lifeOf(look, key)?.until ?? readCellOf(look, key, key, look.wall)?.register?.expiry ?? 0
+  return expiryOf(look, key, look.wall)
 }
 
 export function isThere(draft: Draft | Look, key: string): boolean {

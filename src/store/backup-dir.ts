@@ -27,7 +27,6 @@ import type { Store, StoreRecord } from './store.ts'
 export const MANIFEST_FILE = 'manifest.json'
 export const STORE_DIRECTORY = 'store'
 export const IDENTITY_FILE = 'identity.key'
-const FORMAT = 1
 
 export class RecordsChecksum {
   readonly #hash = createHash('sha256')
@@ -56,7 +55,7 @@ function lengthOf(bytes: Uint8Array): Uint8Array {
 
 const count = z.int().min(0)
 const Manifest = z.object({
-  format: z.literal(FORMAT),
+  format: z.literal([1, 2]),
   at: count,
   version: z.string(),
   name: z.string(),

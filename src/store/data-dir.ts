@@ -43,7 +43,8 @@ import { openLevelStore } from './level-store.ts'
 import { describeOwner, removeOwner, writeOwner } from './owner.ts'
 import type { Store, StoreBatch } from './store.ts'
 
-const FORMAT_VERSION = 1
+/** A directory begins with format 1, and changes with its store (`core/self/format.ts`). */
+const FORMAT_MAX = 2
 
 const FORMAT_FILE = 'format'
 const STORE_DIRECTORY = 'store'
@@ -76,6 +77,11 @@ export interface DataDirectory {
     batches: Iterable<StoreBatch> | AsyncIterable<StoreBatch>,
     keptAs: KeptAs,
   ): Promise<Store>
+  /**
+   * Runs `write`, after which the store has this format. The file `format` never says less than the store has, so an older
+   * hearsay refuses what it would misread.
+   */
+  inFormat<T>(format: number, write: () => Promise<T>): Promise<T>
   close(): Promise<void>
 }
 
@@ -87,16 +93,17 @@ export async function openDataDirectory(
   const at = path.resolve(directory)
   try {
     await prepare(at)
-    const isNew = await readFormat(at)
+    const format = await readFormat(at)
+    const isNew = format === undefined
     const store = await openStore(at)
     try {
       // Only with the lock: until then another process may be writing this store.
       await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true })
       await sweepTemporaryFiles(at)
-      if (isNew) await writeFileAtomic(path.join(at, FORMAT_FILE), formatLine(), 0o600)
+      if (isNew) await writeFormat(at, 1)
       const identity = await loadPeerKey(path.join(at, IDENTITY_FILE), firstIdentity)
       await writeOwner(path.join(at, OWNER_FILE))
-      return new OpenDirectory({ path: at, isNew, identity, store })
+      return new OpenDirectory({ path: at, isNew, identity, store }, format ?? 1)
     } catch (error) {
       await store.close()
       throw error
@@ -148,14 +155,14 @@ async function closeToOthers(entry: string): Promise<void> {
   }
 }
 
-/** Refuses data of a later version. True if the directory has no version yet. */
-async function readFormat(at: string): Promise<boolean> {
+/** Refuses data of a later version. Undefined if the directory has no version yet. */
+async function readFormat(at: string): Promise<number | undefined> {
   const file = path.join(at, FORMAT_FILE)
   let line: string
   try {
     line = await readFile(file, 'utf8')
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return true
+    if (codeOf(error) === 'ENOENT') return undefined
     throw error
   }
   const version = /^hearsay-data ([1-9]\d{0,8})\n$/.exec(line)?.[1]
@@ -163,21 +170,25 @@ async function readFormat(at: string): Promise<boolean> {
     throw new HearsayError(
       'STORE_DAMAGED',
       `${file} should have the version of a data directory, but cannot be read. If ${at} has data of hearsay, write this line to the file: ` +
-        `"${formatLine().trimEnd()}"`,
+        `"${formatLine(FORMAT_MAX).trimEnd()}"`,
     )
   }
-  if (Number(version) > FORMAT_VERSION) {
+  if (Number(version) > FORMAT_MAX) {
     throw new HearsayError(
       'STORE_FROM_FUTURE',
-      `${at} has data format ${version}, but this version of hearsay reads formats up to ${FORMAT_VERSION}. Run the ` +
+      `${at} has data format ${version}, but this version of hearsay reads formats up to ${FORMAT_MAX}. Run the ` +
         `version that wrote it or a later one`,
     )
   }
-  return false
+  return Number(version)
 }
 
-function formatLine(): string {
-  return `hearsay-data ${FORMAT_VERSION}\n`
+function writeFormat(at: string, format: number): Promise<void> {
+  return writeFileAtomic(path.join(at, FORMAT_FILE), formatLine(format), 0o600)
+}
+
+function formatLine(format: number): string {
+  return `hearsay-data ${format}\n`
 }
 
 async function openStore(at: string): Promise<Store> {
@@ -221,9 +232,11 @@ class OpenDirectory implements DataDirectory {
   readonly isNew: boolean
   readonly identity: PrivateKey
   #store: Store
+  #format: number
   #closed = false
 
-  constructor({ path: at, isNew, identity, store }: Opened) {
+  constructor({ path: at, isNew, identity, store }: Opened, format: number) {
+    this.#format = format
     this.path = at
     this.isNew = isNew
     this.identity = identity
@@ -264,6 +277,22 @@ class OpenDirectory implements DataDirectory {
     await syncDirectory(this.path)
     this.#store = await openStore(this.path)
     return this.#store
+  }
+
+  inFormat<T>(format: number, write: () => Promise<T>): Promise<T> {
+    return format === this.#format ? write() : this.#changeFormat(format, write)
+  }
+
+  async #changeFormat<T>(format: number, write: () => Promise<T>): Promise<T> {
+    if (format > this.#format) await this.#setFormat(format)
+    const result = await write()
+    if (format < this.#format) await this.#setFormat(format)
+    return result
+  }
+
+  async #setFormat(format: number): Promise<void> {
+    await writeFormat(this.path, format)
+    this.#format = format
   }
 
   async close(): Promise<void> {

@@ -68,6 +68,10 @@ class Failing implements DataDirectory {
     }
   }
 
+  inFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+    return write()
+  }
+
   reopenStore(): Promise<Store> {
     if (this.refusals-- > 0) return Promise.reject(new Error('the disk is still away'))
     return this.#data.reopenStore()

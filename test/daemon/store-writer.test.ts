@@ -18,9 +18,12 @@ describe('what writes to the store', () => {
     data = new MemoryData()
     events = []
     writer = new StoreWriter({
-      store: () => {
-        events.push('given')
-        return data.store
+      data: {
+        get store() {
+          events.push('given')
+          return data.store
+        },
+        inFormat: (format, write) => data.inFormat(format, write),
       },
       committed: () => void events.push('committed'),
       failed: () => void events.push('failed'),
@@ -32,7 +35,7 @@ describe('what writes to the store', () => {
       assert.equal(writer.commitMs, undefined)
       data.disk.full = outcome === 'failed'
       const release = data.hold()
-      writer.commit(BATCH, true)
+      writer.commit(BATCH, true, 1)
       await time.pass(100)
       assert.equal(writer.commitMs, 100)
       release()
@@ -47,10 +50,10 @@ describe('what writes to the store', () => {
       await new Promise((resolve) => setImmediate(resolve))
       events.push('replaced')
     }
-    writer.commit(BATCH, true)
+    writer.commit(BATCH, true, 1)
     void writer.between(replace)
     void writer.between(replace)
-    writer.commit(BATCH, true)
+    writer.commit(BATCH, true, 1)
     await turns()
     assert.equal(events.join(' '), 'given committed begun replaced begun replaced given committed')
   })

@@ -200,6 +200,10 @@ class LinkUse {
       case 'stopping':
       case 'memberDigest':
       case 'memberUpdates':
+      case 'roundAsk':
+      case 'roundReport':
+      case 'roundFence':
+      case 'roundHistory':
         break
     }
     return true

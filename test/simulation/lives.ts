@@ -7,14 +7,8 @@
  */
 import { cellName } from '../../src/core/kinds/cells.ts'
 import type { Draft } from '../../src/core/kinds/draft.ts'
-import {
-  entriesOf,
-  isOver,
-  kindOf,
-  lifeOf,
-  readCellOf,
-  viewOf,
-} from '../../src/core/kinds/reading.ts'
+import { entriesOf, kindOf, readCellOf, viewOf } from '../../src/core/kinds/reading.ts'
+import { isOver, lifeOf } from '../../src/core/kinds/format1/life.ts'
 import {
   addMember,
   increment,

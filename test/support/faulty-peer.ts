@@ -9,7 +9,6 @@
  * A *poisoned* item is one that no other build can read. It is garbage of the same length in everything that anybody sends.
  */
 import { decodeItem } from '../../src/core/map/item.ts'
-import { VERSION_MAX } from '../../src/core/peers/greeting.ts'
 import { joinEnvelopes, splitEnvelopes } from '../../src/core/repair/lone-items.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import { decodeLink, encodeLink } from '../../src/core/wire/link.ts'
@@ -30,7 +29,7 @@ export const HAVE_ITEMS: ReadonlySet<number> = new Set([CHUNK, RESOLVED])
 /** A field of number 100 with two bytes in it: later versions may add such. */
 const UNKNOWN_FIELD = [0xa2, 0x06, 0x02, 0x07, 0x07]
 /** Field 2 of a greeting, the greatest version spoken; of two the last counts. */
-const NEXT_VERSION = [0x10, VERSION_MAX + 1]
+const NEXT_VERSION = [0x10, 3]
 /** Of type 99. */
 const UNKNOWN_MESSAGE = Uint8Array.of(99, 8, 1)
 

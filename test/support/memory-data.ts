@@ -34,6 +34,10 @@ export class MemoryData implements DataDirectory {
     assert.ok(this.disk.damage(new Seeded(1), 'lose', kind), 'the store has no such record')
   }
 
+  inFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+    return write()
+  }
+
   async reopenStore(): Promise<Store> {
     await this.#answer()
     await this.store.close()

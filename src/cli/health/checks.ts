@@ -6,6 +6,7 @@
  */
 import type { Check } from './check.ts'
 import type { Status } from '../../daemon-api.ts'
+import { expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
 import { clock, heap, loop } from './machine-checks.ts'
@@ -38,7 +39,9 @@ export const CHECKS: readonly Check[] = [
   lost,
   gossip,
   loop,
+  expired,
   heap,
+  format,
 ]
 
 /** Problems and notes as whole sentences, the most important first. */

@@ -4,6 +4,7 @@
  */
 import type { Completeness, PeerStatus, Status } from '../../daemon-api.ts'
 import { lookAt } from './checks.ts'
+import { formatWords, garbageWords } from './expiry-checks.ts'
 import { missingCount, namesIn } from '../names.ts'
 import { table } from '../output.ts'
 import type { Style } from '../output.ts'
@@ -67,10 +68,11 @@ function agreement(peers: number): string {
 
 function facts(status: Status, now: number): string[][] {
   const { context, digest, cluster, store } = status
+  const waits = garbageWords(status)
   const expired =
     status.itemsExpired === 0
       ? ''
-      : `, and ${number(status.itemsExpired)} expired, to be deleted later`
+      : `, and ${number(status.itemsExpired)} expired, to be deleted later${waits === undefined ? '' : `: ${waits}`}`
   const gaps = context.gaps === 0 ? 'no gaps' : count(context.gaps, 'gap')
   const more = context.catchingUp ? '; more are arriving' : ''
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses
@@ -87,6 +89,7 @@ function facts(status: Status, now: number): string[][] {
       'data',
       `${status.dataDir}, ${bytesInWords(store.sizeBytes)}${store.failing === undefined ? '' : ', FAILED'}`,
     ],
+    ['format', formatWords(status)],
     ['memory', memoryWords(status.memory)],
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),
     ['cluster', cluster.local ? 'local: no network key, this machine only' : cluster.id],

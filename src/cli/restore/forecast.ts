@@ -7,7 +7,7 @@ import type { ControlClient } from '../../control/client.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import * as intervals from '../../core/dots/intervals.ts'
 import type { Intervals } from '../../core/dots/intervals.ts'
-import { keyOfCell } from '../../core/kinds/cells.ts'
+import { isRecordName, keyOfCell } from '../../core/kinds/cells.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
 import { contentOf } from '../../core/map/record-layout.ts'
@@ -99,8 +99,9 @@ class Contents {
       }
       const content = contentOf(this.#slice[this.#at++]!)
       if (typeof content === 'string') continue
-      if ('item' in content) return content.item
-      this.#context.set(content.actor, content.seen)
+      if (!('item' in content)) this.#context.set(content.actor, content.seen)
+      // An expiry record is no value.
+      else if (!isRecordName(content.item.key)) return content.item
     }
   }
 

@@ -30,7 +30,8 @@ export function rejoin(
     const opened = await openDataDirectory(data, identity)
     const forget = whenInterrupted(() => say('interrupted; to restore, run the command again'))
     try {
-      await opened.replaceStore(batches(backup), 'store.replaced')
+      const replace = (): Promise<unknown> => opened.replaceStore(batches(backup), 'store.replaced')
+      await opened.inFormat(backup.manifest.format, replace)
     } finally {
       forget()
       await opened.close()

@@ -6,9 +6,9 @@ import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { valuesOf } from '../../core/kinds/beside.ts'
 import { isOfKinds, keyOfCell } from '../../core/kinds/cells.ts'
 import { entriesOf, viewOf } from '../../core/kinds/reading.ts'
+import { KNOWN_KINDS } from '../../core/kinds/renewing.ts'
 import { shownOf } from '../../core/kinds/shown.ts'
 import { DATABASES, keysFrom } from '../../core/kinds/user-keys.ts'
-import { KIND_PART, KIND_REGISTER } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
 import { contentOf } from '../../core/map/record-layout.ts'
 import { Replica } from '../../core/map/replica.ts'
@@ -74,14 +74,19 @@ async function readMap(
       if (typeof content === 'string' || !('item' in content)) continue
       const { item } = content
       if (!keyOfCell(item.key).startsWith(prefix)) continue
-      if (item.kind !== KIND_REGISTER && item.kind !== KIND_PART) throw unknownKind(item)
+      if (!KNOWN_KINDS.has(item.kind)) throw unknownKind(item)
       if (!isOfKinds(item) && item.expiry !== 0 && item.expiry <= Date.now()) expired++
       else items.push(item)
     }
   }
   const replica = new Replica(clusterOf(undefined).hash)
   replica.load(items)
-  return { replica, expired }
+  const isExpired = (item: Item): boolean =>
+    (replica.generations.of(item)?.deadline ?? Infinity) <= Date.now()
+  return {
+    replica,
+    expired: expired + items.filter((item) => !isOfKinds(item) && isExpired(item)).length,
+  }
 }
 
 function* keysUnder(replica: Replica, prefix: string): Generator<string> {

@@ -78,7 +78,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   OTHER_MAP:
     'The peer has another map, and neither daemon has a network key. Give them different ports. To join them, start one of them with an empty data directory and the address of the other (--bootstrap).',
   UNKNOWN_VERSION:
-    'The two daemons have no version of the protocol in common. Update the older one.',
+    'One daemon has switched to a format that the other does not offer. Upgrade the older one, or remove its setting upgrade.format.',
   DUPLICATE_IDENTITY:
     'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has ended: start it with an empty data directory.',
   PROTOCOL_VIOLATION:
@@ -114,6 +114,8 @@ const LOGGED: Record<string, string> = {
     'A peer says that very many keys were deleted, and nothing proves it. The keys are kept until you decide: "hearsay removals".',
   STORE_MISSING:
     'The data directory was in use before, but its store is missing. The daemon begins with an empty store, and copies the map from its peers.',
+  EXTENSION_LOST:
+    'This daemon was away for long, and keys whose TTL it had extended are gone: the others deleted them as expired. Write them again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
   STORE_ROLLED_BACK:
     'The store is an old copy: it was restored or copied, or set back by its disk. Peers send back what they have.',
   WATCHDOG_WITHHELD:

@@ -5,6 +5,7 @@ import { RefusedWrite } from './draft.ts'
 import type { Draft } from './draft.ts'
 import { bytesOf, countsOf, readCellOf } from './reading.ts'
 import type { CellValue } from './reading.ts'
+import { lifetimeOf } from './renewing.ts'
 import { setField } from './writing.ts'
 
 /** As HSET, but the values that the field has stay beside the new one, which is shown. Returns whether the field is new. */
@@ -24,7 +25,8 @@ export function addToField(
   for (const item of kept) {
     const { expiry } = item
     const again = { value: item.value(), expiry, counts: countsOf(item), after: before(item) }
-    draft.mutate(name, [], again)
+    const lifetime = lifetimeOf(draft, item)
+    draft.mutate(name, [], { ...again, ...(lifetime && { lifetime }) })
   }
   return isNew
 }

@@ -1,10 +1,9 @@
 /** The held items of a cell, as commands need them. */
 import { KIND_PART } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { keyOfCell } from './cells.ts'
 import type { Letter } from './cells.ts'
 import type { Draft } from './draft.ts'
-import { ofThisLife, stateOf } from './format1/life.ts'
+import { unexpiredIn } from './expiring.ts'
 import { cellsWith } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from './reading.ts'
@@ -13,20 +12,18 @@ import { countsOf, isTrace } from './trace.ts'
 
 export const FIELD_LETTERS: readonly Letter[] = ['f', 'm']
 
-/** The held items of a cell, without those of earlier lives of its key. */
-export function itemsOf(draft: Draft, name: string): readonly Item[] {
-  return ofThisLife(draft.siblings(name), stateOf(draft, keyOfCell(name), draft.wall).hidden)
+/** A clock in doubt may be fast. So a trace counts even if it seems to have expired; otherwise a reset would be forgotten. */
+export function isCurrent(draft: Draft, item: Item): boolean {
+  return isVisible(item, draft.wall) || (draft.clockInDoubt && isTrace(item))
 }
 
-/** A clock in doubt may be fast. So a trace counts even if it seems to have expired; otherwise a reset would be forgotten. */
-export function visible(draft: Draft, name: string, items = itemsOf(draft, name)): Item[] {
-  return items.filter(
-    (item) => isVisible(item, draft.wall) || (draft.clockInDoubt && isTrace(item)),
-  )
+/** The items of a cell that count for a write. */
+export function currentItems(draft: Draft, key: string, name: string): Item[] {
+  return unexpiredIn(draft, key, name, draft.wall).filter((item) => isCurrent(draft, item))
 }
 
 /**
- * The cells of a key, except the one with its end, from the place that a command has reached. `isWanted`: only those with such an
+ * The cells of a key, except those with its TTL, from the place that a command has reached. `isWanted`: only those with such an
  * item, and those that are being changed.
  */
 export function* cellsAfter(

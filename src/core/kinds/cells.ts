@@ -10,15 +10,17 @@
  *
  * | letter | cell | value |
  * |---|---|---|
+ * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
  * | `f` | field of a hash | as a string or a counter |
  * | `m` | member of a set | empty |
- * | `t` | end of the key's life | milliseconds since 1970 as text; 0 for none (`life.ts`) |
+ * | `t` | TTL of format 1 | milliseconds since 1970 as text; 0 for none (`format1/life.ts`) |
  */
+import { GENERATION_BYTES } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
 
 const MARK = '\0\xff'
 
-export type Letter = 'f' | 'm' | 't'
+export type Letter = 'e' | 'f' | 'm' | 't'
 
 export interface Cell {
   key: string
@@ -52,10 +54,16 @@ export function parseCell(name: string): Cell | undefined {
   let end = name.indexOf('\0', MARK.length)
   while (end !== -1 && name[end + 1] === '\xff') end = name.indexOf('\0', end + 2)
   const letter = end === -1 ? '' : name.charAt(end + 1)
-  if (letter !== 'f' && letter !== 'm' && letter !== 't') return undefined
+  if (letter !== 'e' && letter !== 'f' && letter !== 'm' && letter !== 't') return undefined
   const field = name.slice(end + 2)
   if (letter === 't' && field !== '') return undefined
+  if (letter === 'e' && field.length !== GENERATION_BYTES) return undefined
   return { key: name.slice(MARK.length, end).replaceAll(MARK, '\0'), letter, field }
+}
+
+/** Whether it is the name of the expiry records of a generation. */
+export function isRecordName(name: string): boolean {
+  return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.letter === 'e'
 }
 
 /** The key that a name of the core belongs to. */

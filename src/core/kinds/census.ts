@@ -2,7 +2,7 @@
  * How many cells each key has. So a key with a million members is counted as one, and its members can be counted without
  * reading them.
  *
- * Invariant: it has exactly the keys that have a held cell with another name than their own.
+ * Invariant: it has exactly the keys that have a held cell with another name than their own. Expiry records do not count.
  */
 import type { Item } from '../map/item.ts'
 import { isCell, keyOfCell, parseCell } from './cells.ts'
@@ -58,6 +58,7 @@ export class Census {
       if (isFirst) this.#lookalikes++
       return undefined
     }
+    if (cell.letter === 'e') return undefined
     const known = this.#keys.get(cell.key)
     const counts = known ?? { f: 0, m: 0, t: 0, traced: 0, endsFrom: Infinity }
     if (isFirst) {
@@ -83,8 +84,8 @@ export class Census {
       if (isLast) this.#lookalikes--
       return undefined
     }
+    if (!isLast || cell.letter === 'e') return undefined
     const counts = this.#keys.get(cell.key)!
-    if (!isLast) return undefined
     counts[cell.letter]--
     this.#cells--
     if (counts.f + counts.m + counts.t > 0) return undefined

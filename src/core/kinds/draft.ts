@@ -10,18 +10,21 @@ import type { Delta } from '../map/delta.ts'
 import type { Change } from '../map/change.ts'
 import {
   KEY_BYTES_MAX,
+  KIND_RECORD,
   KIND_REGISTER,
   makeItem,
   nextStamp,
   sizeOf,
   winnerFirst,
 } from '../map/item.ts'
-import type { Dot, Hash, Item, Stamp } from '../map/item.ts'
+import type { Dot, Format, Hash, Item, Lifetime, Stamp } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 import type { WriteLimits, Writer } from '../map/writes.ts'
 import type { Refusal } from '../map/refusal.ts'
-import { CellNames, cellPrefix, isCell } from './cells.ts'
+import { CellNames, cellPrefix, isCell, isRecordName } from './cells.ts'
 import type { Letter } from './cells.ts'
+import { CountChanges } from './generation.ts'
+import type { CountChange } from './generation.ts'
 import type { Emptiness, MapView } from './map-view.ts'
 import { peerOf } from './tallies.ts'
 import { encodeCounts } from './tally-codec.ts'
@@ -70,6 +73,8 @@ export interface NewCell {
   kind?: number
   value?: Uint8Array
   expiry?: number
+  /** Absent for an item of format 1. */
+  lifetime?: Lifetime
   counts?: Counts
   /** The time of the item that is written again; the current time if absent. */
   after?: Stamp
@@ -91,12 +96,14 @@ export class Draft implements MapView {
   readonly wall: number
   readonly clockInDoubt: boolean
   readonly latest: number
+  readonly format: Format
   readonly empty: Emptiness = { f: undefined, m: undefined }
   readonly #host: DraftHost
   readonly #steps: Step[] = []
   /** Cells that are different from those of the change. */
   readonly #cells = new Map<string, readonly Item[]>()
   readonly #names = new CellNames()
+  readonly #counts = new CountChanges()
   #counted: Map<string, number> | undefined
   #hasKinds = false
   /** Memory of the new items. */
@@ -110,6 +117,7 @@ export class Draft implements MapView {
     this.wall = host.wall
     this.clockInDoubt = host.clockInDoubt
     this.latest = host.latest
+    this.format = host.change.format
     this.#head = host.writer.head
   }
 
@@ -143,6 +151,10 @@ export class Draft implements MapView {
     return [this.#host.change.cellsChanged(key, letter), this.#names.with(cellPrefix(key, letter))]
   }
 
+  countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[] {
+    return [this.#host.change.counts.of(key), this.#counts.of(key)]
+  }
+
   /** The map without what is not on the disk yet. `namesChanged` has the cells that may be different. */
   get committed(): Replica {
     return this.#host.change.replica
@@ -151,7 +163,7 @@ export class Draft implements MapView {
   *namesChanged(): Generator<string> {
     const { added, removed } = this.#host.change
     for (const { key } of added) yield key
-    for (const { key } of removed) yield key
+    for (const { key } of removed) if (!isRecordName(key)) yield key
     yield* this.#cells.keys()
   }
 
@@ -168,6 +180,10 @@ export class Draft implements MapView {
   /** Counter of the next mutation. */
   get next(): number {
     return this.#head + 1
+  }
+
+  get nextDot(): Dot {
+    return { actor: this.actor, counter: this.next }
   }
 
   /** Counter of this run's latest increment of the cell, if it is remembered. */
@@ -198,7 +214,7 @@ export class Draft implements MapView {
   }
 
   #mutate(name: string, gone: readonly Item[], kept: readonly Item[], cell?: NewCell): void {
-    if (name.length > KEY_BYTES_MAX) {
+    if (name.length > KEY_BYTES_MAX && !isRecordName(name)) {
       const message = `the key and the field or member together have ${name.length} bytes, at most ${KEY_BYTES_MAX} are possible`
       throw new RefusedWrite('KEY_TOO_LARGE', message)
     }
@@ -216,27 +232,34 @@ export class Draft implements MapView {
     this.#cells.set(name, all.length > 1 ? all.toSorted(winnerFirst) : all)
   }
 
-  /** A new end of the key can show what was hidden, too. */
+  /** A new TTL can show what was hidden, too. */
   #mayShow(name: string): void {
     const { empty } = this
     if (!isCell(name)) return
     for (const letter of ['f', 'm'] as const) {
       const prefix = empty[letter]
       if (prefix === undefined) continue
-      if (name.startsWith(prefix) || name === `${prefix.slice(0, -1)}t`) empty[letter] = undefined
+      const ofKey = prefix.slice(0, -1)
+      const isTtl = name === `${ofKey}t` || name.startsWith(`${ofKey}e`)
+      if (isTtl || name.startsWith(prefix)) empty[letter] = undefined
     }
   }
 
+  /** Refuses a value that is too large. */
+  checkValue({ length }: Uint8Array): void {
+    const { valueBytes } = this.#host.limits
+    if (length <= valueBytes) return
+    const message = `the value has ${length} bytes, at most ${valueBytes} are allowed here (limits.valueBytes)`
+    throw new RefusedWrite('VALUE_TOO_LARGE', message)
+  }
+
   #make(name: string, gone: readonly Item[], cell: NewCell): Item {
-    const { kind = KIND_REGISTER, value = NO_BYTES, expiry = 0, counts, after } = cell
-    const { limits, hash, wall } = this.#host
-    if (value.length > limits.valueBytes) {
-      const message = `the value has ${value.length} bytes, at most ${limits.valueBytes} are allowed here (limits.valueBytes)`
-      throw new RefusedWrite('VALUE_TOO_LARGE', message)
-    }
+    const { kind = KIND_REGISTER, value = NO_BYTES, expiry = 0, lifetime, counts, after } = cell
+    const { hash, wall } = this.#host
+    this.checkValue(value)
     const counter = ++this.#head
     const { ms, tick } = after === undefined ? nextStamp(wall, gone) : nextStamp(0, [after])
-    const fields = { actor: this.actor, counter, ms, tick, key: name, value, expiry }
+    const fields = { actor: this.actor, counter, ms, tick, key: name, value, expiry, lifetime }
     if (counts === undefined || counts.plus.size + counts.minus.size === 0) {
       return makeItem(kind, fields, hash)
     }
@@ -249,7 +272,11 @@ export class Draft implements MapView {
       throw new RefusedWrite('WRITE_TOO_LARGE', message)
     }
     this.#steps.push(step)
-    if (step.item !== undefined) this.#bytes += sizeOf(step.item)
+    for (const one of step.gone) this.#counts.count(one, -1)
+    if (step.item === undefined) return
+    this.#counts.count(step.item, 1)
+    // A TTL can be set in a full map: it is a way to free memory.
+    if (step.item.kind !== KIND_RECORD) this.#bytes += sizeOf(step.item)
   }
 
   /** For `since`. */
@@ -280,6 +307,7 @@ export class Draft implements MapView {
       for (const one of gone) {
         if (item === undefined) change.log(dot, one)
         change.remove(one)
+        change.removedLocally.add(one)
       }
       for (const one of supersedes) removed.push(one)
       const delta: Delta = { dot, supersedes, announcedBytes: 0 }

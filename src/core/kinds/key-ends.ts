@@ -1,13 +1,12 @@
-/**
- * When keys expire. Watchers are told at that moment, but the cells of such a key expire a little later.
- */
+/** When keys expire, so that watchers are told at that moment: the deadlines of generations, and the TTLs of format 1. */
 import type { Change } from '../map/change.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import { isCell, parseCell } from './cells.ts'
-import { lifeOf, viewOf } from './reading.ts'
+import { lifeOf } from './format1/life.ts'
+import { viewOf } from './map-view.ts'
 
 /** How many are reported in one step. */
 const TOLD_MAX = 10_000
@@ -17,15 +16,15 @@ const NONE: ReadonlySet<string> = new Set()
 interface End {
   key: string
   /** Wall-clock milliseconds. */
-  until: number
+  deadline: number
 }
 
 export class KeyEnds {
   readonly #replica: Replica
-  /** Every key that has an expiry of its own, also an expired one, until its cells are deleted. */
+  /** Every key that has a `t` cell with a TTL, also an expired one, until its cells are deleted. */
   readonly #ends = new Map<string, End>()
   readonly #inOrder = new RangeIndex<End>({
-    compare: (a, b) => a.until - b.until || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
+    compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
   })
   /** Watchers have been told of all keys that expire up to this moment, and of no later ones. Wall-clock milliseconds. */
   #toldUntil: number
@@ -43,8 +42,11 @@ export class KeyEnds {
   /** Monotonic time when the next key expires. */
   deadline({ wall, mono }: Now): number {
     if (Math.floor(wall) < this.#toldUntil) return mono
-    const next = this.#after(this.#toldUntil).take()
-    return next === undefined ? Infinity : mono + Math.max(next.until - wall, 0)
+    const old = this.#ends.size === 0 ? undefined : this.#after(this.#toldUntil).take()
+    const { generations } = this.#replica
+    const next = generations.expires ? generations.endingAfter(this.#toldUntil).take() : undefined
+    const first = Math.min(old?.deadline ?? Infinity, next?.deadline ?? Infinity)
+    return mono + Math.max(first - wall, 0)
   }
 
   committed(change: Change): void {
@@ -73,18 +75,13 @@ export class KeyEnds {
    */
   between(told: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
-    let last = told
-    for (const end of this.#after(Math.min(told, until))) {
-      if (end.until > Math.max(told, until)) break
-      if (told < until && keys.size >= TOLD_MAX && end.until > last) return { keys, until: last }
-      keys.add(end.key)
-      last = end.until
-    }
-    return { keys, until }
+    const from = Math.min(told, until)
+    const reached = gather(this.#after(from), keys, told, until)
+    return { keys, until: gather(this.#replica.generations.endingAfter(from), keys, told, reached) }
   }
 
   #after(moment: number): Cursor<End> {
-    return this.#inOrder.from(({ until }) => until - moment, { inclusive: false })
+    return this.#inOrder.from(({ deadline }) => deadline - moment, { inclusive: false })
   }
 
   #look(key: string): void {
@@ -95,8 +92,22 @@ export class KeyEnds {
     }
     const until = lifeOf(viewOf(this.#replica), key)?.until ?? 0
     if (until === 0) return
-    const end = { key, until }
+    const end = { key, deadline: until }
     this.#ends.set(key, end)
     this.#inOrder.insert(end)
   }
+}
+
+/** Adds the keys of the ends between two moments. Returns up to which moment these are all. */
+function gather(ends: Iterable<End>, keys: Set<string>, told: number, until: number): number {
+  let last = told
+  let count = 0
+  for (const { key, deadline } of ends) {
+    if (deadline > Math.max(told, until)) break
+    if (told < until && count >= TOLD_MAX && deadline > last) return last
+    keys.add(key)
+    count++
+    last = deadline
+  }
+  return until
 }

@@ -1,8 +1,9 @@
 /** The map as the kinds read it. */
-import type { Item } from '../map/item.ts'
+import type { Format, Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
-import { cellPrefix, cellsOf } from './cells.ts'
+import { cellPrefix, cellsOf, isCell } from './cells.ts'
 import type { Letter } from './cells.ts'
+import type { CountChange } from './generation.ts'
 
 /** The beginning that all cells of one key and letter have, where they were last found to have nothing to show. */
 export interface Emptiness {
@@ -20,19 +21,53 @@ export interface MapView {
   readonly committed: Replica
   /** Names of the key's cells with one letter that may be different from those. */
   changed(key: string, letter: Letter): readonly ReadonlySet<string>[]
+  /** How the counts of the key's generations differ from the committed ones. */
+  countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
+  /** Whether anything may be more than a plain string. */
+  readonly hasKinds: boolean
+  readonly format: Format
   /** Only in a view that knows when it changes. */
   readonly empty?: Emptiness
 }
 
-export const NO_NAMES: readonly ReadonlySet<string>[] = []
+const NONE: readonly never[] = []
+
+/** Made for each read: a class costs nothing but its field. */
+export class CommittedView implements MapView {
+  readonly committed: Replica
+
+  constructor(replica: Replica) {
+    this.committed = replica
+  }
+
+  get hasKinds(): boolean {
+    return this.committed.hasKinds
+  }
+
+  get format(): Format {
+    return this.committed.format
+  }
+
+  siblings(name: string): readonly Item[] {
+    // A map of plain strings has no cells to search for.
+    return isCell(name) && !this.hasKinds ? NONE : this.committed.siblings(name)
+  }
+
+  cells(key: string, letter: Letter, after?: string): Iterable<string> {
+    return cellsOf(this.committed, cellPrefix(key, letter), after)
+  }
+
+  changed(): readonly never[] {
+    return NONE
+  }
+
+  countChanges(): readonly never[] {
+    return NONE
+  }
+}
 
 export function viewOf(replica: Replica): MapView {
-  return {
-    siblings: (name) => replica.siblings(name),
-    cells: (key, letter, after) => cellsOf(replica, cellPrefix(key, letter), after),
-    committed: replica,
-    changed: () => NO_NAMES,
-  }
+  return new CommittedView(replica)
 }
 
 /** So many items are skipped for each key that is read: this takes several times as long as to read an expiry. */

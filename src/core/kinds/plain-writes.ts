@@ -8,12 +8,14 @@ import { compareDots, KIND_REGISTER } from '../map/item.ts'
 import type { Dot } from '../map/item.ts'
 import { tooManySiblings } from '../map/refusal.ts'
 import type { LocalMutation, LocalResult } from '../map/writes.ts'
-import { itemsOf } from './cell-items.ts'
 import { cellName } from './cells.ts'
 import { endLifeOfNothing } from './format1/life-writes.ts'
 import { RefusedWrite, Unfinished } from './draft.ts'
 import type { Command, Draft } from './draft.ts'
-import { countsOf, entriesOf, isOver, isVisible } from './reading.ts'
+import { unexpired, unexpiredIn } from './expiring.ts'
+import { isOver } from './format1/life.ts'
+import * as format1 from './format1/writing.ts'
+import { countsOf, entriesOf, isVisible } from './reading.ts'
 import { isCounted, together } from './tallies.ts'
 import { clearCell, removeKey, replaceString, setString } from './writing.ts'
 import type { Progress } from './writing.ts'
@@ -98,16 +100,19 @@ function writeObserved(
       'a version token works only for plain strings, and this key has a counter, a hash or a set'
     throw new RefusedWrite('WRONG_KIND', message)
   }
-  // What an expired key has left may be alive elsewhere (K9).
-  if (op === 'delete' && isOver(draft, key, draft.wall)) return undefined
-  const held = itemsOf(draft, key)
+  const held = draft.format === 1 ? format1.itemsOf(draft, key) : draft.siblings(key)
   const gone = held.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
   if (op === 'delete') {
-    if (gone.length > 0) clearCell(draft, key, gone)
+    if (draft.format > 1) clearCell(draft, key, key, gone)
+    // What an expired key has left may be alive elsewhere (K9).
+    else if (gone.length > 0 && !isOver(draft, key, draft.wall)) format1.clearCell(draft, key, gone)
     endLifeOfNothing(draft, key)
     return undefined
   }
-  const kept = held.filter((item) => item.kind === KIND_REGISTER && !gone.includes(item))
+  const isUnexpired = unexpired(draft, key, draft.wall)
+  const kept = held.filter(
+    (item) => item.kind === KIND_REGISTER && !gone.includes(item) && isUnexpired(item),
+  )
   if (kept.length >= draft.siblingsMax && !anySiblings) {
     const { code, message } = tooManySiblings(draft.siblingsMax)
     throw new RefusedWrite(code, message)
@@ -116,11 +121,12 @@ function writeObserved(
 }
 
 function isOnlyString(draft: Draft, key: string): boolean {
-  if (isOver(draft, key, draft.wall)) return true
   for (const letter of ['f', 'm'] as const) {
     if (entriesOf(draft, key, letter, draft.wall).next().done !== true) return false
   }
-  const visible = itemsOf(draft, key).filter((item) => isVisible(item, draft.wall))
+  const visible = unexpiredIn(draft, key, key, draft.wall).filter((item) =>
+    isVisible(item, draft.wall),
+  )
   return !isCounted(together(visible.map(countsOf)))
 }
 

@@ -4,17 +4,19 @@
  * Concurrent writes can leave cells of several kinds for one key. Then the string or counter is shown, otherwise the hash,
  * otherwise the set. Nothing is dropped.
  */
-import { KIND_REGISTER } from '../map/item.ts'
+import { KIND_PART, KIND_REGISTER, NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
 import { cellName, cellPrefix } from './cells.ts'
-import { ofThisLife, stateOf, withName } from './format1/life.ts'
+import { cellGenerations, deadlineOfItem, unexpired, unexpiredIn } from './expiring.ts'
+import type { CellGeneration } from './expiring.ts'
+import { lifeOf, stateOf } from './format1/life.ts'
+import { GENERATION_ZERO, generationOf } from './generation.ts'
 import { cellsInOrder, cellsWith } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { clamp, isCounted, NO_COUNTS, together, valueOf } from './tallies.ts'
 import type { Counts } from './tallies.ts'
-import { countsOf } from './trace.ts'
+import { countsOf, isTrace } from './trace.ts'
 
-export { isOver, lifeOf } from './format1/life.ts'
 export { viewOf } from './map-view.ts'
 export type { MapView } from './map-view.ts'
 export { countsOf, isTrace } from './trace.ts'
@@ -38,7 +40,7 @@ export function isVisible({ expiry }: Item, wallMs: number): boolean {
   return expiry === 0 || expiry > wallMs
 }
 
-/** Absent if nothing of the cell is visible, even if the key has not expired. */
+/** `items`: those that no TTL of the key hides. Absent if nothing of them is visible. */
 export function readCell(items: readonly Item[], wallMs: number): CellValue | undefined {
   const [only] = items
   if (only === undefined) return undefined
@@ -76,44 +78,126 @@ export function readCellOf(
   name: string,
   wallMs: number,
 ): CellValue | undefined {
-  const { isOver, hidden } = stateOf(view, key, wallMs)
-  return isOver ? undefined : readCell(ofThisLife(view.siblings(name), hidden), wallMs)
+  return readCell(unexpiredIn(view, key, name, wallMs), wallMs)
 }
 
 /** `undefined` if the key does not exist. */
 export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | undefined {
-  const { isOver, hidden } = stateOf(view, key, wallMs)
-  if (isOver) return undefined
-  const string = readCell(ofThisLife(view.siblings(key), hidden), wallMs)
+  const string = readCellOf(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
-  if (hasShown(view, key, 'f', wallMs)) return 'hash'
-  return hasShown(view, key, 'm', wallMs) ? 'set' : undefined
+  if (!view.hasKinds) return undefined
+  const generations = cellGenerations(view, key)
+  if (hasShown(view, { key, letter: 'f', generations }, wallMs)) return 'hash'
+  return hasShown(view, { key, letter: 'm', generations }, wallMs) ? 'set' : undefined
+}
+
+/** The generations of which a key shows something, and their deadlines. Only for a key that exists. */
+export function shownGenerations(view: MapView, key: string, wallMs: number): Map<string, number> {
+  const shown = new Map<string, number>()
+  const add = (id: string, deadline: number): void => {
+    shown.set(id, Math.max(deadline, shown.get(id) ?? 0))
+  }
+  const strings = unexpiredIn(view, key, key, wallMs)
+  const string = readCell(strings, wallMs)
+  for (const item of strings) {
+    if (string === undefined || !isVisible(item, wallMs)) continue
+    // A reset may have cancelled all that it counts.
+    const { minus } = string.counts
+    if (item.kind === KIND_PART && !isCounted({ plus: countsOf(item).plus, minus })) continue
+    add(generationOf(item), deadlineOfItem(view, key, item))
+  }
+  for (const { id, deadline, counts } of view.hasKinds ? cellGenerations(view, key) : []) {
+    if (deadline > wallMs && counts.f + counts.m > 0) add(id, deadline)
+    const mayShowOld = counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
+    const old = mayShowOld ? firstOfFormat1(view, key, wallMs) : undefined
+    if (old !== undefined) add(GENERATION_ZERO, deadlineOfItem(view, key, old))
+  }
+  return shown
+}
+
+function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | undefined {
+  if (stateOf(view, key, wallMs).isOver) return undefined
+  const isUnexpired = unexpired(view, key, wallMs)
+  const isWanted = (item: Item): boolean =>
+    item.generation === undefined && isVisible(item, wallMs) && isUnexpired(item) && !isTrace(item)
+  for (const letter of ['f', 'm'] as const) {
+    for (const name of cellsWith(view, { key, letter }, isWanted)) {
+      const item = view.siblings(name).find(isWanted)
+      if (item !== undefined) return item
+    }
+  }
+  return undefined
+}
+
+/** When a key expires, wall-clock milliseconds: the latest deadline that it shows. 0 for never, and if it does not exist. */
+export function expiryOf(view: MapView, key: string, wallMs: number): number {
+  if (view.format === 1) {
+    if (stateOf(view, key, wallMs).isOver) return 0
+    return lifeOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
+  }
+  if (kindOf(view, key, wallMs) === undefined) return 0
+  const latest = Math.max(0, ...shownGenerations(view, key, wallMs).values())
+  return latest === NEVER ? 0 : latest
+}
+
+interface Collection {
+  key: string
+  letter: 'f' | 'm'
+  generations: readonly CellGeneration[]
 }
 
 /**
  * Whether a hash or a set has anything to show. This is asked for every command, so it reads as few cells as possible: a
- * hash can have very many that only say what was deleted.
+ * hash can have very many that have expired, or only say what was deleted.
  */
-function hasShown(view: MapView, key: string, letter: 'f' | 'm', wallMs: number): boolean {
+export function hasShown(view: MapView, collection: Collection, wallMs: number): boolean {
+  const { key, letter, generations } = collection
+  const isLive = ({ deadline, counts }: CellGeneration): boolean =>
+    deadline > wallMs && counts[letter] > 0
+  if (generations.some(isLive)) {
+    // A trace can cancel the counts beside it.
+    if (letter === 'm' || generations.every(({ counts }) => counts.traces === 0)) return true
+  } else {
+    const mayShowOld = ({ deadline, counts }: CellGeneration): boolean =>
+      counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
+    if (!generations.some(mayShowOld) || stateOf(view, key, wallMs).isOver) return false
+  }
   const prefix = cellPrefix(key, letter)
   if (view.empty?.[letter] === prefix) return false
-  if (searchShown(view, key, letter, wallMs)) return true
+  if (searchShown(view, collection, wallMs)) return true
   if (view.empty !== undefined) view.empty[letter] = prefix
   return false
 }
 
-function searchShown(view: MapView, key: string, letter: 'f' | 'm', wallMs: number): boolean {
+/** Whether no TTL hides a field or member of the key, as far as that is known without reading them. */
+export function hidesNoCell(
+  view: MapView,
+  key: string,
+  wallMs: number,
+  generations: readonly CellGeneration[] = cellGenerations(view, key),
+): boolean {
+  const { isOver, hidden } = stateOf(view, key, wallMs)
+  const endsFrom = view.committed.census.of(key)?.endsFrom ?? 0
+  if (isOver || hidden.size > 0 || wallMs >= endsFrom) return false
+  return generations.every(({ deadline }) => deadline > wallMs)
+}
+
+function searchShown(
+  view: MapView,
+  { key, letter, generations }: Collection,
+  wallMs: number,
+): boolean {
   const { census } = view.committed
   const counts = census.of(key)
   const changed = view.changed(key, letter)
   const held = counts?.[letter] ?? 0
-  const { hidden } = stateOf(view, key, wallMs)
-  if (counts !== undefined && hidden.size === 0 && wallMs < counts.endsFrom) {
+  if (counts !== undefined && hidesNoCell(view, key, wallMs, generations)) {
     const most = changed.reduce((sum, { size }) => sum + size, 0)
     if (held > most + counts.traced) return true
   }
+  const isUnexpired = unexpired(view, key, wallMs)
   const isShown = (name: string): boolean =>
-    readCell(ofThisLife(view.siblings(name), hidden), wallMs) !== undefined
+    readCell(view.siblings(name).filter(isUnexpired), wallMs) !== undefined
   const shows = (name: string | undefined): boolean => {
     if (name !== undefined) census.shows(key, name)
     return name !== undefined
@@ -148,10 +232,10 @@ function entriesBy(cells: typeof cellsWith) {
   ): Generator<{ field: string; value: CellValue }, undefined> {
     const last = after === undefined ? undefined : cellName(key, letter, after)
     const start = cellPrefix(key, letter).length
-    const { hidden } = stateOf(view, key, wallMs)
-    const mayShow = (item: Item): boolean => isVisible(item, wallMs) && !withName(item, hidden)
+    const isUnexpired = unexpired(view, key, wallMs)
+    const mayShow = (item: Item): boolean => isVisible(item, wallMs) && isUnexpired(item)
     for (const name of cells(view, { key, letter, after: last }, mayShow)) {
-      const value = readCell(ofThisLife(view.siblings(name), hidden), wallMs)
+      const value = readCell(view.siblings(name).filter(isUnexpired), wallMs)
       if (value !== undefined) yield { field: name.slice(start), value }
     }
     return undefined

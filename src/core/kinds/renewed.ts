@@ -4,7 +4,8 @@
  */
 import { toBinary } from '../dots/bytes.ts'
 import type { Item } from '../map/item.ts'
-import { isOfKinds } from './cells.ts'
+import { isOfKinds, isRecordName } from './cells.ts'
+import { generationOf } from './generation.ts'
 import { readCell } from './reading.ts'
 import type { CellValue } from './reading.ts'
 
@@ -22,14 +23,21 @@ export function renewedIn(change: Changing): ReadonlySet<string> {
   const renewed = new Set<string>()
   if (!change.hasKinds || change.removed.size === 0) return renewed
   const replaced = new Set<string>()
-  for (const item of change.removed) if (isOfKinds(item)) replaced.add(item.key)
+  for (const item of change.removed)
+    if (isOfKinds(item) && !isRecordName(item.key)) replaced.add(item.key)
   for (const { key } of change.added) {
     if (!replaced.delete(key)) continue
-    const before = readCell(change.replica.siblings(key), change.wall)
-    const after = readCell(change.siblings(key), change.wall)
-    if (readsAlike(before, after)) renewed.add(key)
+    const [before, after] = [change.replica.siblings(key), change.siblings(key)]
+    const isAlike = readsAlike(readCell(before, change.wall), readCell(after, change.wall))
+    if (isAlike && isOfOneGeneration([...before, ...after])) renewed.add(key)
   }
   return renewed
+}
+
+/** Otherwise some of them may have expired. */
+function isOfOneGeneration(items: readonly Item[]): boolean {
+  const named = items.filter(({ generation }) => generation !== undefined)
+  return new Set(named.map(generationOf)).size <= 1
 }
 
 function readsAlike(a: CellValue | undefined, b: CellValue | undefined): boolean {

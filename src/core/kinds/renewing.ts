@@ -4,16 +4,18 @@
  * Rules: docs/protocol.md#the-rules
  */
 import { sameBytes } from '../dots/bytes.ts'
-import { KIND_PART, KIND_REGISTER } from '../map/item.ts'
-import type { Item } from '../map/item.ts'
+import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../map/item.ts'
+import type { Item, Lifetime } from '../map/item.ts'
 import { keyOfCell } from './cells.ts'
 import { Unfinished } from './draft.ts'
 import type { Command, Draft } from './draft.ts'
 import { stateOf, withName } from './format1/life.ts'
+import { GENERATION_ZERO, generationOf } from './generation.ts'
 import type { Counts } from './tallies.ts'
 import { countsOf } from './trace.ts'
 
 const NO_BYTES = new Uint8Array(0)
+export const KNOWN_KINDS: ReadonlySet<number> = new Set([KIND_REGISTER, KIND_PART, KIND_RECORD])
 
 /**
  * The same contents with a new dot, but with their old time. With the current time they would hide concurrent writes.
@@ -25,7 +27,11 @@ export function renew(
   draft: Draft,
   name: string,
   item: Item,
-  { expiry = item.expiry, counts = countsOf(item) }: { expiry?: number; counts?: Counts },
+  {
+    expiry = item.expiry,
+    counts = countsOf(item),
+    lifetime = lifetimeOf(draft, item),
+  }: { expiry?: number; counts?: Counts; lifetime?: Lifetime },
 ): void {
   const held = draft.siblings(name)
   // It has become one with a copy already.
@@ -33,7 +39,16 @@ export function renew(
   const copies = held.length === 1 ? held : copiesOf(draft, item, held)
   // The latest of them, because they are in this order.
   const [after = item] = copies
-  draft.mutate(name, copies, { kind: item.kind, value: item.value(), expiry, counts, after })
+  const cell = { kind: item.kind, value: item.value(), expiry, counts, after }
+  draft.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
+}
+
+/** What a copy needs to stay in the generation of an item (E1). */
+export function lifetimeOf(draft: Draft, item: Item): Lifetime | undefined {
+  const generation = generationOf(item)
+  const isImplied =
+    item.generation === undefined && (draft.format === 1 || generation === GENERATION_ZERO)
+  return isImplied ? undefined : { generation, deadline: item.deadline() }
 }
 
 /** With the item itself. One of an earlier life is no copy, because it may go on elsewhere. */
@@ -43,7 +58,9 @@ function copiesOf(draft: Draft, item: Item, held: readonly Item[]): Item[] {
   return held.filter((one) => {
     if (one === item) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
-    if (withName(one, hidden) !== withName(item, hidden)) return false
+    if (draft.format > 1 && generationOf(one) !== generationOf(item)) return false
+    if (one.deadline() !== item.deadline() || withName(one, hidden) !== withName(item, hidden))
+      return false
     const content = one.content()
     return sameBytes(content.value, value) && sameBytes(content.tallies ?? NO_BYTES, tallies)
   })
@@ -59,7 +76,7 @@ export function renewing(items: readonly Item[]): Command<void> {
     for (; at < items.length; at++) {
       if (draft.isFull) throw new Unfinished()
       const item = items[at]!
-      const isKnown = (item.kind === KIND_REGISTER || item.kind === KIND_PART) && item.field === ''
+      const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
       if (isKnown && draft.siblings(item.key).includes(item)) renew(draft, item.key, item, {})
     }
   }

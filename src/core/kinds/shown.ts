@@ -4,12 +4,12 @@
  * Concurrent writes can leave more: other strings, or values of several kinds. All of them are returned, the one that is
  * shown first.
  */
-import { KIND_PART, KIND_REGISTER } from '../map/item.ts'
+import { KIND_PART, KIND_REGISTER, NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 import { cellName, parseCell } from './cells.ts'
-import { lifeOf, ofThisLife, stateOf } from './format1/life.ts'
-import { bytesOf, entriesOf, isVisible, readCell, viewOf } from './reading.ts'
+import { deadlineOfItem, unexpiredIn } from './expiring.ts'
+import { bytesOf, entriesOf, expiryOf, isVisible, readCell, viewOf } from './reading.ts'
 import type { CellValue } from './reading.ts'
 import { clamp, isCounted, valueOf } from './tallies.ts'
 import { sizeOfKey } from './user-keys.ts'
@@ -28,32 +28,35 @@ export interface Shown {
 const NO_BYTES = new Uint8Array(0)
 
 export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] {
-  const held = replica.siblings(key)
-  const cells = replica.hasKinds ? replica.census.of(key) : undefined
-  if (cells === undefined && !held.some(({ hasTallies }) => hasTallies)) {
-    // A cell's own name is not a key, even if somebody has guessed it.
-    if (replica.hasKinds && parseCell(key) !== undefined) return []
-    return held.filter((item) => isVisible(item, wallMs)).map(plain)
-  }
+  // A cell's own name is not a key, even if somebody has guessed it.
+  if (replica.hasKinds && parseCell(key) !== undefined) return []
   const view = viewOf(replica)
-  const { isOver, hidden } = stateOf(view, key, wallMs)
-  if (isOver) return []
-  const life = lifeOf(view, key)?.until
-  const all = shownOfCell(ofThisLife(held, hidden), wallMs)
+  const held = unexpiredIn(view, key, key, wallMs)
+  const withExpiry = (one: Shown): Shown => {
+    const isValue = one.kind === 'register' || one.kind === 'unknown'
+    const expiry = isValue ? deadlineOfItem(view, key, one.item) : expiryOf(view, key, wallMs)
+    one.expiry = expiry === NEVER ? 0 : expiry
+    return one
+  }
+  const hasCells = replica.hasKinds && replica.census.of(key) !== undefined
+  if (!hasCells && !held.some(({ hasTallies }) => hasTallies)) {
+    return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
+  }
+  const all = shownOfCell(held, wallMs)
   for (const [letter, kind] of [
     ['f', 'hash'],
     ['m', 'set'],
   ] as const) {
     const size = sizeOfKey(replica, key, letter, wallMs)
     const [first] = size === 0 ? [] : entriesOf(view, key, letter, wallMs)
-    const cell = first && ofThisLife(replica.siblings(cellName(key, letter, first.field)), hidden)
+    const cell = first && unexpiredIn(view, key, cellName(key, letter, first.field), wallMs)
     const item = cell?.find((one) => isVisible(one, wallMs))
     if (item !== undefined) all.push({ kind, item, value: NO_BYTES, expiry: 0, size })
   }
-  return life === undefined ? all : all.map((one) => ({ ...one, expiry: life }))
+  return all.map(withExpiry)
 }
 
-/** The value of a string, a counter or one field of a hash. */
+/** The value of a string, a counter or one field of a hash, without its expiry. `held`: the items that no TTL of the key hides. */
 export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
   const visible = held.filter((item) => isVisible(item, wallMs))
   const unknown = visible.filter((item) => item.kind !== KIND_PART && item.kind !== KIND_REGISTER)
@@ -71,15 +74,14 @@ export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
 function counterOf(cell: CellValue, visible: readonly Item[]): Shown | undefined {
   if (!isCounted(cell.counts)) return undefined
   const item = visible[0]!
-  const expiry = cell.register?.expiry ?? item.expiry
   const { number } = cell
-  if (number !== undefined) return { kind: 'counter', item, value: bytesOf(cell), expiry }
+  if (number !== undefined) return { kind: 'counter', item, value: bytesOf(cell), expiry: 0 }
   const value = new TextEncoder().encode(String(clamp(valueOf(cell.counts))))
-  return { kind: 'counter', item, value, expiry }
+  return { kind: 'counter', item, value, expiry: 0 }
 }
 
 function plain(item: Item): Shown {
   const isRegister = item.kind === KIND_REGISTER && item.field === ''
   const kind = isRegister ? 'register' : 'unknown'
-  return { kind, item, value: isRegister ? item.value() : NO_BYTES, expiry: item.expiry }
+  return { kind, item, value: isRegister ? item.value() : NO_BYTES, expiry: 0 }
 }

@@ -9,8 +9,8 @@
 import { cellName, isCell, keyOfCell, parseCell } from './cells.ts'
 import type { Command } from './draft.ts'
 import { Unfinished } from './draft.ts'
-import { livesIn, namesOf, withName } from './format1/life.ts'
-import { isOver, isTrace, isVisible, kindOf, lifeOf, viewOf } from './reading.ts'
+import { isOver, lifeOf, livesIn, namesOf, withName } from './format1/life.ts'
+import { isTrace, isVisible, kindOf, viewOf } from './reading.ts'
 import { peerOf } from './tallies.ts'
 import { tidyCell } from './tidying.ts'
 import { cellsAfter } from './cell-items.ts'
@@ -100,7 +100,8 @@ export class Tidier {
   /** If nothing but its end is left of a key, this goes, too. */
   #checkRest(key: string, mono: number): void {
     const counts = this.#host.replica.census.of(key)
-    if (counts !== undefined && counts.f + counts.m === 0) this.#checkSoon(key, mono)
+    if (counts !== undefined && counts.t > 0 && counts.f + counts.m === 0)
+      this.#checkSoon(key, mono)
   }
 
   run(now: Now): void {
@@ -221,7 +222,7 @@ export class Tidier {
     const { goesOn, over } = livesIn(view.siblings(cellName(key, 't')), wall)
     const names = namesOf([...goesOn, ...over])
     const isLeft = (one: Item): boolean =>
-      isVisible(one, wall) && !withName(one, names) && !isTrace(one)
+      one.generation === undefined && isVisible(one, wall) && !withName(one, names) && !isTrace(one)
     for (const name of cellsAfter(view, key, undefined, isLeft)) {
       if (view.siblings(name).some(isLeft)) return true
     }

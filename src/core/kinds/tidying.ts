@@ -3,7 +3,7 @@
  *
  * The trace of a reset expires after some days. If a part of a counter lacks what the trace says, it would count again then
  * (K3). So the daemon that counted writes this part again soon, with the trace's content. Any other daemon does so when
- * half of the trace's time is over, because the first one may be gone. If a field or member would expire before its key,
+ * half of the trace's time is over, because the first one may be gone. If in format 1 a field or member would expire before its key,
  * because another daemon has made the life of the key longer, its writer writes it again. And what was counted while the clock
  * was in doubt gets a time, so that it can become part of the past (K6).
  *
@@ -16,7 +16,8 @@
 import type { Item } from '../map/item.ts'
 import { keyOfCell } from './cells.ts'
 import type { Draft } from './draft.ts'
-import { lifeOf, ofThisLife, stateOf } from './format1/life.ts'
+import { unexpiredIn } from './expiring.ts'
+import { isOver, lifeOf } from './format1/life.ts'
 import { countsOf, isTrace, isVisible } from './reading.ts'
 import {
   isCounted,
@@ -38,10 +39,10 @@ import { renew } from './renewing.ts'
 export function tidyCell(draft: Draft, name: string): boolean {
   const key = keyOfCell(name)
   if (draft.clockInDoubt) return true
-  const { isOver, hidden } = stateOf(draft, key, draft.wall)
-  if (isOver) return false
-  const held = ofThisLife(draft.siblings(name), hidden)
-  const items = held.filter((item) => isVisible(item, draft.wall))
+  if (draft.format === 1 && isOver(draft, key, draft.wall)) return false
+  const items = unexpiredIn(draft, key, name, draft.wall).filter((item) =>
+    isVisible(item, draft.wall),
+  )
   const { plus, minus } = together(items.map(countsOf))
   const life = lifeOf(draft, key)
   let waits = false

@@ -2,8 +2,8 @@
 import type { Replica } from '../map/replica.ts'
 import { cellPrefix, isCell, parseCell } from './cells.ts'
 import type { Cell } from './cells.ts'
-import { stateOf } from './format1/life.ts'
-import { entriesOf, isTrace, viewOf } from './reading.ts'
+import { cellGenerations } from './expiring.ts'
+import { entriesOf, hasShown, hidesNoCell, isTrace, viewOf } from './reading.ts'
 
 const CELLS = cellPrefix('').slice(0, 2)
 /** Sorts after every cell. */
@@ -111,8 +111,8 @@ export function sizeOfKey(
   if (counts === undefined || counts[letter] === 0) return 0
   if (wallMs >= counts.endsFrom) replica.census.endsFrom(key, firstEnd(replica, key))
   const view = viewOf(replica)
-  const hidesNone = counts.t === 0 || stateOf(view, key, wallMs).hidden.size === 0
-  if (hidesNone && counts.traced === 0 && wallMs < counts.endsFrom) return counts[letter]
+  if (!hasShown(view, { key, letter, generations: cellGenerations(view, key) }, wallMs)) return 0
+  if (counts.traced === 0 && hidesNoCell(view, key, wallMs)) return counts[letter]
   let size = 0
   for (const _ of entriesOf(view, key, letter, wallMs)) size++
   return size

@@ -8,6 +8,7 @@ import { gather } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../dots/intervals.ts'
+import { isRecordName } from '../kinds/cells.ts'
 import type { Item } from './item.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
@@ -48,7 +49,8 @@ function sections(added: ReadonlySet<Item>, removed: ReadonlySet<Item>): string[
   const dots = fieldsFor(added)
   if (removed.size === 0) return [dots]
   const gone = new Set<string>()
-  for (const { key } of removed) gone.add(key)
+  // A record goes only after its values, which changes nothing for readers.
+  for (const { key } of removed) if (!isRecordName(key)) gone.add(key)
   for (const { key } of added) gone.delete(key)
   return gone.size === 0 ? [dots] : [dots, [...gone]]
 }

@@ -11,12 +11,13 @@ import type { ActorId } from '../dots/bytes.ts'
 import { GrowingDots } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
-import { CellNames, cellPrefix, cellsOf, isOfKinds } from '../kinds/cells.ts'
+import { CellNames, cellPrefix, cellsOf, isOfKinds, isRecordName } from '../kinds/cells.ts'
 import type { Letter } from '../kinds/cells.ts'
+import { CountChanges } from '../kinds/generation.ts'
 import { renewedIn } from '../kinds/renewed.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { KIND_REGISTER, sizeOf, winnerFirst } from './item.ts'
-import type { Dot, Item } from './item.ts'
+import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
 
@@ -26,9 +27,12 @@ export class Change {
   readonly wall: number
   readonly added = new Set<Item>()
   readonly removed = new Set<Item>()
+  /** Those of `removed` that commands of this daemon have removed. */
+  readonly removedLocally = new Set<Item>()
   readonly #seen = new GrowingDots()
   /** Dead only because a peer said so. */
   readonly hearsay = new GrowingDots()
+  readonly counts = new CountChanges()
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
   /** Cells with items that were added or removed. */
@@ -39,6 +43,7 @@ export class Change {
   readonly #purged = new Set<Item>()
   #growth = 0
   #hasKinds = false
+  #hasFormat2 = false
   #touched = false
   /** Has taken another content of a dot that the map holds (R14). */
   #hasOtherContents = false
@@ -63,6 +68,11 @@ export class Change {
   /** Whether anything in the map is more than a plain string (`kinds/cells.ts`). */
   get hasKinds(): boolean {
     return this.#hasKinds || this.replica.hasKinds
+  }
+
+  /** An item of a peer can arrive before the message that the fleet has switched. */
+  get format(): Format {
+    return this.#hasFormat2 ? 2 : this.replica.format
   }
 
   /** Asks for a batch although the map does not change: every batch has the meta record of the replica. */
@@ -148,7 +158,9 @@ export class Change {
   #insert(item: Item): void {
     this.added.add(item)
     this.#hasKinds ||= isOfKinds(item)
+    this.#hasFormat2 ||= item.generation !== undefined
     this.#growth += sizeOf(item)
+    this.counts.count(item, 1)
     const byKey = this.#addedByKey.get(item.key)
     if (byKey === undefined) {
       this.#addedByKey.set(item.key, [item])
@@ -161,13 +173,14 @@ export class Change {
 
   /** Removes a held item. Its dot stays seen; that is what a removal is. */
   remove(item: Item): void {
+    if (this.removed.has(item)) return
+    this.#growth -= sizeOf(item)
+    this.counts.count(item, -1)
     if (!this.added.delete(item)) {
-      if (!this.removed.has(item)) this.#growth -= sizeOf(item)
       this.removed.add(item)
       this.#cells.add(item.key)
       return
     }
-    this.#growth -= sizeOf(item)
     const byKey = this.#addedByKey.get(item.key)!
     byKey.splice(byKey.indexOf(item), 1)
     this.#addedByDot.get(item.actor)!.delete(item.counter)
@@ -222,6 +235,7 @@ export class Change {
       }
     }
     for (const item of this.added) if (!placed.has(item)) this.replica.insert(item)
+    this.replica.settle()
     for (const [actor, after] of this.seenAfter) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)
@@ -244,10 +258,17 @@ export class Change {
     return (this.#renewed ??= renewedIn(this))
   }
 
-  /** Keys that may read differently after this change. */
-  keysChanged(): Set<string> {
+  /**
+   * Keys that may read differently after this change. Call it before `apply`. Readers know that generations have expired up to
+   * `expiredUntil`, so the removal of their items is silent (E12).
+   */
+  keysChanged(expiredUntil = -Infinity): Set<string> {
     const keys = new Set<string>()
-    for (const item of this.removed) if (!this.#purged.has(item)) keys.add(item.key)
+    const { generations } = this.replica
+    for (const item of this.removed) {
+      if (this.#purged.has(item) || isRecordName(item.key)) continue
+      if ((generations.of(item)?.deadline ?? Infinity) > expiredUntil) keys.add(item.key)
+    }
     for (const item of this.added) keys.add(item.key)
     for (const name of this.#renewed ?? []) keys.delete(name)
     return keys

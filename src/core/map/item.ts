@@ -22,6 +22,8 @@ export type { Dot } from '../dots/dot.ts'
  * writes.
  */
 export const KEY_BYTES_MAX = 1024
+/** Of the name of a cell. Format 1 has none above `KEY_BYTES_MAX`. */
+export const NAME_BYTES_MAX = 4096
 export const FIELD_BYTES_MAX = 1024
 export const VALUE_BYTES_MAX = 16 * 1024 * 1024
 /** An envelope with the largest key, field and value, and room for fields of later versions. */
@@ -33,6 +35,30 @@ const TICK_MAX = 2 ** 16 - 1
 export const KIND_REGISTER = 1
 /** A part of a counter: what runs of daemons have counted, or what a reset leaves (`kinds/tallies.ts`). */
 export const KIND_PART = 2
+
+/** An expiry record: the deadline of a generation (`kinds/generation.ts`). */
+export const KIND_RECORD = 3
+
+/** Format 1 keeps a TTL in the values. Format 2 gives it to a generation of the key. */
+export type Format = 1 | 2
+
+/** An actor and a counter. */
+export const GENERATION_BYTES = ACTOR_BYTES + 8
+/** Stands for the dot of the item itself. */
+export const OWN_GENERATION = ''
+/** The deadline of what has no TTL. It is 0 in an envelope. */
+export const NEVER = Infinity
+
+export interface Lifetime {
+  generation: string
+  /** Wall-clock milliseconds. */
+  deadline: number
+}
+
+/** Of an item that begins a generation. `until`: wall-clock milliseconds, 0 for never. */
+export function newLifetime(until: number): Lifetime {
+  return { generation: OWN_GENERATION, deadline: until === 0 ? NEVER : until }
+}
 
 export const HASH_PREFIX_BYTES = 8
 
@@ -63,8 +89,10 @@ export class Item implements Dot, Stamp {
   readonly counter: number
   readonly ms: number
   readonly tick: number
-  /** Wall-clock milliseconds; 0 for none. */
+  /** When every replica drops it by itself (R12): a TTL of format 1, or the end of a trace. Wall-clock milliseconds; 0 for never. */
   readonly expiry: number
+  /** Undefined in format 1. */
+  generation: string | undefined
   /** The envelope's keyed hash, four 32-bit lanes. */
   readonly lane0: number
   readonly lane1: number
@@ -87,6 +115,7 @@ export class Item implements Dot, Stamp {
     this.ms = fields.ms
     this.tick = fields.tick
     this.expiry = fields.expiry
+    this.generation = fields.generation && toBinary(fields.generation)
     this.lane0 = lane(hash, 0)
     this.lane1 = lane(hash, 4)
     this.lane2 = lane(hash, 8)
@@ -141,6 +170,11 @@ export class Item implements Dot, Stamp {
     this.#envelope = alone(this.envelope)
   }
 
+  /** When its generation expires, as far as its writer knew. Readers ask the index, so it takes no field in every item. */
+  deadline(): number {
+    return this.generation === undefined ? NEVER : Envelope.decode(this.envelope).deadline || NEVER
+  }
+
   /** The bytes of the value, a view of the envelope. */
   value(): Uint8Array {
     return this.content().value
@@ -162,6 +196,7 @@ export interface NewItem extends Dot, Stamp {
   expiry: number
   /** What was counted, or reset: encoded `Tallies`. */
   tallies?: Uint8Array
+  lifetime?: Lifetime | undefined
 }
 
 export function makeRegister(item: NewItem, hash: Hash): Item {
@@ -178,6 +213,11 @@ export function makeItem(kind: number, item: NewItem, hash: Hash): Item {
     tick: item.tick,
     expiry: item.expiry,
     value: item.value as Uint8Array<ArrayBuffer>,
+    deadline: 0,
+  }
+  if (item.lifetime !== undefined) {
+    fields.generation = fromBinary(item.lifetime.generation)
+    if (item.lifetime.deadline !== NEVER) fields.deadline = item.lifetime.deadline
   }
   if (item.tallies !== undefined) fields.tallies = item.tallies as Uint8Array<ArrayBuffer>
   const envelope = Envelope.encode(fields)
@@ -202,18 +242,22 @@ export function decodeItem(bytes: Uint8Array, hash: Hash): Item | undefined {
 }
 
 function withinBounds(fields: Envelope): fields is WholeEnvelope {
-  const { actor, key, field, value } = fields
+  const { actor, key, field, value, generation } = fields
   return (
     actor?.length === ACTOR_BYTES &&
     isCounter(fields.counter) &&
     key !== undefined &&
     key.length > 0 &&
-    key.length <= KEY_BYTES_MAX &&
+    key.length <= (generation === undefined ? KEY_BYTES_MAX : NAME_BYTES_MAX) &&
+    (generation === undefined ||
+      generation.length === 0 ||
+      generation.length === GENERATION_BYTES) &&
     (field === undefined || field.length <= FIELD_BYTES_MAX) &&
     (value === undefined || value.length <= VALUE_BYTES_MAX) &&
     fields.ms <= MS_MAX &&
     fields.tick <= TICK_MAX &&
-    Number.isSafeInteger(fields.expiry)
+    Number.isSafeInteger(fields.expiry) &&
+    Number.isSafeInteger(fields.deadline)
   )
 }
 
@@ -233,7 +277,7 @@ export function compareDots(a: Dot, b: Dot): number {
 }
 
 /** What a held item needs besides its key, its field and its envelope: the object, and its places in three indexes. Measured. */
-export const ITEM_BYTES = 220
+export const ITEM_BYTES = 228
 
 /** Approximate memory of a held item. */
 export function sizeOf({ key, field, envelopeBytes }: Item): number {

@@ -9,12 +9,13 @@ import { decodeIntervals } from '../dots/intervals.ts'
 import { isEntry } from './change-log.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { compareDots, lanesToBytes } from './item.ts'
-import type { Hash, Item } from './item.ts'
+import type { Format, Hash, Item } from './item.ts'
 import type { RawRecord } from './raw-batch.ts'
 import {
   addItem,
   CONTEXT,
   decodeMeta,
+  formatOf,
   hasHash,
   hasKey,
   HEARSAY,
@@ -23,6 +24,7 @@ import {
   MAP,
   MAP_BYTES,
   META,
+  NO_HISTORY,
   NO_META,
   sumOf,
 } from './record-layout.ts'
@@ -44,6 +46,7 @@ export interface Loaded {
 }
 
 export interface StoreSummary {
+  format: Format
   items: number
   dots: number
   actors: number
@@ -117,6 +120,7 @@ export class Loader {
   summary(): StoreSummary {
     const { context } = this.#replica
     return {
+      format: formatOf(this.#meta?.meta ?? NO_META),
       items: this.#intact,
       dots: context.dots,
       actors: context.actors,
@@ -149,6 +153,10 @@ export class Loader {
     for (const [actor, seen] of gather(this.#items.map(rangeOf))) replica.context.add(actor, seen)
     replica.load(this.#items)
     const meta = this.#identified({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
+    const format2 = this.#meta?.meta.format2
+    if (format2 !== undefined) meta.format2 = format2
+    // The record is lost, so assume a fleet.
+    else if (replica.hasFormat2) meta.format2 = { ...NO_HISTORY, isShared: true, hadFleet: true }
     const written = this.#meta?.sums.count
     const itemsLost = written === undefined ? undefined : Math.max(written - this.#intact, 0)
     return { replica, meta, map, damage, itemsLost }

@@ -13,7 +13,7 @@
  *
  * Rules: docs/protocol.md#the-rules
  */
-import { sizeOf } from './item.ts'
+import { KIND_RECORD, sizeOf } from './item.ts'
 import type { Item } from './item.ts'
 import type { Refusal } from './refusal.ts'
 
@@ -60,6 +60,11 @@ export class MemoryBound {
     return Math.max(0, this.#bounds.writes - bytes)
   }
 
+  /** How large local writes may make the map. */
+  get capacity(): number {
+    return this.#bounds.writes
+  }
+
   /** Whether items of peers are skipped now. */
   get leavesOut(): boolean {
     return this.#fullAt !== undefined
@@ -81,7 +86,8 @@ export class MemoryBound {
   takes(change: Sized, item: Item, replaced: () => readonly Item[]): boolean {
     const size = sizeOf(item)
     const { peers } = this.#bounds
-    if (change.bytes + size <= peers) return true
+    // Without its record, a generation would expire at the wrong time (E11).
+    if (change.bytes + size <= peers || item.kind === KIND_RECORD) return true
     const growth = replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
     if (growth <= 0 || change.bytes + growth <= peers) return true
     this.itemsLeftOut++

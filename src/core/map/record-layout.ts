@@ -7,7 +7,7 @@
  * | `h` actor (16)               | intervals of its dots that are dead by hearsay (`hearsay-dots.ts`) |
  * | `i` actor (16) counter (8)   | item hash (16), envelope                                      |
  * | `m`                          | its own hash (16), count and sum of all stored item hashes,   |
- * |                              | sum of the context, completeness, clock                       |
+ * |                              | sum of the context, completeness, clock; in format 2 also `Format2` |
  * | `v`                          | map id (16)                                                   |
  * | `c` identity (16)            | nothing: the identity of a map without a key                  |
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
@@ -34,7 +34,7 @@ import type { Intervals } from '../dots/intervals.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { decodeItem, lane, setLane } from './item.ts'
-import type { Hash, Item } from './item.ts'
+import type { Format, Hash, Item } from './item.ts'
 import type { RawRecord } from './raw-batch.ts'
 
 /** The first byte of a key: the kind of its record. */
@@ -45,9 +45,31 @@ export const META = 0x6d
 export const MAP = 0x76
 const HASH_BYTES = 16
 export const MAP_BYTES = 16
-const META_FORMAT = 1
-/** Format, count, two sums of four lanes, completeness, clock, loss. */
-const META_NUMBERS = 13
+/** Format, count, two sums of four lanes, completeness, clock, loss. Format 2 adds five. */
+const META_NUMBERS = [undefined, 13, 18]
+
+/** What a daemon remembers of the rounds of garbage collection (`expiry/collector.ts`). */
+export interface RoundHistory {
+  /** It has had a peer, and has not seen all other members leave. */
+  hadFleet: boolean
+  /** Of the latest round that had a quorum or everyone; the number grows when the size changes. 0 before the first. */
+  quorumNumber: number
+  quorumSize: number
+  /** When a quorum last collected without some members, wall-clock milliseconds. */
+  forcedAt: number
+}
+
+export const NO_HISTORY: RoundHistory = {
+  hadFleet: false,
+  quorumNumber: 0,
+  quorumSize: 0,
+  forcedAt: 0,
+}
+
+interface Format2 extends RoundHistory {
+  /** Whether a peer may have seen it (`self/format.ts`). */
+  isShared: boolean
+}
 
 /** What a replica knows besides its items and context. Milliseconds of wall clock; 0 for never. */
 export interface Meta {
@@ -58,6 +80,8 @@ export interface Meta {
   lossAt: number
   /** For a map without a network key: a binary string of 16 bytes; absent while it has none. */
   identity?: string
+  /** Absent in format 1. */
+  format2?: Format2
 }
 
 /** For a replica that has seen nothing. */
@@ -92,15 +116,23 @@ export function itemIn(value: Uint8Array, hash: Hash): Item | undefined {
   return decodeItem(value.subarray(HASH_BYTES), hash)
 }
 
+export function formatOf({ format2 }: Meta): Format {
+  return format2 === undefined ? 1 : 2
+}
+
 export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Hash): Uint8Array {
   const unsigned = [...items, ...context].map((value) => value >>> 0)
+  const { format2: more } = meta
   const numbers = packNumbers([
-    META_FORMAT,
+    formatOf(meta),
     count,
     ...unsigned,
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
+    ...(more
+      ? [+more.isShared, +more.hadFleet, more.quorumNumber, more.quorumSize, more.forcedAt]
+      : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
   bytes.set(hash(numbers))
@@ -111,8 +143,8 @@ export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Ha
 export function decodeMeta(bytes: Uint8Array, hash: Hash): { meta: Meta; sums: Sums } | undefined {
   const packed = bytes.subarray(HASH_BYTES)
   if (!sameBytes(hash(packed), bytes.subarray(0, HASH_BYTES))) return undefined
-  const numbers = unpackNumbers(packed, META_NUMBERS)
-  if (numbers?.length !== META_NUMBERS || numbers[0] !== META_FORMAT) return undefined
+  const numbers = unpackNumbers(packed, META_NUMBERS.at(-1)!)
+  if (numbers === undefined || numbers.length !== META_NUMBERS[numbers[0] ?? 0]) return undefined
   const at = (index: number): number => numbers[index]!
   const sum = (index: number): Sum => [
     at(index) | 0,
@@ -120,10 +152,12 @@ export function decodeMeta(bytes: Uint8Array, hash: Hash): { meta: Meta; sums: S
     at(index + 2) | 0,
     at(index + 3) | 0,
   ]
-  return {
-    sums: { count: at(1), items: sum(2), context: sum(6) },
-    meta: { completeAsOf: at(10), clock: at(11), lossAt: at(12) },
+  const meta: Meta = { completeAsOf: at(10), clock: at(11), lossAt: at(12) }
+  if (at(0) === 2) {
+    const quorum = { quorumNumber: at(15), quorumSize: at(16) }
+    meta.format2 = { isShared: at(13) > 0, hadFleet: at(14) > 0, ...quorum, forcedAt: at(17) }
   }
+  return { sums: { count: at(1), items: sum(2), context: sum(6) }, meta }
 }
 
 export function actorKey(kind: number, actor: ActorId): Uint8Array {

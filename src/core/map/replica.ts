@@ -15,11 +15,12 @@ import { ChangeLog } from './change-log.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
-import { isOfKinds } from '../kinds/cells.ts'
+import { isOfKinds, isRecordName } from '../kinds/cells.ts'
 import { Census } from '../kinds/census.ts'
+import { GenerationIndex } from '../kinds/generation-index.ts'
 import { isTrace } from '../kinds/trace.ts'
 import { compareDots, compareStamps, sizeOf, winnerFirst } from './item.ts'
-import type { Dot, Hash, Item } from './item.ts'
+import type { Dot, Format, Hash, Item } from './item.ts'
 import { MemoryBound } from './memory-bound.ts'
 import { RangeIndex } from './range-index.ts'
 import type { Cursor, RangeIndexOptions, Sum } from './range-index.ts'
@@ -93,6 +94,9 @@ export class Replica {
   readonly dropped = new Dropped()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
   readonly census = new Census()
+  readonly generations = new GenerationIndex(this)
+  /** The format in which this replica writes (`self/format.ts`). It reads both. */
+  format: Format = 1
   #byKey = new RangeIndex<Item>(BY_KEY)
   #byDot = new RangeIndex<Item>(BY_DOT)
   #byOrder = new RangeIndex<Item>(BY_ORDER)
@@ -112,6 +116,7 @@ export class Replica {
   #bytes = 0
   /** Items of counters, hashes and sets. */
   #ofKinds = 0
+  #ofFormat2 = 0
   /** How many items those keys have that have more than one. */
   readonly #crowded = new Map<string, number>()
 
@@ -126,7 +131,12 @@ export class Replica {
 
   /** Memory that the held items take, about. */
   get bytes(): number {
-    return this.#bytes
+    return this.#bytes + this.generations.bytes
+  }
+
+  /** Whether it holds an item that format 1 does not have. */
+  get hasFormat2(): boolean {
+    return this.#ofFormat2 > 0
   }
 
   /** Whether anything in it is more than a plain string (`kinds/cells.ts`). */
@@ -146,7 +156,7 @@ export class Replica {
   }
 
   /** Whether a held item is the only one of its key. Fast, because it is asked for every item of a pull. */
-  isAlone({ key }: Item): boolean {
+  isAlone({ key }: Pick<Item, 'key'>): boolean {
     return !this.#crowded.has(key)
   }
 
@@ -223,6 +233,7 @@ export class Replica {
     for (const [index, item] of byKey.entries()) {
       this.#count(item, byKey[index - 1]?.key === item.key)
     }
+    this.settle()
     this.#doubled = 0
     for (const key of this.census.names()) if (this.#holds(key)) this.#doubled++
   }
@@ -264,7 +275,20 @@ export class Replica {
     this.#byOrder.delete(old)
     this.#byOrder.insert(item)
     this.#recent.replace(old, item)
+    this.#countGeneration(old, -1)
+    this.#countGeneration(item, 1)
     this.#leave(old)
+  }
+
+  /** Only for `Change`, after its last step. */
+  settle(): void {
+    this.generations.settle()
+    if (this.hasFormat2) this.format = 2
+  }
+
+  #countGeneration(item: Item, by: 1 | -1): void {
+    if (item.generation !== undefined) this.#ofFormat2 += by
+    this.generations.count(item, by)
   }
 
   #leave(item: Item): void {
@@ -283,6 +307,8 @@ export class Replica {
     const { key } = item
     const before = isOneMore ? (this.#crowded.get(key) ?? 1) : 0
     if (isOneMore) this.#crowded.set(key, before + 1)
+    this.#countGeneration(item, 1)
+    if (isRecordName(key)) return
     const traces = this.#traces.get(key) ?? 0
     if (isTrace(item)) {
       this.#traces.set(key, traces + 1)
@@ -301,6 +327,8 @@ export class Replica {
     const before = this.#crowded.get(key) ?? 1
     if (before === 2) this.#crowded.delete(key)
     else if (before > 2) this.#crowded.set(key, before - 1)
+    this.#countGeneration(item, -1)
+    if (isRecordName(key)) return
     const traces = this.#traces.get(key) ?? 0
     if (isTrace(item)) {
       if (traces === 1) this.#traces.delete(key)

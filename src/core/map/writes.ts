@@ -14,8 +14,16 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { Change } from './change.ts'
 import { invariant } from '../invariant.ts'
 import { parseCell } from '../kinds/cells.ts'
-import { compareDots, ITEM_BYTES, KEY_BYTES_MAX, makeRegister, nextStamp, sizeOf } from './item.ts'
-import type { Dot, Hash, Item, Stamp } from './item.ts'
+import {
+  compareDots,
+  ITEM_BYTES,
+  KEY_BYTES_MAX,
+  makeRegister,
+  newLifetime,
+  nextStamp,
+  sizeOf,
+} from './item.ts'
+import type { Dot, Format, Hash, Item, Stamp } from './item.ts'
 import { SUPERSEDES_MAX } from './delta.ts'
 import type { Delta } from './delta.ts'
 
@@ -129,13 +137,17 @@ function refuseByState(
     if (op === 'delete' || anySiblings === true) continue
     const puts = putsBefore.get(key) ?? 0
     putsBefore.set(key, puts + 1)
-    const siblings = change.siblings(key)
+    const siblings = change.siblings(key).filter((item) => !hasExpired(change, item))
     const gone = siblings.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
     if (siblings.length - gone.length + puts + 1 > limits.siblings) {
       return tooManySiblings(limits.siblings)
     }
   }
   return undefined
+}
+
+function hasExpired({ replica, wall }: Change, item: Item): boolean {
+  return (replica.generations.of(item)?.deadline ?? Infinity) <= wall
 }
 
 /** Bytes of an envelope besides key and value, at least. So a value of the same length never counts as larger. */
@@ -168,7 +180,7 @@ function applyOne(
   let rest = superseded
   if (mutation.op === 'put') {
     dot = { actor: writer.actor, counter: ++writer.head }
-    const item = makePut(mutation, dot, nextStamp(wallMs, held), hash)
+    const item = makePut(mutation, change.format, dot, nextStamp(wallMs, held), hash)
     change.add(item)
     const fits = superseded.length <= SUPERSEDES_MAX
     const supersedes = fits ? superseded : superseded.slice(0, SUPERSEDES_MAX)
@@ -183,7 +195,10 @@ function applyOne(
     const supersedes = rest.slice(at, at + SUPERSEDES_MAX)
     deltas.push({ dot: removal, supersedes, announcedBytes: 0 })
   }
-  for (const item of held) change.remove(item)
+  for (const item of held) {
+    change.remove(item)
+    if (mutation.op === 'delete') change.removedLocally.add(item)
+  }
   // Nearly always nothing else is left, and another search would cost as much as the first one.
   const left = mutation.op === 'put' && dot !== undefined ? [dotOf(dot)] : []
   return {
@@ -195,11 +210,20 @@ function applyOne(
 }
 
 /** Field by field: this runs for every write, and spread objects cost several times as much. */
-function makePut(mutation: LocalMutation, dot: Dot, stamp: Stamp, hash: Hash): Item {
+function makePut(
+  mutation: LocalMutation,
+  format: Format,
+  dot: Dot,
+  stamp: Stamp,
+  hash: Hash,
+): Item {
   const { key, value = NO_BYTES, expiry = 0 } = mutation
   const { actor, counter } = dot
   const { ms, tick } = stamp
-  return makeRegister({ actor, counter, ms, tick, key, value, expiry }, hash)
+  if (expiry === 0 || format === 1)
+    return makeRegister({ actor, counter, ms, tick, key, value, expiry }, hash)
+  const lifetime = newLifetime(expiry)
+  return makeRegister({ actor, counter, ms, tick, key, value, expiry: 0, lifetime }, hash)
 }
 
 function dotOf({ actor, counter }: Dot): Dot {

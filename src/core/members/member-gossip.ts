@@ -103,6 +103,13 @@ export class MemberGossip {
     this.#list.isUnsettled = true
   }
 
+  /** Whether the lists of all linked peers have arrived, and show in this one. */
+  get isSettled(): boolean {
+    return (
+      !this.#list.isUnsettled && [...this.#exchanges.values()].every(({ isSynced }) => isSynced)
+    )
+  }
+
   /** This daemon will end, so nothing waits any more. */
   hurry(): void {
     this.#delayMs = 0

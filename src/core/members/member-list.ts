@@ -130,6 +130,19 @@ export class MemberList {
     return [...this.#entries.values()].some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
+  /** With this daemon, and with members that are gone. */
+  get size(): number {
+    return this.#entries.size
+  }
+
+  /** The other members that are running, or may return. */
+  expected(): Readonly<MemberEntry>[] {
+    return [...this.#entries.values()].filter(
+      (entry) =>
+        entry !== this.#self && (entry.isReachable || !(entry.record.isGone || entry.isForgotten)),
+    )
+  }
+
   get(peer: string): Readonly<MemberEntry> | undefined {
     return this.#entries.get(peer)
   }
@@ -154,7 +167,7 @@ export class MemberList {
   // What this daemon says.
 
   /** Changes its own record. `isGone`: it leaves. */
-  describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone'>>): void {
+  describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone' | 'format'>>): void {
     this.#rewrite(this.#self, fields)
   }
 
@@ -293,7 +306,7 @@ export class MemberList {
   }
 
   #set(entry: Entry, record: MemberRecord): void {
-    const stored = ['name', 'release', 'isGone', 'replacedBy', 'isNew'] as const
+    const stored = ['name', 'release', 'isGone', 'replacedBy', 'isNew', 'format'] as const
     if (stored.some((field) => entry.record[field] !== record[field])) this.revision++
     entry.record = record
     this.#changed.add(record.peer)

@@ -33,6 +33,8 @@ export interface MemberFields {
   replacedBy: string | undefined
   /** It has never had the whole map. */
   isNew: boolean
+  /** The latest format that it offers (`self/format.ts`). */
+  format: number
   /** Public labels of the admission secrets that it accepts. */
   secrets: readonly string[]
   /** Short ids of neighbours with which it exchanges records. */
@@ -56,6 +58,7 @@ export function blankFields(peer: string): MemberFields {
     name: '',
     release: undefined,
     replacedBy: undefined,
+    format: 1,
     ...flags,
     ...lists,
   }
@@ -76,6 +79,7 @@ export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
     name: fields.name.slice(0, TEXT_MAX),
     ...(release === undefined ? {} : { release: release.slice(0, TEXT_MAX) }),
     ...(replacedBy === undefined ? {} : { replacedBy }),
+    ...(fields.format > 1 ? { format: fields.format } : {}),
     secrets: [...fields.secrets],
     links: fromBinary(fields.links.join('')),
     leaves: fromBinary(fields.leaves.join('')),
@@ -92,13 +96,22 @@ export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | unde
   } catch {
     return undefined
   }
-  const { peer, version, name, release, replacedBy, secrets } = wire
+  const { peer, version, name, release, replacedBy, secrets, format = 1 } = wire
   const [links, leaves] = [shortIds(wire.links), shortIds(wire.leaves)]
   const texts = [peer, name, release ?? '', replacedBy ?? '', ...secrets]
   if (peer === '' || texts.some(({ length }) => length > TEXT_MAX)) return undefined
   if (!(version >= 0 && version < VERSION_MAX) || !links || !leaves) return undefined
   const own = Uint8Array.from(bytes)
-  return { ...wire, release, replacedBy, links, leaves, bytes: own, hash: toBinary(hash(own)) }
+  return {
+    ...wire,
+    release,
+    replacedBy,
+    format,
+    links,
+    leaves,
+    bytes: own,
+    hash: toBinary(hash(own)),
+  }
 }
 
 function shortIds(bytes: Uint8Array): string[] | undefined {

@@ -2,6 +2,7 @@
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'
 import { IDENTITY_BYTES } from '../self/map-identity.ts'
+import type { FormatOffer } from '../self/format.ts'
 import type { MapIdentity } from '../self/map-identity.ts'
 import { NONCE_BYTES } from './neighbours.ts'
 import { Nonces } from './nonces.ts'
@@ -11,9 +12,6 @@ import type { EngineOptions } from '../settings.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Hello } from '../wire/messages.ts'
 
-/** Versions of the link protocol that this program speaks. */
-const VERSION_MIN = 1
-export const VERSION_MAX = 1
 /** For how long a refused peer is not dialled again. */
 export const REFUSED_RETRY_MS = 60_000
 
@@ -29,10 +27,14 @@ export interface Objection {
 export interface GreetingHost {
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
+  /** The versions of the link protocol are the formats (`self/format.ts`). */
+  offer(): FormatOffer
+  /** False if the link must wait. */
+  met(theirs: FormatOffer): boolean
   /** How many linked peers have said hello. */
   greeted(): number
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
-  disconnect(peer: Peer, reason: string): void
+  disconnect(peer: Peer, reason: string, retryMs?: number): void
   violation(peer: Peer, what: string): void
 }
 
@@ -56,8 +58,7 @@ export class Greeting {
     const identity = this.#identity?.durable
     peer.toldIdentity = identity
     this.#host.send(peer, 'hello', {
-      versionMin: VERSION_MIN,
-      versionMax: VERSION_MAX,
+      ...this.#host.offer(),
       map: map as Uint8Array<ArrayBuffer>,
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
       name,
@@ -72,6 +73,15 @@ export class Greeting {
   tellIdentity(peer: Peer): void {
     const isNews = this.#identity?.durable !== peer.toldIdentity
     if (isNews && peer.hello?.release !== undefined) this.say(peer)
+  }
+
+  /** This daemon has switched to another format. */
+  tellFormat(peer: Peer): void {
+    // A second hello only ends the link with a daemon that cannot follow.
+    const { formatMax: versionMax, hello } = peer
+    const objection = hello && this.#wrongVersion({ versionMin: 1, versionMax, name: hello.name })
+    if (objection === undefined) this.say(peer)
+    else this.#refuse(peer, objection)
   }
 
   /** Someone waits until a linked peer has said hello. */
@@ -94,6 +104,11 @@ export class Greeting {
       return false
     }
     const isFirst = peer.hello === undefined
+    if (!this.#host.met(hello)) {
+      this.#host.disconnect(peer, 'this daemon first goes back to the format of that peer', 0)
+      return false
+    }
+    peer.formatMax = hello.versionMax
     peer.hello = helloOf(hello)
     peer.hasMemberList = hello.memberList === true
     peer.idleMs = Math.min(hello.idleMs ?? 0, IDLE_MS_MAX)
@@ -120,10 +135,8 @@ export class Greeting {
     const { map, name } = this.#options
     const sameMap = hello.map.length === map.length && hello.map.every((byte, i) => byte === map[i])
     if (!sameMap) return { code: 'WRONG_CLUSTER', message: 'this map belongs to another fleet' }
-    if (hello.versionMin > VERSION_MAX || hello.versionMax < VERSION_MIN) {
-      const message = `this daemon speaks versions ${VERSION_MIN} to ${VERSION_MAX}, the peer ${hello.versionMin} to ${hello.versionMax}`
-      return { code: 'UNKNOWN_VERSION', message }
-    }
+    const wrongVersion = this.#wrongVersion(hello)
+    if (wrongVersion !== undefined) return wrongVersion
     if (hello.nonce.length !== NONCE_BYTES) return 'malformed'
     if ((hello.identity?.length ?? IDENTITY_BYTES) !== IDENTITY_BYTES) return 'malformed'
     if (!this.#nonces.admit(peer.id, hello.nonce, hello.release !== undefined)) {
@@ -132,6 +145,14 @@ export class Greeting {
     if (this.#isSameMap(peer, hello)) return this.#noRoom(peer, hello)
     const message = `${nameOf(name)} and ${nameOf(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, start one of them with an empty data directory and --bootstrap`
     return { code: 'OTHER_MAP', message }
+  }
+
+  #wrongVersion(theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>): Objection | undefined {
+    const own = { ...this.#host.offer(), name: this.#options.name }
+    const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
+    if (older.versionMax >= newer.versionMin) return undefined
+    const message = `${nameOf(newer.name)} has switched to format ${newer.versionMin}, and ${nameOf(older.name)} offers only format ${older.versionMax}. Upgrade hearsay there, or remove its setting upgrade.format. It then joins with its data`
+    return { code: 'UNKNOWN_VERSION', message }
   }
 
   /** Refused here and not by the transport, so that both sides can name the limit. */

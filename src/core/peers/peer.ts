@@ -78,6 +78,8 @@ export class Peer {
   /** By its hello: whether it keeps a member list, and the shortest time between two comparisons that find nothing. */
   hasMemberList = false
   idleMs = 0
+  /** The latest format that it offers; 0 before its hello. */
+  formatMax = 0
   /** What is sent to it may not arrive. */
   isSuspect = false
   /** Absent unless it has said that it stops. */

@@ -18,7 +18,7 @@ import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeDots } from '../dots/codec.ts'
 import type { ActorTable } from '../dots/codec.ts'
-import { decodeItem, KEY_BYTES_MAX, lane, setLane } from '../map/item.ts'
+import { decodeItem, NAME_BYTES_MAX, lane, setLane } from '../map/item.ts'
 import type { Dot, Hash, Item } from '../map/item.ts'
 import type { Arena } from '../wire/arena.ts'
 import type { KeyState as WireKeyState } from '../wire/messages.ts'
@@ -117,7 +117,7 @@ export function decodeKeyState(
   if (held === undefined || removed === undefined) return undefined
   if (logged === undefined || hearsay === undefined) return undefined
   const named = wire.key !== undefined && wire.key.length > 0 ? wire.key : undefined
-  if (named !== undefined && named.length > KEY_BYTES_MAX)
+  if (named !== undefined && named.length > NAME_BYTES_MAX)
     return refusedWhole(held, wire.items.length)
   const checks = wire.checks !== undefined && wire.checks.length > 0 ? wire.checks : undefined
   if (checks !== undefined && checks.length !== CHECK_BYTES * wire.items.length) return undefined

@@ -21,7 +21,7 @@
  */
 import { toBinary, fromBinary } from '../dots/bytes.ts'
 import { outlasts } from '../map/dropped.ts'
-import { dotText, HASH_PREFIX_BYTES, hashPrefix, KEY_BYTES_MAX } from '../map/item.ts'
+import { dotText, HASH_PREFIX_BYTES, hashPrefix, NAME_BYTES_MAX } from '../map/item.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
@@ -73,7 +73,7 @@ export function answerResolve(
     if (theirs === undefined) return undefined
     // Nothing can be said about an impossible key. The others in the message are answered (R16).
     if (answer.full) break
-    if (key.length === 0 || key.length > KEY_BYTES_MAX) answer.skip()
+    if (key.length === 0 || key.length > NAME_BYTES_MAX) answer.skip()
     else answer.addKey(toBinary(key), theirs)
   }
   for (const dot of unknown) {

@@ -179,7 +179,9 @@ export class RepairSession {
       this.#view.equalContext = host.replica.context.snapshot()
     }
     if (!this.#plan.pull) return this.#afterPull()
-    const small = prove && theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX
+    // A full replica lacks many dots, and must still get the expiry records among them (E11).
+    const small =
+      prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
     if (!this.thorough && !small && !host.mayPull()) {
       return this.#talk.end('postponed', 'another pull is under way, or the store has failed')
     }

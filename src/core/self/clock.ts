@@ -47,6 +47,8 @@ export class ClockWatch {
   /** There is a sign that the clock is wrong. It is not only that it has not been compared yet. */
   #isContradicted: boolean
   #latest: Now
+  /** How often it has moved by more than the allowed skew in this run. */
+  jumps = 0
 
   constructor(skew: number, hasPeersConfigured: boolean, now: Now, committedAt: number) {
     this.#skew = skew
@@ -70,6 +72,7 @@ export class ClockWatch {
     const drift = now.wall - now.mono - this.#base
     if (Math.abs(drift) <= this.#skew) return hasSlept
     this.#base += drift
+    this.jumps++
     this.#doubtSince = now.mono
     this.#cause = `the clock moved by ${Math.round(drift / 1000)} s against elapsed time`
     this.#agreed = false

@@ -1,6 +1,6 @@
 /**
  * What a replica stores about itself with its map: the time of the latest commit, as of when it is complete, whether records
- * were lost, and the identity of the map.
+ * were lost, the identity of the map, and its format.
  */
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/raw-batch.ts'
@@ -26,6 +26,8 @@ interface OwnStateHost {
   completeness: CompletenessWatch
   loss: LossWatch
   identity: MapIdentity | undefined
+  /** What format 2 stores. */
+  format2(): NonNullable<Meta['format2']>
   now(): Now
   submit(work: Work): void
   emit(effect: CoreEffect): void
@@ -53,6 +55,8 @@ export class OwnState {
     const latest = clock.state(now).doubt ? this.#meta.clock : 0
     this.#meta.clock = Math.max(latest, Math.floor(now.wall))
     this.#meta.completeAsOf = Math.floor(completeness.asOf)
+    if (change.format === 2) this.#meta.format2 = this.#host.format2()
+    else delete this.#meta.format2
     const batch = encodeBatch(change, this.#meta, options.hash)
     replica.changes.write(batch, change, stateAfter(batch))
     this.#addIdentity(batch)
@@ -77,7 +81,7 @@ export class OwnState {
     const isTakenBack = completeness.asOf === 0 && this.#meta.completeAsOf > 0
     if (!isTakenBack && behind < (this.#meta.completeAsOf === 0 ? 1 : COMPLETENESS_KEPT_MS)) return
     this.#meta.completeAsOf = Math.floor(completeness.asOf)
-    this.#commit()
+    this.commit()
   }
 
   #endLoss(): void {
@@ -85,10 +89,11 @@ export class OwnState {
     const message = 'connected peers have sent back the lost records that they had'
     this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
     this.#meta.lossAt = 0
-    this.#commit()
+    this.commit()
   }
 
-  #commit(): void {
+  /** Asks for a batch. */
+  commit(): void {
     this.#host.submit({
       bytes: 0,
       durable: false,

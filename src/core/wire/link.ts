@@ -29,6 +29,10 @@
  * | stopping       | both     | the sender drains, or has drained (`drain.ts`)                             |
  * | memberDigest   | both     | after hello: hashes of the member list (`member-gossip.ts`)                |
  * | memberUpdates  | both     | records of members that differ, or have changed                            |
+ * | roundAsk       | both     | take part in a round of garbage collection (`expiry/round.ts`)             |
+ * | roundReport    | both     | those that took part, and their clocks                                     |
+ * | roundFence     | both     | the participants, who set a fence                                          |
+ * | roundHistory   | both     | the latest quorum, and when one last collected without some members        |
  *
  * An unknown type is ignored, because it comes from a later version. If a known one cannot be decoded, this is a protocol
  * violation.
@@ -64,6 +68,10 @@ export interface LinkBodies {
   stopping: messages.Stopping
   memberDigest: messages.MemberDigest
   memberUpdates: messages.MemberUpdates
+  roundAsk: messages.RoundAsk
+  roundReport: messages.RoundReport
+  roundFence: messages.RoundFence
+  roundHistory: messages.RoundHistory
 }
 
 export type LinkType = keyof LinkBodies
@@ -99,6 +107,10 @@ const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } }
   stopping: { byte: 24, codec: messages.Stopping.codec() },
   memberDigest: { byte: 25, codec: messages.MemberDigest.codec() },
   memberUpdates: { byte: 26, codec: messages.MemberUpdates.codec() },
+  roundAsk: { byte: 27, codec: messages.RoundAsk.codec() },
+  roundReport: { byte: 28, codec: messages.RoundReport.codec() },
+  roundFence: { byte: 29, codec: messages.RoundFence.codec() },
+  roundHistory: { byte: 30, codec: messages.RoundHistory.codec() },
 }
 
 const TYPE_OF_BYTE = new Map(
@@ -114,6 +126,7 @@ const LIMITS: object = {
   members: ENTRIES_MAX,
   laggards: ENTRIES_MAX,
   updates: ENTRIES_MAX,
+  participants: ENTRIES_MAX,
   keys$: { items: ENTRIES_MAX },
 }
 

@@ -15,6 +15,8 @@ export interface Envelope {
   expiry: number
   value?: Uint8Array<ArrayBuffer>
   tallies?: Uint8Array<ArrayBuffer>
+  generation?: Uint8Array<ArrayBuffer>
+  deadline: number
 }
 
 export namespace Envelope {
@@ -77,6 +79,16 @@ export namespace Envelope {
           w.bytes(obj.tallies)
         }
 
+        if (obj.generation != null) {
+          w.uint32(90)
+          w.bytes(obj.generation)
+        }
+
+        if ((obj.deadline != null && obj.deadline !== 0)) {
+          w.uint32(96)
+          w.uint64Number(obj.deadline)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -86,7 +98,8 @@ export namespace Envelope {
           kind: 0,
           ms: 0,
           tick: 0,
-          expiry: 0
+          expiry: 0,
+          deadline: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -133,6 +146,14 @@ export namespace Envelope {
             }
             case 10: {
               obj.tallies = reader.bytes()
+              break
+            }
+            case 11: {
+              obj.generation = reader.bytes()
+              break
+            }
+            case 12: {
+              obj.deadline = reader.uint64Number()
               break
             }
             default: {
@@ -220,6 +241,20 @@ export namespace Envelope {
               }
               break
             }
+            case 11: {
+              yield {
+                field: `${prefix}.generation`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 12: {
+              yield {
+                field: `${prefix}.deadline`,
+                value: reader.uint64Number()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -282,6 +317,16 @@ export namespace Envelope {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface EnvelopeGenerationFieldEvent {
+    field: '$.generation'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface EnvelopeDeadlineFieldEvent {
+    field: '$.deadline'
+    value: number
+  }
+
   export function encode (obj: Partial<Envelope>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Envelope.codec())
   }
@@ -290,7 +335,7 @@ export namespace Envelope {
     return decodeMessage(buf, Envelope.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Envelope>): Generator<EnvelopeActorFieldEvent | EnvelopeCounterFieldEvent | EnvelopeKindFieldEvent | EnvelopeKeyFieldEvent | EnvelopeFieldFieldEvent | EnvelopeMsFieldEvent | EnvelopeTickFieldEvent | EnvelopeExpiryFieldEvent | EnvelopeValueFieldEvent | EnvelopeTalliesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Envelope>): Generator<EnvelopeActorFieldEvent | EnvelopeCounterFieldEvent | EnvelopeKindFieldEvent | EnvelopeKeyFieldEvent | EnvelopeFieldFieldEvent | EnvelopeMsFieldEvent | EnvelopeTickFieldEvent | EnvelopeExpiryFieldEvent | EnvelopeValueFieldEvent | EnvelopeTalliesFieldEvent | EnvelopeGenerationFieldEvent | EnvelopeDeadlineFieldEvent> {
     return streamMessage(buf, Envelope.codec(), opts)
   }
 }
@@ -1015,6 +1060,8 @@ export interface Hello {
   identity?: Uint8Array<ArrayBuffer>
   memberList?: boolean
   idleMs?: number
+  isNew?: boolean
+  isProvisional?: boolean
 }
 
 export namespace Hello {
@@ -1072,6 +1119,16 @@ export namespace Hello {
           w.uint32(obj.idleMs)
         }
 
+        if (obj.isNew != null) {
+          w.uint32(80)
+          w.bool(obj.isNew)
+        }
+
+        if (obj.isProvisional != null) {
+          w.uint32(88)
+          w.bool(obj.isProvisional)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1124,6 +1181,14 @@ export namespace Hello {
             }
             case 9: {
               obj.idleMs = reader.uint32()
+              break
+            }
+            case 10: {
+              obj.isNew = reader.bool()
+              break
+            }
+            case 11: {
+              obj.isProvisional = reader.bool()
               break
             }
             default: {
@@ -1204,6 +1269,20 @@ export namespace Hello {
               }
               break
             }
+            case 10: {
+              yield {
+                field: `${prefix}.isNew`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 11: {
+              yield {
+                field: `${prefix}.isProvisional`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1261,6 +1340,16 @@ export namespace Hello {
     value: number
   }
 
+  export interface HelloIsNewFieldEvent {
+    field: '$.isNew'
+    value: boolean
+  }
+
+  export interface HelloIsProvisionalFieldEvent {
+    field: '$.isProvisional'
+    value: boolean
+  }
+
   export function encode (obj: Partial<Hello>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Hello.codec())
   }
@@ -1269,7 +1358,7 @@ export namespace Hello {
     return decodeMessage(buf, Hello.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Hello>): Generator<HelloVersionMinFieldEvent | HelloVersionMaxFieldEvent | HelloMapFieldEvent | HelloNonceFieldEvent | HelloNameFieldEvent | HelloReleaseFieldEvent | HelloIdentityFieldEvent | HelloMemberListFieldEvent | HelloIdleMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Hello>): Generator<HelloVersionMinFieldEvent | HelloVersionMaxFieldEvent | HelloMapFieldEvent | HelloNonceFieldEvent | HelloNameFieldEvent | HelloReleaseFieldEvent | HelloIdentityFieldEvent | HelloMemberListFieldEvent | HelloIdleMsFieldEvent | HelloIsNewFieldEvent | HelloIsProvisionalFieldEvent> {
     return streamMessage(buf, Hello.codec(), opts)
   }
 }
@@ -1286,6 +1375,7 @@ export interface MemberRecord {
   secrets: string[]
   links: Uint8Array<ArrayBuffer>
   leaves: Uint8Array<ArrayBuffer>
+  format?: number
 }
 
 export namespace MemberRecord {
@@ -1353,6 +1443,11 @@ export namespace MemberRecord {
         if ((obj.leaves != null && obj.leaves.byteLength > 0)) {
           w.uint32(90)
           w.bytes(obj.leaves)
+        }
+
+        if (obj.format != null) {
+          w.uint32(96)
+          w.uint32(obj.format)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -1423,6 +1518,10 @@ export namespace MemberRecord {
             }
             case 11: {
               obj.leaves = reader.bytes()
+              break
+            }
+            case 12: {
+              obj.format = reader.uint32()
               break
             }
             default: {
@@ -1529,6 +1628,13 @@ export namespace MemberRecord {
               }
               break
             }
+            case 12: {
+              yield {
+                field: `${prefix}.format`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1597,6 +1703,11 @@ export namespace MemberRecord {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface MemberRecordFormatFieldEvent {
+    field: '$.format'
+    value: number
+  }
+
   export function encode (obj: Partial<MemberRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, MemberRecord.codec())
   }
@@ -1605,7 +1716,7 @@ export namespace MemberRecord {
     return decodeMessage(buf, MemberRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberRecord>): Generator<MemberRecordPeerFieldEvent | MemberRecordVersionFieldEvent | MemberRecordNameFieldEvent | MemberRecordReleaseFieldEvent | MemberRecordIsProxyFieldEvent | MemberRecordIsGoneFieldEvent | MemberRecordReplacedByFieldEvent | MemberRecordIsNewFieldEvent | MemberRecordSecretsFieldEvent | MemberRecordLinksFieldEvent | MemberRecordLeavesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberRecord>): Generator<MemberRecordPeerFieldEvent | MemberRecordVersionFieldEvent | MemberRecordNameFieldEvent | MemberRecordReleaseFieldEvent | MemberRecordIsProxyFieldEvent | MemberRecordIsGoneFieldEvent | MemberRecordReplacedByFieldEvent | MemberRecordIsNewFieldEvent | MemberRecordSecretsFieldEvent | MemberRecordLinksFieldEvent | MemberRecordLeavesFieldEvent | MemberRecordFormatFieldEvent> {
     return streamMessage(buf, MemberRecord.codec(), opts)
   }
 }
@@ -6869,6 +6980,893 @@ export namespace TourReport {
 
   export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<TourReport>): Generator<TourReportTourFieldEvent | TourReportStepFieldEvent | TourReportCountFieldEvent | TourReportMembersFieldEvent | TourReportLaggardsPeerFieldEvent | TourReportLaggardsNameFieldEvent | TourReportLaggardsWhyFieldEvent | TourReportLaggardsLackingFieldEvent | TourReportLaggardsMissingMsFieldEvent> {
     return streamMessage(buf, TourReport.codec(), opts)
+  }
+}
+
+export interface RoundAsk {
+  round: Uint8Array<ArrayBuffer>
+  withinMs: number
+}
+
+export namespace RoundAsk {
+  let _codec: Codec<RoundAsk>
+
+  export const codec = (): Codec<RoundAsk> => {
+    if (_codec == null) {
+      _codec = message<RoundAsk>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.round != null && obj.round.byteLength > 0)) {
+          w.uint32(10)
+          w.bytes(obj.round)
+        }
+
+        if ((obj.withinMs != null && obj.withinMs !== 0)) {
+          w.uint32(16)
+          w.uint32(obj.withinMs)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          round: uint8ArrayAlloc(0),
+          withinMs: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.round = reader.bytes()
+              break
+            }
+            case 2: {
+              obj.withinMs = reader.uint32()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.round`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.withinMs`,
+                value: reader.uint32()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface RoundAskRoundFieldEvent {
+    field: '$.round'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface RoundAskWithinMsFieldEvent {
+    field: '$.withinMs'
+    value: number
+  }
+
+  export function encode (obj: Partial<RoundAsk>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, RoundAsk.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundAsk>): RoundAsk {
+    return decodeMessage(buf, RoundAsk.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundAsk>): Generator<RoundAskRoundFieldEvent | RoundAskWithinMsFieldEvent> {
+    return streamMessage(buf, RoundAsk.codec(), opts)
+  }
+}
+
+export interface Participant {
+  peer: string
+  clock: number
+  members: Uint8Array<ArrayBuffer>
+  fence: Uint8Array<ArrayBuffer>
+  fenceSize: number
+  actor: Uint8Array<ArrayBuffer>
+  head: number
+  capacity: number
+  isFull: boolean
+  idleMs: number
+}
+
+export namespace Participant {
+  let _codec: Codec<Participant>
+
+  export const codec = (): Codec<Participant> => {
+    if (_codec == null) {
+      _codec = message<Participant>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.peer != null && obj.peer !== '')) {
+          w.uint32(10)
+          w.string(obj.peer)
+        }
+
+        if ((obj.clock != null && obj.clock !== 0)) {
+          w.uint32(16)
+          w.uint64Number(obj.clock)
+        }
+
+        if ((obj.members != null && obj.members.byteLength > 0)) {
+          w.uint32(26)
+          w.bytes(obj.members)
+        }
+
+        if ((obj.fence != null && obj.fence.byteLength > 0)) {
+          w.uint32(34)
+          w.bytes(obj.fence)
+        }
+
+        if ((obj.fenceSize != null && obj.fenceSize !== 0)) {
+          w.uint32(40)
+          w.uint32(obj.fenceSize)
+        }
+
+        if ((obj.actor != null && obj.actor.byteLength > 0)) {
+          w.uint32(50)
+          w.bytes(obj.actor)
+        }
+
+        if ((obj.head != null && obj.head !== 0)) {
+          w.uint32(56)
+          w.uint64Number(obj.head)
+        }
+
+        if ((obj.capacity != null && obj.capacity !== 0)) {
+          w.uint32(64)
+          w.uint64Number(obj.capacity)
+        }
+
+        if ((obj.isFull != null && obj.isFull !== false)) {
+          w.uint32(72)
+          w.bool(obj.isFull)
+        }
+
+        if ((obj.idleMs != null && obj.idleMs !== 0)) {
+          w.uint32(80)
+          w.uint32(obj.idleMs)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          peer: '',
+          clock: 0,
+          members: uint8ArrayAlloc(0),
+          fence: uint8ArrayAlloc(0),
+          fenceSize: 0,
+          actor: uint8ArrayAlloc(0),
+          head: 0,
+          capacity: 0,
+          isFull: false,
+          idleMs: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.peer = reader.string()
+              break
+            }
+            case 2: {
+              obj.clock = reader.uint64Number()
+              break
+            }
+            case 3: {
+              obj.members = reader.bytes()
+              break
+            }
+            case 4: {
+              obj.fence = reader.bytes()
+              break
+            }
+            case 5: {
+              obj.fenceSize = reader.uint32()
+              break
+            }
+            case 6: {
+              obj.actor = reader.bytes()
+              break
+            }
+            case 7: {
+              obj.head = reader.uint64Number()
+              break
+            }
+            case 8: {
+              obj.capacity = reader.uint64Number()
+              break
+            }
+            case 9: {
+              obj.isFull = reader.bool()
+              break
+            }
+            case 10: {
+              obj.idleMs = reader.uint32()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.peer`,
+                value: reader.string()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.clock`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.members`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.fence`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 5: {
+              yield {
+                field: `${prefix}.fenceSize`,
+                value: reader.uint32()
+              }
+              break
+            }
+            case 6: {
+              yield {
+                field: `${prefix}.actor`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 7: {
+              yield {
+                field: `${prefix}.head`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 8: {
+              yield {
+                field: `${prefix}.capacity`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 9: {
+              yield {
+                field: `${prefix}.isFull`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 10: {
+              yield {
+                field: `${prefix}.idleMs`,
+                value: reader.uint32()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface ParticipantPeerFieldEvent {
+    field: '$.peer'
+    value: string
+  }
+
+  export interface ParticipantClockFieldEvent {
+    field: '$.clock'
+    value: number
+  }
+
+  export interface ParticipantMembersFieldEvent {
+    field: '$.members'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface ParticipantFenceFieldEvent {
+    field: '$.fence'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface ParticipantFenceSizeFieldEvent {
+    field: '$.fenceSize'
+    value: number
+  }
+
+  export interface ParticipantActorFieldEvent {
+    field: '$.actor'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface ParticipantHeadFieldEvent {
+    field: '$.head'
+    value: number
+  }
+
+  export interface ParticipantCapacityFieldEvent {
+    field: '$.capacity'
+    value: number
+  }
+
+  export interface ParticipantIsFullFieldEvent {
+    field: '$.isFull'
+    value: boolean
+  }
+
+  export interface ParticipantIdleMsFieldEvent {
+    field: '$.idleMs'
+    value: number
+  }
+
+  export function encode (obj: Partial<Participant>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, Participant.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Participant>): Participant {
+    return decodeMessage(buf, Participant.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Participant>): Generator<ParticipantPeerFieldEvent | ParticipantClockFieldEvent | ParticipantMembersFieldEvent | ParticipantFenceFieldEvent | ParticipantFenceSizeFieldEvent | ParticipantActorFieldEvent | ParticipantHeadFieldEvent | ParticipantCapacityFieldEvent | ParticipantIsFullFieldEvent | ParticipantIdleMsFieldEvent> {
+    return streamMessage(buf, Participant.codec(), opts)
+  }
+}
+
+export interface RoundReport {
+  round: Uint8Array<ArrayBuffer>
+  participants: Participant[]
+}
+
+export namespace RoundReport {
+  let _codec: Codec<RoundReport>
+
+  export const codec = (): Codec<RoundReport> => {
+    if (_codec == null) {
+      _codec = message<RoundReport>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.round != null && obj.round.byteLength > 0)) {
+          w.uint32(10)
+          w.bytes(obj.round)
+        }
+
+        if (obj.participants != null && obj.participants.length > 0) {
+          for (const value of obj.participants) {
+            w.uint32(18)
+            Participant.codec().encode(value, w)
+          }
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          round: uint8ArrayAlloc(0),
+          participants: []
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.round = reader.bytes()
+              break
+            }
+            case 2: {
+              if (opts.limits?.participants != null && obj.participants.length === opts.limits.participants) {
+                throw new MaxLengthError('Decode error - repeated field "participants" had too many elements')
+              }
+
+              obj.participants.push(Participant.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.participants$
+              }))
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          participants: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.round`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 2: {
+              if (opts.limits?.participants != null && obj.participants === opts.limits.participants) {
+                throw new MaxLengthError('Streaming decode error - repeated field "participants" had too many elements')
+              }
+
+              for (const evt of Participant.codec().stream(reader, reader.uint32(), `${prefix}.participants[]`, {
+                limits: opts.limits?.participants$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.participants
+                }
+              }
+
+              obj.participants++
+
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface RoundReportRoundFieldEvent {
+    field: '$.round'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface RoundReportParticipantsPeerFieldEvent {
+    field: '$.participants[].peer'
+    value: string
+    index: number
+  }
+
+  export interface RoundReportParticipantsClockFieldEvent {
+    field: '$.participants[].clock'
+    value: number
+    index: number
+  }
+
+  export interface RoundReportParticipantsMembersFieldEvent {
+    field: '$.participants[].members'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface RoundReportParticipantsFenceFieldEvent {
+    field: '$.participants[].fence'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface RoundReportParticipantsFenceSizeFieldEvent {
+    field: '$.participants[].fenceSize'
+    value: number
+    index: number
+  }
+
+  export interface RoundReportParticipantsActorFieldEvent {
+    field: '$.participants[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface RoundReportParticipantsHeadFieldEvent {
+    field: '$.participants[].head'
+    value: number
+    index: number
+  }
+
+  export interface RoundReportParticipantsCapacityFieldEvent {
+    field: '$.participants[].capacity'
+    value: number
+    index: number
+  }
+
+  export interface RoundReportParticipantsIsFullFieldEvent {
+    field: '$.participants[].isFull'
+    value: boolean
+    index: number
+  }
+
+  export interface RoundReportParticipantsIdleMsFieldEvent {
+    field: '$.participants[].idleMs'
+    value: number
+    index: number
+  }
+
+  export function encode (obj: Partial<RoundReport>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, RoundReport.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundReport>): RoundReport {
+    return decodeMessage(buf, RoundReport.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundReport>): Generator<RoundReportRoundFieldEvent | RoundReportParticipantsPeerFieldEvent | RoundReportParticipantsClockFieldEvent | RoundReportParticipantsMembersFieldEvent | RoundReportParticipantsFenceFieldEvent | RoundReportParticipantsFenceSizeFieldEvent | RoundReportParticipantsActorFieldEvent | RoundReportParticipantsHeadFieldEvent | RoundReportParticipantsCapacityFieldEvent | RoundReportParticipantsIsFullFieldEvent | RoundReportParticipantsIdleMsFieldEvent> {
+    return streamMessage(buf, RoundReport.codec(), opts)
+  }
+}
+
+export interface RoundFence {
+  round: Uint8Array<ArrayBuffer>
+  members: string[]
+}
+
+export namespace RoundFence {
+  let _codec: Codec<RoundFence>
+
+  export const codec = (): Codec<RoundFence> => {
+    if (_codec == null) {
+      _codec = message<RoundFence>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.round != null && obj.round.byteLength > 0)) {
+          w.uint32(10)
+          w.bytes(obj.round)
+        }
+
+        if (obj.members != null && obj.members.length > 0) {
+          for (const value of obj.members) {
+            w.uint32(18)
+            w.string(value)
+          }
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          round: uint8ArrayAlloc(0),
+          members: []
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.round = reader.bytes()
+              break
+            }
+            case 2: {
+              if (opts.limits?.members != null && obj.members.length === opts.limits.members) {
+                throw new MaxLengthError('Decode error - repeated field "members" had too many elements')
+              }
+
+              obj.members.push(reader.string())
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          members: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.round`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 2: {
+              if (opts.limits?.members != null && obj.members === opts.limits.members) {
+                throw new MaxLengthError('Streaming decode error - repeated field "members" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.members[]`,
+                index: obj.members,
+                value: reader.string()
+              }
+
+              obj.members++
+
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface RoundFenceRoundFieldEvent {
+    field: '$.round'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface RoundFenceMembersFieldEvent {
+    field: '$.members[]'
+    index: number
+    value: string
+  }
+
+  export function encode (obj: Partial<RoundFence>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, RoundFence.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundFence>): RoundFence {
+    return decodeMessage(buf, RoundFence.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundFence>): Generator<RoundFenceRoundFieldEvent | RoundFenceMembersFieldEvent> {
+    return streamMessage(buf, RoundFence.codec(), opts)
+  }
+}
+
+export interface RoundHistory {
+  quorumNumber: number
+  quorumSize: number
+  forcedAt: number
+  forcedIn: Uint8Array<ArrayBuffer>
+}
+
+export namespace RoundHistory {
+  let _codec: Codec<RoundHistory>
+
+  export const codec = (): Codec<RoundHistory> => {
+    if (_codec == null) {
+      _codec = message<RoundHistory>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.quorumNumber != null && obj.quorumNumber !== 0)) {
+          w.uint32(8)
+          w.uint64Number(obj.quorumNumber)
+        }
+
+        if ((obj.quorumSize != null && obj.quorumSize !== 0)) {
+          w.uint32(16)
+          w.uint32(obj.quorumSize)
+        }
+
+        if ((obj.forcedAt != null && obj.forcedAt !== 0)) {
+          w.uint32(24)
+          w.uint64Number(obj.forcedAt)
+        }
+
+        if ((obj.forcedIn != null && obj.forcedIn.byteLength > 0)) {
+          w.uint32(34)
+          w.bytes(obj.forcedIn)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          quorumNumber: 0,
+          quorumSize: 0,
+          forcedAt: 0,
+          forcedIn: uint8ArrayAlloc(0)
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.quorumNumber = reader.uint64Number()
+              break
+            }
+            case 2: {
+              obj.quorumSize = reader.uint32()
+              break
+            }
+            case 3: {
+              obj.forcedAt = reader.uint64Number()
+              break
+            }
+            case 4: {
+              obj.forcedIn = reader.bytes()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.quorumNumber`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.quorumSize`,
+                value: reader.uint32()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.forcedAt`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.forcedIn`,
+                value: reader.bytes()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface RoundHistoryQuorumNumberFieldEvent {
+    field: '$.quorumNumber'
+    value: number
+  }
+
+  export interface RoundHistoryQuorumSizeFieldEvent {
+    field: '$.quorumSize'
+    value: number
+  }
+
+  export interface RoundHistoryForcedAtFieldEvent {
+    field: '$.forcedAt'
+    value: number
+  }
+
+  export interface RoundHistoryForcedInFieldEvent {
+    field: '$.forcedIn'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export function encode (obj: Partial<RoundHistory>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, RoundHistory.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundHistory>): RoundHistory {
+    return decodeMessage(buf, RoundHistory.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundHistory>): Generator<RoundHistoryQuorumNumberFieldEvent | RoundHistoryQuorumSizeFieldEvent | RoundHistoryForcedAtFieldEvent | RoundHistoryForcedInFieldEvent> {
+    return streamMessage(buf, RoundHistory.codec(), opts)
   }
 }
 

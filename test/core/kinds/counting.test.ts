@@ -6,10 +6,10 @@ import {
   countsOf,
   entriesOf,
   kindOf,
-  lifeOf,
   readCell,
   viewOf,
 } from '../../../src/core/kinds/reading.ts'
+import { lifeOf } from '../../../src/core/kinds/format1/life.ts'
 import type { Draft } from '../../../src/core/kinds/draft.ts'
 import { laneId, MEMORY_MS, NO_TALLY } from '../../../src/core/kinds/tallies.ts'
 import type { Lane } from '../../../src/core/kinds/tallies.ts'

@@ -410,7 +410,7 @@ function withFlippedBit(item: Item): Item {
   const { counter, kind, ms, tick, expiry } = item
   const names = { actor: fromBinary(item.actor), key: fromBinary(item.key) }
   const hashBytes = lanesToBytes([item.lane0, item.lane1, item.lane2, item.lane3])
-  return new Item({ ...names, counter, kind, ms, tick, expiry }, bytes, hashBytes)
+  return new Item({ ...names, counter, kind, ms, tick, expiry, deadline: 0 }, bytes, hashBytes)
 }
 
 describe('what is left to gossip', () => {

@@ -258,6 +258,7 @@ describe('wire', function () {
       ms: 2 ** 48 - 1,
       tick: 65_535,
       expiry: Number.MAX_SAFE_INTEGER,
+      deadline: 0,
       value: new Uint8Array(VALUE_BYTES_MAX),
     }
     const taken = (change: Partial<Envelope>): boolean =>

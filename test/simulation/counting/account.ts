@@ -1,14 +1,8 @@
 /** What clients did, and so what every daemon has to show once all have learned everything. It does not know how that is stored. */
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { keyOfCell } from '../../../src/core/kinds/cells.ts'
-import {
-  countsOf,
-  isOver,
-  isVisible,
-  lifeOf,
-  readCell,
-  viewOf,
-} from '../../../src/core/kinds/reading.ts'
+import { countsOf, isVisible, readCell, viewOf } from '../../../src/core/kinds/reading.ts'
+import { isOver, lifeOf } from '../../../src/core/kinds/format1/life.ts'
 import { peerOf, together } from '../../../src/core/kinds/tallies.ts'
 import type { Tally } from '../../../src/core/kinds/tallies.ts'
 import { dotText } from '../../../src/core/map/item.ts'

@@ -85,7 +85,7 @@ export function endLifeOfNothing(draft: Draft, key: string): void {
 }
 
 export function hasEnd(draft: Draft, key: string): boolean {
-  return draft.siblings(cellName(key, 't')).length > 0
+  return draft.hasKinds && draft.siblings(cellName(key, 't')).length > 0
 }
 
 export function livesOf(draft: Draft, key: string): Lives {
@@ -110,7 +110,9 @@ export function sweep(draft: Draft, key: string, all = false): void {
   const { goesOn, over } = livesOf(draft, key)
   const names = namesOf([...goesOn, ...over])
   const isLeft = (item: Item): boolean =>
-    (all || (isVisible(item, draft.wall) && !withName(item, names))) && !isTrace(item)
+    item.generation === undefined &&
+    (all || (isVisible(item, draft.wall) && !withName(item, names))) &&
+    !isTrace(item)
   for (const name of cellsAfter(draft, key, undefined, isLeft)) {
     const left = draft.siblings(name).filter(isLeft)
     if (left.length === 0) continue

@@ -1,5 +1,6 @@
 /**
- * The life of a key: when it ends, and which cells are of an earlier one.
+ * The TTL of a counter, hash or set in format 1: when the life of the key ends, and which cells are of an earlier one. It never
+ * affects an item of format 2.
  *
  * A key that has expired can be written again while its cells have not expired yet. Nobody may remove them then: in a cut,
  * another daemon may have made the life of the key longer, and the removal would reach it later. They are hidden instead.
@@ -43,7 +44,7 @@ export interface End extends Lives {
  * members may end with the end of somebody else. Absent if no command has said anything about the end of this key.
  */
 export function lifeOf(view: MapView, key: string): { item: Item; until: number } | undefined {
-  return latestIn(view.siblings(cellName(key, 't')))
+  return view.hasKinds ? latestIn(view.siblings(cellName(key, 't'))) : undefined
 }
 
 function latestIn(ends: readonly Item[]): { item: Item; until: number } | undefined {
@@ -63,11 +64,18 @@ export function isOver(view: MapView, key: string, wallMs: number): boolean {
 }
 
 /** Whether the key has expired, and the names of its earlier lives. */
-export function stateOf(
-  view: MapView,
-  key: string,
-  wallMs: number,
-): { isOver: boolean; hidden: ReadonlySet<number> } {
+interface LifeState {
+  isOver: boolean
+  hidden: ReadonlySet<number>
+}
+
+/** Of an item of format 1. A trace stays: what it says is true in every life. */
+export function isHiddenBy({ isOver: hasEnded, hidden }: LifeState, item: Item): boolean {
+  return (hasEnded || withName(item, hidden)) && !isTrace(item)
+}
+
+export function stateOf(view: MapView, key: string, wallMs: number): LifeState {
+  if (!view.hasKinds) return WITHOUT_END
   const ends = view.siblings(cellName(key, 't'))
   if (ends.length === 0) return WITHOUT_END
   const { until = 0 } = latestIn(ends) ?? {}

@@ -1,0 +1,53 @@
+/** Checks of the format, and of expired data that waits for absent members. */
+import type { Status } from '../../daemon-api.ts'
+import { printable } from '../bytes.ts'
+import { bytesInWords, count } from '../words.ts'
+import type { Check } from './check.ts'
+
+const NAMED_MAX = 5
+/** Expired data needs a person if it takes this share of what the map may take. */
+const GARBAGE_SHARE = 0.1
+
+function named(members: readonly { peer: string; name: string }[]): string {
+  const names = members.slice(0, NAMED_MAX).map(({ peer, name }) => printable(name || peer))
+  const more = members.length - names.length
+  return more === 0 ? names.join(', ') : `${names.join(', ')} and ${more} more`
+}
+
+export function formatWords({ format }: Status): string {
+  if (format === undefined) return '1'
+  if (format.active > 1) return String(format.active)
+  const others = format.heldBy.length === 0 ? [] : [named(format.heldBy)]
+  const holders = [...(format.offered === 1 ? ['upgrade.format on this daemon'] : []), ...others]
+  if (holders.length === 0) return '1, until this daemon is complete and has met the other members'
+  return `1, held back by ${holders.join(' and by ')}`
+}
+
+export function garbageWords({ garbage }: Status): string | undefined {
+  if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
+  return `${bytesInWords(garbage.bytes)} wait for ${named(garbage.waitsFor)}`
+}
+
+export const format: Check = {
+  name: 'format',
+  problem: () => undefined,
+  fine: formatWords,
+}
+
+export const expired: Check = {
+  name: 'expired data',
+  problem({ garbage, memory }) {
+    if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
+    if (memory.nearlyFull !== true || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0))
+      return undefined
+    return (
+      `Memory is nearly full, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${named(garbage.waitsFor)}, ` +
+      'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay forget --fleet NAME".'
+    )
+  },
+  note({ counters: { extensionsLost = 0 } }) {
+    if (extensionsLost === 0) return undefined
+    return `${count(extensionsLost, 'key')} whose TTL this daemon had extended had been deleted when it returned. The log names them under EXTENSION_LOST.`
+  },
+  fine: (status) => garbageWords(status) ?? 'waits for no absent member',
+}

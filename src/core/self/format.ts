@@ -1,0 +1,199 @@
+/**
+ * Which format this daemon writes, and the switch of a fleet to the next one (E13).
+ *
+ * Each member offers a format in its member record. A complete daemon switches when all members have offered, absent ones too.
+ * Others follow a peer that has switched. From then on the fleet refuses daemons that cannot read the format.
+ *
+ * A daemon that knows no other member switches at once, but only provisionally: it may be the seed of an old fleet, with a new
+ * disk. If its first peer has not switched, it writes its values again in the old format before it sends any.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import type { CoreEffect } from '../events.ts'
+import { revertingToFormat1 } from '../kinds/format1/converting.ts'
+import type { Command } from '../kinds/draft.ts'
+import type { Format } from '../map/item.ts'
+import type { Meta } from '../map/record-layout.ts'
+import type { Replica } from '../map/replica.ts'
+import type { MemberEntry } from '../members/member-list.ts'
+import type { Now } from '../now.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { EngineOptions } from '../settings.ts'
+import type { Hello } from '../wire/messages.ts'
+
+/** After a start with old data, members have this many repair intervals to show up. Release 0.1.0 stored no member list. */
+const SETTLE_INTERVALS = 3
+
+export type FormatOffer = Pick<Hello, 'versionMin' | 'versionMax' | 'isNew' | 'isProvisional'>
+
+export interface FormatState {
+  active: Format
+  offered: Format
+  /** Members that have not offered the next format. */
+  heldBy: { peer: string; name: string }[]
+}
+
+export interface FormatHost {
+  options: EngineOptions
+  replica: Replica
+  now(): Now
+  emit(effect: CoreEffect): void
+  peers(): Iterable<Peer>
+  isComplete(): boolean
+  /** Whether nothing waits for the store. */
+  isIdle(): boolean
+  /** Whether the member lists of all linked peers have arrived. */
+  knowsMembers(): boolean
+  /** Asks for a commit, which stores the format. */
+  store(): void
+  /** Tells the peers, and disconnects those that cannot follow. */
+  switched(): void
+  /** Runs a command while clients do not write. */
+  exclusively(command: Command<void>, done: () => void): void
+}
+
+export class FormatSwitch {
+  readonly #host: FormatHost
+  /** Whether a peer may have seen something of the active format. Format 1 always counts as shared. */
+  #isShared: boolean
+  #isReverting = false
+  /** It has met a fleet that has not switched, so it is not alone. */
+  #hasMetOld = false
+  /** Monotonic time before which it does not decide for a fleet. */
+  readonly #settledAt: number
+  #held = { revision: -1, by: [] as MemberEntry[] }
+
+  constructor(host: FormatHost, meta: Meta) {
+    const { options, replica } = host
+    this.#host = host
+    const isOld = meta.format2 === undefined
+    this.#isShared = isOld || meta.format2?.isShared === true
+    if (!isOld) replica.format = 2
+    const waitMs =
+      replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
+    this.#settledAt = host.now().mono + waitMs
+    this.#offer()
+  }
+
+  get #active(): Format {
+    return this.#host.replica.format
+  }
+
+  /** A setting cannot take a fleet back. */
+  get #offered(): Format {
+    return this.#isShared && this.#active === 2 ? 2 : (this.#host.options.formatMax ?? 1)
+  }
+
+  /** Nothing may be sent while this is true. */
+  get isProvisional(): boolean {
+    return !this.#isShared
+  }
+
+  state(): FormatState {
+    const heldBy = this.#active === 2 ? [] : this.#heldBy()
+    return {
+      active: this.#active,
+      offered: this.#offered,
+      heldBy: heldBy.map(({ record: { peer, name } }) => ({ peer, name })),
+    }
+  }
+
+  /** Its part of a hello. */
+  offer(): FormatOffer {
+    const isNew = this.#offered === 2 && !this.#host.isComplete() && this.#heldBy().length === 0
+    return {
+      versionMin: this.#isShared ? this.#active : 1,
+      versionMax: this.#offered,
+      ...(isNew ? { isNew } : {}),
+      ...(this.#isShared ? {} : { isProvisional: true }),
+    }
+  }
+
+  /** A peer has said hello, and has a version in common. False if the link must wait until this daemon has gone back. */
+  met(theirs: FormatOffer): boolean {
+    if (this.#isShared) {
+      if (theirs.versionMin >= 2 && this.#active === 1) this.#switch('a peer has switched')
+      return true
+    }
+    const mayFollow =
+      theirs.versionMin >= 2 || theirs.isProvisional === true || theirs.isNew === true
+    if (mayFollow && !this.#isReverting) {
+      this.#switch('it has its first peer')
+      return true
+    }
+    this.#hasMetOld = true
+    this.#revert()
+    return this.#isShared
+  }
+
+  /** After every event. */
+  advance(): void {
+    if (!this.#isShared && this.#offered === 1) this.#revert()
+    if (this.#active === 2 || this.#offered === 1 || !this.#host.isComplete()) return
+    const { members } = this.#host.options
+    if (members === undefined || this.#heldBy().length > 0) return
+    const peers = [...this.#host.peers()]
+    if (peers.length === 0) {
+      if (!members.hasOthers && !this.#hasMetOld) this.#switchAlone()
+    } else if (this.#host.now().mono >= this.#settledAt && this.#host.knowsMembers()) {
+      if (peers.every(({ formatMax }) => formatMax >= 2)) this.#switch('all members can read it')
+    }
+  }
+
+  /** A commit has brought an item of format 2 before the hello of its writer. */
+  follow(): void {
+    this.#switch('a peer has switched')
+  }
+
+  #heldBy(): MemberEntry[] {
+    const { members } = this.#host.options
+    if (members === undefined) return []
+    if (this.#held.revision !== members.revision) {
+      const by = members.expected().filter(({ record }) => record.format < 2)
+      this.#held = { revision: members.revision, by }
+    }
+    return this.#held.by
+  }
+
+  #offer(): void {
+    this.#host.options.members?.describe({ format: this.#offered })
+  }
+
+  #switchAlone(): void {
+    this.#host.replica.format = 2
+    this.#isShared = false
+    this.#host.store()
+  }
+
+  #switch(reason: string): void {
+    const level = this.#isShared ? 'info' : 'debug'
+    this.#host.replica.format = 2
+    this.#isShared = true
+    this.#offer()
+    this.#host.store()
+    this.#host.emit({ type: 'log', level, message: `switched to format 2: ${reason}`, fields: {} })
+    this.#host.switched()
+  }
+
+  #revert(): void {
+    const { replica } = this.#host
+    if (this.#isReverting) return
+    this.#isReverting = true
+    const done = (): void => {
+      if (replica.hasFormat2) {
+        const message =
+          'the values cannot be written again in format 1, so older daemons stay out: free memory and restart'
+        return this.#host.emit({ type: 'log', level: 'warn', message, fields: {} })
+      }
+      this.#isReverting = false
+      this.#isShared = true
+      replica.format = 1
+      this.#host.store()
+      const message = 'went back to format 1, which no peer had left'
+      this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
+    }
+    // With nothing to write again, the first link need not wait.
+    if (!replica.hasFormat2 && this.#host.isIdle()) done()
+    else this.#host.exclusively(revertingToFormat1(), done)
+  }
+}
