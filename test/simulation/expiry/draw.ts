@@ -1,0 +1,159 @@
+/** Draws a history: a fleet, the command sequences of a few applications, and faults between them. */
+import { Seeded } from '../../support/seeded.ts'
+import { DAY_MS } from './history.ts'
+import type { History } from './history.ts'
+import { SKEW_MS } from './redis-fleet.ts'
+
+/** Requests of an application. `K` is its key, `T` a TTL, `F` a field or member; after `, ` comes a command of its own. */
+const APPLICATIONS: Record<string, readonly string[]> = {
+  session: ['SET K * PX T', 'PEXPIRE K T', 'PEXPIRE K T', 'GETEX K PX T', 'DEL K'],
+  lease: ['SET K * NX PX T', 'SET K * NX PX T', 'PEXPIRE K T', 'SET K * XX PX T', 'GETDEL K'],
+  cache: ['SET K * PX T', 'SET K *', 'SET K * KEEPTTL', 'PERSIST K', 'PEXPIRE K T', 'PEXPIRE K 0'],
+  limiter: [
+    'INCRBY K *; PEXPIRE K T NX',
+    'INCRBY K *, PEXPIRE K T',
+    'SET K * NX PX T; INCRBY K *',
+    'INCRBY K *',
+    'DEL K',
+  ],
+  quota: [
+    'INCRBY K *',
+    'INCRBY K *',
+    'SET K * PX T',
+    'SET K * KEEPTTL',
+    'PEXPIRE K T GT',
+    'PEXPIRE K T LT',
+    'PEXPIRE K T',
+    'PERSIST K',
+    'DEL K',
+  ],
+  profile: [
+    'HSET K F *; PEXPIRE K T',
+    'HSET K F *',
+    'HINCRBY K F *',
+    'HINCRBY K F *, PEXPIRE K T NX',
+    'HDEL K F',
+    'PEXPIRE K T',
+    'PERSIST K',
+    'DEL K',
+  ],
+  presence: ['SADD K F; PEXPIRE K T', 'SADD K F', 'SREM K F', 'PEXPIRE K T', 'PERSIST K', 'DEL K'],
+}
+
+const FAULTS = ['partition', 'gossip', 'links', 'crash', 'clock', 'absence', 'departure'] as const
+type Fault = (typeof FAULTS)[number]
+
+/** Counters are exact while no member is away for seven days, and clocks are wrong by a day. */
+const SLEEPS_MAX = 2
+const CLOCK_ERRORS = [SKEW_MS / 3, 4 * SKEW_MS, 3_600_000, DAY_MS]
+const SHORT_HOLD_MS = 15_000
+
+export function drawHistory(seed: number): History {
+  const random = new Seeded(seed, 'expiry history')
+  const nodes = random.pick([1, 2, 2, 2, 3, 3, 3, 3, 3, 5])
+  const isStar = nodes > 2 && random.chance(0.3)
+  const isOld = random.chance(0.2)
+  const hold = random.pick([SHORT_HOLD_MS, DAY_MS])
+  const steps = new Drawing(random, nodes, isStar, isOld).steps()
+  return { seed, nodes, isStar, hold, isOld, steps }
+}
+
+class Drawing {
+  readonly #random: Seeded
+  readonly #nodes: number[]
+  readonly #isStar: boolean
+  readonly #isOld: boolean
+  readonly #applications: string[]
+  readonly #faults: Fault[]
+  /** The steps before each request. */
+  readonly #slots: string[][]
+  #sleeps = 0
+
+  constructor(random: Seeded, nodes: number, isStar: boolean, isOld: boolean) {
+    this.#random = random
+    this.#nodes = Array.from({ length: nodes }, (_, index) => index)
+    this.#isStar = isStar
+    this.#isOld = isOld
+    this.#applications = random.some(Object.keys(APPLICATIONS), random.pick([1, 1, 2]))
+    this.#faults = random.some([...FAULTS, 'partition', 'partition'], random.int(0, 4))
+    this.#slots = Array.from({ length: random.int(8, 30) }, () => [])
+  }
+
+  steps(): string[] {
+    const random = this.#random
+    const slots = this.#slots
+    for (const fault of this.#faults) {
+      for (let left = random.int(1, 2); left > 0; left--) this.#fault(fault)
+    }
+    let upgradedAt = slots.length
+    if (this.#isOld) {
+      upgradedAt = 0
+      for (const node of random.some(this.#nodes, this.#nodes.length)) {
+        upgradedAt += random.int(1, slots.length / (this.#nodes.length + 1))
+        slots[upgradedAt]!.push(`upgrade ${node}`)
+      }
+    }
+    return slots.flatMap((before, at) => {
+      const application = random.pick(this.#applications)
+      // After an upgrade, half of the requests are for keys that format 1 has not touched.
+      const key = at > upgradedAt && random.chance(0.5) ? `${application}2` : application
+      return [...before, ...this.#request(application, key), ...this.#pause()]
+    })
+  }
+
+  #request(application: string, key: string): string[] {
+    const random = this.#random
+    const node = random.pick(this.#nodes)
+    const request = random
+      .pick(APPLICATIONS[application]!)
+      .replaceAll(/\bK\b/g, key)
+      .replaceAll(/\bF\b/g, random.pick(['a', 'b', 'c']))
+      .replaceAll(/\bT\b/g, String(random.int(1, random.pick([3, 20, 20, 60, 500_000])) * 1_000))
+    return request
+      .split(', ')
+      .flatMap((command, at) => [...(at > 0 ? ['pass 12'] : []), `${node}: ${command}`])
+  }
+
+  #pause(): string[] {
+    const most = this.#random.pick([0, 0, 20, 200, 200, 2_000, 2_000, 8_000, 8_000, 25_000])
+    return most === 0 ? [] : [`pass ${this.#random.int(1, most)}`]
+  }
+
+  /** Puts the beginning of a fault before one request, and its end before a later one, or nowhere. */
+  #fault(fault: Fault): void {
+    const random = this.#random
+    const node = random.pick(this.#nodes)
+    const from = random.int(0, this.#slots.length - 1)
+    const to = from + random.int(1, 12)
+    const during = (begin: string, ...end: string[]): void => {
+      this.#slots[from]!.push(begin)
+      this.#slots[to]?.push(...end)
+    }
+    switch (fault) {
+      case 'partition':
+        return during(`split ${random.some(this.#nodes, random.int(1, 2)).join(' ')}`, 'heal')
+      case 'gossip':
+        return during(`gossip ${random.pick([0.3, 1])}`, 'gossip 0')
+      case 'links':
+        return during('links 0.03', 'links 0')
+      case 'crash':
+        this.#slots[from]!.push(`crash ${node}`)
+        return void this.#slots[random.pick([from, to])]?.push(`start ${node}`)
+      case 'clock': {
+        const error = random.pick(CLOCK_ERRORS) * random.pick([1, -1])
+        return during(`clock ${node} ${error}`, `clock ${node} 0`)
+      }
+      case 'absence': {
+        if (++this.#sleeps > SLEEPS_MAX) return
+        const days = [`sleep ${2 * DAY_MS}`, `pass ${random.int(1, 40_000)}`]
+        return random.chance(0.5)
+          ? during(`split ${node}`, ...days, 'heal')
+          : during(`crash ${node}`, ...days, `start ${node}`)
+      }
+      case 'departure':
+        // Without its hub a star is no fleet, and an upgrade waits for every member.
+        if (this.#isOld || (this.#isStar && node === 0)) return
+        return during(`leave ${node}`, ...(random.chance(0.3) ? [`forget ${node}`] : []))
+    }
+  }
+}

@@ -1,0 +1,334 @@
+/**
+ * Runs a history on a simulated fleet, and asks the oracle after every step and every commit. A step is a line of text:
+ *
+ * | step                                | meaning                                                                         |
+ * | ----------------------------------- | ------------------------------------------------------------------------------- |
+ * | `1: INCRBY k *; PEXPIRE k 5000 NX`  | a command or a transaction on node 1; `*` is a number that the key has not had |
+ * | `pass MS`, `sleep MS`               | time passes; in a sleep all machines are suspended, so days cost nothing        |
+ * | `split 0 2`, `heal`                 | these nodes are partitioned from the others; all partitions heal                |
+ * | `gossip P`, `links P`               | the probability that a payload is lost; that a message breaks its link          |
+ * | `crash N`, `start N`, `upgrade N`   | an upgrade is a restart that offers format 2                                    |
+ * | `leave N`, `forget N`               | it never returns; an operator says so                                           |
+ * | `clock N MS`                        | its wall clock is ahead by so much                                              |
+ *
+ * A step that is not possible is skipped, so any part of a history is a history. At the end all faults stop, the nodes must agree,
+ * and what has expired must be freed.
+ */
+import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import { check, CheckFailure } from '../../support/checks/check-failure.ts'
+import type { SimNode } from '../../support/fleet.ts'
+import { Knowledge, surelyKnows } from './knowledge.ts'
+import type { FirstDot, Stamp } from './knowledge.ts'
+import { KeyOracle, viewText } from './oracle.ts'
+import type { Reader } from './oracle.ts'
+import { PURGE_INTERVAL_MS, RedisFleet } from './redis-fleet.ts'
+import type { Exchange, FleetShape } from './redis-fleet.ts'
+import type { Words } from './redis-model.ts'
+
+export interface History extends FleetShape {
+  steps: readonly string[]
+}
+
+export const DAY_MS = 24 * 3_600_000
+/** Powers of four in a counter. */
+const VALUES_MAX = 31
+/** A lone node that has restarted trusts its clock after ten minutes. */
+const FREED_MS = 11 * 60_000
+/** The trace of a counter's reset lasts seven days, by a clock that may have been a day fast. */
+const TRACES_MS = 9 * DAY_MS
+const SLEEP_MS_MIN = 60_000
+
+interface Key {
+  oracle: KeyOracle
+  values: number
+  stamps: Stamp[]
+  /** It was touched before the last node switched to format 2. */
+  isOld: boolean
+  hasTtl: boolean
+  /** Every command knew all earlier ones, and all clocks were right. */
+  isSerial: boolean
+}
+
+/** Commands that have run, and wait for their commit. */
+interface Running {
+  exchanges: Exchange[]
+  batch: number
+  first: FirstDot
+}
+
+export class HistoryRun {
+  readonly fleet: RedisFleet
+  /** What happened, for people. */
+  readonly log: string[] = []
+  readonly #history: History
+  readonly #knowledge: Knowledge
+  readonly #keys = new Map<string, Key>()
+  /** Each node has one client, which waits for its answer. */
+  readonly #busy = new Map<SimNode, Running | undefined>()
+  readonly #forgotten = new Set<SimNode>()
+  #hasSwitched = false
+  #hadWrongClock = false
+  #commands = 0
+  #judgedAt = 0
+
+  constructor(history: History, trace = false) {
+    this.#history = history
+    this.fleet = new RedisFleet(history, trace)
+    this.#knowledge = new Knowledge(this.fleet.nodes)
+    this.fleet.form(history.isOld)
+    this.fleet.observers.push({
+      after: (node, event, effects) => this.#after(node, event, effects),
+    })
+  }
+
+  /** Throws a `CheckFailure`. */
+  run(): void {
+    for (const step of this.#history.steps) this.step(step)
+    this.#end()
+  }
+
+  step(step: string): void {
+    const { fleet } = this
+    const [name = '', ...rest] = step.split(' ')
+    if (name.endsWith(':')) return this.#send(fleet.nodes[Number.parseInt(name)]!, rest.join(' '))
+    const [first = 0, second = 0] = rest.map(Number)
+    const node = fleet.nodes[first]!
+    if (name !== 'pass') this.#note(step)
+    if (name === 'pass') fleet.pass(first)
+    else if (name === 'sleep') this.#sleep(first)
+    else if (name === 'split') fleet.split(rest.map((index) => fleet.nodes[Number(index)]!))
+    else if (name === 'heal') fleet.network.heal()
+    else if (name === 'gossip') fleet.faults.gossipLoss = first
+    else if (name === 'links') fleet.faults.linkCut = first
+    else if (name === 'crash') this.#crash(node)
+    else if (name === 'start') this.#start(node)
+    else if (name === 'upgrade') this.#upgrade(node)
+    else if (name === 'leave') this.#leave(node)
+    else if (name === 'forget') this.#forget(node)
+    else if (name === 'clock') this.#setClock(node, second)
+    else throw new TypeError(`there is no step "${step}"`)
+    this.#judge(fleet.running)
+  }
+
+  // Clients.
+
+  #send(node: SimNode, line: string): void {
+    if (!node.isOn || this.#busy.has(node)) return
+    const commands = line.split('; ').map((command) => command.split(' '))
+    if (commands.some(([, key]) => this.#key(key!).values + commands.length > VALUES_MAX)) return
+    this.#busy.set(node, undefined)
+    const filled = commands.map((words) => this.#filled(words))
+    this.fleet.send(node, filled, (exchanges) => {
+      const actor = node.live.actor!
+      const counter = (node.live.replica.context.get(actor).at(-1) ?? 0) + 1
+      this.#busy.set(node, { exchanges, batch: node.disk.batches + 1, first: { actor, counter } })
+    })
+  }
+
+  #filled(words: Words): Words {
+    const key = this.#key(words[1]!)
+    return words.map((word) => (word === '*' ? String(4n ** BigInt(key.values++)) : word))
+  }
+
+  #key(name: string): Key {
+    let key = this.#keys.get(name)
+    if (key === undefined) {
+      this.#hasSwitched ||= this.fleet.hasSwitched
+      const isOld = this.#history.isOld === true && !this.#hasSwitched
+      const oracle = new KeyOracle(name)
+      key = { oracle, values: 0, stamps: [], isOld, hasTtl: false, isSerial: true }
+      this.#keys.set(name, key)
+    }
+    return key
+  }
+
+  #after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
+    for (const effect of effects) {
+      if (effect.type !== 'commanded') continue
+      const { outcome } = effect
+      if (!outcome.ok) throw new CheckFailure('refused', `${node.id}: ${outcome.refusal.message}`)
+      this.#allowCollection()
+      this.#told(node)
+    }
+    if (event.type === 'committed') this.#judge([node])
+  }
+
+  /** The commands of its client are durable. */
+  #told(node: SimNode): void {
+    const { exchanges, first } = this.#busy.get(node)!
+    this.#busy.delete(node)
+    for (const exchange of exchanges) {
+      const { words, answer, before, after } = exchange
+      const label = `#${++this.#commands} ${words.join(' ')}`
+      this.#note(`${node.id} ${label} -> ${answer}   (${viewText(before)} => ${viewText(after)})`)
+      const key = this.#key(words[1]!)
+      const stamp = this.#knowledge.stamp(node, first)
+      key.hasTtl ||= after.deadline !== Infinity
+      key.isSerial &&= key.stamps.every((one) => surelyKnows(stamp.knew, one))
+      key.stamps.push(stamp)
+      if (!this.#hasOldRaces(key)) key.oracle.told(node.id, stamp, label, exchange)
+    }
+  }
+
+  // The oracle.
+
+  /** Format 1 keeps the promises for keys without a TTL, and for keys without concurrency. */
+  #hasOldRaces({ isOld, hasTtl, isSerial }: Key): boolean {
+    return isOld && hasTtl && (!isSerial || this.#hadWrongClock)
+  }
+
+  #reader(node: SimNode): Reader {
+    return { name: node.id, known: this.#knowledge.of(node), wall: this.fleet.now(node).wall }
+  }
+
+  /** Before any node is sure of more, and before a clock is set: until then a round may have run with less. */
+  #allowCollection(): void {
+    const { fleet } = this
+    for (const node of fleet.running) this.#knowledge.readContext(node)
+    const members = fleet.nodes.filter((node) => !this.#forgotten.has(node))
+    const readers = members.map((node) => this.#reader(node))
+    for (const { oracle } of this.#keys.values()) {
+      oracle.allowCollection(readers, this.#history.hold, this.#judgedAt, fleet.time)
+    }
+    this.#judgedAt = fleet.time
+  }
+
+  #judge(nodes: readonly SimNode[]): void {
+    this.#allowCollection()
+    for (const node of nodes) {
+      this.#knowledge.compare(node)
+      const reader = this.#reader(node)
+      for (const [name, key] of this.#keys) {
+        const isInFlight = (): boolean => key.stamps.some((one) => !surelyKnows(reader.known, one))
+        if (this.#hasOldRaces(key) || (key.isOld && key.hasTtl && isInFlight())) continue
+        key.oracle.read(reader, this.fleet.view(node, name))
+      }
+    }
+  }
+
+  // Faults.
+
+  #crash(node: SimNode): void {
+    if (!node.isOn) return
+    const running = this.#busy.get(node)
+    // The oracle needs the context that a command saw, so a command that is being written is lost or finished.
+    if (running === undefined) this.fleet.crash(node)
+    else if (this.fleet.random.chance(0.5)) this.fleet.crash(node, running.batch - 1)
+    else {
+      this.fleet.until(() => !this.#busy.has(node), 1_000)
+      this.fleet.crash(node)
+    }
+    this.#busy.delete(node)
+    this.#knowledge.crashed(node)
+  }
+
+  #start(node: SimNode): void {
+    if (!node.gone) this.fleet.restart(node)
+  }
+
+  #upgrade(node: SimNode): void {
+    this.#crash(node)
+    this.fleet.upgraded.add(node.index)
+    this.#start(node)
+  }
+
+  #leave(node: SimNode): void {
+    if (this.fleet.nodes.every((one) => one === node || one.gone)) return
+    this.#crash(node)
+    node.gone = true
+  }
+
+  #forget(node: SimNode): void {
+    const { fleet } = this
+    if (!node.gone) return
+    this.#forgotten.add(node)
+    for (const other of fleet.running) {
+      fleet.lists.of(other).retire(node.id, fleet.now(other))
+      fleet.dispatch(other, { type: 'tick' })
+    }
+  }
+
+  #setClock(node: SimNode, ahead: number): void {
+    this.#hadWrongClock ||= ahead !== 0
+    this.#allowCollection()
+    node.wallAhead = ahead
+  }
+
+  #sleep(ms: number): void {
+    const { fleet } = this
+    fleet.until(() => this.#busy.size === 0, 1_000)
+    const { running } = fleet
+    for (const node of running) fleet.stop(node)
+    fleet.pass(ms)
+    for (const node of running) fleet.resume(node)
+  }
+
+  // The end.
+
+  #end(): void {
+    const { fleet } = this
+    this.#note('all faults end')
+    this.#allowCollection()
+    fleet.heal()
+    for (const node of fleet.nodes) {
+      if (this.#history.isOld === true && !fleet.upgraded.has(node.index)) this.#upgrade(node)
+    }
+    this.#agree()
+    const [node] = fleet.running as [SimNode]
+    const deadlines = Array.from(this.#keys.keys(), (key) => fleet.view(node, key).deadline)
+    this.#wait(Math.max(0, ...deadlines.filter(Number.isFinite)) - fleet.now(node).wall)
+    const expired = (one: SimNode): number => one.live.itemsExpired(fleet.now(one).wall)
+    if (fleet.nodes.some((one) => one.gone && !this.#forgotten.has(one))) {
+      // Absent members hold back only what they can know, and a majority does not wait for them longer than `hold`.
+      this.step(`pass ${3 * PURGE_INTERVAL_MS}`)
+      this.step(`${node.index}: SET fresh * PX 1000`)
+      this.step('pass 1000')
+      this.#freed(
+        'a key that no absent member knows',
+        (one) => one.live.replica.siblings('fresh').length,
+      )
+      if (fleet.running.length > fleet.nodes.length / 2) {
+        this.#wait(this.#history.hold)
+        this.#freed('expired items of a quorum', expired)
+      }
+    }
+    for (const gone of fleet.nodes) this.#forget(gone)
+    this.#freed('expired items', expired)
+    for (const key of this.#keys.keys()) {
+      this.#send(node, `DEL ${key}`)
+      fleet.until(() => this.#busy.size === 0, 1_000)
+    }
+    this.#agree()
+    if (fleet.running.some(({ live }) => live.replica.size > 0)) this.#wait(TRACES_MS)
+    this.#freed('items of deleted keys', ({ live }) => live.replica.size)
+  }
+
+  #agree(): void {
+    const { fleet } = this
+    fleet.agree()
+    this.#judge(fleet.running)
+    for (const key of this.#keys.keys()) {
+      const views = new Set(fleet.running.map((node) => viewText(fleet.view(node, key))))
+      check(views.size === 1, 'convergence', () => `${key} is ${[...views].join(', and ')}`)
+    }
+  }
+
+  #wait(ms: number): void {
+    if (ms > 0) this.step(`${ms < SLEEP_MS_MIN ? 'pass' : 'sleep'} ${ms}`)
+  }
+
+  #freed(what: string, count: (node: SimNode) => number): void {
+    const { fleet } = this
+    const isFreed = (): boolean => fleet.running.every((node) => count(node) === 0)
+    for (let waited = 0; !isFreed(); waited += PURGE_INTERVAL_MS / 2) {
+      check(waited < FREED_MS, 'not freed', () => `${what}: ${fleet.running.map(count).join(', ')}`)
+      fleet.pass(PURGE_INTERVAL_MS / 2)
+    }
+    this.#judge(fleet.running)
+  }
+
+  #note(line: string): void {
+    this.log.push(`${String(this.fleet.time).padStart(8)} ${line}`)
+    this.fleet.note(() => `** ${line}`)
+  }
+}

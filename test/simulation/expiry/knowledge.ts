@@ -1,0 +1,107 @@
+/**
+ * Which commands each node knows of. Gossip and anti-entropy deliver in any order and in parts, so there are two bounds, both
+ * version vectors over the commands of each node:
+ *
+ * - `sure`: its own commands, and those of a node that held exactly the same at some moment.
+ * - `maybe`: every command of which it can have heard, by the dots in its context.
+ */
+import type { SimNode } from '../../support/fleet.ts'
+import { holdTheSame } from './redis-fleet.ts'
+
+type Vector = readonly number[]
+
+export interface Known {
+  readonly sure: Vector
+  readonly maybe: Vector
+}
+
+/** A command: the `count`th of its node, and what that node knew before it. */
+export interface Stamp {
+  readonly node: number
+  readonly count: number
+  readonly knew: Known
+}
+
+/** No dot of a command is before this one. */
+export interface FirstDot {
+  actor: string
+  counter: number
+}
+
+export function surelyKnows({ sure }: Known, { node, count }: Stamp): boolean {
+  return sure[node]! >= count
+}
+
+export function mayKnow({ maybe }: Known, { node, count }: Stamp): boolean {
+  return maybe[node]! >= count
+}
+
+export class Knowledge {
+  readonly #nodes: readonly SimNode[]
+  readonly #known: Known[]
+  /** For each node, what it was sure of at each number of batches on its disk. */
+  readonly #saved: { batches: number; sure: Vector }[][]
+  readonly #commands: (Stamp & FirstDot)[][]
+
+  constructor(nodes: readonly SimNode[]) {
+    const none = nodes.map(() => 0)
+    this.#nodes = nodes
+    this.#known = nodes.map(() => ({ sure: none, maybe: none }))
+    this.#saved = nodes.map(() => [{ batches: 0, sure: none }])
+    this.#commands = nodes.map(() => [])
+  }
+
+  of(node: SimNode): Known {
+    return this.#known[node.index]!
+  }
+
+  /** The node has made a command durable. */
+  stamp(node: SimNode, first: FirstDot): Stamp {
+    const own = this.#commands[node.index]!
+    const knew = this.of(node)
+    const stamp = { node: node.index, count: own.length + 1, knew, ...first }
+    own.push(stamp)
+    this.#learn(node, knew.sure.with(node.index, stamp.count))
+    return stamp
+  }
+
+  /** Raises `maybe`. */
+  readContext(node: SimNode): void {
+    const { context } = node.live.replica
+    const { sure, maybe: before } = this.of(node)
+    let maybe = before
+    for (const [author, commands] of this.#commands.entries()) {
+      const latest = commands
+        .slice(maybe[author])
+        .findLast(({ actor, counter }) => (context.get(actor).at(-1) ?? 0) >= counter)
+      if (latest !== undefined) maybe = joined(maybe, latest.knew.maybe.with(author, latest.count))
+    }
+    if (maybe !== before) this.#known[node.index] = { sure, maybe }
+  }
+
+  /** Raises `sure`. */
+  compare(node: SimNode): void {
+    for (const other of this.#nodes) {
+      const [own, theirs] = [this.of(node).sure, this.of(other).sure]
+      if (own.every((count, at) => count === theirs[at])) continue
+      if (!other.isOn || !holdTheSame(node, other)) continue
+      for (const one of [node, other]) this.#learn(one, joined(own, theirs))
+    }
+  }
+
+  /** A crash loses what was not synced. */
+  crashed(node: SimNode): void {
+    const saved = this.#saved[node.index]!
+    while (saved.at(-1)!.batches > node.disk.batches) saved.pop()
+    this.#known[node.index] = { ...this.of(node), sure: saved.at(-1)!.sure }
+  }
+
+  #learn(node: SimNode, sure: Vector): void {
+    this.#known[node.index] = { sure, maybe: joined(this.of(node).maybe, sure) }
+    this.#saved[node.index]!.push({ batches: node.disk.batches, sure })
+  }
+}
+
+function joined(a: Vector, b: Vector): Vector {
+  return a.map((count, at) => Math.max(count, b[at]!))
+}

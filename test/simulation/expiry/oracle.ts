@@ -1,0 +1,334 @@
+/**
+ * What clients may see of one key, given what they were told. It knows the promises of docs/expiry.md, and nothing of items.
+ *
+ * Every value and every increment is another power of four, so a number that is read names the writes in it. Where it is not
+ * known whether one command saw another (`knowledge.ts`), both outcomes are allowed. Without concurrency the bounds meet, and
+ * only the behaviour of Redis is left.
+ *
+ * The exceptions are the fields `mayBeCollected` and `mayBeGone`, which only `allowCollection` sets.
+ */
+import { check } from '../../support/checks/check-failure.ts'
+import { START_WALL_MS } from '../../support/fleet.ts'
+import { mayKnow, surelyKnows } from './knowledge.ts'
+import type { Known, Stamp } from './knowledge.ts'
+import type { Exchange } from './redis-fleet.ts'
+import { cellsText, redisDoes, viewAfter } from './redis-model.ts'
+import type { Effect, View } from './redis-model.ts'
+
+/** A node at one moment. */
+export interface Reader {
+  name: string
+  known: Known
+  wall: number
+}
+
+/** It begins with a SET, or with a write to a key that shows nothing. A TTL belongs to it. */
+interface Generation {
+  deadline: number
+  /** Since when each node may hold none of its values; time of the fleet. */
+  emptySince: Map<string, number>
+  /** A quorum may have collected values of it. */
+  isPastHold: boolean
+}
+
+interface Write {
+  stamp: Stamp
+  label: string
+  cell: string
+  /** Zero for a member of a set. */
+  value: bigint
+  isIncrement: boolean
+  /** It is in one of these. */
+  generations: Generation[]
+  /** Commands that saw it and removed it, and those that may have. */
+  removedBy: { stamp: Stamp; label: string }[]
+  mayBeRemovedBy: Stamp[]
+  /** EXPIRE and PERSIST that are for its generation. */
+  ttls: { ttl: Ttl; isSure: boolean }[]
+  mayBeCollected: boolean
+}
+
+interface Ttl {
+  stamp: Stamp
+  deadline: number
+  sureFor: Set<Generation>
+  maybeFor: Set<Generation>
+  /** A quorum may have collected it with its whole generation, while an absent member wrote to that. */
+  mayBeGone: boolean
+}
+
+/** What is promised about one write to one reader. */
+interface Verdict {
+  write: Write
+  /** Bounds of its deadline. */
+  earliest: number
+  latest: number
+  mustBeLive: boolean
+  /** Why it must not be seen. */
+  ban: [property: string, why: string] | undefined
+}
+
+export class KeyOracle {
+  readonly #key: string
+  readonly #writes: Write[] = []
+  readonly #ttls: Ttl[] = []
+  readonly #generations: Generation[] = []
+
+  constructor(key: string) {
+    this.#key = key
+  }
+
+  /** Checks a command, and notes what its client was told. */
+  told(name: string, stamp: Stamp, label: string, exchange: Exchange): void {
+    const { before, wall } = exchange
+    const verdicts = this.#verdicts({ name, known: stamp.knew, wall })
+    const shown = this.#check(`${name} before ${label}`, wall, before, verdicts)
+    const effect = checkAsRedis(label, exchange, this.#generations.length > 1)
+    const live = verdicts.filter((one) => one.mustBeLive || shown.has(one.write))
+    const possible = verdicts.filter(({ ban }) => ban === undefined)
+    if (effect.does === 'nothing') return
+    if (effect.does === 'expire') return this.#expire(stamp, effect.deadline, live, possible)
+    if (effect.does !== 'add') this.#remove(stamp, label, effect, live)
+    if (effect.does === 'remove') return
+    const joined = possible
+      .filter(({ earliest, latest }) => earliest <= before.deadline && before.deadline <= latest)
+      .flatMap(({ write }) => write.generations)
+    const isNew = effect.does === 'replace' || before.cells.size === 0
+    const generations = isNew
+      ? [this.#begin(effect.does === 'replace' ? effect.deadline : Infinity)]
+      : [...new Set(joined)]
+    const write: Write = {
+      stamp,
+      label,
+      cell: effect.does === 'replace' ? '' : effect.cell,
+      value: BigInt(effect.value),
+      isIncrement: effect.does === 'add',
+      generations,
+      removedBy: [],
+      mayBeRemovedBy: [],
+      ttls: [],
+      mayBeCollected: false,
+    }
+    for (const ttl of this.#ttls) attach(write, ttl)
+    this.#writes.push(write)
+  }
+
+  /** Checks a read. */
+  read(reader: Reader, view: View): void {
+    this.#check(reader.name, reader.wall, view, this.#verdicts(reader))
+  }
+
+  /**
+   * Notes what garbage collection may have deleted between `since` and `now`. `members` are all that are not forgotten, also those
+   * that are down. A value may go when it has expired for every member that knows it, or `hold` ago for two: the smallest quorum.
+   */
+  allowCollection(members: readonly Reader[], hold: number, since: number, now: number): void {
+    for (const write of this.#writes) {
+      let [isKnownLive, pastHold, expired] = [false, 0, 0]
+      for (const { known, wall } of members) {
+        if (!mayKnow(known, write.stamp) && !knowsOf(known, write)) continue
+        const earliest = earliestOf(write, known)
+        if (earliest > wall) isKnownLive ||= knowsOf(known, write)
+        else expired++
+        if (earliest + hold <= wall) pastHold++
+      }
+      write.mayBeCollected ||= pastHold >= 2 || (expired > 0 && !isKnownLive)
+      if (pastHold >= 2) for (const one of write.generations) one.isPastHold = true
+    }
+    for (const generation of this.#generations) {
+      const ttls = this.#ttls.filter((ttl) => !ttl.mayBeGone && ttl.maybeFor.has(generation))
+      if (ttls.length === 0) continue
+      const { emptySince, isPastHold } = generation
+      const quorum = members.filter(({ name, known }) => {
+        if (this.#holdsSome(generation, known)) emptySince.delete(name)
+        else if (!emptySince.has(name)) emptySince.set(name, since)
+        return emptySince.has(name) && (isPastHold || now - emptySince.get(name)! >= hold)
+      })
+      for (const ttl of ttls) {
+        ttl.mayBeGone = quorum.filter(({ known }) => mayKnow(known, ttl.stamp)).length >= 2
+      }
+    }
+  }
+
+  #holdsSome(generation: Generation, known: Known): boolean {
+    return this.#writes.some(
+      ({ stamp, generations, mayBeCollected, mayBeRemovedBy }) =>
+        generations.every((one) => one === generation) &&
+        surelyKnows(known, stamp) &&
+        !mayBeCollected &&
+        !mayBeRemovedBy.some((remover) => mayKnow(known, remover)),
+    )
+  }
+
+  #begin(deadline: number): Generation {
+    const generation = { deadline, emptySince: new Map<string, number>(), isPastHold: false }
+    this.#generations.push(generation)
+    return generation
+  }
+
+  #expire(stamp: Stamp, deadline: number, live: Verdict[], possible: Verdict[]): void {
+    const certain = live.filter(({ write }) => write.generations.length === 1)
+    const ttl: Ttl = {
+      stamp,
+      deadline,
+      sureFor: new Set(certain.flatMap(({ write }) => write.generations)),
+      maybeFor: new Set(possible.flatMap(({ write }) => write.generations)),
+      mayBeGone: false,
+    }
+    this.#ttls.push(ttl)
+    for (const write of this.#writes) {
+      if (live.some((one) => one.write === write)) write.ttls.push({ ttl, isSure: true })
+      else attach(write, ttl)
+    }
+  }
+
+  /** SET, DEL, HDEL and SREM also remove what has expired on their node: elsewhere it may have been extended. */
+  #remove(stamp: Stamp, label: string, effect: Effect, live: Verdict[]): void {
+    const cell = 'cell' in effect ? effect.cell : undefined
+    for (const write of this.#writes) {
+      if ((cell !== undefined && write.cell !== cell) || !mayKnow(stamp.knew, write.stamp)) continue
+      write.mayBeRemovedBy.push(stamp)
+      const isHeld = surelyKnows(stamp.knew, write.stamp) && !write.mayBeCollected
+      const isSeen = live.some((one) => one.write === write)
+      if (isSeen || (isHeld && effect.does !== 'put')) write.removedBy.push({ stamp, label })
+    }
+  }
+
+  #verdicts({ known, wall }: Reader): Verdict[] {
+    return this.#writes.map((write) => {
+      const [earliest, latest] = [earliestOf(write, known), latestOf(write, known)]
+      const remover = write.removedBy.find(({ stamp }) => surelyKnows(known, stamp))
+      let ban: Verdict['ban']
+      if (!mayKnow(known, write.stamp)) ban = ['invented', 'which cannot have arrived']
+      else if (remover !== undefined) ban = ['returned', `which ${remover.label} removed`]
+      else if (latest <= wall) ban = ['outlived', `which expired at ${timeText(latest)}`]
+      const mustBeLive =
+        surelyKnows(known, write.stamp) &&
+        write.mayBeRemovedBy.length === 0 &&
+        !write.mayBeCollected &&
+        earliest > wall
+      return { write, earliest, latest, mustBeLive, ban }
+    })
+  }
+
+  /** Returns the writes that the view is known to show. */
+  #check(who: string, wall: number, view: View, verdicts: Verdict[]): Set<Write> {
+    const at = (): string => `${who} at ${timeText(wall)} has ${this.#key} = ${viewText(view)}`
+    const shown: Verdict[] = []
+    for (const [cell, text] of view.cells) {
+      const ofCell = verdicts.filter(({ write }) => write.cell === cell)
+      shown.push(...(text === '' ? addsOf(ofCell, at) : partsOf(BigInt(text), ofCell, at)))
+    }
+    for (const { write, ban } of shown) {
+      check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
+    }
+    const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
+    for (const one of live) {
+      const { cell, isIncrement, value, label } = one.write
+      // Of concurrent strings one is shown, and one add of a member is as good as another.
+      const isThere = isIncrement
+        ? shown.includes(one)
+        : (value === 0n && view.cells.has(cell)) ||
+          shown.some(({ write }) => write.cell === cell && !write.isIncrement)
+      check(isThere, 'lost', () => `${at()}, without ${label}`)
+    }
+    if (view.cells.size > 0) {
+      const least = Math.max(wall + 1, ...[...live, ...shown].map(({ earliest }) => earliest))
+      const most = Math.max(...verdicts.map(({ ban, latest }) => (ban === undefined ? latest : 0)))
+      check(view.deadline >= least, 'TTL too short', () => `${at()}, not ${untilText(least)}`)
+      check(view.deadline <= most, 'TTL too long', () => `${at()}, not ${untilText(most)}`)
+    }
+    return new Set(shown.map(({ write }) => write))
+  }
+}
+
+/** With several generations, a key whose field is removed can be left with those that expire earlier. */
+function checkAsRedis(label: string, exchange: Exchange, hasSeveral: boolean): Effect {
+  const { words, wall, before, answer, after } = exchange
+  const [effect, expected] = redisDoes(words, before, wall)
+  const view = viewAfter(before, effect)
+  const mayShorten = hasSeveral && effect.does === 'remove'
+  const isRight =
+    answer === expected &&
+    cellsText(after) === cellsText(view) &&
+    (after.deadline === view.deadline || (mayShorten && after.deadline < view.deadline))
+  check(isRight, 'as Redis', () => {
+    const did = `answers ${answer} and leaves ${viewText(after)}`
+    return `${label} on ${viewText(before)} ${did}; Redis: ${expected} and ${viewText(view)}`
+  })
+  return effect
+}
+
+function attach(write: Write, ttl: Ttl): void {
+  if (!write.generations.some((one) => ttl.maybeFor.has(one))) return
+  write.ttls.push({ ttl, isSure: write.generations.every((one) => ttl.sureFor.has(one)) })
+}
+
+function knowsOf(known: Known, { stamp, ttls }: Write): boolean {
+  return (
+    surelyKnows(known, stamp) ||
+    ttls.some(({ ttl, isSure }) => isSure && surelyKnows(known, ttl.stamp))
+  )
+}
+
+/** A TTL holds until one that saw it replaces it. Of concurrent ones the longest holds. */
+function earliestOf({ generations, ttls }: Write, known: Known): number {
+  let earliest = Infinity
+  for (const { deadline } of generations) earliest = Math.min(earliest, deadline)
+  const heard = ttls.filter(({ ttl }) => mayKnow(known, ttl.stamp))
+  for (const { ttl } of heard) earliest = Math.min(earliest, ttl.deadline)
+  for (const { ttl, isSure } of heard) {
+    if (!isSure || ttl.mayBeGone || !surelyKnows(known, ttl.stamp)) continue
+    let least = ttl.deadline
+    for (const { ttl: later } of heard) {
+      if (mayKnow(later.stamp.knew, ttl.stamp)) least = Math.min(least, later.deadline)
+    }
+    earliest = Math.max(earliest, least)
+  }
+  return earliest
+}
+
+function latestOf({ generations, ttls }: Write, known: Known): number {
+  const held = ttls.filter(
+    ({ ttl, isSure }) => isSure && !ttl.mayBeGone && surelyKnows(known, ttl.stamp),
+  )
+  let latest = 0
+  if (held.length === 0) for (const { deadline } of generations) latest = Math.max(latest, deadline)
+  for (const { ttl } of ttls) {
+    if (!mayKnow(known, ttl.stamp)) continue
+    const isReplaced = held.some(({ ttl: later }) => surelyKnows(later.stamp.knew, ttl.stamp))
+    if (!isReplaced) latest = Math.max(latest, ttl.deadline)
+  }
+  return latest
+}
+
+/** The writes whose sum a number is: increments, and at most one string. */
+function partsOf(number: bigint, ofCell: Verdict[], at: () => string): Verdict[] {
+  const parts = ofCell.filter(({ write }) => (number & write.value) !== 0n)
+  const isSum =
+    number > 0n &&
+    parts.reduce((sum, { write }) => sum + write.value, 0n) === number &&
+    parts.filter(({ write }) => !write.isIncrement).length <= 1
+  check(isSum, 'invented', () => `${at()}, which is no sum of what was written`)
+  return parts
+}
+
+/** The add that shows a member, if only one can; the latest if none can. */
+function addsOf(ofCell: Verdict[], at: () => string): Verdict[] {
+  check(ofCell.length > 0, 'invented', () => `${at()}, with a member that nobody added`)
+  const possible = ofCell.filter(({ ban }) => ban === undefined)
+  if (possible.length > 0) return possible.length === 1 ? possible : []
+  return [ofCell.findLast(({ ban }) => ban?.[0] !== 'invented') ?? ofCell[0]!]
+}
+
+function timeText(wall: number): string {
+  return String(wall - START_WALL_MS)
+}
+
+function untilText(deadline: number): string {
+  return deadline === Infinity ? 'for ever' : `until ${timeText(deadline)}`
+}
+
+export function viewText(view: View): string {
+  return view.cells.size === 0 ? 'nil' : `${cellsText(view)} ${untilText(view.deadline)}`
+}

@@ -1,0 +1,165 @@
+/** A simulated fleet whose clients speak Redis: commands go through the daemon's own command table. */
+import { toBinary } from '../../../src/core/dots/bytes.ts'
+import type { Draft } from '../../../src/core/kinds/draft.ts'
+import type { CoreSettings } from '../../../src/core/settings.ts'
+import { Arguments } from '../../../src/redis/arguments.ts'
+import { lookAt, lookInto } from '../../../src/redis/look.ts'
+import type { WholeLook } from '../../../src/redis/look.ts'
+import { Status } from '../../../src/redis/reply.ts'
+import type { Reply, Shaped } from '../../../src/redis/reply.ts'
+import { COMMANDS } from '../../../src/redis/table.ts'
+import { check } from '../../support/checks/check-failure.ts'
+import { Fleet, SETTINGS } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/fleet.ts'
+import { MemberLists } from '../../support/member-lists.ts'
+import { NO_KEY } from './redis-model.ts'
+import type { Answer, View, Words } from './redis-model.ts'
+
+export interface FleetShape {
+  seed: number
+  nodes: number
+  /** Node 0 is the hub, and the others have no links with each other. */
+  isStar?: boolean
+  /** `expiry.hold`, milliseconds. */
+  hold: number
+  /** The nodes begin with `formatMax: 1`. */
+  isOld?: boolean
+}
+
+/** One command, with its key as the same transaction read it before and after. */
+export interface Exchange {
+  words: Words
+  wall: number
+  before: View
+  answer: Answer
+  after: View
+}
+
+export const SKEW_MS = 3_000
+export const PURGE_INTERVAL_MS = 10_000
+const AGREE_MS = 10 * 60_000
+
+function settingsOf({ hold }: FleetShape): CoreSettings {
+  const expiry = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold }
+  return { ...SETTINGS, repair: { ...SETTINGS.repair, interval: 30_000 }, expiry }
+}
+
+export class RedisFleet extends Fleet {
+  readonly lists: MemberLists
+  /** Nodes whose next start offers format 2. */
+  readonly upgraded: Set<number>
+
+  constructor(shape: FleetShape, trace = false) {
+    const lists = new MemberLists()
+    const upgraded = new Set<number>()
+    super({
+      seed: shape.seed,
+      nodes: shape.nodes,
+      settings: settingsOf(shape),
+      trace,
+      topology: (a, b) => shape.isStar !== true || a.index === 0 || b.index === 0,
+      engine: (node) => ({
+        members: lists.open(node, this.now(node)),
+        formatMax: shape.isOld !== true || upgraded.has(node.index) ? 2 : 1,
+      }),
+    })
+    this.lists = lists
+    this.upgraded = upgraded
+  }
+
+  get running(): SimNode[] {
+    return this.nodes.filter((node) => node.isOn)
+  }
+
+  /** Whether every node writes format 2. */
+  get hasSwitched(): boolean {
+    return this.nodes.every(
+      (node) => node.isOn && ((node.live.replica as { format?: number }).format ?? 2) === 2,
+    )
+  }
+
+  /** Starts the nodes, and waits until they are one fleet. */
+  form(isOld = false): void {
+    this.startAll()
+    const isFormed = (): boolean =>
+      (isOld || this.hasSwitched) &&
+      this.nodes.every((node) => this.lists.reachableFrom(node).length === this.nodes.length)
+    check(this.until(isFormed, AGREE_MS), 'formation', () => 'the fleet does not form')
+    this.pass(1_000)
+  }
+
+  /** Cuts all links between these nodes and the others. */
+  split(side: readonly SimNode[]): void {
+    for (const a of side) for (const b of this.nodes) if (!side.includes(b)) this.cut(a, b)
+  }
+
+  /** Waits until all running nodes hold the same. */
+  agree(): void {
+    const isAgreed = (): boolean =>
+      this.running.every((node, _at, [first]) => node.live.idle && holdTheSame(node, first!))
+    check(this.until(isAgreed, AGREE_MS), 'convergence', () => 'the fleet does not agree')
+  }
+
+  /** Several commands are a transaction. `ran` is called before they are durable. */
+  send(node: SimNode, commands: readonly Words[], ran: (all: Exchange[]) => void): void {
+    const run = (draft: Draft): void => ran(commands.map((words) => exchange(draft, words)))
+    this.command(node, run, commands.length > 1)
+  }
+
+  view(node: SimNode, key: string): View {
+    return viewOf(lookAt(node.live.replica, this.now(node).wall), key)
+  }
+}
+
+export function holdTheSame(a: SimNode, b: SimNode): boolean {
+  const [one, other] = [a.live.replica, b.live.replica]
+  if (one === other) return true
+  if (one.size !== other.size || one.context.dots !== other.context.dots) return false
+  const [sum, otherSum] = [one.sum(undefined, undefined), other.sum(undefined, undefined)]
+  return sum.lanes.join() === otherSum.lanes.join() && one.context.includes(other.context)
+}
+
+function exchange(draft: Draft, words: Words): Exchange {
+  const [name = '', key = ''] = words
+  const command = COMMANDS[name.toLowerCase()]
+  if (command?.does !== 'write') throw new TypeError(`${name} is not a write`)
+  const before = viewOf(lookInto(draft), key)
+  const answer = answerOf(command.prepare(argumentsOf(words), () => undefined)(draft))
+  return { words, wall: draft.wall, before, answer, after: viewOf(lookInto(draft), key) }
+}
+
+function viewOf(look: WholeLook, key: string): View {
+  const read = (name: string): Reply => {
+    const command = COMMANDS[name]
+    if (command?.does !== 'read') throw new TypeError(`${name} is not a read`)
+    return command.run(look, argumentsOf([name, key]))
+  }
+  const list = (name: string): string[] => (read(name) as Shaped).items.map((one) => answerOf(one)!)
+  const type = answerOf(read('type'))
+  if (type === 'none') return NO_KEY
+  const cells = new Map<string, string>()
+  if (type === 'string') cells.set('', answerOf(read('get'))!)
+  else if (type === 'set') for (const member of list('smembers')) cells.set(member, '')
+  else {
+    const flat = list('hgetall')
+    for (let at = 0; at < flat.length; at += 2) cells.set(flat[at]!, flat[at + 1]!)
+  }
+  check(cells.size > 0, 'as Redis', () => `${key} is an empty ${type}`)
+  const deadline = Number(read('pexpiretime'))
+  return { cells, deadline: deadline === -1 ? Infinity : deadline }
+}
+
+function argumentsOf(words: Words): Arguments {
+  return new Arguments(
+    words.map((word) => Buffer.from(word, 'latin1')),
+    0,
+  )
+}
+
+function answerOf(reply: Reply): Answer {
+  if (reply === null || typeof reply === 'string') return reply
+  if (typeof reply === 'number' || typeof reply === 'bigint') return String(reply)
+  if (reply instanceof Status) return reply.text
+  if (reply instanceof Uint8Array) return toBinary(reply)
+  throw new TypeError(`an unexpected reply: ${JSON.stringify(reply)}`)
+}
