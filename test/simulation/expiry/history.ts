@@ -10,6 +10,7 @@
  * | `crash N`, `start N`, `upgrade N`   | an upgrade is a restart that offers format 2                                    |
  * | `leave N`, `forget N`               | it never returns; an operator says so                                           |
  * | `clock N MS`                        | its wall clock is ahead by so much                                              |
+ * | `expect KEY VALUE`                  | when the running nodes agree, they show this                                    |
  *
  * A step that is not possible is skipped, so any part of a history is a history. At the end all faults stop, the nodes must agree,
  * and what has expired must be freed.
@@ -23,6 +24,7 @@ import { KeyOracle, viewText } from './oracle.ts'
 import type { Reader } from './oracle.ts'
 import { PURGE_INTERVAL_MS, RedisFleet } from './redis-fleet.ts'
 import type { Exchange, FleetShape } from './redis-fleet.ts'
+import { cellsText } from './redis-model.ts'
 import type { Words } from './redis-model.ts'
 
 export interface History extends FleetShape {
@@ -106,6 +108,7 @@ export class HistoryRun {
     else if (name === 'leave') this.#leave(node)
     else if (name === 'forget') this.#forget(node)
     else if (name === 'clock') this.#setClock(node, second)
+    else if (name === 'expect') this.#expect(rest[0]!, rest.slice(1).join(' '))
     else throw new TypeError(`there is no step "${step}"`)
     this.#judge(fleet.running)
   }
@@ -204,6 +207,12 @@ export class HistoryRun {
         key.oracle.read(reader, this.fleet.view(node, name))
       }
     }
+  }
+
+  #expect(key: string, value: string): void {
+    this.#agree()
+    const found = cellsText(this.fleet.view(this.fleet.running[0]!, key))
+    check(found === value, 'expected', () => `${key} is ${found}, not ${value}`)
   }
 
   // Faults.

@@ -46,11 +46,15 @@ export function shrunk(history: History, failure: string): History {
   return { ...history, steps }
 }
 
-/** What failed, the history in the form of `stories.test.ts`, and what clients were told in it. */
+/** What failed, the history in the form of `stories.ts`, and what clients were told in it. */
 export function reportOf(history: History, trace = false): string | undefined {
   const failed = failureIn(history, trace)
   if (failed === undefined) return undefined
   const isCheck = failed.message.startsWith('CheckFailure') && failed.failure !== 'no crash'
   const message = isCheck ? failed.message.split('\n')[0] : failed.message
-  return [message, JSON.stringify(history), ...failed.log].join('\n')
+  return [
+    message,
+    JSON.stringify({ ...history, steps: history.steps.join(' | ') }),
+    ...failed.log,
+  ].join('\n')
 }

@@ -1,0 +1,89 @@
+/** Histories that are written by hand or were found, each for one rule. The oracle judges them like drawn ones. */
+import { DAY_MS } from './history.ts'
+import type { History } from './history.ts'
+
+export interface Story extends Partial<Omit<History, 'steps'>> {
+  name: string
+  nodes: number
+  /** Steps of `history.ts`, with ` | ` between them. */
+  steps: string
+}
+
+export function historyOf({ steps, ...shape }: Story): History {
+  return { seed: 1, hold: DAY_MS, ...shape, steps: steps.split(' | ') }
+}
+
+const HOLD = { hold: 15_000 }
+/** A key that expires and is collected, so that all members have been in one round. */
+const ROUND = '0: SET warm * PX 1000 | pass 40000'
+
+export const STORIES: readonly Story[] = [
+  {
+    name: 'a logout beside a request that extends the session',
+    nodes: 2,
+    steps:
+      '0: SET k * PX 60000 | pass 500 | 0: DEL k | 1: PEXPIRE k 60000 | pass 500 | expect k nil',
+  },
+  {
+    name: 'a limiter that is reset while another node counts keeps its TTL',
+    nodes: 2,
+    steps:
+      '0: INCRBY k 1; PEXPIRE k 20000 | pass 500 | 0: DEL k | 1: INCRBY k 4 | pass 500 | expect k 4 | pass 20000 | expect k nil',
+  },
+  {
+    name: 'a reset does not expire with the generation that follows it',
+    nodes: 2,
+    steps:
+      '1: INCRBY k 1 | pass 500 | split 0 | 0: SET k 16 PX 2000 | 1: INCRBY k 4 | pass 500 | heal | pass 60000 | expect k 4',
+  },
+  {
+    name: 'one of two does not collect what the other has extended',
+    nodes: 2,
+    ...HOLD,
+    steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 0 | 1: PERSIST k | pass 120000 | heal | expect k 1`,
+  },
+  {
+    name: 'a minority of two does not collect what the majority has extended',
+    nodes: 5,
+    ...HOLD,
+    steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 0 1 | 2: PERSIST k | pass 120000 | heal | expect k 1`,
+  },
+  {
+    name: 'a quorum waits for an absent member as long as expiry.hold',
+    nodes: 3,
+    steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS - 3_600_000} | pass 60000 | heal | expect k 1`,
+  },
+  {
+    name: 'after expiry.hold, an extension that only an absent member knows is lost',
+    nodes: 3,
+    steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS + 60_000} | pass 60000 | heal | expect k nil`,
+  },
+  {
+    name: 'a member that was linked since the fence can know new generations',
+    nodes: 2,
+    steps: `split 0 | ${ROUND} | 0: SET k 1 PX 9000 | pass 100 | heal | pass 2500 | split 0 | 1: PERSIST k | pass 60000 | heal | expect k 1`,
+  },
+  {
+    name: 'a fast clock deletes nothing',
+    nodes: 3,
+    steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
+  },
+  {
+    name: 'a fast clock deletes nothing in a fleet of two',
+    nodes: 2,
+    ...HOLD,
+    steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
+  },
+  {
+    name: 'a lone node whose clock has jumped deletes nothing at once',
+    nodes: 1,
+    steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
+  },
+  {
+    name: 'two nodes that convert an old counter at once do not double it',
+    nodes: 2,
+    isOld: true,
+    steps:
+      '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 10000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
+  },
+]
