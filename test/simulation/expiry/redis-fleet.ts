@@ -74,7 +74,7 @@ export class RedisFleet extends Fleet {
   /** Whether every node writes format 2. */
   get hasSwitched(): boolean {
     return this.nodes.every(
-      (node) => node.isOn && ((node.live.replica as { format?: number }).format ?? 2) === 2,
+      (node) => node.isOn && node.live.replica.format === 2,
     )
   }
 
