@@ -1,4 +1,6 @@
 /** The counts of a cell as the bytes of an item. */
+import { writer } from 'protons-runtime'
+import type { Writer } from 'protons-runtime'
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES, isCounter } from '../dots/dot.ts'
@@ -9,19 +11,30 @@ import type { Counts, Lane, Tally } from './tallies.ts'
 
 /** In one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
 const LANES_MAX = 65_536
+/** Field numbers and wire types of `Tallies` and `Lane` in messages.proto. */
+const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40 }
 
 /** `actor` is that of the item, and is left out. */
 export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
-  return Tallies.encode({ plus: toWire(plus, actor), minus: toWire(minus, actor) })
+  const wire = writer()
+  for (const lane of plus.values()) writeLane(wire.uint32(TAGS.plus), lane, actor)
+  for (const lane of minus.values()) writeLane(wire.uint32(TAGS.minus), lane, actor)
+  return wire.finish()
 }
 
-function toWire(tally: Tally, actor: ActorId): WireLane[] {
-  return Array.from(tally.values(), (lane) => {
-    const { start, at, sum, ms } = lane
-    const wire: WireLane = { start, at, sum: zigzag(sum), ms: ms === Infinity ? 0 : ms }
-    if (lane.actor !== actor) wire.actor = fromBinary(lane.actor)
-    return wire
-  })
+/** Not by the generated code: the library writes a bigint from 2^31 to 2^32 wrongly. */
+function writeLane(wire: Writer, { actor, start, at, sum, ms }: Lane, itemActor: ActorId): void {
+  const write = (tag: number, value: number | bigint): void => {
+    if (value > Number.MAX_SAFE_INTEGER) wire.uint32(tag).uint64(BigInt(value))
+    else if (value > 0) wire.uint32(tag).uint64Number(Number(value))
+  }
+  wire.fork()
+  if (actor !== itemActor) wire.uint32(TAGS.actor).bytes(fromBinary(actor))
+  write(TAGS.start, start)
+  write(TAGS.at, at)
+  write(TAGS.sum, zigzag(sum))
+  write(TAGS.ms, ms === Infinity ? 0 : ms)
+  wire.ldelim()
 }
 
 /** `undefined` if they cannot be decoded: then this version does not know the item. */

@@ -1,13 +1,24 @@
 /** The counts of a counter, as they are stored and sent. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { fromBinary } from '../../../src/core/dots/bytes.ts'
 import { includes, join, laneId, NO_TALLY } from '../../../src/core/kinds/tallies.ts'
 import { decodeCounts, encodeCounts } from '../../../src/core/kinds/tally-codec.ts'
 import type { Lane, Tally } from '../../../src/core/kinds/tallies.ts'
+import { Tallies } from '../../../src/core/wire/messages.ts'
 
 describe('tallies in an item', () => {
   const actor = 'a'.repeat(16)
-  const edges = [0n, 1n, 2n ** 32n, 2n ** 53n, 3n * 2n ** 60n, 2n ** 63n - 1n]
+  const edges = [
+    0n,
+    1n,
+    2n ** 30n + 1n,
+    2n ** 31n - 1n,
+    2n ** 32n,
+    2n ** 53n,
+    3n * 2n ** 60n,
+    2n ** 63n - 1n,
+  ]
 
   for (const sum of [...edges, ...edges.map((edge) => -edge), -(2n ** 63n)]) {
     it(`keep a total of ${sum}`, () => {
@@ -17,6 +28,17 @@ describe('tallies in an item', () => {
       assert.deepEqual(read?.plus.get(laneId(lane)), lane)
     })
   }
+
+  it('have the bytes that messages.proto describes', () => {
+    const own = { actor, start: 1, at: 2 ** 40, sum: 5n, ms: Infinity }
+    const past = { actor: 'p'.repeat(8), start: 0, at: 7, sum: -3n, ms: 9 }
+    const counts = { plus: new Map([[laneId(own), own]]), minus: new Map([[laneId(past), past]]) }
+    const expected = Tallies.encode({
+      plus: [{ start: 1, at: 2 ** 40, sum: 10n, ms: 0 }],
+      minus: [{ actor: fromBinary(past.actor), start: 0, at: 7, sum: 5n, ms: 9 }],
+    })
+    assert.deepEqual([...encodeCounts(counts, actor)], [...expected])
+  })
 })
 
 describe('the join of tallies', () => {
