@@ -36,7 +36,8 @@ export function removing(letter: Letter, event: string): WriteCommand {
     const key = args.target(1)
     const fields = args.texts(2)
     return (draft) => {
-      if (!isKind(draft, key, KINDS[letter])) return 0
+      // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
+      isKind(draft, key, KINDS[letter])
       let removed = 0
       for (const field of fields) if (removeCell(draft, key, letter, field)) removed++
       if (removed > 0) notify(event, key)
