@@ -70,7 +70,8 @@ export function connectParts(
     waitsForMemory: (bytes) => links.collector.holdsWrite(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
-  const store = (): void => own.commit()
+  // Synced: peers rely on the format and the quorum that this daemon has told them.
+  const store = (): void => shared.submit(barrier(() => undefined))
   const format: FormatSwitch = new FormatSwitch(
     {
       ...shared,

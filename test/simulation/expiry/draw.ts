@@ -43,6 +43,17 @@ const APPLICATIONS: Record<string, readonly string[]> = {
 const FAULTS = ['partition', 'gossip', 'links', 'crash', 'clock', 'absence', 'departure'] as const
 type Fault = (typeof FAULTS)[number]
 
+/** Upper bounds of TTLs in seconds, and of the pauses between requests in milliseconds. */
+const TEMPOS = [
+  {
+    ttls: [3, 20, 20, 60, 500_000],
+    pauses: [0, 0, 20, 200, 200, 2_000, 2_000, 8_000, 8_000, 25_000],
+  },
+  // Requests race with each other.
+  { ttls: [2, 5, 60], pauses: [0, 0, 0, 20, 50, 500, 2_000] },
+  // Keys expire on one node while another extends them, and are collected.
+  { ttls: [8, 8, 200], pauses: [50, 50, 500, 3_000, 6_000, 20_000] },
+]
 /** Counters are exact while no member is away for seven days, and clocks are wrong by a day. */
 const SLEEPS_MAX = 2
 const CLOCK_ERRORS = [SKEW_MS / 3, 4 * SKEW_MS, 3_600_000, DAY_MS]
@@ -67,6 +78,7 @@ class Drawing {
   readonly #faults: Fault[]
   /** The steps before each request. */
   readonly #slots: string[][]
+  readonly #tempo: (typeof TEMPOS)[number]
   #sleeps = 0
 
   constructor(random: Seeded, nodes: number, isStar: boolean, isOld: boolean) {
@@ -74,6 +86,7 @@ class Drawing {
     this.#nodes = Array.from({ length: nodes }, (_, index) => index)
     this.#isStar = isStar
     this.#isOld = isOld
+    this.#tempo = random.pick(TEMPOS)
     this.#applications = random.some(Object.keys(APPLICATIONS), random.pick([1, 1, 2]))
     this.#faults = random.some([...FAULTS, 'partition', 'partition'], random.int(0, 4))
     this.#slots = Array.from({ length: random.int(8, 30) }, () => [])
@@ -89,7 +102,7 @@ class Drawing {
     if (this.#isOld) {
       upgradedAt = 0
       for (const node of random.some(this.#nodes, this.#nodes.length)) {
-        upgradedAt += random.int(1, slots.length / (this.#nodes.length + 1))
+        upgradedAt += random.int(1, Math.floor(slots.length / (this.#nodes.length + 1)))
         slots[upgradedAt]!.push(`upgrade ${node}`)
       }
     }
@@ -108,14 +121,14 @@ class Drawing {
       .pick(APPLICATIONS[application]!)
       .replaceAll(/\bK\b/g, key)
       .replaceAll(/\bF\b/g, random.pick(['a', 'b', 'c']))
-      .replaceAll(/\bT\b/g, String(random.int(1, random.pick([3, 20, 20, 60, 500_000])) * 1_000))
+      .replaceAll(/\bT\b/g, String(random.int(1, random.pick(this.#tempo.ttls)) * 1_000))
     return request
       .split(', ')
       .flatMap((command, at) => [...(at > 0 ? ['pass 12'] : []), `${node}: ${command}`])
   }
 
   #pause(): string[] {
-    const most = this.#random.pick([0, 0, 20, 200, 200, 2_000, 2_000, 8_000, 8_000, 25_000])
+    const most = this.#random.pick(this.#tempo.pauses)
     return most === 0 ? [] : [`pass ${this.#random.int(1, most)}`]
   }
 

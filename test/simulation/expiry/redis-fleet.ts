@@ -73,9 +73,7 @@ export class RedisFleet extends Fleet {
 
   /** Whether every node writes format 2. */
   get hasSwitched(): boolean {
-    return this.nodes.every(
-      (node) => node.isOn && node.live.replica.format === 2,
-    )
+    return this.nodes.every((node) => node.isOn && node.live.replica.format === 2)
   }
 
   /** Starts the nodes, and waits until they are one fleet. */

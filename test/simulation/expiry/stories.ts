@@ -86,4 +86,15 @@ export const STORIES: readonly Story[] = [
     steps:
       '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 10000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
   },
+  {
+    name: 'the switch to format 2 survives a loss of power',
+    seed: 14,
+    nodes: 2,
+    steps: 'leave 1 | crash 0',
+  },
+  {
+    name: 'a count above 2^30 is kept',
+    nodes: 1,
+    steps: '0: INCRBY k 1073741824 | pass 100 | expect k 1073741824',
+  },
 ]
