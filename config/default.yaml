@@ -99,6 +99,7 @@ members:
   # a longer partition the two sides meet again only through bootstrap addresses or mDNS. From 10s to 3650d.
   forgetAfter: 14d
 
+# The format of data and messages.
 upgrade:
   # auto: the fleet switches to format 2 when all members can read it, and then refuses older daemons. 1: stay in the format of
   # 0.2.0, so that daemons can be rolled back. Set it before the upgrade; one member is enough (docs/store.md).

@@ -297,8 +297,8 @@ export function settingsSchema(base: PathBase) {
     }),
     expiry: section({
       skew: duration('1m', SECOND, DAY),
-      grace: duration('10m', MINUTE, 30 * DAY),
       hold: duration('24h', SECOND, 3650 * DAY),
+      grace: duration('10m', MINUTE, 30 * DAY),
       purgeInterval: duration('10s', 100 * MS, DAY),
     }),
     connections: section({

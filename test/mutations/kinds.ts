@@ -8,7 +8,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K1',
     what: 'a put does not say what it had seen',
     world,
-    file: 'kinds/writing.js',
+    file: 'kinds/format1/writing.js',
     find: `    const minus = together(shown.map(countsOf)).plus;
     const counts = { plus: NO_TALLY, minus };
     const hasLife`,
@@ -20,7 +20,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K1 delete',
     what: 'a delete leaves no trace',
     world,
-    file: 'kinds/writing.js',
+    file: 'kinds/format1/writing.js',
     find: `    if (minus.size === 0)
         return draft.mutate(name, items);`,
     replace: `    if (minus.size >= 0)
@@ -119,7 +119,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K8',
     what: 'to add a member that is there writes nothing',
     world,
-    file: 'kinds/writing.js',
+    file: 'kinds/format1/writing.js',
     find: `    draft.mutate(name, itemsOf(draft, name), { expiry });`,
     replace: `    if (isNew)
         draft.mutate(name, itemsOf(draft, name), { expiry });`,
@@ -160,7 +160,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K9 cells',
     what: 'a key gets an end, and its cells get none that is later',
     world,
-    file: 'kinds/writing.js',
+    file: 'kinds/format1/writing.js',
     find: `(held) => until !== 0 && isRight(held)`,
     replace: `() => until !== 0`,
   },
@@ -168,7 +168,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K10',
     what: 'to remove the end of a key writes only those cells again that have one',
     world,
-    file: 'kinds/writing.js',
+    file: 'kinds/format1/writing.js',
     find: `(held) => until !== 0 && isRight(held)`,
     replace: `(held) => (until === 0 ? held === 0 : isRight(held))`,
   },

@@ -26,6 +26,7 @@ const ELSEWHERE: Record<string, string> = {
   'connections.max': 'test/daemon/network-tuning.test.ts',
   'connections.pingAfter': 'test/processes/changing-networks.test.ts',
   'connections.metered': 'test/long/changing-fleets.test.ts',
+  'upgrade.format': 'test/processes/formats.test.ts',
   drainTimeout: 'test/processes/leave.test.ts',
   bootstrapExpect: 'test/long/changing-fleets.test.ts',
   'members.leaveOnStop': 'test/long/changing-fleets.test.ts',
@@ -36,7 +37,7 @@ const ELSEWHERE: Record<string, string> = {
 function isOfCore(setting: string): boolean {
   const [section, name] = setting.split('.')
   const source = readFileSync(path.join(PROJECT_ROOT, 'src/core/settings.ts'), 'utf8')
-  return new RegExp(`^  ${section}: \\{[^}]*^    ${name}: number$`, 'm').test(source)
+  return new RegExp(`^  ${section}: \\{[^}]*^    ${name}[?]?: number$`, 'm').test(source)
 }
 
 const GROUP = process.getuid?.() === 0 ? 1 : process.getgid?.()

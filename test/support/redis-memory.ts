@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { Clock } from '@sinonjs/fake-timers'
+import type { Format } from '../../src/core/map/item.ts'
 import type { CoreDriver } from '../../src/daemon/core-driver.ts'
 import { Connection } from '../../src/redis/connection.ts'
 import { Door } from '../../src/redis/door.ts'
@@ -117,14 +118,14 @@ export class MemoryRedis {
   #release: (failure?: Error) => void = () => undefined
 
   /** Gives each test of the current suite an empty map. */
-  static forEachTest(): MemoryRedis {
+  static forEachTest(format: Format = 2): MemoryRedis {
     const redis = new MemoryRedis()
-    beforeEach(() => redis.#start())
+    beforeEach(() => redis.#start(format))
     afterEach(() => redis.#end())
     return redis
   }
 
-  async #start(): Promise<void> {
+  async #start(format: Format): Promise<void> {
     this.clock = stoppedClock()
     this.log = new CollectedLog()
     const store = {
@@ -135,11 +136,13 @@ export class MemoryRedis {
         await this.#heldDisk
       },
     }
-    const data = { path: '/nonexistent', isNew: true, store } as unknown as DataDirectory
+    const inFormat = (_format: number, write: () => unknown): unknown => write()
+    const data = { path: '/nonexistent', isNew: true, store, inFormat } as unknown as DataDirectory
     const transport = liveNetwork().transport('a')
     this.driver = await this.#drivers.start('a', transport, data, undefined, (names) =>
       this.door.events.changed(names, () => lookAt(this.driver.map, Date.now())),
     )
+    this.driver.map.format = format
     this.door = this.anotherDoor()
     this.commits = 0
   }
