@@ -61,6 +61,7 @@ import { w13 } from './workloads/w13-kinds.ts'
 import { w14 } from './workloads/w14-age.ts'
 import { w15 } from './workloads/w15-growth.ts'
 import { w16 } from './workloads/w16-idle-traffic.ts'
+import { w17 } from './workloads/w17-expiry.ts'
 
 const WORKLOADS: readonly Workload[] = [
   w1,
@@ -79,6 +80,7 @@ const WORKLOADS: readonly Workload[] = [
   w14,
   w15,
   w16,
+  w17,
 ]
 const REPETITIONS = 3
 

@@ -112,7 +112,7 @@ describe('versions', function () {
     }
     assert.match(
       today.logged('UNKNOWN_VERSION')[0]!,
-      /speaks versions 1 to 1, the peer 2 to 2|speaks versions 2 to 2, the peer 1 to 1/,
+      /next has switched to format 3, and today offers only format 2/,
     )
     await today.client.put(bytes('k'), bytes('v'))
     assert.equal((await next.client.get(bytes('k'))).found, false)

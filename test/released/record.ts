@@ -11,6 +11,7 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 
+import type { ControlClient } from '../../src/control/client.ts'
 import { program } from '../support/program.ts'
 import { Fleet, PROJECT_ROOT, bytes } from '../support/daemons.ts'
 import { surfaceOf } from './surface.ts'
@@ -52,6 +53,7 @@ try {
   await client.delete(bytes('deleted'))
   const { token } = await put('siblings', 'one')
   for (const value of ['two', 'three', 'four']) await put('siblings', value, { token })
+  if (version !== '0.1.0') await writeKinds(client)
   await daemon.restart()
   await put('second run', 'of the same daemon')
 
@@ -69,4 +71,26 @@ try {
   cpSync(path.join(root, 'config/default.yaml'), path.join(target, 'default.yaml'))
 } finally {
   await fleet.close()
+}
+
+/** Counters, hashes and sets: without a TTL, with one, with one that was removed, and after a reset. */
+async function writeKinds(client: ControlClient): Promise<void> {
+  for (const ttl of ['none', 'in 2200', 'removed']) {
+    const [counter, hash, set] = ['counter', 'hash', 'set'].map((kind) =>
+      bytes(`${kind}, TTL ${ttl}`),
+    ) as [Uint8Array, Uint8Array, Uint8Array]
+    await client.batch([
+      { op: 'incr', key: counter, by: 100n },
+      { op: 'delete', key: counter },
+      { op: 'incr', key: counter, by: 7n },
+      { op: 'hset', key: hash, field: bytes('name'), value: bytes('Anna') },
+      { op: 'hincr', key: hash, field: bytes('logins'), by: 3n },
+      { op: 'sadd', key: set, member: bytes('anna') },
+      { op: 'sadd', key: set, member: bytes('ben') },
+    ])
+    for (const key of ttl === 'none' ? [] : [counter, hash, set]) {
+      await client.batch([{ op: 'expire', key, expiresAt: FOR_EVER }])
+      if (ttl === 'removed') await client.batch([{ op: 'persist', key }])
+    }
+  }
 }

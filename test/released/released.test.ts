@@ -58,6 +58,19 @@ function describeRelease(version: string): void {
     assert.deepEqual(new Set(writers), new Set([daemon.peerId]))
   })
 
+  it('its values keep their TTLs or take new ones, in format 2', async () => {
+    const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
+    cpSync(kept('data'), daemon.data, { recursive: true })
+    await daemon.start()
+    const expiresAt = Date.UTC(2300, 0, 1)
+    for await (const { key } of await daemon.client.list({})) {
+      await daemon.client.batch([{ op: 'expire', key, expiresAt }])
+    }
+    await daemon.restart()
+    assert.equal((await daemon.client.status()).format?.active, 2)
+    assert.deepEqual(values(await exported(daemon)), values(map, expiresAt))
+  })
+
   it('its backup is restored completely, and is not changed', async () => {
     const before = filesOf(kept('backup'))
     const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
@@ -103,7 +116,7 @@ function filesOf(directory: string): Map<string, string> {
 const withoutWriter = (text: string): string => text.replaceAll(/"writer":"\w+"/g, '')
 
 /** What an import keeps: keys, values and expiry. Every value gets a new dot. */
-function values(text: string): string[] {
+function values(text: string, newExpiry?: number): string[] {
   return text
     .trimEnd()
     .split('\n')
@@ -112,7 +125,7 @@ function values(text: string): string[] {
         siblings: { value?: string; valueBase64?: string; expiresAt?: number }[]
       }
       const shown = siblings.map(({ value, valueBase64, expiresAt }) =>
-        JSON.stringify({ value, valueBase64, expiresAt }),
+        JSON.stringify({ value, valueBase64, expiresAt: newExpiry ?? expiresAt }),
       )
       return JSON.stringify({ ...key, siblings: shown.sort() })
     })

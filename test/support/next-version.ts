@@ -27,7 +27,7 @@ interface Patch {
 }
 
 const PATCHES: Patch[] = [
-  { file: 'core/peers/greeting.js', find: 'const VERSION_MAX = 1;', put: 'const VERSION_MAX = 2;' },
+  { file: 'core/self/format.js', find: 'versionMax: this.#offered,', put: 'versionMax: 3,' },
   {
     file: 'core/peer-links.js',
     find: 'this.peers.set(id, peer);',
@@ -69,9 +69,9 @@ const PATCHES: Patch[] = [
 
 /** The current version of the protocol is not spoken any more. */
 const NOT_TODAYS: Patch = {
-  file: 'core/peers/greeting.js',
-  find: 'const VERSION_MIN = 1;',
-  put: 'const VERSION_MIN = 2;',
+  file: 'core/self/format.js',
+  find: 'versionMin: this.#isShared ? this.#active : 1,',
+  put: 'versionMin: 3,',
 }
 
 /** Makes such a build in a new directory. Returns the path of its hearsayd, which runs from separate files. */

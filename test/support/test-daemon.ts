@@ -85,6 +85,8 @@ export class TestDaemon {
   /** Where others reach it, without a peer id. The same over restarts. */
   readonly address: string
   readonly client: ControlClient
+  /** Another build's hearsayd, for the next run. */
+  program: string | undefined
   /** Of the latest run. */
   peerId = ''
   /** How runs ended that should not have ended. */
@@ -101,6 +103,7 @@ export class TestDaemon {
   constructor(dir: string, port: number, options: DaemonOptions) {
     this.name = options.name ?? path.basename(dir)
     this.dir = dir
+    this.program = options.program
     this.data = options.data ?? path.join(dir, 'data')
     this.socket = options.socket ?? path.join(dir, 's')
     this.#listen = `/ip4/${options.host ?? '127.0.0.1'}/tcp/${port}`
@@ -176,7 +179,7 @@ export class TestDaemon {
     const command = [
       ...(this.#options.wrap ?? []),
       process.execPath,
-      this.#options.program ?? path.join(PROJECT_ROOT, 'bin/hearsayd'),
+      this.program ?? path.join(PROJECT_ROOT, 'bin/hearsayd'),
       '--config',
       config,
     ]

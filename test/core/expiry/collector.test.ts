@@ -1,0 +1,225 @@
+/** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/expiry.md). */
+import assert from 'node:assert/strict'
+import type { CoreEffect } from '../../../src/core/events.ts'
+import { PURGE_INTERVAL_MS, RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
+import type { FleetShape } from '../../simulation/expiry/redis-fleet.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const HOUR_MS = 3_600_000
+/** Enough for another member to take over, and for the records to follow the values. */
+const ROUNDS_MS = 6 * PURGE_INTERVAL_MS
+
+class World {
+  readonly fleet: RedisFleet
+  readonly effects: CoreEffect[] = []
+
+  constructor(nodes: number, shape: Partial<FleetShape> = {}) {
+    this.fleet = new RedisFleet({ seed: 1, nodes, hold: HOUR_MS, ...shape })
+    this.fleet.observers.push({
+      after: (_node, _event, effects) => void this.effects.push(...effects),
+    })
+    this.fleet.form()
+  }
+
+  get nodes(): [SimNode, SimNode, SimNode, SimNode, SimNode] {
+    return this.fleet.nodes as World['nodes']
+  }
+
+  do(node: SimNode, ...lines: string[]): void {
+    for (const line of lines) this.fleet.send(node, [line.split(' ')], () => undefined)
+    this.fleet.pass(200)
+  }
+
+  shows(node: SimNode, key: string): string {
+    return [...this.fleet.view(node, key).cells].map((cell) => cell.join('')).join()
+  }
+
+  held(): number[] {
+    return this.fleet.nodes.map((node) => node.live.replica.size)
+  }
+
+  waitsFor(node: SimNode): string[] {
+    return node.live.garbage(this.fleet.now(node).wall).waitsFor.map(({ name }) => name)
+  }
+
+  refusals(): string[] {
+    return this.effects.flatMap((one) =>
+      one.type === 'commanded' && !one.outcome.ok ? [one.outcome.refusal.code] : [],
+    )
+  }
+
+  /** Its map may grow by this much. */
+  limit(node: SimNode, bytes: number): void {
+    const writes = node.live.replica.bytes + bytes
+    node.live.replica.memory.set({ writes, peers: writes * 1.1 })
+  }
+}
+
+describe('garbage collection', () => {
+  for (const [nodes, isStar] of [
+    [1, false],
+    [2, false],
+    [5, false],
+    [5, true],
+  ] as const) {
+    it(`frees values and records of every kind, with ${nodes} members${isStar ? ' behind a hub' : ''}`, () => {
+      const world = new World(nodes, { isStar })
+      const last = world.fleet.nodes.at(-1)!
+      world.do(last, 'SET s v EX 5', 'INCR n', 'HSET h f 1 g 2', 'SADD m a b', 'SET kept v')
+      world.do(last, 'EXPIRE n 5', 'EXPIRE h 5', 'EXPIRE m 5')
+      world.fleet.pass(ROUNDS_MS)
+      assert.deepEqual(world.held(), Array(nodes).fill(1))
+      assert.deepEqual([...last.live.replica.generations.all()], [])
+    })
+  }
+
+  it('deletes a large set in steps, and tells watchers only of its expiry', () => {
+    const world = new World(2)
+    const [a] = world.nodes
+    world.do(a, `SADD s ${Array.from({ length: 2_500 }, (_, i) => i).join(' ')}`, 'EXPIRE s 5')
+    world.fleet.pass(1_000)
+    world.effects.length = 0
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual(world.held(), [0, 0])
+    const told = world.effects.flatMap((one) => (one.type === 'changed' ? [...one.keys] : []))
+    assert.deepEqual(told, ['s', 's'])
+  })
+
+  it('sends nothing while nothing has expired', () => {
+    const world = new World(3)
+    world.do(world.nodes[0], 'SET k v EX 9000')
+    world.fleet.pass(ROUNDS_MS)
+    const rounds = (): number[] =>
+      world.fleet.nodes.map(({ live }) => live.counters()['collectionRounds'] ?? 0)
+    const before = rounds()
+    world.fleet.pass(HOUR_MS)
+    assert.deepEqual(rounds(), before)
+  })
+
+  it('keeps what an absent member may have extended, names it, and frees newer keys', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET old v EX 100')
+    world.fleet.split([b])
+    world.do(b, 'PERSIST old')
+    world.fleet.pass(ROUNDS_MS)
+    world.do(a, 'SET new v EX 5')
+    world.fleet.pass(3 * HOUR_MS)
+    assert.equal(a.live.replica.size, 1)
+    assert.deepEqual(world.waitsFor(a), [b.id])
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.equal(world.shows(a, 'old'), 'v')
+  })
+
+  it('frees it when an operator forgets that member', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET old v EX 100')
+    world.fleet.crash(b)
+    world.fleet.pass(HOUR_MS)
+    assert.equal(a.live.replica.size, 1)
+    world.fleet.lists.of(a).retire(b.id, world.fleet.now(a))
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(a.live.replica.size, 0)
+  })
+
+  it('is not done by a daemon that has forgotten its fleet by time, also after a restart', () => {
+    const world = new World(3)
+    const [a, , laptop] = world.nodes
+    world.do(a, 'SET session v EX 100')
+    world.fleet.split([laptop])
+    world.do(a, 'PERSIST session')
+    world.fleet.pass(ROUNDS_MS)
+    const now = world.fleet.now(laptop)
+    assert.equal(
+      world.fleet.lists.of(laptop).expire({ ...now, mono: now.mono + 400 * HOUR_MS }).length,
+      2,
+    )
+    world.fleet.crash(laptop)
+    world.fleet.restart(laptop)
+    world.fleet.pass(2 * HOUR_MS)
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.equal(world.shows(laptop, 'session'), 'v')
+  })
+
+  it('is done by a quorum after expiry.hold; the member counts and logs what it had extended', () => {
+    const world = new World(3)
+    const [a, , away] = world.nodes
+    world.do(a, 'SET lost v EX 100', 'SET other v EX 100', 'SET deleted v')
+    world.fleet.split([away])
+    world.do(away, 'EXPIRE lost 100000')
+    world.do(a, 'DEL deleted')
+    world.fleet.pass(HOUR_MS - ROUNDS_MS)
+    assert.equal(a.live.replica.size, 2)
+    world.fleet.pass(100_000 + 2 * ROUNDS_MS)
+    assert.equal(a.live.replica.size, 0)
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(world.shows(away, 'lost'), '')
+    assert.deepEqual(
+      world.fleet.nodes.map(({ live }) => live.counters()['extensionsLost']),
+      [undefined, undefined, 1],
+    )
+    const logged = world.effects.flatMap((one) =>
+      one.type === 'log' && one.level === 'error' ? [one.fields] : [],
+    )
+    assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
+  })
+
+  for (const nodes of [1, 3]) {
+    it(`makes room before a write is refused, with ${nodes} members`, () => {
+      const world = new World(nodes)
+      const [a] = world.nodes
+      for (const node of world.fleet.nodes) world.limit(node, 200_000)
+      const value = 'v'.repeat(10_000)
+      for (let i = 0; i < 100; i++)
+        world.do(a, ...[1, 2, 3].map((n) => `SET k${i}.${n} ${value} PX 50`))
+      world.fleet.pass(ROUNDS_MS)
+      assert.deepEqual(world.refusals(), [])
+      assert.deepEqual(world.held(), Array(nodes).fill(0))
+    })
+  }
+
+  it('goes on with a member that has no room for the values of the others', () => {
+    const world = new World(2)
+    const [a, small] = world.nodes
+    world.limit(small, 30_000)
+    const value = 'v'.repeat(10_000)
+    for (let i = 0; i < 10; i++) world.do(a, `SET k${i} ${value} EX 20`)
+    assert.ok(small.live.replica.memory.leavesOut)
+    world.fleet.pass(2 * ROUNDS_MS)
+    assert.deepEqual(world.held(), [0, 0])
+  })
+
+  it('refuses a write if nothing can be freed, and takes the next ones at once', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, `SET old ${'v'.repeat(10_000)} EX 10`)
+    world.fleet.crash(b)
+    world.fleet.pass(ROUNDS_MS)
+    world.limit(a, 0)
+    world.do(a, 'SET new v')
+    world.fleet.pass(5_000)
+    assert.deepEqual(world.refusals(), ['MEMORY_FULL'])
+    world.do(a, 'DEL old')
+    assert.equal(a.live.replica.size, 0)
+  })
+
+  it('keeps a key small that expires or is reset hundreds of times', () => {
+    const world = new World(1)
+    const [a] = world.nodes
+    let most = 0
+    for (let i = 0; i < 300; i++) {
+      world.do(a, 'INCR n', 'PEXPIRE n 10')
+      world.do(a, 'INCR n', i % 2 === 0 ? 'DEL n' : 'SET n 0 PX 10')
+      const items = a.live.replica.siblings('n')
+      most = Math.max(
+        most,
+        items.reduce((bytes, item) => bytes + item.envelopeBytes, 0),
+      )
+    }
+    assert.ok(most < 4_000, `${most} bytes`)
+  })
+})

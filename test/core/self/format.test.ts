@@ -1,0 +1,123 @@
+/** The switch of a fleet to format 2 (E13), in simulated fleets. */
+import assert from 'node:assert/strict'
+import { RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const SETTLE_MS = 5 * 60_000
+const KEYS = ['string', 'lease', 'counter', 'hash', 'set', 'kept']
+
+function oldFleet(nodes: number, isStar = false): RedisFleet {
+  const fleet = new RedisFleet({ seed: 1, nodes, isStar, isOld: true, hold: 3_600_000 })
+  fleet.form(true)
+  return fleet
+}
+
+function upgrade(fleet: RedisFleet, node: SimNode): void {
+  fleet.upgraded.add(node.index)
+  fleet.crash(node, node.disk.batches)
+  fleet.restart(node)
+  fleet.pass(SETTLE_MS)
+}
+
+function run(fleet: RedisFleet, node: SimNode, ...lines: string[]): void {
+  for (const line of lines) fleet.send(node, [line.split(' ')], () => undefined)
+  fleet.pass(500)
+}
+
+function fill(fleet: RedisFleet, node: SimNode): void {
+  run(fleet, node, 'SET string v', 'SET lease v EX 9000', 'SET counter 5', 'INCRBY counter 2')
+  run(fleet, node, 'HSET hash f 1', 'HINCRBY hash n 3', 'SADD set a b', 'SADD kept a')
+  run(
+    fleet,
+    node,
+    ...['string', 'counter', 'hash', 'set', 'kept'].map((key) => `EXPIRE ${key} 9000`),
+    'PERSIST kept',
+  )
+}
+
+const formats = ({ nodes }: RedisFleet): number[] => nodes.map(({ live }) => live.replica.format)
+const views = (fleet: RedisFleet, node: SimNode): unknown[] =>
+  KEYS.map((key) => fleet.view(node, key))
+
+describe('the switch to format 2', () => {
+  for (const isStar of [false, true]) {
+    it(`waits for the last member and names it${isStar ? ', also behind a hub' : ''}`, () => {
+      const fleet = oldFleet(3, isStar)
+      const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+      fill(fleet, a)
+      const before = views(fleet, a)
+      for (const node of [b, a]) upgrade(fleet, node)
+      assert.deepEqual(formats(fleet), [1, 1, 1])
+      const heldBy = [{ peer: c.id, name: c.id }]
+      assert.deepEqual(b.live.status(fleet.now(b)).format, { active: 1, offered: 2, heldBy })
+      upgrade(fleet, c)
+      assert.deepEqual(formats(fleet), [2, 2, 2])
+      for (const node of fleet.nodes) assert.deepEqual(views(fleet, node), before)
+    })
+  }
+
+  it('waits for an old member that is absent, but not for one that has offered', () => {
+    const fleet = oldFleet(3)
+    const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    upgrade(fleet, c)
+    fleet.split([c])
+    upgrade(fleet, a)
+    fleet.crash(b)
+    fleet.pass(SETTLE_MS)
+    assert.equal(a.live.replica.format, 1)
+    fleet.upgraded.add(b.index)
+    fleet.restart(b)
+    fleet.pass(SETTLE_MS)
+    assert.deepEqual(formats(fleet), [2, 2, 1])
+    fill(fleet, c)
+    const before = views(fleet, c)
+    fleet.heal()
+    fleet.agree()
+    assert.deepEqual(formats(fleet), [2, 2, 2])
+    assert.deepEqual(views(fleet, a), before)
+  })
+
+  it('lets EXPIRE extend a TTL of format 1, and frees the key afterwards', () => {
+    const fleet = oldFleet(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fill(fleet, a)
+    for (const node of fleet.nodes) upgrade(fleet, node)
+    run(fleet, b, 'INCR counter', 'HSET hash g 2', 'SADD set c')
+    const cells = (): unknown[] => KEYS.map((key) => fleet.view(a, key).cells)
+    const before = cells()
+    run(fleet, a, ...KEYS.map((key) => `EXPIRE ${key} 20000`))
+    fleet.pass(19_000_000)
+    assert.deepEqual(cells(), before)
+    fleet.pass(1_100_000)
+    assert.deepEqual([a.live.replica.size, b.live.replica.size], [0, 0])
+  })
+
+  it('is taken back by a seed with a new disk when its old fleet finds it', () => {
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
+    const [seed, old] = fleet.nodes as [SimNode, SimNode]
+    fleet.upgraded.add(seed.index)
+    for (const node of fleet.nodes) fleet.start(node)
+    fill(fleet, seed)
+    run(fleet, seed, 'SADD gone a', 'PEXPIRE gone 1')
+    assert.equal(seed.live.replica.format, 2)
+    const before = views(fleet, seed)
+    fleet.connect(seed, old)
+    fleet.pass(SETTLE_MS)
+    assert.deepEqual(formats(fleet), [1, 1])
+    assert.deepEqual(views(fleet, old), before)
+    assert.equal(fleet.view(old, 'gone').cells.size, 0)
+    assert.equal(old.live.replica.hasFormat2, false)
+  })
+
+  it('is not taken back by a setting once a peer has followed', () => {
+    const fleet = oldFleet(2)
+    const [a] = fleet.nodes as [SimNode]
+    for (const node of fleet.nodes) upgrade(fleet, node)
+    fleet.upgraded.delete(a.index)
+    fleet.crash(a, a.disk.batches)
+    fleet.restart(a)
+    fill(fleet, a)
+    fleet.agree()
+    assert.deepEqual(formats(fleet), [2, 2])
+  })
+})
