@@ -144,6 +144,7 @@ export class Engine extends EngineView {
         return this.#decide(event.decision)
       case 'last':
         completeness.isLast = event.isLast
+        this.#parts.clock.isLast = event.isLast
         return
       case 'searched':
         return completeness.searched()

@@ -12,7 +12,7 @@
  * - with peers: at least one linked peer has reported its clock since the doubt began, and more than half of all that did,
  *   and this daemon, agree within the allowed skew. If the two daemons of a fleet of two disagree, neither purges until
  *   they agree.
- * - alone (no peer linked, none configured): the clock has run steadily for `STEADY_MS`.
+ * - alone (no peer linked, and none configured or left): the clock has run steadily for `STEADY_MS`.
  * - cut off from configured peers: it does not end. Expired items stay hidden, and wait.
  *
  * The end of a doubt lasts: if peers agreed and then left, this is no reason for a new one.
@@ -47,6 +47,8 @@ export class ClockWatch {
   /** There is a sign that the clock is wrong. It is not only that it has not been compared yet. */
   #isContradicted: boolean
   #latest: Now
+  /** No other member remains, so there is no clock to compare with. */
+  isLast = false
   /** How often it has moved by more than the allowed skew in this run. */
   jumps = 0
 
@@ -116,7 +118,7 @@ export class ClockWatch {
 
   state(now: Now): ClockState {
     if (this.#agreed) return { doubt: false }
-    const isAlone = this.#offsets.size === 0 && !this.#hasPeersConfigured
+    const isAlone = this.#offsets.size === 0 && (!this.#hasPeersConfigured || this.isLast)
     if (isAlone && now.mono - this.#doubtSince >= STEADY_MS) return { doubt: false }
     return { doubt: true, reason: this.#cause }
   }

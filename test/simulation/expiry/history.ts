@@ -252,8 +252,9 @@ export class HistoryRun {
     if (!node.gone) return
     this.#forgotten.add(node)
     for (const other of fleet.running) {
-      fleet.lists.of(other).retire(node.id, fleet.now(other))
-      fleet.dispatch(other, { type: 'tick' })
+      const list = fleet.lists.of(other)
+      list.retire(node.id, fleet.now(other))
+      fleet.dispatch(other, { type: 'last', isLast: !list.hasOthers })
     }
   }
 

@@ -97,4 +97,9 @@ export const STORIES: readonly Story[] = [
     nodes: 1,
     steps: '0: INCRBY k 1073741824 | pass 100 | expect k 1073741824',
   },
+  {
+    name: 'the last member frees what expired before its restart, once the others are forgotten',
+    nodes: 2,
+    steps: '0: SET k 1 PX 1000 | pass 100 | leave 1 | crash 0 | start 0 | forget 1',
+  },
 ]
