@@ -1,13 +1,37 @@
 /**
  * What this daemon has counted in a cell, with one more increment.
  *
- * Rules: docs/kinds.md#the-rules
+ * Rules: docs/kinds.md#the-rules and docs/expiry.md#the-rules
  */
 import type { Item } from '../map/item.ts'
 import { isPartOf } from './cell-items.ts'
 import type { Draft } from './draft.ts'
-import { isWithinBounds, laneId, MEMORY_MS, only, pastOf, settled } from './tallies.ts'
+import { generationOf } from './generation.ts'
+import {
+  hasPast,
+  isWithinBounds,
+  laneId,
+  MEMORY_MS,
+  only,
+  pastOf,
+  settled,
+  together,
+} from './tallies.ts'
 import type { Counts, Lane, Tally } from './tallies.ts'
+import { countsOf, isTrace } from './trace.ts'
+
+/**
+ * The items of a cell whose counts a new part of this daemon takes over. Its parts of other generations stay there: a TTL or a
+ * reset that another daemon gives to such a generation must still reach them (E5). But a past includes all older lanes of its
+ * daemon (K6), so with a past they all come together.
+ */
+export function takenOver(draft: Draft, items: Item[], generation: string): Item[] {
+  const isApart = (item: Item): boolean =>
+    generationOf(item) !== generation && isPartOf(item, draft.peer) && !isTrace(item)
+  if (draft.format === 1 || !items.some(isApart)) return items
+  const own = only(together(items.map(countsOf)).plus, draft.peer)
+  return hasPast(own, draft.wall) ? items : items.filter((item) => !isApart(item))
+}
 
 /** The counts of this daemon with one more increment, and what was reset of them (K3). */
 export function counted(draft: Draft, name: string, counts: Counts, by: bigint): Counts {

@@ -163,6 +163,11 @@ export function isSettled(plus: Tally, wallMs: number): boolean {
   return true
 }
 
+/** Whether the lanes of one daemon have a past, or are old enough for one. */
+export function hasPast(tally: Tally, wallMs: number): boolean {
+  return [...tally.values()].some((lane) => isPast(lane) || lane.ms < wallMs - PAST_AFTER_MS)
+}
+
 function hasNoTime(lane: Lane): boolean {
   return lane.ms === Infinity && !isPast(lane)
 }

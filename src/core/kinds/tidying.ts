@@ -18,6 +18,8 @@ import { keyOfCell } from './cells.ts'
 import type { Draft } from './draft.ts'
 import { unexpiredIn } from './expiring.ts'
 import { isOver, lifeOf } from './format1/life.ts'
+import { generationOf } from './generation.ts'
+import { takenOver } from './own-counts.ts'
 import { countsOf, isTrace, isVisible } from './reading.ts'
 import {
   isCounted,
@@ -43,7 +45,7 @@ export function tidyCell(draft: Draft, name: string): boolean {
   const items = unexpiredIn(draft, key, name, draft.wall).filter((item) =>
     isVisible(item, draft.wall),
   )
-  const { plus, minus } = together(items.map(countsOf))
+  const { minus } = together(items.map(countsOf))
   const life = lifeOf(draft, key)
   let waits = false
   for (const item of items) {
@@ -65,6 +67,7 @@ export function tidyCell(draft: Draft, name: string): boolean {
       renew(draft, name, item, { expiry })
       continue
     }
+    const { plus } = together(takenOver(draft, items, generationOf(item)).map(countsOf))
     const own = { plus: only(plus, draft.peer), minus: only(minus, draft.peer) }
     const reset = Array.from(peers, (peer) => only(minus, peer))
     const joined = isOld

@@ -20,7 +20,7 @@ import type { Converting } from './format1/converting.ts'
 import { endLife, hasEnd } from './format1/life-writes.ts'
 import * as format1 from './format1/writing.ts'
 import { recordName } from './generation.ts'
-import { counted } from './own-counts.ts'
+import { counted, takenOver } from './own-counts.ts'
 import { expiryOf, integerOf, kindOf, readCellOf, shownGenerations } from './reading.ts'
 import type { KeyKind } from './reading.ts'
 import { leaveTraces } from './resets.ts'
@@ -54,7 +54,7 @@ export function increment(draft: Draft, key: string, by: bigint, field?: string)
   const { items, ...ttl } =
     draft.format === 1
       ? format1.beginIncrement(draft, key, name)
-      : { items: currentItems(draft, key, name), lifetime: joined(draft, key, exists) }
+      : beginIncrement(draft, key, name, exists)
   const counts = counted(draft, name, together(items.map(countsOf)), by)
   // A new key has no lanes, so nothing was written before this refusal.
   if (counts.plus.size > OWN_LANES_MAX) throw tooManyStarts()
@@ -65,6 +65,16 @@ export function increment(draft: Draft, key: string, by: bigint, field?: string)
   draft.count(name)
   draft.mutate(name, gone, { kind: KIND_PART, counts, ...ttl })
   return value
+}
+
+function beginIncrement(
+  draft: Draft,
+  key: string,
+  name: string,
+  exists: boolean,
+): { items: Item[]; lifetime: Lifetime } {
+  const lifetime = joined(draft, key, exists)
+  return { items: takenOver(draft, currentItems(draft, key, name), lifetime.generation), lifetime }
 }
 
 function tooManyStarts(): RefusedWrite {

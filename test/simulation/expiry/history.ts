@@ -71,6 +71,7 @@ export class HistoryRun {
   #hasSwitched = false
   #hadWrongClock = false
   #commands = 0
+  #lastDeadline = 0
   #judgedAt = 0
 
   constructor(history: History, trace = false) {
@@ -166,7 +167,10 @@ export class HistoryRun {
       this.#note(`${node.id} ${label} -> ${answer}   (${viewText(before)} => ${viewText(after)})`)
       const key = this.#key(words[1]!)
       const stamp = this.#knowledge.stamp(node, first)
-      key.hasTtl ||= after.deadline !== Infinity
+      if (after.deadline !== Infinity) {
+        key.hasTtl = true
+        this.#lastDeadline = Math.max(this.#lastDeadline, after.deadline)
+      }
       key.isSerial &&= key.stamps.every((one) => surelyKnows(stamp.knew, one))
       key.stamps.push(stamp)
       if (!this.#hasOldRaces(key)) key.oracle.told(node.id, stamp, label, exchange)
@@ -299,7 +303,12 @@ export class HistoryRun {
         (one) => one.live.replica.siblings('fresh').length,
       )
       if (fleet.running.length > fleet.nodes.length / 2) {
-        this.#wait(this.#history.hold)
+        // A fast clock may have dated the last TTL of a generation.
+        const from = Math.max(
+          this.#lastDeadline - fleet.now(node).wall,
+          this.#hadWrongClock ? DAY_MS : 0,
+        )
+        this.#wait(from + this.#history.hold)
         this.#freed('expired items of a quorum', expired)
       }
     }

@@ -111,18 +111,6 @@ export class KeyOracle {
     }
     for (const ttl of this.#ttls) attach(write, ttl)
     this.#writes.push(write)
-    if (write.isIncrement && !isNew) this.#takeAlong(write, possible)
-  }
-
-  /** An increment takes the visible increments of its node into the generation that it joins. Others may not have heard yet. */
-  #takeAlong({ stamp, cell, generations }: Write, possible: Verdict[]): void {
-    for (const { write } of possible) {
-      if (!write.isIncrement || write.cell !== cell || write.stamp.node !== stamp.node) continue
-      if (generations.every((one) => write.generations.includes(one))) continue
-      write.generations = [...new Set([...write.generations, ...generations])]
-      write.ttls = []
-      for (const ttl of this.#ttls) attach(write, ttl)
-    }
   }
 
   /** Checks a read. */

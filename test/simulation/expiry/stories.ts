@@ -102,4 +102,16 @@ export const STORIES: readonly Story[] = [
     nodes: 2,
     steps: '0: SET k 1 PX 1000 | pass 100 | leave 1 | crash 0 | start 0 | forget 1',
   },
+  {
+    name: 'increments stay in their generation, where a reset of what has expired reaches them',
+    nodes: 2,
+    steps:
+      'split 0 | 0: INCRBY k 1; PEXPIRE k 20000 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | heal | expect k 5 | split 0 | 0: INCRBY k 16 | pass 21000 | 1: DEL k | pass 100 | heal | expect k 16',
+  },
+  {
+    name: 'an extension of one generation keeps its increments, also if their node has counted in another',
+    nodes: 3,
+    steps:
+      '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 1',
+  },
 ]
