@@ -73,6 +73,8 @@ export class Collector {
   readonly #fence: Fence
   readonly #lost: LostExtensions
   #isRunning = false
+  /** Another daemon has begun a round during this one. */
+  #isCrossed = false
   /** Monotonic times: of the next look, if anything expires; and before which no round may be hurried. */
   #turnAt: number | undefined
   #hurryAt = -Infinity
@@ -269,6 +271,7 @@ export class Collector {
     const { mono, wall } = this.#host.now()
     const interval = Math.max(options.settings.expiry.purgeInterval, this.#idleMs())
     this.#turnAt = mono + interval * (2 + options.random.float())
+    this.#isCrossed ||= this.#isRunning
     this.#hurryAt = mono + PAUSE_MS
     this.#leftBytes = replica.generations.garbage(wall).bytes
     this.#revision = options.members?.revision ?? -1
@@ -400,7 +403,10 @@ export class Collector {
     this.#host.count('itemsCollected', deleted)
     this.#isRunning = false
     this.#leftBytes = replica.generations.garbage(wall).bytes
-    this.#turnAt = mono + Math.max(purgeInterval, idleMs)
+    // Collectors that stay in step replace each other's fence in every round.
+    const delay = this.#isCrossed ? options.random.float() : 0
+    this.#isCrossed = false
+    this.#turnAt = mono + Math.max(purgeInterval, idleMs) * (1 + delay)
     // What one round could not free, the next cannot either.
     const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
     this.#hurryAt =

@@ -295,7 +295,7 @@ export class HistoryRun {
     if (fleet.nodes.some((one) => one.gone && !this.#forgotten.has(one))) {
       // Absent members hold back only what they can know, and a majority does not wait for them longer than `hold`.
       this.step(`${node.index}: SET early * PX 1000`)
-      this.step(`pass ${3 * PURGE_INTERVAL_MS}`)
+      this.step(`pass ${4 * PURGE_INTERVAL_MS}`)
       this.step(`${node.index}: SET fresh * PX 1000`)
       this.step('pass 1000')
       this.#freed(

@@ -114,4 +114,5 @@ export const STORIES: readonly Story[] = [
     steps:
       '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 1',
   },
+{name: 'two nodes that wake up together agree on one fence', seed: 3374, nodes: 3, isStar: true, steps: '0: SET k 1 PX 1000 | leave 1 | sleep 3600000'},
 ]
