@@ -266,8 +266,12 @@ export class Change {
     const keys = new Set<string>()
     const { generations } = this.replica
     for (const item of this.removed) {
-      if (this.#purged.has(item) || isRecordName(item.key)) continue
-      if ((generations.of(item)?.deadline ?? Infinity) > expiredUntil) keys.add(item.key)
+      if (this.#purged.has(item)) continue
+      const isRecord = isRecordName(item.key)
+      const generation = isRecord ? generations.named(item.key) : generations.of(item)
+      // Without a record, the deadline of its values can be earlier.
+      if (isRecord && !generation?.values) continue
+      if ((generation?.deadline ?? Infinity) > expiredUntil) keys.add(item.key)
     }
     for (const item of this.added) keys.add(item.key)
     for (const name of this.#renewed ?? []) keys.delete(name)
