@@ -14,12 +14,13 @@ import type { Failure } from '../simulation/batch.ts'
 import { namesAmong, program, wholeNumber } from '../support/program.ts'
 import { makeMutant, removeMutant } from './mutant.ts'
 import { randomMutations } from './random.ts'
+import { EXPIRY_MUTATIONS } from './expiry.ts'
 import { KIND_MUTATIONS } from './kinds.ts'
 import { RULE_MUTATIONS } from './rules.ts'
 import type { Mutation } from './rules.ts'
 
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '..', '..')
-const MUTATIONS = [...RULE_MUTATIONS, ...KIND_MUTATIONS]
+const MUTATIONS = [...RULE_MUTATIONS, ...KIND_MUTATIONS, ...EXPIRY_MUTATIONS]
 const WORKER = fileURLToPath(new URL('worker.js', import.meta.url))
 /** Processor time for one seed: most take a fraction of a second, a heavy one some seconds. */
 const HANG_CPU_MS = 60_000

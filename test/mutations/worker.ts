@@ -4,7 +4,8 @@ import { pathToFileURL } from 'node:url'
 import type * as Batch from '../simulation/batch.ts'
 
 const [, , build, from, to, world] = process.argv
-const simulation = world === 'counting' ? 'counting.js' : 'batch.js'
+const WORLDS: Record<string, string> = { counting: 'counting.js', expiry: 'expiry/seeds.js' }
+const simulation = WORLDS[world!] ?? 'batch.js'
 const { runSeed } = (await import(
   pathToFileURL(path.join(build!, 'test', 'simulation', simulation)).href
 )) as Pick<typeof Batch, 'runSeed'>

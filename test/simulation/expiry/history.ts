@@ -10,6 +10,7 @@
  * | `crash N`, `start N`, `upgrade N`   | an upgrade is a restart that offers format 2                                    |
  * | `leave N`, `forget N`               | it never returns; an operator says so                                           |
  * | `clock N MS`                        | its wall clock is ahead by so much                                              |
+ * | `memory BYTES`                      | the size of the map at which the running nodes refuse writes                    |
  * | `expect KEY VALUE`                  | when the running nodes agree, they show this                                    |
  *
  * A step that is not possible is skipped, so any part of a history is a history. At the end all faults stop, the nodes must agree,
@@ -26,6 +27,7 @@ import { PURGE_INTERVAL_MS, RedisFleet } from './redis-fleet.ts'
 import type { Exchange, FleetShape } from './redis-fleet.ts'
 import { cellsText } from './redis-model.ts'
 import type { Words } from './redis-model.ts'
+import { Watchers } from './watchers.ts'
 
 export interface History extends FleetShape {
   steps: readonly string[]
@@ -64,6 +66,7 @@ export class HistoryRun {
   readonly log: string[] = []
   readonly #history: History
   readonly #knowledge: Knowledge
+  readonly #watchers: Watchers
   readonly #keys = new Map<string, Key>()
   /** Each node has one client, which waits for its answer. */
   readonly #busy = new Map<SimNode, Running | undefined>()
@@ -78,6 +81,7 @@ export class HistoryRun {
     this.#history = history
     this.fleet = new RedisFleet(history, trace)
     this.#knowledge = new Knowledge(this.fleet.nodes)
+    this.#watchers = new Watchers(this.fleet)
     this.fleet.form(history.isOld)
     this.fleet.observers.push({
       after: (node, event, effects) => this.#after(node, event, effects),
@@ -109,6 +113,7 @@ export class HistoryRun {
     else if (name === 'leave') this.#leave(node)
     else if (name === 'forget') this.#forget(node)
     else if (name === 'clock') this.#setClock(node, second)
+    else if (name === 'memory') this.#limitMemory(first)
     else if (name === 'expect') this.#expect(rest[0]!, rest.slice(1).join(' '))
     else throw new TypeError(`there is no step "${step}"`)
     this.#judge(fleet.running)
@@ -155,6 +160,10 @@ export class HistoryRun {
       this.#told(node)
     }
     if (event.type === 'committed') this.#judge([node])
+    if (event.type === 'committed' || effects.some(({ type }) => type === 'changed')) {
+      const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
+      this.#watchers.check(node, keys, effects, event.type === 'committed')
+    }
   }
 
   /** The commands of its client are durable. */
@@ -203,6 +212,13 @@ export class HistoryRun {
   #judge(nodes: readonly SimNode[]): void {
     this.#allowCollection()
     for (const node of nodes) {
+      const isHeld =
+        this.#history.isOld === true && this.fleet.upgraded.size < this.fleet.nodes.length
+      check(
+        !isHeld || node.live.replica.format === 1,
+        'switch',
+        () => `${node.id} has switched before all members can follow`,
+      )
       this.#knowledge.compare(node)
       const reader = this.#reader(node)
       for (const [name, key] of this.#keys) {
@@ -233,6 +249,7 @@ export class HistoryRun {
     }
     this.#busy.delete(node)
     this.#knowledge.crashed(node)
+    this.#watchers.crashed(node)
   }
 
   #start(node: SimNode): void {
@@ -266,6 +283,11 @@ export class HistoryRun {
     this.#hadWrongClock ||= ahead !== 0
     this.#allowCollection()
     node.wallAhead = ahead
+  }
+
+  #limitMemory(bytes: number): void {
+    for (const { live } of this.fleet.running)
+      live.replica.memory.set({ writes: bytes, peers: 2 * bytes })
   }
 
   #sleep(ms: number): void {
@@ -313,7 +335,7 @@ export class HistoryRun {
       }
     }
     for (const gone of fleet.nodes) this.#forget(gone)
-    this.#freed('expired items', expired)
+    this.#collected(() => this.#freed('expired items', expired))
     for (const key of this.#keys.keys()) {
       this.#send(node, `DEL ${key}`)
       fleet.until(() => this.#busy.size === 0, 1_000)
@@ -335,6 +357,19 @@ export class HistoryRun {
 
   #wait(ms: number): void {
     if (ms > 0) this.step(`${ms < SLEEP_MS_MIN ? 'pass' : 'sleep'} ${ms}`)
+  }
+
+  /** Garbage collection alone is silent, and takes a dot for each item. Format 1 and old traces are purged without dots. */
+  #collected(run: () => void): void {
+    const { replica } = this.fleet.running[0]!.live
+    const total = (): number => replica.context.dots + replica.size
+    const before = total()
+    // A clock that was set is noticed with the next event.
+    for (const node of this.fleet.running) this.fleet.dispatch(node, { type: 'tick' })
+    this.#watchers.isQuiet = this.#history.isOld !== true && this.fleet.time < 5 * DAY_MS
+    run()
+    check(!this.#watchers.isQuiet || total() >= before, 'dots', () => 'items went without a dot')
+    this.#watchers.isQuiet = false
   }
 
   #freed(what: string, count: (node: SimNode) => number): void {

@@ -4,6 +4,7 @@ import { failureOf } from '../shrink.ts'
 import { drawHistory } from './draw.ts'
 import { HistoryRun } from './history.ts'
 import type { History } from './history.ts'
+import { historyOf, STORIES } from './stories.ts'
 
 interface Failed {
   failure: string
@@ -25,9 +26,10 @@ export function failureIn(history: History, trace = false): Failed | undefined {
   }
 }
 
-/** As `batch.ts` has it for fleets. */
+/** For `npm run mutations`, as `batch.ts` has it for fleets. The first seeds also run one story each. */
 export function runSeed(seed: number): Failure | { seed: number } {
-  const failed = failureIn(drawHistory(seed))
+  const story = STORIES[seed - 1]
+  const failed = (story && failureIn(historyOf(story))) ?? failureIn(drawHistory(seed))
   return failed === undefined
     ? { seed }
     : { seed, failure: failed.failure, message: failed.message }

@@ -114,5 +114,23 @@ export const STORIES: readonly Story[] = [
     steps:
       '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 1',
   },
-{name: 'two nodes that wake up together agree on one fence', seed: 3374, nodes: 3, isStar: true, steps: '0: SET k 1 PX 1000 | leave 1 | sleep 3600000'},
+  {
+    name: 'two nodes that wake up together agree on one fence',
+    seed: 3374,
+    nodes: 3,
+    isStar: true,
+    steps: '0: SET k 1 PX 1000 | leave 1 | sleep 3600000',
+  },
+  {
+    name: 'a full map collects before it refuses a write',
+    nodes: 3,
+    steps: `memory 4000 | ${Array.from({ length: 12 }, (_, at) => `0: SET k${at} 1 PX 100 | pass 300`).join(' | ')} | pass 6000`,
+  },
+  {
+    name: 'watchers are told when the removal of a record ends a key',
+    seed: 301,
+    nodes: 3,
+    steps:
+      '0: SADD k c; PEXPIRE k 5000 | gossip 0.3 | pass 2776 | 0: SADD k a; PEXPIRE k 6000 | pass 21 | 0: SADD k b; PEXPIRE k 1000',
+  },
 ]

@@ -1,0 +1,51 @@
+/** A watcher of every key on each node. It reads a key when it is told of a change, and so must always know what reads show. */
+import type { CoreEffect } from '../../../src/core/events.ts'
+import { keyOfCell } from '../../../src/core/kinds/cells.ts'
+import { check } from '../../support/checks/check-failure.ts'
+import type { SimNode } from '../../support/fleet.ts'
+import type { RedisFleet } from './redis-fleet.ts'
+import { cellsText } from './redis-model.ts'
+
+export class Watchers {
+  readonly #fleet: RedisFleet
+  readonly #values = new Map<SimNode, Map<string, string>>()
+  /** No client writes, so only garbage collection changes the map. */
+  isQuiet = false
+
+  constructor(fleet: RedisFleet) {
+    this.#fleet = fleet
+  }
+
+  /** Its watcher begins again. */
+  crashed(node: SimNode): void {
+    this.#values.delete(node)
+  }
+
+  /** After an event of the node. */
+  check(
+    node: SimNode,
+    keys: readonly string[],
+    effects: readonly CoreEffect[],
+    isCommit: boolean,
+  ): void {
+    const names = effects.flatMap((effect) => (effect.type === 'changed' ? [...effect.keys] : []))
+    const told = new Set(names.map(keyOfCell))
+    const values = this.#values.get(node) ?? new Map<string, string>()
+    this.#values.set(node, values)
+    for (const key of keys) {
+      const [before, now] = [values.get(key), cellsText(this.#fleet.view(node, key))]
+      values.set(key, now)
+      if (before === undefined) continue
+      check(now === before || told.has(key), 'no event', () => {
+        return `${key} on ${node.id} went from ${before} to ${now}`
+      })
+      check(
+        !this.isQuiet || !isCommit || before !== 'nil' || !told.has(key),
+        'event after expiry',
+        () => {
+          return `${node.id} reports a change of ${key}, which had expired`
+        },
+      )
+    }
+  }
+}
