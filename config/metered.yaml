@@ -30,7 +30,7 @@ gossip:
 expiry:
   # A device without a battery for its clock may be wrong by minutes until it has found a time server.
   skew: 5m
-  # A device may have been offline for some time, and its clock may be corrected only after that.
+  # A device may be offline for some time. What it may have extended is kept this long, even if it takes much memory.
   grace: 1h
 
 connections:

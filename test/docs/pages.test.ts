@@ -43,10 +43,14 @@ describe('pages', () => {
   }
 
   it('there is an entry for every rule that the code cites', () => {
-    const entries = new Set([...anchorsOf('docs/protocol.md'), ...anchorsOf('docs/kinds.md')])
+    const entries = new Set(
+      ['protocol', 'kinds', 'expiry'].flatMap((page) => [...anchorsOf(`docs/${page}.md`)]),
+    )
     const cited = new Set<string>()
     for (const file of [...filesOf('src', '.ts'), ...filesOf('test', '.ts')]) {
-      for (const [rule] of read(file).matchAll(/\b(?:R(?:1[0-6]|[1-9])|K(?:10|[1-9]))\b/g))
+      for (const [rule] of read(file).matchAll(
+        /\b(?:R(?:1[0-6]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/g,
+      ))
         cited.add(rule)
     }
     assert.ok(cited.size >= 15, 'found too few rules to be right')
@@ -57,8 +61,8 @@ describe('pages', () => {
   })
 
   it('with the rules are named in every source file that cites one', () => {
-    const isCiting = /\b(?:R(?:1[0-6]|[1-9])|K(?:10|[1-9]))\b/
-    const isNaming = /docs\/(?:protocol|kinds)\.md/
+    const isCiting = /\b(?:R(?:1[0-6]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
+    const isNaming = /docs\/(?:protocol|kinds|expiry)\.md/
     assert.deepEqual(
       filesOf('src', '.ts').filter(
         (file) => isCiting.test(read(file)) && !isNaming.test(read(file)),

@@ -1,7 +1,7 @@
 export const clocks = `
 WHAT CLOCKS DECIDE
 
-Little. No data is lost because of a wrong clock.
+Little: which sibling is shown, and when a key expires.
 
 TIMESTAMPS
 
@@ -14,16 +14,15 @@ with the later time. Nothing is refused or delayed because of its timestamp.
 EXPIRY
 
 A value that was written with --ttl expires at a fixed time. Each daemon hides
-it when its own clock reaches that time. It deletes the value from its disk only
-later: after expiry.skew and expiry.grace have passed as well. So a wrong clock
-can be corrected before anything is lost. "put --ttl" and "import" warn when the
-clock of the machine may be wrong: on other machines the value may expire
-earlier or later.
+it when its own clock reaches that time. It is deleted only when the clocks of
+the other members have reached it too. So one fast clock loses nothing. "put
+--ttl" and "import" warn when the clock of the machine may be wrong: on other
+machines the value may expire earlier or later.
 
 A CLOCK IN DOUBT
 
-While a daemon doubts its clock, it hides expired values and does not delete
-them. It doubts its clock
+While a daemon doubts its clock, it deletes by itself only values whose TTL it
+has seen elapse. It doubts its clock
 
   - after a start, until a peer has the same time. A daemon without any peers
     trusts its clock after ten minutes;

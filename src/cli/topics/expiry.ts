@@ -18,6 +18,14 @@ Use it for what is true only while somebody says so: services that run, devices
 that are present, caches. A lock cannot be made of it ("hearsay help
 consistency").
 
+Changing a TTL writes no value, so it never undoes a delete on another machine.
+Of two concurrent TTLs the longer one wins.
+
+Expired keys are freed within seconds. Those that an absent member may have
+extended wait for it: "hearsay status" names it. A quorum waits for expiry.hold
+(24h) at most, and then such an extension is lost. So on a machine that is often
+offline, renew with "put".
+
 Each machine goes by its own clock. If that clock is wrong, the value expires
 too early or too late there ("hearsay help clocks").
 
