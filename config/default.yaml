@@ -25,18 +25,41 @@ socket:
   # Name or number of the group that owns the socket file. Default: the daemon's own group.
   group:
 
+# More unix sockets, at most 16, for programs that may only read or are in another group (docs/deploy.md). In a variable, use JSON.
+#   - path: /run/hearsay/read.sock
+#     access: read       # or full
+#     protocol: http     # or redis. Default: http
+#     group: apps        # Default: the daemon's own group
+#     mode: 0660         # Default: 0660
+extraSockets: []
+
 # Clients that speak the Redis protocol (docs/redis.md).
 redis:
   # Their unix socket, with the mode and the group of the socket above. off: none.
   # Default: beside the socket above, for example hearsay-redis.sock beside hearsay.sock.      Flag: --redis-socket PATH
   socket:
-  # Loopback address for clients that cannot use a unix socket, such as 127.0.0.1:6379. Every user of this machine can connect to it,
+  # TCP address for clients that cannot use a unix socket, such as 127.0.0.1:6379. Every user of this machine can connect to it,
   # so it needs passwordFile. Default: none.
   listen:
+  # true: listen may be an address that other machines or containers can reach, such as 0.0.0.0:6379.
+  allowRemote: false
   # File with the password for redis.listen in one line, with mode 0600, or of root with mode 0440 and a group of the daemon.
   passwordFile:
+  # Certificate chain in PEM. With it, redis.listen accepts only TLS. A renewed file is used from the next connection on.
+  tlsCertFile:
+  # Its unencrypted private key in PEM, as private as passwordFile.
+  tlsKeyFile:
+  # true: until the daemon has copied the map, commands are answered with LOADING, as by a Redis that is starting.
+  # false: they are answered at once, and a missing key may still arrive.
+  loadingUntilReady: false
   # true: FLUSHDB may delete all keys of a database, on all machines.
   allowFlush: false
+
+# For Prometheus and for probes.
+metrics:
+  # TCP address that serves /metrics, /healthz and /readyz, such as 0.0.0.0:9464. It has no password, shows no keys, and accepts
+  # no writes. Default: none.
+  listen:
 
 # Addresses on which other daemons can connect to this one. The default works only on this machine, and port 0 takes any free
 # port, so that several daemons can start at once. In a fleet, use an address of the network and a fixed port, such as

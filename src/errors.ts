@@ -31,9 +31,11 @@ export const ERROR_CODES = [
   'WRITE_TOO_LARGE',
   'RESERVED_KEY',
   'NOT_FOUND',
+  'READ_ONLY',
   // What this daemon cannot do now.
   'OVERLOADED',
   'STOPPING',
+  'NOT_READY',
   'STORE_FAILED',
   'MEMORY_FULL',
   'WATCH_OVERFLOW',

@@ -33,6 +33,7 @@ import { peersCommand } from './commands/peers.ts'
 import { persistCommand } from './commands/persist.ts'
 import { putCommand } from './commands/put.ts'
 import { registerCommand } from './commands/register.ts'
+import { readyCommand } from './commands/ready.ts'
 import { removalsCommand } from './commands/removals.ts'
 import { renderCommand } from './commands/render.ts'
 import { repairCommand } from './commands/repair.ts'
@@ -85,6 +86,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     topCommand,
     webCommand,
     doctorCommand,
+    readyCommand,
     convergedCommand,
     peersCommand,
     connectCommand,

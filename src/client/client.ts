@@ -1,4 +1,5 @@
 /** The map, as a program beside its daemon uses it. */
+import { awaitReady } from '../control/await-ready.ts'
 import type { ControlClient } from '../control/client.ts'
 import { refuseUnknownFields } from '../control/json.ts'
 import type { SiblingView, Written } from '../daemon-api.ts'
@@ -67,6 +68,12 @@ export interface ListOptions {
   limit?: number
 }
 
+export interface ReadyOptions {
+  waitMs?: number
+  /** Ends the wait with its reason. */
+  signal?: AbortSignal
+}
+
 export interface WatchOptions {
   as?: 'text' | 'bytes'
   /** Leave out the values that are there when the loop begins. */
@@ -95,6 +102,16 @@ export class Client {
     this.#control = control
     this.socket = options.socket
     this.#patienceMs = options.patienceMs
+  }
+
+  /**
+   * Whether the daemon has copied the map. Until then a missing key may still arrive. It answers at once, unless `waitMs` says
+   * how long to wait for a yes (`Infinity` for ever).
+   */
+  async ready({ waitMs = 0, signal }: ReadyOptions = {}): Promise<boolean> {
+    const until = performance.now() + waitMs
+    const ask = () => awaitReady(this.#control, until - performance.now(), signal)
+    return (await this.#reading(ask)).ready
   }
 
   /** The value of a string, or the digits of a counter; undefined if there is none. */

@@ -1,5 +1,7 @@
 import { surroundings } from '../config/config.ts'
 import { findSocket } from '../config/find-socket.ts'
+import { awaitReady } from '../control/await-ready.ts'
+import { notReady } from '../control/client-http.ts'
 import { ControlClient } from '../control/client.ts'
 import { HearsayError } from '../errors.ts'
 import { Client } from './client.ts'
@@ -16,18 +18,26 @@ export interface ConnectOptions {
    * calls wait for 10,000, because a daemon that is restarted is soon back.
    */
   patienceMs?: number
+  /**
+   * No read is answered from a map that is still syncing. `connect` waits until the daemon has copied the map. If the daemon
+   * later syncs again, as with a new disk, reads wait for `patienceMs` and then throw NOT_READY.
+   */
+  waitForReady?: boolean
+  /** With `waitForReady`: `connect` throws NOT_READY after this time. If absent, it waits for ever. */
+  readyTimeoutMs?: number
 }
 
 /** The map of the daemon on this machine. Throws NO_DAEMON if none runs. */
 export async function connect(options: ConnectOptions = {}): Promise<Client> {
-  const { socket: named, patienceMs } = options
+  const { socket: named, patienceMs, waitForReady = false, readyTimeoutMs = Infinity } = options
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
   }
   const { path: socket, others } = findSocket(surroundings(), named)
-  const control = new ControlClient({ socketPath: socket })
+  const control = new ControlClient({ socketPath: socket, refusesSyncing: waitForReady })
   try {
     await lasting(patienceMs ?? 0, () => control.id())
+    if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'NO_DAEMON'
       ? withHint(error, others)

@@ -10,6 +10,7 @@ export type {
   Kind,
   ListOptions,
   PutOptions,
+  ReadyOptions,
   WatchOptions,
 } from './client.ts'
 export type { HealthCheck } from './health-check.ts'

@@ -10,7 +10,7 @@ const RETRY_MS = 100
 /** The daemon has not received the request. */
 const NOT_TAKEN: readonly ErrorCode[] = ['NO_DAEMON', 'STOPPING']
 /** The daemon may have received it before the connection broke. Reading twice does no harm. */
-const NOT_READ: readonly ErrorCode[] = [...NOT_TAKEN, 'DAEMON_FAILED']
+const NOT_READ: readonly ErrorCode[] = [...NOT_TAKEN, 'DAEMON_FAILED', 'NOT_READY']
 
 /** Tries again for `patienceMs` while no daemon accepts the request. Then it throws the last error. */
 export function lasting<T>(patienceMs: number, ask: () => Promise<T>): Promise<T> {

@@ -15,6 +15,17 @@ export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', '
 
 export type LogLevel = (typeof LOG_LEVELS)[number]
 
+export interface ExtraSocket {
+  path: string
+  /** If absent, `http`. */
+  protocol?: 'http' | 'redis'
+  access: 'read' | 'full'
+  /** If absent, 0660. */
+  mode?: number
+  /** By name or number. If absent, the group of the process. */
+  group?: string
+}
+
 export interface DaemonConfig extends CoreSettings {
   /** The data directory: identity, store, address book. Created with mode 0700. */
   data: string
@@ -25,16 +36,29 @@ export interface DaemonConfig extends CoreSettings {
     /** Group that owns the socket file, by name or number. If absent, the group of the process. */
     group?: string
   }
+  /** More unix sockets, each with its own rights. */
+  extraSockets?: ExtraSocket[]
   /** For clients that speak the Redis protocol. */
   redis?: {
     /** Path of their unix socket, or `off`. If absent, it is beside the control socket. Both have the same mode and group. */
     socket?: string
-    /** Multiaddr on loopback. Needs a password. */
+    /** Multiaddr for TCP. Needs a password. */
     listen?: string
+    /** Whether `listen` may be another address than loopback. */
+    allowRemote?: boolean
     /** File with the password for TCP, in one line. */
     passwordFile?: string
+    /** PEM files. With them `listen` accepts only TLS. */
+    tlsCertFile?: string
+    tlsKeyFile?: string
+    /** Whether commands are answered with LOADING while the daemon is syncing. */
+    loadingUntilReady?: boolean
     /** Whether FLUSHDB may delete all keys of a database. */
     allowFlush?: boolean
+  }
+  metrics?: {
+    /** Multiaddr of the TCP port with /metrics, /healthz and /readyz. If absent, there is none. */
+    listen?: string
   }
   /** Multiaddrs to listen on. */
   listen: string[]
@@ -164,6 +188,13 @@ export function defaultSocket(at: Surroundings, data: string): string {
   return path.join(data, 'hearsay.sock')
 }
 
+/** The socket for Redis clients. By default it is in the directory of the control socket, with a similar name. */
+export function redisSocketOf({ redis, socket }: Pick<DaemonConfig, 'redis' | 'socket'>): string {
+  if (redis?.socket !== undefined) return redis.socket
+  const { dir, name } = path.parse(socket.path)
+  return path.join(dir, `${name}-redis.sock`)
+}
+
 function absolute(text: string | undefined): string | undefined {
   return text !== undefined && path.isAbsolute(text) ? text : undefined
 }
@@ -174,7 +205,9 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
   return {
     data: dir,
     socket: { path: defaultSocket(at, dir), mode: 0o600 },
-    redis: { allowFlush: false },
+    extraSockets: [],
+    redis: { allowRemote: false, loadingUntilReady: false, allowFlush: false },
+    metrics: {},
     // Loopback: no other machine can connect until the owner has chosen an address and a network key. Port 0: any free
     // port, so that several daemons can start on one machine without settings.
     listen: ['/ip4/127.0.0.1/tcp/0'],

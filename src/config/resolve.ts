@@ -9,7 +9,7 @@ import type * as z from 'zod'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { nearest } from '../nearest.ts'
-import { defaultConfig, defaultDataDir, surroundings } from './config.ts'
+import { defaultConfig, defaultDataDir, redisSocketOf, surroundings } from './config.ts'
 import type { DaemonConfig, Surroundings } from './config.ts'
 import { pathOfVariable } from './environment.ts'
 import { knobPaths, settingsSchema } from './schema.ts'
@@ -119,6 +119,7 @@ const plain = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
  * elsewhere.
  */
 function suggest(at: readonly string[], key: string): string {
+  if (at[0] === 'extraSockets') return '; known here: path, protocol, access, mode, group'
   const knobs = knobPaths()
   const siblings = new Set(
     knobs
@@ -158,6 +159,14 @@ function checkTogether(config: DaemonConfig): void {
         'make a key with "hearsay network-key > FILE" and give it to every daemon as --network-key FILE, ' +
         'or listen on /ip4/127.0.0.1/tcp/0',
     )
+  }
+  const taken = new Set([config.socket.path, redisSocketOf(config)])
+  for (const { path: extra } of config.extraSockets ?? []) {
+    if (taken.has(extra)) {
+      const message = `extraSockets: ${extra} is the path of another socket of this daemon`
+      throw new HearsayError('BAD_CONFIG', message)
+    }
+    taken.add(extra)
   }
   const { limits } = config
   if (limits.writeQueueBytes < limits.valueBytes) {

@@ -224,6 +224,36 @@ const section = <S extends z.core.$ZodLooseShape>(shape: S) =>
     })
     .optional()
 
+const oneOf = <W extends string>(...words: W[]) =>
+  knob(words.join(' or '), (found) => words.find((one) => one === found))
+
+const EXTRA_SOCKETS_MAX = 16
+
+/** In a variable the list is JSON. */
+function extraSockets(base: PathBase) {
+  const socket = section({
+    path: file(base, { made: true }).unwrap(),
+    protocol: oneOf('http', 'redis'),
+    access: oneOf('read', 'full').unwrap(),
+    mode: permissions(),
+    group: group(),
+  })
+  const sockets = z.array(socket.unwrap(), {
+    error: ({ input }) =>
+      `expected a list of sockets such as [{"path": "read.sock", "access": "read"}], found ${show(input)}`,
+  })
+  const most = sockets.max(EXTRA_SOCKETS_MAX, `expected at most ${EXTRA_SOCKETS_MAX} sockets`)
+  return z.preprocess(fromJson, most).optional()
+}
+
+function fromJson(found: unknown): unknown {
+  try {
+    return typeof found === 'string' ? JSON.parse(found) : found
+  } catch {
+    return found
+  }
+}
+
 const ADDRESS_EXAMPLE = '10.0.0.5:4001 or /ip4/10.0.0.5/tcp/4001'
 
 export function settingsSchema(base: PathBase) {
@@ -234,12 +264,18 @@ export function settingsSchema(base: PathBase) {
       mode: permissions(),
       group: group(),
     }),
+    extraSockets: extraSockets(base),
     redis: section({
       socket: fileOrOff(base),
       listen: knob('an address such as 127.0.0.1:6379', toMultiaddr),
+      allowRemote: flag(),
       passwordFile: file(base),
+      tlsCertFile: file(base),
+      tlsKeyFile: file(base),
+      loadingUntilReady: flag(),
       allowFlush: flag(),
     }),
+    metrics: section({ listen: knob('an address such as 0.0.0.0:9464', toMultiaddr) }),
     listen: addresses('0.0.0.0:4001 or /ip4/0.0.0.0/tcp/4001'),
     announce: addresses(ADDRESS_EXAMPLE),
     bootstrap: addresses(`${ADDRESS_EXAMPLE}/p2p/12D3KooW…`),

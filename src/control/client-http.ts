@@ -3,7 +3,7 @@ import { statSync } from 'node:fs'
 import type { Stats } from 'node:fs'
 import { request, type Agent, type ClientRequest, type IncomingMessage } from 'node:http'
 import { ERROR_CODES, HearsayError, type ErrorCode } from '../errors.ts'
-import { VERSION_HEADER } from './headers.ts'
+import { COMPLETENESS_HEADER, VERSION_HEADER } from './headers.ts'
 import type { JsonObject } from './json.ts'
 import { ANSWER_BYTES_MAX } from './limits.ts'
 import { LineSplitter, type Line } from './lines.ts'
@@ -21,6 +21,8 @@ export interface Call {
   timeoutMs: number
   /** Wait only for the beginning of the answer: its lines come when there is something to report. */
   stream?: boolean
+  /** An answer of a daemon that is syncing throws NOT_READY, whatever its status. */
+  refusesSyncing?: boolean
   signal?: AbortSignal
 }
 
@@ -85,7 +87,7 @@ export function send(socketPath: string, call: Call, kept?: Agent): Sent {
   const answered = new Promise<Answer>((resolve, reject) => {
     // Stays until the request ends: a request body may fail after the answer has begun.
     sent.on('error', (error) => reject(failure(socketPath, error)))
-    sent.once('response', (message) => resolve(answerOf(socketPath, message, call.accept ?? [])))
+    sent.once('response', (message) => resolve(answerOf(socketPath, message, call)))
   })
   return { sent, answered }
 }
@@ -93,7 +95,7 @@ export function send(socketPath: string, call: Call, kept?: Agent): Sent {
 async function answerOf(
   socketPath: string,
   message: IncomingMessage,
-  accept: number[],
+  { accept = [], refusesSyncing = false }: Call,
 ): Promise<Answer> {
   const status = message.statusCode ?? 0
   const header = (name: string): string | undefined => {
@@ -107,10 +109,19 @@ async function answerOf(
       `what answers at ${socketPath} is not a hearsay daemon (HTTP ${status} without ${VERSION_HEADER})`,
     )
   }
+  if (refusesSyncing && header(COMPLETENESS_HEADER) === 'syncing') {
+    message.destroy()
+    throw notReady()
+  }
   const answer = { status, header, message }
   if (status < 400 || accept.includes(status)) return answer
   const error = errorOfBody(await answerText(answer), status)
   throw otherVersion(error, header(VERSION_HEADER)) ?? error
+}
+
+export function notReady(): HearsayError {
+  const message = 'the daemon is still copying the map; "hearsay status" says what it waits for'
+  return new HearsayError('NOT_READY', message)
 }
 
 /** This client asks only what a daemon of its own version understands. */

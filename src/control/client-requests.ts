@@ -19,12 +19,15 @@ export interface ClientOptions {
   socketPath: string
   /** How long to wait for answers that need no other machine. */
   timeoutMs?: number
+  /** Reads of keys throw NOT_READY if the daemon answers them while it is syncing. */
+  refusesSyncing?: boolean
 }
 
 export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
 
 export class Requests {
   readonly socketPath: string
+  readonly #refusesSyncing: boolean
   readonly #kept = new Agent({
     keepAlive: true,
     maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
@@ -33,7 +36,8 @@ export class Requests {
   /** How long to wait for answers that need no other machine. */
   readonly timeoutMs: number
 
-  constructor({ socketPath, timeoutMs = CLIENT_TIMEOUT_MS }: ClientOptions) {
+  constructor({ socketPath, timeoutMs = CLIENT_TIMEOUT_MS, refusesSyncing }: ClientOptions) {
+    this.#refusesSyncing = refusesSyncing === true
     this.socketPath = socketPath
     this.timeoutMs = timeoutMs
   }
@@ -45,7 +49,8 @@ export class Requests {
 
   open(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
-    return openAnswer(this.socketPath, { timeoutMs: this.timeoutMs, ...call }, kept)
+    const refusesSyncing = this.#refusesSyncing && readsKeys(call)
+    return openAnswer(this.socketPath, { timeoutMs: this.timeoutMs, refusesSyncing, ...call }, kept)
   }
 
   async text(call: Call): Promise<Buffer> {
@@ -75,6 +80,10 @@ export class Requests {
       },
     }
   }
+}
+
+function readsKeys({ method, path }: Call): boolean {
+  return (method === 'GET' || method === 'HEAD') && path.startsWith('/v1/keys')
 }
 
 export function parseAnswer(body: Buffer): JsonObject {

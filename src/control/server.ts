@@ -4,7 +4,8 @@
  * - `routes/` has one file for each group of routes. GET /v1/openapi.json describes them all.
  * - Every response has Hearsay-Version, and every answer about the map has Hearsay-Completeness.
  * - Errors are {code, message}. `errors.ts` has the codes, `http-errors.ts` their statuses.
- * - Everybody who can open the socket may do everything. The mode and group of its file decide who can (`socket-file.ts`).
+ * - Everybody who can open the socket may do everything, or on a read-only one what `read-only.ts` lists. The mode and group
+ *   of its file decide who can (`socket-file.ts`).
  * - No caller can make the daemon keep more in memory than `limits.ts` allows: input is counted before it is kept, and
  *   output is made only as fast as it is read.
  */
@@ -32,6 +33,7 @@ import {
   VALUE_BYTES_MAX,
   WATCH_HEARTBEAT_MS,
 } from './limits.ts'
+import { readOnlyRefusal } from './read-only.ts'
 import { batchRoute } from './routes/batch.ts'
 import { convergedRoutes } from './routes/converged.ts'
 import { keyReadRoute } from './routes/key-read.ts'
@@ -61,6 +63,7 @@ export interface ControlServerOptions {
   mode?: number
   /** Name or number of the socket file's group. */
   group?: string
+  isReadOnly?: boolean
   version: string
   log: Pick<Log, 'info' | 'error'>
   watchHeartbeatMs?: number
@@ -92,7 +95,7 @@ export async function startControlServer(options: ControlServerOptions): Promise
     await app.close()
     throw error
   }
-  log.info({ socket: socketPath }, 'control socket open')
+  log.info({ socket: socketPath }, `${options.isReadOnly ? 'read-only' : 'control'} socket open`)
   return { close: () => close(app, context) }
 }
 
@@ -107,7 +110,7 @@ async function close(app: FastifyInstance, context: ControlContext): Promise<voi
 
 function createApp(
   context: ControlContext,
-  { log, bodyStallMs = BODY_STALL_MS }: Pick<ControlServerOptions, 'log' | 'bodyStallMs'>,
+  { log, isReadOnly, bodyStallMs = BODY_STALL_MS }: ControlServerOptions,
 ): FastifyInstance {
   const app = fastify({
     rewriteUrl: rewriteKeyPath,
@@ -140,6 +143,8 @@ function createApp(
   // Before the body is read: if no route accepts the request, mistakes in the body do not matter.
   app.addHook('onRequest', (request, reply, done) => {
     if (request.is404) return notFound(methodsByRoute, request, reply)
+    const refusal = isReadOnly === true ? readOnlyRefusal(request) : undefined
+    if (refusal !== undefined) return done(refusal)
     // A program may keep its stream of writes open, and write now and then.
     if (request.routeOptions.url !== WRITE_ROUTE) giveUpWhenStalled(request, reply, bodyStallMs)
     done()

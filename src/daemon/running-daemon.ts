@@ -1,14 +1,13 @@
 /**
  * A running daemon: what clients ask of it, its start and its end.
  *
- * Its parts start in this order: the network, the socket for Redis clients, the control socket. So if the control socket
- * answers, everything runs. They stop in this order: the sockets (no new work), the drain (peers get the last writes),
+ * Its parts start in this order: the network, the socket for Redis clients, the metrics port, the control socket. So if
+ * that answers, everything runs. They stop in this order: the sockets (no new work), the drain (peers get the last writes),
  * the engine (work in progress is committed), the network, the store.
  */
 import type { Logger } from 'pino'
 import { DRAIN_TIMEOUT_MS } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
-import { startControlServer } from '../control/server.ts'
 import type { ControlServer } from '../control/server.ts'
 import { toBinary, toHex } from '../core/dots/bytes.ts'
 import { keysFrom } from '../core/kinds/user-keys.ts'
@@ -55,6 +54,9 @@ import type {
   Written,
 } from '../daemon-api.ts'
 import { HearsayError } from '../errors.ts'
+import { startHttpSockets } from '../listeners/http-sockets.ts'
+import { startMetricsPort } from '../listeners/metrics-port.ts'
+import type { MetricsPort } from '../listeners/metrics-port.ts'
 import { readAddress } from '../net/address-text.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { PeerId } from '../net/transport.ts'
@@ -100,6 +102,7 @@ export class RunningDaemon implements Daemon {
   readonly #hour: HourWatch
   #endLooking: () => void = () => undefined
   #control: ControlServer | undefined
+  #metricsPort: MetricsPort | undefined
   #redis: RedisServer | undefined
   #redisClosed: Promise<void> | undefined
   #endSearch: () => void = () => undefined
@@ -178,6 +181,7 @@ export class RunningDaemon implements Daemon {
       this.#redis = await startRedisServer({
         driver: this.#driver,
         fleet: this,
+        isSyncing: () => this.completeness().state === 'syncing',
         memoryBytes: memoryLimit(config.limits.memory),
         config,
         post: config.gossip.enabled ? (bytes) => transport.post(bytes) : undefined,
@@ -185,14 +189,12 @@ export class RunningDaemon implements Daemon {
         log,
       })
       this.#refuseAfterFailure()
-      this.#control = await startControlServer({
-        daemon: this,
-        socketPath: config.socket.path,
-        mode: config.socket.mode,
-        ...(config.socket.group === undefined ? {} : { group: config.socket.group }),
-        version: VERSION,
-        log,
-      })
+      if (config.metrics?.listen !== undefined) {
+        const isStopping = (): boolean => (this.#stopping ?? this.#leaving) !== undefined
+        const address = config.metrics.listen
+        this.#metricsPort = await startMetricsPort({ address, daemon: this, isStopping, log })
+      }
+      this.#control = await startHttpSockets(this, config, log)
       const searched = (): void => this.#driver.handle({ type: 'searched' })
       this.#endSearch =
         config.bootstrapExpect === undefined
@@ -380,6 +382,7 @@ export class RunningDaemon implements Daemon {
     this.#watchers.close()
     // A daemon that must not run has nothing to say to its peers.
     if (this.#isStarted && this.#failure === undefined) await this.#drain()
+    await this.#metricsPort?.close()
     this.#endLooking()
     this.#health.stop()
     await this.membership.stop()

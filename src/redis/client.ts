@@ -18,6 +18,7 @@ export interface ClientHost {
   address: string
   /** No password is needed, or it was given. */
   isKnown: boolean
+  isReadOnly: boolean
   /** Runs the commands that wait for EXEC. */
   commit(): Promise<Reply> | Reply
   /** An answer is ready that others waited for. */
@@ -90,6 +91,10 @@ export class Client implements Caller {
     this.isKnown = this.#host.isKnown
     this.discard()
     this.unsubscribeAll()
+  }
+
+  get isReadOnly(): boolean {
+    return this.#host.isReadOnly
   }
 
   get address(): string {

@@ -26,6 +26,7 @@ export interface Shared {
   readonly fleet: Fleet
   readonly about: { name: string; version: string; peerId: string }
   readonly password: Password | undefined
+  readonly isLoading: () => boolean
   readonly since: number
   readonly commands: Commands
   readonly clients: ReadonlyMap<number, Caller>

@@ -36,6 +36,7 @@ const REASONS = {
 export interface ConnectionOptions {
   address: string
   needsPassword: boolean
+  isReadOnly?: boolean
   stallMs?: number
 }
 
@@ -61,7 +62,7 @@ export class Connection {
   constructor(
     socket: Socket,
     door: Door,
-    { address, needsPassword, stallMs = STALL_MS }: ConnectionOptions,
+    { address, needsPassword, isReadOnly = false, stallMs = STALL_MS }: ConnectionOptions,
   ) {
     this.#socket = socket
     this.#door = door
@@ -72,6 +73,7 @@ export class Connection {
       output: this.#output,
       address,
       isKnown: !needsPassword,
+      isReadOnly,
       wake: () => this.#soon(),
       end: () => (this.#isEnding = true),
       isLeaving: () => this.#hasAll || socket.destroyed,
@@ -108,6 +110,11 @@ export class Connection {
       client.unsubscribeAll()
       door.leave(client)
     })
+  }
+
+  /** Has given the password, or needs none. */
+  get isKnown(): boolean {
+    return this.#execution.client.isKnown
   }
 
   /** Answers the commands in progress, and ends. */

@@ -35,6 +35,8 @@ export interface DoorOptions {
   driver: MapPort
   password: Password | undefined
   allowFlush: boolean
+  /** Whether commands that need the map are answered with LOADING now. */
+  isLoading?: (() => boolean) | undefined
   valueBytesMax: number
   /** How much memory the daemon may use. */
   memoryBytes: number
@@ -52,6 +54,7 @@ export class Door implements Shared {
   readonly fleet: Fleet
   readonly password: Password | undefined
   readonly allowFlush: boolean
+  readonly isLoading: () => boolean
   readonly driver: MapPort
   readonly memoryBytes: number
   readonly clientsMax: number
@@ -79,6 +82,7 @@ export class Door implements Shared {
     this.fleet = options.fleet
     this.password = options.password
     this.allowFlush = options.allowFlush
+    this.isLoading = options.isLoading ?? (() => false)
     this.driver = options.driver
     const { valueBytesMax, post, memoryBytes, log } = options
     this.memoryBytes = memoryBytes

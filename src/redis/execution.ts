@@ -5,6 +5,7 @@
  * commit, so it sees the write. Nothing else begins before everything that it must see is on the disk. Until then the
  * client is `isBusy`, and its connection reads no further.
  */
+import { loadingRefusal, readOnlyRefusal } from './access.ts'
 import { Arguments, wrongNumber } from './arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
@@ -115,6 +116,8 @@ export class Execution {
     if (!hasArity(command, args.length)) return wrongNumber(name)
     if (!client.isKnown && !BEFORE_AUTH.has(name))
       return new Refusal('NOAUTH Authentication required.')
+    const denied = this.#denial(found)
+    if (denied !== undefined) return denied
     if (client.subscribed > 0 && client.protocol === 2 && !FOR_SUBSCRIBERS.has(name)) {
       return new Failure(
         `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
@@ -128,6 +131,15 @@ export class Execution {
     }
     if (client.transaction.bytes <= QUEUED_BYTES_MAX) return undefined
     return new Refusal(`ERR a transaction has at most ${QUEUED_BYTES_MAX} bytes`)
+  }
+
+  #denial({ name, command }: Found): Failure | undefined {
+    const { isReadOnly, transaction } = this.client
+    const refusal = isReadOnly ? readOnlyRefusal(name, command) : undefined
+    if (refusal !== undefined || !this.#door.isLoading()) return refusal
+    // The first daemon of a fleet syncs again when it meets a peer that has more.
+    const queued = name === 'exec' ? (transaction?.queue ?? []) : []
+    return loadingRefusal([name, ...queued.map((one) => one.name)])
   }
 
   #begin(command: Command, words: readonly Uint8Array[]): void {

@@ -48,7 +48,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
       mem_clients_normal: backlogs.replies.taken + backlogs.commands.taken,
     }
   },
-  Persistence: () => ({ loading: 0, aof_enabled: 1 }),
+  Persistence: ({ isLoading }) => ({ loading: isLoading() ? 1 : 0, aof_enabled: 1 }),
   Stats: ({ stats, subscriptions, posts }) => ({
     total_connections_received: stats.connections,
     total_commands_processed: stats.commands,

@@ -1,33 +1,43 @@
 /**
- * The Redis protocol for applications on the same machine: on a unix socket with the same rights as the control socket,
- * and, if the settings say so, on loopback TCP with a password.
+ * The Redis protocol for applications: on a unix socket with the same rights as the control socket, and, if the settings say
+ * so, on more sockets and on TCP with a password.
  */
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
-import path from 'node:path'
-import { multiaddr } from '@multiformats/multiaddr'
+import { redisSocketOf } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import { CLOSE_GRACE_MS } from '../control/limits.ts'
 import { listenOnSocket } from '../control/socket-file.ts'
 import { HearsayError } from '../errors.ts'
+import { extraSocketsOf } from '../listeners/extra-sockets.ts'
+import { listenOnPort, tcpAddressOf } from '../listeners/tcp.ts'
+import type { TcpAddress } from '../listeners/tcp.ts'
 import type { Log } from '../net/log.ts'
 import { Connection } from './connection.ts'
 import { Door } from './door.ts'
 import type { DoorOptions } from './door.ts'
 import { lookAt } from './look.ts'
 import { PasswordFile } from './password.ts'
+import { createTlsServer, tlsFilesOf } from './tls.ts'
 
 /** Gossip begins a moment after a connection. */
 const MET_MS = 1_000
+const AUTH_MS = 10_000
+const KEEP_ALIVE_MS = 300_000
+const UNENCRYPTED =
+  'the Redis port is not encrypted: the network can read its password and data. Set redis.tlsCertFile and redis.tlsKeyFile'
 const TOO_MANY = '-ERR max number of clients reached\r\n'
 
 export interface RedisServerOptions extends Pick<
   DoorOptions,
   'driver' | 'fleet' | 'about' | 'post' | 'memoryBytes' | 'clientsMax'
 > {
-  config: Pick<DaemonConfig, 'redis' | 'socket' | 'limits'>
+  config: Pick<DaemonConfig, 'redis' | 'socket' | 'extraSockets' | 'limits'>
   log: Pick<Log, 'info' | 'warn'>
+  isSyncing?: () => boolean
   stallMs?: number
+  /** How long a client from another machine may take to give the password. */
+  authMs?: number
 }
 
 export interface RedisServer {
@@ -46,24 +56,12 @@ export interface RedisServer {
   close(): Promise<void>
 }
 
-/** In the directory of the control socket, with a similar name. */
-export function redisSocketOf({ redis, socket }: Pick<DaemonConfig, 'redis' | 'socket'>): string {
-  if (redis?.socket !== undefined) return redis.socket
-  const { dir, name } = path.parse(socket.path)
-  return path.join(dir, `${name}-redis.sock`)
-}
-
 /** Throws if the settings ask for something impossible. */
 export async function startRedisServer(options: RedisServerOptions): Promise<RedisServer> {
-  const { config, log, stallMs } = options
+  const { config, log, stallMs, authMs = AUTH_MS } = options
   const { redis = {}, limits } = config
-  const tcp = redis.listen === undefined ? undefined : tcpOf(redis.listen)
-  if (tcp !== undefined && redis.passwordFile === undefined) {
-    throw new HearsayError(
-      'BAD_CONFIG',
-      'redis.listen needs redis.passwordFile: every user of this machine can connect to a port',
-    )
-  }
+  const tcp = tcpOf(redis)
+  const tls = tlsFilesOf(redis)
   const password =
     redis.passwordFile === undefined ? undefined : new PasswordFile(redis.passwordFile, log)
   const door = new Door({
@@ -73,14 +71,16 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     post: options.post,
     password,
     allowFlush: redis.allowFlush === true,
+    isLoading: redis.loadingUntilReady === true ? options.isSyncing : undefined,
     valueBytesMax: limits.valueBytes,
     memoryBytes: options.memoryBytes,
     clientsMax: options.clientsMax,
     log,
   })
   const connections = new Map<Socket, Connection>()
-  const serverFor = (needsPassword: boolean): Server =>
-    createServer({ allowHalfOpen: true }, (socket) => {
+  const accepting =
+    (rights: { needsPassword: boolean; isReadOnly?: boolean }) =>
+    (socket: Socket): void => {
       if (connections.size >= door.clientsMax) {
         door.stats.rejectedConnections++
         refuse(socket)
@@ -90,16 +90,31 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       socket.setNoDelay(true)
       const { remoteAddress, remotePort } = socket
       const address = remoteAddress === undefined ? 'unix:0' : `${remoteAddress}:${remotePort}`
-      const about = { address, needsPassword, ...(stallMs && { stallMs }) }
-      connections.set(socket, new Connection(socket, door, about))
+      const about = { address, ...rights, ...(stallMs && { stallMs }) }
+      const connection = new Connection(socket, door, about)
+      connections.set(socket, connection)
       socket.on('close', () => connections.delete(socket))
+      if (rights.needsPassword && redis.allowRemote === true)
+        superviseRemote(socket, connection, authMs)
+    }
+  const serverFor = (rights: Parameters<typeof accepting>[0]): Server =>
+    createServer({ allowHalfOpen: true }, accepting(rights))
+  /** Below TLS. Those in their handshake are no `connections` yet. */
+  const wires = new Set<Socket>()
+  const tcpServer = (): Server => {
+    if (tls === undefined) return serverFor({ needsPassword: true })
+    const server = createTlsServer(tls, log, accepting({ needsPassword: true }))
+    server.maxConnections = 2 * door.clientsMax
+    return server.on('connection', (wire) => {
+      wires.add(wire.once('close', () => wires.delete(wire)))
     })
+  }
   const servers: Server[] = []
   const close = async (): Promise<void> => {
     const closed = servers.map((server) => new Promise((resolve) => server.close(resolve)))
     for (const connection of connections.values()) connection.end()
     const cut = setTimeout(() => {
-      for (const socket of connections.keys()) socket.destroy()
+      for (const socket of [...connections.keys(), ...wires]) socket.destroy()
     }, CLOSE_GRACE_MS)
     await Promise.all(closed)
     clearTimeout(cut)
@@ -107,13 +122,22 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     door.scripts.stop()
   }
   try {
-    const socket = await openSocket(serverFor(false), config, log)
+    const socket = await openSocket(serverFor({ needsPassword: false }), config, log)
     if (socket !== undefined) servers.push(socket.server)
-    const open = tcp && (await listenOn(serverFor(true), tcp))
-    if (open !== undefined) servers.push(open.server)
-    door.tcpPort = open?.port ?? 0
-    const where = { socket: socket?.path, port: open?.port }
-    if (servers.length > 0) log.info(where, 'open for Redis clients')
+    for (const { isReadOnly, ...file } of extraSocketsOf(config, 'redis')) {
+      const server = serverFor({ needsPassword: false, isReadOnly })
+      await listenOnSocket(server, file)
+      servers.push(server)
+      log.info({ socket: file.socketPath, readOnly: isReadOnly }, 'extra Redis socket open')
+    }
+    if (tcp !== undefined) {
+      const server = tcpServer()
+      door.tcpPort = await listenOnPort(server, tcp)
+      servers.push(server)
+      if (!tcp.isLoopback && tls === undefined) log.warn({}, UNENCRYPTED)
+    }
+    const where = { socket: socket?.path, port: tcp && door.tcpPort }
+    if ((socket ?? tcp) !== undefined) log.info(where, 'open for Redis clients')
     return {
       ...where,
       receive: (author, bytes) => door.posts.receive(author, bytes),
@@ -159,37 +183,28 @@ async function openSocket(
   }
 }
 
-interface TcpAddress {
-  host: string
-  port: number
-}
-
-function tcpOf(address: string): TcpAddress {
-  const [host, tcp] = multiaddr(address).getComponents()
-  const isLoopback =
-    (host?.name === 'ip4' && host.value?.startsWith('127.') === true) ||
-    (host?.name === 'ip6' && host.value === '::1')
-  if (isLoopback && tcp?.name === 'tcp') return { host: host.value!, port: Number(tcp.value) }
-  throw new HearsayError(
-    'BAD_CONFIG',
-    `redis.listen: ${address} can be reached from other machines, or is not a TCP address. The Redis protocol is not encrypted, so use loopback, such as 127.0.0.1:6379`,
-  )
-}
-
-async function listenOn(
-  server: Server,
-  { host, port }: TcpAddress,
-): Promise<{ server: Server; port: number }> {
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause: Error) =>
-      reject(
-        new HearsayError('LISTEN_FAILED', `redis.listen ${host}:${port}: ${cause.message}`, {
-          cause,
-        }),
-      ),
+/** Throws BAD_CONFIG. */
+function tcpOf(redis: NonNullable<DaemonConfig['redis']>): TcpAddress | undefined {
+  if (redis.listen === undefined) return undefined
+  const tcp = tcpAddressOf('redis.listen', redis.listen)
+  if (!tcp.isLoopback && redis.allowRemote !== true) {
+    throw new HearsayError(
+      'BAD_CONFIG',
+      `redis.listen: ${redis.listen} can be reached from other machines. Use loopback, such as 127.0.0.1:6379, or set redis.allowRemote`,
     )
-    server.listen(port, host, resolve)
-  })
-  const address = server.address()
-  return { server, port: typeof address === 'object' && address !== null ? address.port : port }
+  }
+  if (redis.passwordFile === undefined) {
+    throw new HearsayError(
+      'BAD_CONFIG',
+      'redis.listen needs redis.passwordFile: every user of this machine can connect to a port',
+    )
+  }
+  return tcp
+}
+
+/** A client on another machine may vanish without a word, and a stranger must not keep the place of a client. */
+function superviseRemote(socket: Socket, connection: Connection, authMs: number): void {
+  socket.setKeepAlive(true, KEEP_ALIVE_MS)
+  const deadline = setTimeout(() => connection.isKnown || socket.destroy(), authMs)
+  socket.once('close', () => clearTimeout(deadline))
 }

@@ -17,6 +17,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'EMPTY_KEY',
     'RESERVED_KEY',
   ],
+  403: ['READ_ONLY'],
   404: ['NOT_FOUND', 'UNKNOWN_PEER'],
   // It does not fit to what is there.
   409: [
@@ -33,7 +34,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
   502: ['CONNECT_FAILED', 'WRONG_CLUSTER', 'OTHER_MAP', 'UNKNOWN_VERSION', 'PROTOCOL_VIOLATION'],
   504: ['TIMEOUT', 'TOO_FEW_PEERS', 'NOT_HERE_YET', 'TOO_STALE'],
   // To try again soon helps.
-  503: ['OVERLOADED', 'STOPPING', 'BUSY', 'PROGRAM_REPLACED', 'WATCH_OVERFLOW'],
+  503: ['OVERLOADED', 'STOPPING', 'NOT_READY', 'BUSY', 'PROGRAM_REPLACED', 'WATCH_OVERFLOW'],
   // Only an operator can help.
   507: ['STORE_FAILED', 'MEMORY_FULL'],
 }

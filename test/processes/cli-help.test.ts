@@ -71,6 +71,7 @@ describe('help on the command line', function () {
         'peers',
         'persist',
         'put',
+        'ready',
         'register',
         'removals',
         'render',

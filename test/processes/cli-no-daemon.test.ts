@@ -55,6 +55,7 @@ describe('commands without a daemon', function () {
       ['connect', '/ip4/127.0.0.1/tcp/1'],
       ['repair'],
       ['removals'],
+      ['ready'],
       ['converged'],
       ['verify'],
       ['backup', 'somewhere'],

@@ -15,6 +15,12 @@ import { deadAddress } from '../support/free-port.ts'
 /** Their effect needs a fleet, little memory or a key file. */
 const ELSEWHERE: Record<string, string> = {
   'discovery.mdns': 'test/processes/discovery.test.ts',
+  extraSockets: 'test/listeners/read-only.test.ts',
+  'redis.allowRemote': 'test/listeners/redis-port.test.ts',
+  'redis.tlsCertFile': 'test/listeners/redis-port.test.ts',
+  'redis.tlsKeyFile': 'test/listeners/redis-port.test.ts',
+  'redis.loadingUntilReady': 'test/listeners/readiness.test.ts',
+  'metrics.listen': 'test/listeners/readiness.test.ts',
   networkKey: 'test/processes/membership.test.ts',
   adopt: 'test/processes/membership.test.ts',
   allow: 'test/processes/membership.test.ts',

@@ -87,17 +87,16 @@ describe('the server for Redis clients', () => {
     log.take('warn', /^no socket for Redis clients .*"no-such-group"/)
   })
 
-  it('accepts only TCP addresses of loopback', async () => {
+  it('accepts only TCP addresses, and by default only those of loopback', async () => {
     // Without a password file, the server stops after the check of the address.
     for (const listen of ['/ip4/127.0.0.2/tcp/0', '/ip6/::1/tcp/0']) {
       await assert.rejects(start({ listen }), /needs redis.passwordFile/, listen)
     }
-    for (const listen of [
-      '/ip4/0.0.0.0/tcp/0',
-      '/ip6/::/tcp/0',
-      '/dns4/127.invalid/tcp/0',
-      '/ip4/127.0.0.1/udp/0',
-    ]) {
+    for (const listen of ['/ip4/0.0.0.0/tcp/0', '/ip6/::/tcp/0']) {
+      await assert.rejects(start({ listen }), /can be reached from other .* redis.allowRemote/)
+      await assert.rejects(start({ listen, allowRemote: true }), /needs redis.passwordFile/)
+    }
+    for (const listen of ['/dns4/127.invalid/tcp/0', '/ip4/127.0.0.1/udp/0']) {
       await assert.rejects(start({ listen }), /or is not a TCP address/, listen)
     }
   })

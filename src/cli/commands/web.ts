@@ -11,6 +11,7 @@ import { printJson, printLine, say } from '../output.ts'
 interface Options extends GlobalOptions {
   open?: boolean
   port: string
+  readOnly?: boolean
 }
 
 const PORT_MAX = 65_535
@@ -20,6 +21,7 @@ export function webCommand(): Command {
     .description('show the fleet and the map on a page in the browser; Ctrl-C ends it')
     .option('--open', 'also open the page in the browser')
     .option('--port <number>', 'port on 127.0.0.1; any free one if 0', '0')
+    .option('--read-only', 'the link can read everything, and change nothing')
     .action(async (_options: unknown, self: Command) => web(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
@@ -28,7 +30,8 @@ Prints a link. The page shows whether all daemons have the same data, who is
 missing or behind, the last hour, and the map, which can be changed there.
 
 The page is served on 127.0.0.1 until the command ends. Everybody who has the
-link can read and change everything, as you can.
+link can read and change everything, as you can. With --read-only they can only
+read.
 
 To see the page of another machine, run "hearsay web --port 8642" there, and on
 your own machine:
@@ -47,7 +50,11 @@ async function web(options: Options): Promise<void> {
   // A wrong socket is an error here, and not on the page.
   await withClient(options, (client) => client.id())
   const { startWeb } = await import('../web/server.ts')
-  const page = await startWeb(findSocket(surroundings(), options.socket).path, port)
+  const page = await startWeb(
+    findSocket(surroundings(), options.socket).path,
+    port,
+    options.readOnly,
+  )
   if (options.json === true) await printJson({ link: page.link })
   else await printLine(page.link)
   if (options.open === true) openLink(page.singleLink())

@@ -27,22 +27,24 @@ import { createLogger } from './log.ts'
 const EXIT_AT_ONCE = 130
 
 async function start(config: DaemonConfig, log: Logger, onLeft: () => void): Promise<Daemon> {
-  makeSocketDirectory(config)
+  for (const socket of [config.socket, ...(config.extraSockets ?? [])]) {
+    makeSocketDirectory(socket.path, config)
+  }
   // Loaded only now, because --help and errors in settings do not need it.
   const { createDaemon } = await import('../../daemon.ts')
   return createDaemon(config, { log, onLeft, onFatal: () => process.exit(EXIT.failed) })
 }
 
 /** The daemon itself creates its data directory, with the right mode. */
-function makeSocketDirectory(config: DaemonConfig): void {
-  const dir = path.dirname(config.socket.path)
+function makeSocketDirectory(socket: string, config: DaemonConfig): void {
+  const dir = path.dirname(socket)
   if (dir === config.data) return
   try {
     mkdirSync(dir, { recursive: true, mode: 0o755 })
   } catch (error) {
     throw new HearsayError(
       'SOCKET_UNUSABLE',
-      `cannot make the directory of the socket ${config.socket.path}: ${(error as Error).message}; choose another with --socket`,
+      `cannot make the directory of the socket ${socket}: ${(error as Error).message}; choose another ${socket === config.socket.path ? 'with --socket' : 'in extraSockets'}`,
       { cause: error },
     )
   }

@@ -37,6 +37,10 @@ const MEANINGS: Record<ErrorCode, string> = {
   RESERVED_KEY: 'The daemon uses keys of this form for fields and members. Use another key.',
   NOT_FOUND:
     'The key is not here. While the daemon is syncing, it may still arrive: "hearsay help completeness".',
+  READ_ONLY:
+    'This socket or page may only read, and nothing was done. Changes need the main socket of the daemon, or "hearsay web" without --read-only.',
+  NOT_READY:
+    'The daemon is still copying the map for the first time. "hearsay ready --wait" waits for it, and "hearsay status" says what it waits for.',
   OVERLOADED:
     'The daemon is too busy, and nothing was done. Try again after a moment. The message names the limit.',
   STOPPING: 'The daemon is being stopped. Try again when it is back.',

@@ -2,7 +2,7 @@ export const completeness = `
 ABSENT IS NOT DELETED
 
 A daemon that has just joined a fleet has no keys yet. If it says "the key is
-not here", the key may still exist. So every answer about the map has one of
+not here", the key may still exist. So a daemon's map is in one of
 three states:
 
   complete         This daemon has the whole map. A peer that is complete, too,
@@ -14,8 +14,11 @@ three states:
                    may arrive soon.
 
 Commands print the state on standard error. Programs find it in the header
-Hearsay-Completeness and in "hearsay status --json". GET /v1/ready answers 503
-while the daemon is syncing.
+Hearsay-Completeness and in "hearsay status --json". While the daemon is
+syncing, GET /v1/ready answers 503, and "hearsay ready" exits with 1.
+
+The answers of hearsay/client and of Redis commands do not carry the state. Use
+connect({ waitForReady: true }), or the setting redis.loadingUntilReady.
 
 HOW A DAEMON BECOMES COMPLETE
 
@@ -37,5 +40,5 @@ firewall rule, or report that a service is gone.
 
 SEE ALSO
   hearsay help consistency, deletes
-  hearsay help status
+  hearsay help status, ready
 `

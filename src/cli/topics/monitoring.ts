@@ -12,14 +12,15 @@ SEEING HOW A DAEMON IS
 
 FOR PROBES
 
-  ready to serve    GET /v1/ready on the socket: 200, or 503 while syncing
-  alive             hearsay status > /dev/null
+  ready to serve    hearsay ready, or /readyz on the metrics port
+  alive             hearsay status > /dev/null, or /healthz
   well              hearsay doctor --json
 
 FOR PROMETHEUS
 
-The daemon opens no port for metrics. They are at GET /v1/metrics on its socket.
-There are two ways to collect them:
+With the setting metrics.listen, such as 0.0.0.0:9464, the daemon opens a port
+with /metrics, /healthz and /readyz. It shows no keys, and accepts no writes.
+Without a port, there are two ways to collect GET /v1/metrics from the socket:
 
   - node_exporter's textfile collector, from a timer:
       cd /var/lib/node_exporter

@@ -9,7 +9,8 @@ TWO DOORS
   The socket    Programs and people on the machine talk to the daemon over a
                 unix socket. Everybody who can open it can read and change
                 everything. It has mode 0600 unless socket.mode and socket.group
-                say otherwise.
+                say otherwise. The setting extraSockets adds read-only sockets
+                for other groups, and redis.listen a port with a password.
 
 THE KEY FILE
 

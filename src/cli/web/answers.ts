@@ -6,6 +6,10 @@ export interface Session {
   token: string
 }
 
+export interface Access {
+  readOnly: boolean
+}
+
 /** A line of the list of keys: a key, or a folder of all keys that begin alike. */
 export type Row = FolderRow | KeyRow
 

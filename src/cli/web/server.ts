@@ -19,7 +19,7 @@ import { percentEncode, queryBytes } from '../../control/percent.ts'
 import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../version.ts'
 import { examine } from '../commands/doctor.ts'
-import type { Rows, Session } from './answers.ts'
+import type { Access, Rows, Session } from './answers.ts'
 import { changesOf } from './changes.ts'
 import { Guard } from './guard.ts'
 import { matchingRows, rowsOf } from './rows.ts'
@@ -36,14 +36,15 @@ const FILES: Record<string, [file: string, type: string]> = {
   '/icon.svg': ['icon.svg', 'image/svg+xml'],
 }
 
-/** What the page may ask the daemon directly. */
+/** What the page may read from the daemon directly. */
 const PASSED = new Set([
   'GET /v1/status',
   'GET /v1/members',
   'GET /v1/last-hour',
   'GET /v1/converged/fleet',
-  'POST /v1/batch',
 ])
+/** The only request that changes anything. */
+const WRITE = 'POST /v1/batch'
 
 /** The page must say soon that a daemon does not answer. The question about the whole fleet takes up to four seconds. */
 const READ_TIMEOUT_MS = 6_000
@@ -68,7 +69,7 @@ export interface Web {
 }
 
 /** `port`: 0 for any free one. Throws LISTEN_FAILED. */
-export async function startWeb(socketPath: string, port: number): Promise<Web> {
+export async function startWeb(socketPath: string, port: number, readOnly = false): Promise<Web> {
   const client = new ControlClient({ socketPath })
   const server = createServer()
   await listen(server, port)
@@ -76,7 +77,7 @@ export async function startWeb(socketPath: string, port: number): Promise<Web> {
   const guard = new Guard()
   server.on('request', (request, response) => {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value)
-    answer({ client, socketPath, guard }, request, response).catch((error: unknown) =>
+    answer({ client, socketPath, guard, readOnly }, request, response).catch((error: unknown) =>
       fail(response, error),
     )
   })
@@ -106,6 +107,7 @@ interface Context {
   client: ControlClient
   socketPath: string
   guard: Guard
+  readOnly: boolean
 }
 
 async function answer(
@@ -128,7 +130,12 @@ async function answer(
   if (!guard.hasToken(request)) {
     return refuse(response, 'open the link that "hearsay web" has printed')
   }
-  if (PASSED.has(name)) return pass(context, request, response, url)
+  if (name === WRITE && context.readOnly) {
+    throw new HearsayError('READ_ONLY', 'this page is read-only: it was started with --read-only')
+  }
+  if (PASSED.has(name) || name === WRITE) return pass(context, request, response, url)
+  if (name === 'GET /access')
+    return sendJson(response, { readOnly: context.readOnly } satisfies Access)
   if (name === 'GET /key') return pass(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await rows(context, url, response))
   if (name === 'GET /doctor') return sendJson(response, await examine(context.client))

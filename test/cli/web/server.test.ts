@@ -64,6 +64,25 @@ describe('the server of the page', () => {
   const arrival = (path: string) =>
     new Promise<ServerResponse>((resolve) => (daemon.answers[path] = resolve))
 
+  it('with --read-only passes on no request but GET', async () => {
+    assert.equal(await ask('GET /access'), '200 {"readOnly":false}')
+    await web.close()
+    web = await startWeb(daemon.socket, 0, true)
+    link = new URL(web.link)
+    token = link.searchParams.get('token')!
+    let isPassed = false
+    void arrival('/v1/batch').then(() => (isPassed = true))
+    assert.match(await ask('POST /v1/batch', {}, '{}'), /^403 .*"READ_ONLY"/)
+    for (const method of ['POST', 'PUT', 'PATCH', 'DELETE']) {
+      for (const path of ['/v1/batch', '/v1/./batch', '/key?key=k', '/v1/keys/k', '/v1/members']) {
+        assert.match(await ask(`${method} ${path}`), /^40[34] /, `${method} ${path}`)
+      }
+    }
+    assert.equal(isPassed, false)
+    assert.equal(await ask('GET /v1/members'), '200 {}')
+    assert.equal(await ask('GET /access'), '200 {"readOnly":true}')
+  })
+
   it('gives the page for its link, and no cookie', async () => {
     const message = await open(`GET /${link.search}`, {
       authorization: undefined,

@@ -1,0 +1,20 @@
+/** The setting `extraSockets`, with its defaults. */
+import type { DaemonConfig } from '../config/config.ts'
+import type { SocketFile } from '../control/socket-file.ts'
+
+const MODE = 0o660
+
+export function extraSocketsOf(
+  { extraSockets = [] }: Pick<DaemonConfig, 'extraSockets'>,
+  wanted: 'http' | 'redis',
+): (SocketFile & { isReadOnly: boolean })[] {
+  return extraSockets
+    .filter(({ protocol = 'http' }) => protocol === wanted)
+    .map(({ path, mode = MODE, group, access }) => ({
+      socketPath: path,
+      mode,
+      ...(group === undefined ? {} : { group }),
+      // A program in JavaScript may give any word.
+      isReadOnly: access !== 'full',
+    }))
+}

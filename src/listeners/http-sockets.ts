@@ -1,0 +1,30 @@
+/** The control socket, and the extra sockets that speak HTTP. */
+import type { DaemonConfig } from '../config/config.ts'
+import { startControlServer } from '../control/server.ts'
+import type { ControlServer } from '../control/server.ts'
+import type { Daemon } from '../daemon-api.ts'
+import type { Log } from '../net/log.ts'
+import { VERSION } from '../version.ts'
+import { extraSocketsOf } from './extra-sockets.ts'
+
+/** The control socket opens last: if it answers, all do. Throws as `startControlServer`. */
+export async function startHttpSockets(
+  daemon: Daemon,
+  config: DaemonConfig,
+  log: Pick<Log, 'info' | 'error'>,
+): Promise<ControlServer> {
+  const { path: socketPath, ...rights } = config.socket
+  const servers: ControlServer[] = []
+  const close = async (): Promise<void> => {
+    await Promise.all(servers.map((server) => server.close()))
+  }
+  try {
+    for (const socket of [...extraSocketsOf(config, 'http'), { socketPath, ...rights }]) {
+      servers.push(await startControlServer({ ...socket, daemon, version: VERSION, log }))
+    }
+  } catch (error) {
+    await close()
+    throw error
+  }
+  return { close }
+}

@@ -1,0 +1,80 @@
+/**
+ * The TCP port for Prometheus and for probes. It has no password, so it is a server of its own with three fixed paths: no
+ * request can reach a key or change anything. It stays open during the drain, when a failed liveness probe would lose writes.
+ */
+import { createServer } from 'node:http'
+import type { IncomingMessage } from 'node:http'
+import type { Daemon } from '../daemon-api.ts'
+import type { Log } from '../net/log.ts'
+import { listenOnPort, tcpAddressOf } from './tcp.ts'
+
+const CONNECTIONS_MAX = 256
+/** A connection that is silent for this long, or whose request takes this long, gives up its place. */
+const PATIENCE_MS = 10_000
+const TEXT = 'text/plain; charset=utf-8'
+const METRICS = 'text/plain; version=0.0.4; charset=utf-8'
+
+export interface MetricsPortOptions {
+  address: string
+  daemon: Pick<Daemon, 'metrics' | 'completeness' | 'ailment'>
+  isStopping: () => boolean
+  log: Pick<Log, 'info' | 'error'>
+}
+
+export interface MetricsPort {
+  close(): Promise<void>
+}
+
+type Answer = [status: number, body: string, type?: string]
+
+/** Throws BAD_CONFIG, LISTEN_FAILED. */
+export async function startMetricsPort(options: MetricsPortOptions): Promise<MetricsPort> {
+  const { address, log } = options
+  const answer = answerer(options)
+  const limits = { requestTimeout: PATIENCE_MS, connectionsCheckingInterval: PATIENCE_MS }
+  const server = createServer(limits, (request, response) => {
+    const send = ([status, body, type = TEXT]: Answer): void => {
+      const headers = { 'content-type': type, 'content-length': Buffer.byteLength(body) }
+      response.writeHead(status, { ...headers, allow: 'GET, HEAD' }).end(body)
+    }
+    answer(request).then(send, (error: unknown) => {
+      if (options.isStopping()) return send([503, 'stopping\n'])
+      log.error({ err: error }, 'a request for metrics failed')
+      return send([500, 'failed: see the log of the daemon\n'])
+    })
+  })
+  server.maxConnections = CONNECTIONS_MAX
+  server.timeout = PATIENCE_MS
+  const port = await listenOnPort(server, tcpAddressOf('metrics.listen', address))
+  log.info({ metricsPort: port }, 'open for metrics and probes')
+  return {
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve())
+        server.closeAllConnections()
+      }),
+  }
+}
+
+function answerer({
+  daemon,
+  isStopping,
+}: MetricsPortOptions): (request: IncomingMessage) => Promise<Answer> {
+  /** Scrapes at the same time share one rendering. */
+  let rendering: Promise<string> | undefined
+  return async ({ method, url = '' }) => {
+    if (method !== 'GET' && method !== 'HEAD') return [405, 'only GET and HEAD\n']
+    switch (url.split('?', 1)[0] ?? '') {
+      case '/metrics':
+        rendering ??= daemon.metrics().finally(() => (rendering = undefined))
+        return [200, await rendering, METRICS]
+      case '/healthz':
+        return daemon.ailment() === undefined ? [200, 'ok\n'] : [503, 'the store is failing\n']
+      case '/readyz':
+        if (isStopping()) return [503, 'stopping\n']
+        return daemon.completeness().state === 'syncing' ? [503, 'syncing\n'] : [200, 'ready\n']
+      default:
+        return [404, 'this port has only /metrics, /healthz and /readyz\n']
+    }
+  }
+}

@@ -1,0 +1,163 @@
+/** Extra sockets. The walks take their routes and commands from the daemon, so a new one is tried without a change here. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { existsSync, statSync } from 'node:fs'
+import { request } from 'node:http'
+import type { IncomingMessage } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { examine } from '../../src/cli/commands/doctor.ts'
+import { connect } from '../../src/client/index.ts'
+import { resolveConfig } from '../../src/config/resolve.ts'
+import { ControlClient } from '../../src/control/client.ts'
+import type { Daemon } from '../../src/daemon-api.ts'
+import { COMMANDS } from '../../src/redis/table.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
+import { RedisWorld, shown } from '../support/redis.ts'
+
+const GROUP = process.getuid?.() === 0 ? 1 : process.getgid!()
+
+describe('read-only sockets', function () {
+  this.timeout(60_000)
+  const daemons = new EmbeddedDaemons()
+  const world = new RedisWorld()
+  const at = (name: string): string => daemons.path(name)
+  let daemon: Daemon
+  let before: unknown
+
+  /** Tokens are part of it, so a write of the same value shows too. */
+  const state = () => structuredClone(daemon.scan({ limit: 100 }))
+
+  beforeEach(async () => {
+    daemon = await daemons.start('a', {
+      redis: { allowFlush: true },
+      extraSockets: [
+        { path: at('read'), access: 'read', group: String(GROUP) },
+        { path: at('redis-read'), access: 'read', protocol: 'redis', mode: 0o666 },
+        { path: at('full'), access: 'full' },
+        { path: at('redis-full'), access: 'full', protocol: 'redis' },
+      ],
+    })
+    const writer = world.client(at('redis-full'))
+    for (const line of ['SET 1 1 EX 1000', 'HSET h 1 1', 'SADD s 1']) await writer.say(line)
+    await (await connect({ socket: at('full') })).put('k', 'v')
+    before = state()
+    assert.equal(state().length, 4)
+  })
+  afterEach(async () => {
+    await world.end()
+    await daemons.end()
+  })
+
+  async function send(method: string, path: string): Promise<IncomingMessage> {
+    const sent = request({ socketPath: at('read'), method, path, agent: false })
+    sent.end(method === 'POST' || method === 'PUT' ? '{"op":"delete","key":"k"}' : undefined)
+    return ((await once(sent, 'response')) as [IncomingMessage])[0]
+  }
+
+  it('have their own group and mode, and go with the daemon', async () => {
+    const rights = ['read', 'redis-read', 'a/hearsay.sock'].map((name) => statSync(at(name)))
+    assert.deepEqual(
+      rights.map(({ mode }) => mode & 0o777),
+      [0o660, 0o666, 0o600],
+    )
+    assert.equal(rights[0]!.gid, GROUP)
+    await daemon.stop()
+    assert.deepEqual(['read', 'redis-read', 'full'].map(at).filter(existsSync), [])
+  })
+
+  it('answer every route that reads, and refuse every other one', async () => {
+    const description = await text(await send('GET', '/v1/openapi.json'))
+    const { paths } = JSON.parse(description) as { paths: Record<string, object> }
+    const routes = Object.entries(paths).flatMap(([path, methods]) =>
+      Object.keys(methods).map((method) => [method.toUpperCase(), path] as const),
+    )
+    assert.ok(routes.length >= 30, 'found too few routes to be right')
+    for (const [method, path] of routes) {
+      const answer = await send(method, path.replace(/\{\w+\}/, 'k'))
+      const reads = (method === 'GET' || method === 'HEAD') && path !== '/v1/snapshot'
+      if (reads) assert.equal(answer.destroy().statusCode, 200, `${method} ${path}`)
+      else assert.match(`${answer.statusCode} ${await text(answer)}`, /^403 .*"READ_ONLY"/, path)
+    }
+    for (const path of ['/v1/%6beys/k', 'http://localhost/v1/keys/k', '/v1/keys/k?x=/v1/id']) {
+      assert.equal((await send('DELETE', path)).resume().statusCode, 403, path)
+    }
+    assert.deepEqual(state(), before)
+  })
+
+  it('serve the client library and doctor', async () => {
+    const map = await connect({ socket: at('read') })
+    assert.deepEqual([await map.get('k'), await map.smembers('s')], ['v', ['1']])
+    await assert.rejects(map.put('k', 'x'.repeat(8_000_000)), { code: 'READ_ONLY' })
+    const checksOf = async (name: string) =>
+      (await examine(new ControlClient({ socketPath: at(name) }))).map(({ check }) => check)
+    assert.deepEqual(await checksOf('read'), await checksOf('full'))
+  })
+
+  it('let no Redis command change anything, alone or in a transaction', async () => {
+    const listener = world.client(at('redis-full'))
+    await listener.say('PSUBSCRIBE *')
+    const refused = new Set<string>()
+    for (const [name, { arity }] of Object.entries(COMMANDS)) {
+      for (const key of ['1', 'h', 's']) {
+        const words = [...name.split('|'), key, ...Array<string>(8).fill('1')]
+        const command = words.slice(0, Math.abs(arity))
+        const [alone, queued] = [world.client(at('redis-read')), world.client(at('redis-read'))]
+        const reply = shown(await alone.ask(...command))
+        if (reply.startsWith('-NOPERM')) {
+          refused.add(name)
+          const replies = (await queued.all([['MULTI'], command, ['EXEC']])).map(shown)
+          assert.match(replies.join(' '), /^\+OK -NOPERM .* -EXECABORT/, name)
+        } else await queued.all([['MULTI'], command, ...(name === 'quit' ? [] : [['EXEC']])])
+        for (const client of [alone, queued]) client.end()
+      }
+    }
+    for (const [name, { does }] of Object.entries(COMMANDS)) {
+      if (does === 'write' || CHANGE_THE_DAEMON.includes(name)) assert.ok(refused.has(name), name)
+      if (does === 'read' || does === 'survey') assert.ok(!refused.has(name), name)
+    }
+    assert.equal(await listener.say('PING'), '*["pong" ""]', 'a message was published')
+    assert.deepEqual(state(), before)
+  })
+
+  it('stay read-only after AUTH, HELLO and RESET', async () => {
+    const client = world.client(at('redis-read'))
+    for (const line of ['AUTH default any', 'HELLO 3', 'RESET']) {
+      assert.doesNotMatch(await client.say(line), /^-/)
+      assert.match(await client.say('DEL k'), /^-NOPERM .* 'del' command: the socket is read-only/)
+      assert.equal(await client.say('GET k'), '"v"')
+    }
+  })
+})
+
+/** Or tell of other clients. */
+const CHANGE_THE_DAEMON = ['publish', 'config|set', 'client|list']
+
+describe('the setting extraSockets', () => {
+  const resolve = (value: unknown) => {
+    const env = { HEARSAY_DATA: '/d', HEARSAY_EXTRA_SOCKETS: JSON.stringify(value) }
+    const at = { env, root: false, home: '/home/ann', hostname: 'a', platform: 'linux' }
+    return resolveConfig({ at, cwd: '/here' }).extraSockets
+  }
+
+  it('is JSON in a variable', () => {
+    assert.deepEqual(resolve([{ path: 'r', access: 'read', mode: '0666', group: 7 }]), [
+      { path: '/here/r', access: 'read', mode: 0o666, group: '7' },
+    ])
+  })
+
+  it('says what is wrong', () => {
+    const socket = { path: 'r', access: 'read' }
+    const cases: [unknown, RegExp][] = [
+      ['r', /expected a list of sockets/],
+      [[{ path: 'r' }], /expected read or full, found nothing/],
+      [[{ access: 'read' }], /expected a path, found nothing/],
+      [[{ ...socket, access: 'readonly' }], /expected read or full, found readonly/],
+      [[{ ...socket, protocol: 'resp' }], /expected http or redis/],
+      [[{ ...socket, grup: 'a' }], /grup/],
+      [[socket, socket], /\/here\/r is the path of another socket/],
+      [[{ ...socket, path: '/d/hearsay-redis.sock' }], /is the path of another socket/],
+      [Array.from({ length: 17 }, () => socket), /at most 16 sockets/],
+    ]
+    for (const [value, message] of cases) assert.throws(() => resolve(value), message)
+  })
+})

@@ -1,0 +1,145 @@
+/** How probes, programs and Redis clients learn that a daemon has not copied the map yet. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { rmSync } from 'node:fs'
+import { Redis } from 'ioredis'
+import { connect } from '../../src/client/index.ts'
+import { startMetricsPort } from '../../src/listeners/metrics-port.ts'
+import { COMMANDS } from '../../src/redis/table.ts'
+import { CollectedLog } from '../support/collected-log.ts'
+import { utf8 } from '../support/control.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
+import { deadAddress, freePort } from '../support/free-port.ts'
+import { RedisWorld, shown } from '../support/redis.ts'
+
+async function get(port: number, path: string, method = 'GET'): Promise<string> {
+  const answer = await fetch(`http://127.0.0.1:${port}${path}`, { method })
+  return `${answer.status} ${await answer.text()}`.trim()
+}
+
+describe('a daemon that is still syncing', function () {
+  this.timeout(60_000)
+  const daemons = new EmbeddedDaemons()
+  const world = new RedisWorld()
+  const socket = () => daemons.path('new', 'hearsay.sock')
+  const redisSocket = () => daemons.path('new', 'hearsay-redis.sock')
+  afterEach(async () => {
+    await world.end()
+    await daemons.end()
+  })
+
+  /** Its only peer does not run, so it cannot sync until `sync` is called. */
+  async function start(settings = {}) {
+    const daemon = await daemons.start('new', { bootstrap: [await deadAddress()], ...settings })
+    const sync = async (): Promise<void> => {
+      const old = await daemons.start('old')
+      await old.put(utf8('blocked'), utf8('secret-value'))
+      await daemon.connect((await old.status()).addresses[0]!)
+    }
+    return { daemon, sync }
+  }
+
+  it('is alive but not ready on the metrics port, which has nothing else', async () => {
+    const port = await freePort()
+    const { daemon, sync } = await start({ metrics: { listen: `127.0.0.1:${port}` } })
+    assert.equal(await get(port, '/healthz'), '200 ok')
+    assert.equal(await get(port, '/readyz'), '503 syncing')
+    await sync()
+    await connect({ socket: socket(), waitForReady: true })
+    assert.equal(await get(port, '/readyz?verbose'), '200 ready')
+    assert.equal(await get(port, '/readyz', 'HEAD'), '200')
+    const metrics = await get(port, '/metrics')
+    assert.match(metrics, /^hearsay_keys 1$/m)
+    assert.doesNotMatch(metrics, /secret-value/)
+    for (const path of ['/', '/v1/keys/blocked', '/v1/status', '/metrics/x', '/constructor']) {
+      assert.match(await get(port, path), /^404/, path)
+    }
+    for (const method of ['POST', 'PUT', 'DELETE']) {
+      assert.match(await get(port, '/metrics', method), /^405/)
+    }
+    const taken = daemons.start('b', { metrics: { listen: `127.0.0.1:${port}` } })
+    await assert.rejects(taken, { code: 'LISTEN_FAILED', message: /^metrics.listen .*EADDRINUSE/ })
+    await daemon.stop()
+    await assert.rejects(get(port, '/healthz'), /fetch failed/)
+  })
+
+  it('answers the client at once by default, and ready() tells', async () => {
+    const { sync } = await start()
+    const map = await connect({ socket: socket() })
+    assert.deepEqual([await map.ready(), await map.get('blocked')], [false, undefined])
+    assert.equal(await world.client(redisSocket()).say('GET blocked'), '$-1')
+    assert.equal(await map.ready({ waitMs: 1 }), false)
+    await assert.rejects(map.ready({ waitMs: Infinity, signal: AbortSignal.timeout(1) }))
+    const [isReady] = await Promise.all([map.ready({ waitMs: Infinity }), sync()])
+    assert.deepEqual([isReady, await map.get('blocked')], [true, 'secret-value'])
+  })
+
+  it('gives a client with waitForReady no answer, also after its disk was replaced', async () => {
+    const { daemon, sync } = await start()
+    const options = { socket: socket(), waitForReady: true, patienceMs: 0 }
+    await assert.rejects(connect({ ...options, readyTimeoutMs: 1 }), { code: 'NOT_READY' })
+    const reading = connect(options).then(async (map) => [map, await map.get('blocked')] as const)
+    await sync()
+    const [map, value] = await reading
+    assert.equal(value, 'secret-value')
+    await daemon.stop()
+    rmSync(daemons.path('new'), { recursive: true })
+    await start()
+    for (const read of [
+      () => map.get('blocked'),
+      () => map.getAll('blocked'),
+      () => map.list().next(),
+      () => map.hgetall('h'),
+      () => map.sismember('s', 'x'),
+    ]) {
+      await assert.rejects(read, { code: 'NOT_READY' }, String(read))
+    }
+  })
+
+  it('answers LOADING with redis.loadingUntilReady, and ioredis waits for its end', async () => {
+    const { sync } = await start({ redis: { loadingUntilReady: true } })
+    const client = world.client(redisSocket())
+    for (const [name, { does, arity }] of Object.entries(COMMANDS)) {
+      if (does === 'talk' && name !== 'ping') continue
+      const words = [name, ...Array<string>(Math.abs(arity) - 1).fill('1')]
+      assert.match(shown(await client.ask(...words)), /^-LOADING /, name)
+    }
+    assert.equal(await client.say('SELECT 0'), '+OK')
+    assert.match(await client.say('INFO persistence'), /^loading:1\r$/m)
+    const redis = new Redis({ path: redisSocket(), maxLoadingRetryTime: 20 })
+    try {
+      const value = redis.get('blocked')
+      await once(redis, 'connect')
+      await sync()
+      assert.equal(await value, 'secret-value')
+    } finally {
+      redis.disconnect()
+    }
+    assert.match(await client.say('INFO persistence'), /^loading:0\r$/m)
+  })
+})
+
+describe('the metrics port', () => {
+  it('is unready but alive during a drain, and unhealthy while the store fails', async () => {
+    const port = await freePort()
+    let ailment: string | undefined = undefined
+    const server = await startMetricsPort({
+      address: `127.0.0.1:${port}`,
+      daemon: {
+        metrics: () => Promise.resolve(''),
+        completeness: () => ({ state: 'complete' }),
+        ailment: () => ailment,
+      },
+      isStopping: () => true,
+      log: new CollectedLog().logger,
+    })
+    try {
+      assert.equal(await get(port, '/readyz'), '503 stopping')
+      assert.equal(await get(port, '/healthz'), '200 ok')
+      ailment = 'no space left'
+      assert.equal(await get(port, '/healthz'), '503 the store is failing')
+    } finally {
+      await server.close()
+    }
+  })
+})

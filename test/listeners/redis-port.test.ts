@@ -1,0 +1,82 @@
+/** The Redis port for other containers. The certificates are those of openssl, and the clients real ones. */
+import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
+import { createClient } from '@redis/client'
+import { CollectedLog } from '../support/collected-log.ts'
+import { RedisWorld } from '../support/redis.ts'
+import { until } from '../support/waits.ts'
+
+const lack = spawnSync('openssl', ['version']).status === 0 ? '' : ' (skipped: needs openssl)'
+
+describe('the Redis port', function () {
+  this.timeout(60_000)
+  const world = new RedisWorld()
+  afterEach(() => world.end())
+
+  it('with allowRemote disconnects a client that gives no password in time', async () => {
+    const settings = { ...(await world.withPassword('secret')), allowRemote: true }
+    const { server } = await world.start(settings, { authMs: 500 })
+    const known = world.client(server.port!)
+    assert.equal(await known.say('AUTH secret'), '+OK')
+    await world.client(server.port!).closed()
+    assert.equal(await known.say('PING'), '+PONG')
+  })
+
+  describe(`with TLS${lack}`, () => {
+    let files: { tlsCertFile: string; tlsKeyFile: string }
+    let settings: typeof files & { listen: string; passwordFile: string }
+
+    function certify(): Buffer {
+      const line = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=hearsay -addext subjectAltName=IP:127.0.0.1`
+      const out = ['-out', files.tlsCertFile, '-keyout', files.tlsKeyFile]
+      execFileSync('openssl', [...line.split(' '), ...out], { stdio: 'ignore' })
+      return readFileSync(files.tlsCertFile)
+    }
+
+    async function incr(port: number, ca: Buffer, password = 'secret'): Promise<number> {
+      const socket = { host: '127.0.0.1', port, tls: true, ca, reconnectStrategy: false } as const
+      const client = createClient({ socket, password }).on('error', () => undefined)
+      await client.connect()
+      return client.incr('n').finally(() => client.destroy())
+    }
+
+    beforeEach(async function () {
+      if (lack !== '') this.skip()
+      const dir = await world.directory()
+      files = { tlsCertFile: `${dir}/tls.crt`, tlsKeyFile: `${dir}/tls.key` }
+      settings = { ...(await world.withPassword('secret')), ...files }
+    })
+
+    it('needs the password too, refuses plain text, and follows a renewed certificate', async () => {
+      const log = new CollectedLog()
+      const first = certify()
+      const { server } = await world.start(settings, { log: log.logger })
+      const port = server.port!
+      assert.equal(await incr(port, first), 1)
+      await assert.rejects(incr(port, first, 'wrong'), /WRONGPASS/)
+      await assert.rejects(world.client(port).say('AUTH secret'), /closed the connection/)
+      await until('the log names the cause', () => log.has(/failed the TLS handshake/))
+      const second = certify()
+      assert.equal(await incr(port, second), 2)
+      await assert.rejects(incr(port, first), /self-signed/)
+      writeFileSync(files.tlsCertFile, '')
+      assert.equal(await incr(port, second), 3)
+      log.take('warn', /keeps its certificate: redis.tlsCertFile: .*expected the PEM format/)
+    })
+
+    it('says what is wrong with its files', async () => {
+      const refuses = (redis: object, message: RegExp) =>
+        assert.rejects(world.start(redis), { code: 'BAD_CONFIG', message })
+      await refuses(settings, /^redis.tlsCertFile: .*ENOENT/)
+      const other = certify()
+      certify()
+      await refuses({ ...settings, tlsKeyFile: undefined }, /TLS needs all of/)
+      await refuses(files, /TLS needs all of/)
+      writeFileSync(files.tlsCertFile, other)
+      await refuses(settings, /are no certificate with its unencrypted key/)
+      chmodSync(files.tlsKeyFile, 0o644)
+      await refuses(settings, /^redis.tlsKeyFile: .*others can read it/)
+    })
+  })
+})
