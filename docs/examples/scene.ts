@@ -2,7 +2,7 @@ import type { Client } from 'hearsay/client'
 
 /**
  * Where an example plays: three machines, each with a daemon and a program that is connected with it. In your own program, take
- * `await connect()` in place of one of them.
+ * `await connect({ waitForReady: true })` in place of one of them.
  */
 export interface Scene {
   berlin: Client

@@ -12,15 +12,11 @@ import path from 'node:path'
 import { text } from 'node:stream/consumers'
 
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
-import { PROJECT_ROOT, until } from '../support/daemons.ts'
+import { copyStage, STAGE } from '../support/containers.ts'
+import { until } from '../support/daemons.ts'
 import { RedisWorld } from '../support/redis.ts'
 
 const FS_GROUP = 2000
-const STAGE = fs
-  .readFileSync(path.join(PROJECT_ROOT, 'config/Containerfile'), 'utf8')
-  .replaceAll('\\\n', ' ')
-  .split(/^FROM .*$/m)
-  .at(-1)!
 
 describe('the container image', function () {
   this.timeout(120_000)
@@ -36,15 +32,7 @@ describe('the container image', function () {
     if (process.getuid?.() !== 0 || spawnSync('setpriv', ['--version']).status !== 0) this.skip()
     root = fs.mkdtempSync(path.join(tmpdir(), 'hearsay-image-'))
     fs.chmodSync(root, 0o755)
-    for (const [, from, to] of STAGE.matchAll(/^COPY (?:--from=build \/app\/)?(\S+) (\S+)$/gm)) {
-      const [source, target] = [
-        path.join(PROJECT_ROOT, from!),
-        at('app', to === './' ? from! : to!),
-      ]
-      fs.mkdirSync(path.dirname(target), { recursive: true })
-      if (from === 'node_modules') fs.symlinkSync(source, target)
-      else fs.cpSync(source, target, { recursive: true })
-    }
+    copyStage(at('app'), fs.symlinkSync)
     const redis = { listen: '127.0.0.1:0', passwordFile: at('etc/hearsay/password') }
     fs.writeFileSync(at('settings.yaml'), JSON.stringify({ redis }))
   })
