@@ -88,6 +88,13 @@ discovery:
 # that has it can join. Without it the map is local to this machine, and listen must be on loopback.  Flag: --network-key FILE
 networkKey:
 
+# A ticket that "hearsay fleet invite" has printed. With it the daemon joins a fleet that has a roster, and gets its key file and its
+# name. A daemon that has joined ignores it. With a roster, listen is by default on all IPv4 addresses.        Flag: --join TICKET
+join:
+
+# Path of a file that has the ticket. Other users can read a flag, but not this file.                       Flag: --join-file FILE
+joinFile:
+
 # true: take a store that was begun without a network key, with all its data, into the fleet of this key. It works once, and
 # changes nothing afterwards. A store of another fleet is still refused. Back up the directory first. The old store stays there
 # as store.local until you delete it.                                                                        Flag: --adopt

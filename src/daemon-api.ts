@@ -16,6 +16,7 @@ import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from 
 export type { Completeness } from './core/self/completeness.ts'
 export type * from './kinds-api.ts'
 export type * from './membership-api.ts'
+export type * from './roster-api.ts'
 export type * from './status-api.ts'
 export type * from './waits-api.ts'
 

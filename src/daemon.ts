@@ -8,10 +8,11 @@ import pino from 'pino'
 import { FORGET_AFTER_MS } from './config/config.ts'
 import type { DaemonConfig } from './config/config.ts'
 import { readKeyFile } from './config/key-file.ts'
+import { ROSTER_LISTEN, USUAL_PORT, usesRoster } from './config/roster-settings.ts'
 import { toBinary, toHex } from './core/dots/bytes.ts'
 import { SIZES } from './core/repair/sizes.ts'
 import type { EngineOptions } from './core/settings.ts'
-import { adoptStore } from './daemon/adoption.ts'
+import { adoptStore, assertStoreFits } from './daemon/adoption.ts'
 import { AllowList } from './daemon/allow-list.ts'
 import { loadEngine } from './daemon/load-engine.ts'
 import { clusterOf, peerHash, serviceName } from './daemon/cluster.ts'
@@ -26,7 +27,11 @@ import { AddressBook } from './net/address-book.ts'
 import { readAddress } from './net/address-text.ts'
 import { createLibp2pTransport } from './net/libp2p-transport.ts'
 import { startNonce } from './net/start-nonce.ts'
+import { FleetRoster } from './roster/fleet-roster.ts'
+import { openRoster } from './roster/opening.ts'
+import type { OpenedRoster } from './roster/opening.ts'
 import { openDataDirectory } from './store/data-dir.ts'
+import type { DataDirectory } from './store/data-dir.ts'
 import { VERSION } from './version.ts'
 import { RunningDaemon } from './daemon/running-daemon.ts'
 import type { DaemonOptions } from './daemon/running-daemon.ts'
@@ -50,77 +55,109 @@ export async function createDaemon(
   const [listen, announce, bootstrap] = [given.listen, given.announce, given.bootstrap].map(
     (addresses) => addresses.map(readAddress),
   ) as [string[], string[], string[]]
-  const config = { ...given, listen, announce, bootstrap }
-  const key = config.networkKey === undefined ? undefined : readKeyFile(config.networkKey)
-  const cluster = clusterOf(key)
-  if (config.adopt && key === undefined) {
-    const message =
-      'adopt: there is no network key, so there is no cluster that the store could join; name the key file of the fleet with --network-key FILE'
-    throw new HearsayError('BAD_CONFIG', message)
-  }
-  if (config.discovery.mdns && key === undefined) {
-    const message =
-      'discovery.mdns: without a network key, only programs on the same machine can reach a daemon, so finding others on the network is useless; set networkKey, or turn discovery.mdns off'
-    throw new HearsayError('BAD_CONFIG', message)
-  }
-  const expectsFleet = config.bootstrapExpect !== undefined
-  if (expectsFleet && config.first) {
-    const message =
-      'first and bootstrapExpect exclude each other: with first, this daemon founds the fleet alone; with bootstrapExpect, it waits for the others'
-    throw new HearsayError('BAD_CONFIG', message)
-  }
-  const data = await openDataDirectory(config.data)
+  const settings = { ...given, listen, announce, bootstrap }
+  checkTogether(settings)
+  const data = await openDataDirectory(settings.data)
   try {
-    const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
-    if (config.adopt) await adoptStore(data, cluster, options.log)
-    const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
-    const hasPeers =
-      config.bootstrap.length > 0 || book.size > 0 || config.discovery.mdns || expectsFleet
-    await book.close()
-    const peerId = peerIdFromPrivateKey(data.identity).toString()
-    // If there are two copies of a process, the core and the transport must tell the same one to stop.
-    const nonce = startNonce()
-    const self = { peer: peerId, name: config.name, release: VERSION }
-    const forgetAfterMs = config.members?.forgetAfter ?? FORGET_AFTER_MS
-    const listOptions = { self, hash: cluster.hash, forgetAfterMs }
-    const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
-    const engineOptions = {
-      ...engineOptionsOf(config, cluster, peerId, hasPeers),
-      nonce,
-      members: members.list,
-    }
-    const loaded = await loadEngine(data, engineOptions, options.log)
-    const transport = createLibp2pTransport({
-      privateKey: data.identity,
-      nonce,
-      listen: config.listen,
-      announce: config.announce,
-      bootstrap: config.bootstrap,
-      ...(config.discovery.mdns ? { discovery: serviceName(cluster.id) } : {}),
-      topic: `/hearsay/1/${toHex(toBinary(cluster.map))}`,
-      admission: key?.secrets ?? [],
-      allows: (peer) => allow.allows(peer),
-      members,
-      needsAllBootstrap: () => expectsFleet && isFounding([...members.list.entries()]),
-      log: options.log,
-      addressBookFile: path.join(data.path, ADDRESS_BOOK_FILE),
-      tuning: networkTuning(config),
+    const opened = await openRoster(settings, {
+      data,
+      assertStoreFits: (clusterId) => assertStoreFits(data, clusterId, settings.adopt),
+      log,
     })
-    const membership = new FleetMembership({
-      transport,
-      allow,
-      members,
-      key: key && { file: config.networkKey ?? '', key },
-      log: options.log,
-    })
-    const parts = { config, options, cluster, data, engineOptions, transport, membership }
-    const daemon = new RunningDaemon(parts)
-    await daemon.start(loaded)
-    return daemon
+    return await assemble(opened, data, options)
   } catch (error) {
     await data.close()
     throw error
   }
+}
+
+/** Before the data directory is touched. */
+function checkTogether(config: DaemonConfig): void {
+  if (config.networkKey !== undefined) readKeyFile(config.networkKey)
+  const isKeyless = config.networkKey === undefined && !usesRoster(config)
+  if (config.adopt && isKeyless) {
+    const message =
+      'adopt: there is no network key, so there is no cluster that the store could join; name the key file of the fleet with --network-key FILE'
+    throw new HearsayError('BAD_CONFIG', message)
+  }
+  if (config.discovery.mdns && isKeyless) {
+    const message =
+      'discovery.mdns: without a network key, only programs on the same machine can reach a daemon, so finding others on the network is useless; set networkKey, or turn discovery.mdns off'
+    throw new HearsayError('BAD_CONFIG', message)
+  }
+  if (config.bootstrapExpect !== undefined && config.first) {
+    const message =
+      'first and bootstrapExpect exclude each other: with first, this daemon founds the fleet alone; with bootstrapExpect, it waits for the others'
+    throw new HearsayError('BAD_CONFIG', message)
+  }
+}
+
+async function assemble(
+  opened: OpenedRoster,
+  data: DataDirectory,
+  options: DaemonOptions,
+): Promise<Daemon> {
+  const { config, inviter } = opened
+  const key = config.networkKey === undefined ? undefined : readKeyFile(config.networkKey)
+  const cluster = clusterOf(key)
+  const expectsFleet = config.bootstrapExpect !== undefined
+  const roster = new FleetRoster(opened, { ...options, data })
+  const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
+  if (config.adopt) await adoptStore(data, cluster, options.log)
+  const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
+  if (inviter !== undefined) book.saw(inviter.peer, [], inviter.addresses)
+  const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)
+  if (isPortOpen) book.hasPort(ROSTER_LISTEN, book.lastPort(ROSTER_LISTEN) ?? USUAL_PORT)
+  const isListedWithOthers = (opened.state?.roster.members().length ?? 0) > 1
+  const hasPeers =
+    config.bootstrap.length > 0 ||
+    book.size > 0 ||
+    config.discovery.mdns ||
+    expectsFleet ||
+    isListedWithOthers
+  await book.close()
+  const peerId = peerIdFromPrivateKey(data.identity).toString()
+  // If there are two copies of a process, the core and the transport must tell the same one to stop.
+  const nonce = startNonce()
+  const self = { peer: peerId, name: config.name, release: VERSION }
+  const forgetAfterMs = config.members?.forgetAfter ?? FORGET_AFTER_MS
+  const listOptions = { self, hash: cluster.hash, forgetAfterMs }
+  const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
+  const engineOptions = {
+    ...engineOptionsOf(config, cluster, peerId, hasPeers),
+    nonce,
+    members: members.list,
+  }
+  const loaded = await loadEngine(data, engineOptions, options.log)
+  const transport = createLibp2pTransport({
+    privateKey: data.identity,
+    nonce,
+    listen: config.listen,
+    announce: config.announce,
+    bootstrap: config.bootstrap,
+    ...(config.discovery.mdns ? { discovery: serviceName(cluster.id) } : {}),
+    topic: `/hearsay/1/${toHex(toBinary(cluster.map))}`,
+    admission: key?.secrets ?? [],
+    allows: (peer) => allow.allows(peer),
+    roster: roster.network,
+    members,
+    needsAllBootstrap: () => expectsFleet && isFounding([...members.list.entries()]),
+    log: options.log,
+    addressBookFile: path.join(data.path, ADDRESS_BOOK_FILE),
+    tuning: networkTuning(config),
+  })
+  const membership = new FleetMembership({
+    transport,
+    allow,
+    roster,
+    members,
+    key: key && { file: config.networkKey ?? '', key },
+    log: options.log,
+  })
+  const parts = { config, options, cluster, data, engineOptions, transport, membership }
+  const daemon = new RunningDaemon(parts)
+  await daemon.start(loaded)
+  return daemon
 }
 
 function engineOptionsOf(

@@ -1,5 +1,6 @@
 /** The members of the fleet: how programs next to a running daemon see and change them. */
 import type { PeerId } from './net/transport.ts'
+import type { RosterAdmin } from './roster-api.ts'
 
 /** A peer in the address book. */
 export interface KnownPeer {
@@ -100,6 +101,7 @@ export interface HungUp {
 }
 
 export interface Membership {
+  readonly roster?: RosterAdmin | undefined
   known(): KnownPeer[]
   /** Every known daemon, missing ones first. */
   members(): Member[]

@@ -12,6 +12,7 @@ export interface RepairReceipt extends Omit<Receipt, 'outcome'> {
   peer: PeerId
   outcome: Exclude<Receipt['outcome'], 'postponed'>
 }
+import type { RosterSummary } from './roster-api.ts'
 
 export interface DigestView {
   /** 32 hexadecimal digits each. */
@@ -152,6 +153,8 @@ export interface Status {
   members?: MemberSummary
   /** Only with `bootstrapExpect`, while the daemon is syncing. */
   formation?: Formation
+  /** Absent without a roster. */
+  roster?: RosterSummary
   counters: Record<string, number>
   transport: TransportCounters
 }

@@ -13,6 +13,7 @@ import { delCommand } from './commands/del.ts'
 import { doctorCommand } from './commands/doctor.ts'
 import { expireCommand } from './commands/expire.ts'
 import { exportCommand } from './commands/export.ts'
+import { fleetCommand } from './commands/fleet.ts'
 import { forgetCommand } from './commands/forget.ts'
 import { getCommand } from './commands/get.ts'
 import { hdelCommand } from './commands/hdel.ts'
@@ -90,6 +91,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     convergedCommand,
     peersCommand,
     connectCommand,
+    fleetCommand,
     leaveCommand,
     forgetCommand,
     allowCommand,

@@ -72,6 +72,9 @@ export interface DaemonConfig extends CoreSettings {
   }
   /** Path of the key file. If absent, the map is local, and the daemon listens on loopback only. */
   networkKey?: string
+  /** A ticket of `fleet invite`, or the path of a file that has one. A daemon that has joined ignores them. */
+  join?: string
+  joinFile?: string
   /** Takes a store that was begun without a network key into the fleet of the key. */
   adopt: boolean
   /** Peer ids that may connect. If absent, every peer with a secret of the key may. */

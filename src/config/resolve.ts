@@ -12,6 +12,7 @@ import { nearest } from '../nearest.ts'
 import { defaultConfig, defaultDataDir, redisSocketOf, surroundings } from './config.ts'
 import type { DaemonConfig, Surroundings } from './config.ts'
 import { pathOfVariable } from './environment.ts'
+import { ROSTER_LISTEN, usesRoster } from './roster-settings.ts'
 import { knobPaths, settingsSchema } from './schema.ts'
 import type { Settings } from './schema.ts'
 import { withoutSecrets } from './secrets.ts'
@@ -47,6 +48,7 @@ function resolve(sources: Sources): DaemonConfig {
   ]
   const said = layers.reduce<Settings>((below, above) => overlay(below, above), {})
   const config = overlay<DaemonConfig>(defaultConfig(said.data ?? defaultDataDir(at), at), said)
+  if (said.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
   checkTogether(config)
   return config
 }
@@ -152,7 +154,7 @@ function isSection(value: unknown): value is object {
 /** Errors that no single setting shows. */
 function checkTogether(config: DaemonConfig): void {
   const open = config.listen.find((address) => !isLoopback(address))
-  if (config.networkKey === undefined && open !== undefined) {
+  if (config.networkKey === undefined && open !== undefined && !usesRoster(config)) {
     throw new HearsayError(
       'BAD_CONFIG',
       `listen: ${open} can be reached from other machines, and without a network key everybody could join; ` +

@@ -281,6 +281,8 @@ export function settingsSchema(base: PathBase) {
     bootstrap: addresses(`${ADDRESS_EXAMPLE}/p2p/12D3KooW…`),
     discovery: section({ mdns: flag() }),
     networkKey: file(base),
+    join: word('a ticket of "hearsay fleet invite"', /\S/),
+    joinFile: file(base),
     adopt: flag(),
     allow: peerIds(),
     name: word(

@@ -6,6 +6,7 @@ import { HearsayError } from '../errors.ts'
 
 /** A secret of a key file, or a large piece of one. */
 const SECRET = /[0-9a-f]{16,}/gi
+const TICKET = /hearsay\d+-[\w-]{40,}/g
 
 /** Runs `task`; what it throws shows no secret. */
 export function withoutSecrets<T>(task: () => T): T {
@@ -18,7 +19,11 @@ export function withoutSecrets<T>(task: () => T): T {
 }
 
 export function masked(text: string): string {
-  return text.replaceAll(SECRET, '…')
+  return withoutTickets(text).replaceAll(SECRET, '…')
+}
+
+export function withoutTickets(text: string): string {
+  return text.replaceAll(TICKET, '…')
 }
 
 export function holdsSecret(text: string): boolean {

@@ -20,7 +20,7 @@ export interface Statement {
 
 const CONFIG = 'HEARSAY_CONFIG'
 const SOCKET = 'HEARSAY_SOCKET'
-const PATHS = ['HEARSAY_DATA', SOCKET, 'HEARSAY_NETWORK_KEY', CONFIG]
+const PATHS = ['HEARSAY_DATA', SOCKET, 'HEARSAY_NETWORK_KEY', 'HEARSAY_JOIN_FILE', CONFIG]
 
 /** The variable for the setting `knob`. */
 export function variableOf(knob: readonly string[]): string {

@@ -23,6 +23,15 @@ import type {
   NetworkKeyView,
 } from '../membership-api.ts'
 import type { PeerId } from '../net/transport.ts'
+import type {
+  Initialised,
+  Invited,
+  InviteRequest,
+  Removed,
+  RemoveRequest,
+  RosterSummary,
+  RosterView,
+} from '../roster-api.ts'
 import type { Call, Requests } from './client-requests.ts'
 import { bytesOf } from './json.ts'
 import type { JsonObject } from './json.ts'
@@ -98,6 +107,40 @@ export class DaemonClient {
     const timeoutMs = this.#requests.timeoutMs + DRAIN_MS_MAX
     const answer = await this.#requests.json({ method: 'POST', path: '/v1/leave', timeoutMs })
     return answer as unknown as Drained
+  }
+
+  /** The members, with what needs attention in the roster if there is one. */
+  async membersAndRoster(): Promise<{ members: Member[]; roster?: RosterSummary }> {
+    const answer = await this.#requests.json({ method: 'GET', path: '/v1/members' })
+    return answer as unknown as { members: Member[] }
+  }
+
+  /** Throws NO_ROSTER. */
+  async roster(): Promise<RosterView> {
+    return (await this.#requests.json({
+      method: 'GET',
+      path: '/v1/roster',
+    })) as unknown as RosterView
+  }
+
+  /** Throws ROSTER_EXISTS. */
+  async initRoster(options: { newKey?: boolean } = {}): Promise<Initialised> {
+    const call: Call = { method: 'POST', path: '/v1/roster', body: JSON.stringify(options) }
+    return (await this.#requests.json(call)) as unknown as Initialised
+  }
+
+  /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */
+  async invite(request: InviteRequest): Promise<Invited> {
+    const call: Call = { method: 'POST', path: '/v1/roster/tickets', body: JSON.stringify(request) }
+    return (await this.#requests.json(call)) as unknown as Invited
+  }
+
+  /** Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT. */
+  async removeMember(request: RemoveRequest): Promise<Removed> {
+    const timeoutMs = this.#requests.timeoutMs + (request.timeoutMs ?? 0)
+    const body = JSON.stringify(request)
+    const call: Call = { method: 'POST', path: '/v1/roster/removals', body, timeoutMs }
+    return (await this.#requests.json(call)) as unknown as Removed
   }
 
   async allowList(): Promise<AllowView> {

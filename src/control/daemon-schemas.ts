@@ -28,6 +28,7 @@ import type {
   StoreCheck,
   StoreLoss,
 } from '../daemon-api.ts'
+import { ROSTER_SCHEMAS } from './roster-schemas.ts'
 import {
   choice,
   count,
@@ -231,6 +232,7 @@ const Status = object<Status>({
       tooOld: optional(listOf(ref('Member'))),
     }),
   ),
+  roster: optional(ref('RosterSummary')),
   formation: optional(
     object<NonNullable<Status['formation']>>({
       expected: count,
@@ -352,7 +354,8 @@ export const DAEMON_SCHEMAS = {
   Receipt,
   Peer,
   Member,
-  Members: object({ members: listOf(ref('Member')) }),
+  ...ROSTER_SCHEMAS,
+  Members: object({ members: listOf(ref('Member')), roster: optional(ref('RosterSummary')) }),
   Cluster,
   StoreLoss,
   StoreCheck,

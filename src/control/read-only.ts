@@ -19,6 +19,7 @@ const READS = new Set([
   '/v1/members',
   '/v1/peers',
   '/v1/peers/known',
+  '/v1/roster',
   '/v1/allow',
   '/v1/network-key',
   '/v1/removals',

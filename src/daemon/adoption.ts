@@ -18,7 +18,7 @@ import type { RawBatch } from '../core/map/raw-batch.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../net/log.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
-import { clusterOf } from './cluster.ts'
+import { clusterOf, mapId } from './cluster.ts'
 import type { Cluster } from './cluster.ts'
 
 /** Does nothing if the store is not local. Throws STORE_DAMAGED. */
@@ -58,6 +58,27 @@ export async function adoptEmptyStore(
   await data.store.commit({ puts: rehash.end(map).puts, deletes }, { sync: true })
   log.info({}, 'the empty store now belongs to the fleet of the network key')
   return true
+}
+
+/** Before a ticket is used up. Throws STORE_OF_OTHER_CLUSTER. */
+export async function assertStoreFits(
+  data: DataDirectory,
+  clusterId: Uint8Array,
+  adopts: boolean,
+): Promise<void> {
+  const local = clusterOf(undefined)
+  const loader = new Loader(local.hash, false)
+  for await (const records of data.store.load((what) => loader.damaged(what))) loader.add(records)
+  const { map } = loader
+  if (map === undefined || Buffer.compare(map, mapId(clusterId, 'default')) === 0) return
+  const isLocal = Buffer.compare(map, local.map) === 0
+  if (isLocal && (adopts || loader.summary().items === 0)) return
+  throw new HearsayError(
+    'STORE_OF_OTHER_CLUSTER',
+    isLocal
+      ? `the map in ${data.path} was begun without a network key: add --adopt to take it into the fleet of the ticket, or use another data directory`
+      : `the ticket belongs to another fleet than the map in ${data.path}: use another data directory`,
+  )
 }
 
 async function* rehashed(

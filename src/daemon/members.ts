@@ -22,6 +22,8 @@ export interface MembersHost {
   /** Configured addresses. */
   bootstrap: readonly string[]
   allows(peer: PeerId): boolean
+  /** It was removed from the roster. */
+  isRemoved?(peer: PeerId): boolean
   /** Linked daemons that have said hello. */
   linked(): LinkedMember[]
   /** Changes seen here. */
@@ -115,6 +117,7 @@ export class Members implements MemberView {
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
     this.list.report(transport.toldOf())
     this.#note(host, linked)
+    this.#retireRemoved(host)
     this.#noteLast(host)
     this.#purge(transport, linked)
     // After the purge: members that only fell silent make no survivor.
@@ -167,6 +170,17 @@ export class Members implements MemberView {
       if (configuredAt.includes(configured)) continue
       this.#notes.set(peer, { ...notes, configuredAt: [...configuredAt, configured] })
       this.#hasNewNotes = true
+    }
+  }
+
+  /**
+   * Nothing waits for a removed member. While a daemon that has not heard of the removal still serves it, it would refute
+   * that, so it is retired when no path leads to it.
+   */
+  #retireRemoved(host: MembersHost): void {
+    for (const { record, isReachable } of this.list.entries()) {
+      if (record.isGone || isReachable || host.isRemoved?.(record.peer) !== true) continue
+      this.list.retire(record.peer, nowOfProcess())
     }
   }
 

@@ -17,6 +17,7 @@ import type {
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Log } from '../net/log.ts'
 import type { Neighbour, PeerId } from '../net/transport.ts'
+import type { FleetRoster } from '../roster/fleet-roster.ts'
 import type { AllowList } from './allow-list.ts'
 import type { CoreDriver } from './core-driver.ts'
 import { isHidden } from './member-states.ts'
@@ -26,6 +27,7 @@ import type { Members } from './members.ts'
 export interface MembershipParts {
   transport: FleetTransport
   allow: AllowList
+  roster?: FleetRoster
   members: Members
   /** The key that the daemon was started with, and where it lies. */
   key: { file: string; key: NetworkKey } | undefined
@@ -38,6 +40,10 @@ export class FleetMembership implements Membership {
 
   constructor(parts: MembershipParts) {
     this.#parts = parts
+  }
+
+  get roster(): FleetRoster | undefined {
+    return this.#parts.roster
   }
 
   known(): KnownPeer[] {
@@ -56,7 +62,8 @@ export class FleetMembership implements Membership {
     members.start({
       transport,
       bootstrap,
-      allows: (peer) => allow.allows(peer),
+      allows: (peer) => allow.allows(peer) && this.roster?.network.admits(peer) !== false,
+      isRemoved: (peer) => this.roster?.network.isRemoved(peer) === true,
       linked: () => {
         const peers = driver.peers()
         return transport.neighbours().flatMap((one) => linkedMember(one, peers.get(one.peer)))
@@ -66,6 +73,12 @@ export class FleetMembership implements Membership {
       last: (isLast) => driver.handle({ type: 'last', isLast }),
       log,
     })
+  }
+
+  /** Call it after `start`. */
+  async startRoster(): Promise<void> {
+    const { transport, members } = this.#parts
+    await this.roster?.start({ transport, members })
   }
 
   /** The drain begins. `leaves`: the fleet is told not to expect this daemon any more. */
@@ -84,8 +97,9 @@ export class FleetMembership implements Membership {
     return [...this.#parts.members.list.entries()]
   }
 
-  stop(): Promise<void> {
-    return this.#parts.members.stop()
+  async stop(): Promise<void> {
+    await this.roster?.stop()
+    await this.#parts.members.stop()
   }
 
   members(): Member[] {

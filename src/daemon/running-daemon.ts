@@ -73,6 +73,8 @@ export interface DaemonOptions {
   onFatal?: (error: HearsayError) => void
   /** Called after the daemon has stopped because of `leave`. */
   onLeft?: () => void
+  /** The arguments of `hearsayd`, so that `fleet init` can say how to start it again. */
+  commandLine?: readonly string[]
 }
 
 /** What `daemon.ts` has opened. */
@@ -177,6 +179,7 @@ export class RunningDaemon implements Daemon {
       )
       this.#refuseAfterFailure()
       this.membership.start(config.bootstrap, this.#driver)
+      await this.membership.startRoster()
       this.#endLooking = everySecond(() => this.lastHour())
       this.#redis = await startRedisServer({
         driver: this.#driver,
@@ -256,7 +259,8 @@ export class RunningDaemon implements Daemon {
     })
     const members = this.membership.summary(this.#driver.map.hasKinds)
     const formation = this.#formation()
-    return { ...status, members, ...(formation === undefined ? {} : { formation }) }
+    const roster = this.membership.roster?.summary()
+    return { ...status, members, ...(formation && { formation }), ...(roster && { roster }) }
   }
 
   #formation(): Formation | undefined {

@@ -34,6 +34,9 @@
  * All peers with a secret are equal. The allow list decides by peer id which of them may connect: at the gater of each
  * connection, and for the author of each gossip payload (`node.ts`, `libp2p-transport.ts`).
  *
+ * A daemon with a roster offers each protocol id first with `/roster/1` at its end. If both sides have that, they exchange
+ * their rosters after the handshake (`roster/network.ts`).
+ *
  * Without secrets, the label and the prologue are fixed and public. The node then listens only on loopback addresses.
  *
  * The handshake also carries a nonce, encrypted. Every process makes one at its start; it begins with the time. With it a
@@ -47,6 +50,7 @@ import type { NoiseComponents, NoiseExtensions } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
 import { HearsayError } from '../errors.ts'
 import { joined } from './joined.ts'
+import type { RosterPort } from './roster-port.ts'
 
 /** 32 random bytes. */
 export type AdmissionSecret = Uint8Array
@@ -55,6 +59,7 @@ const ADMISSION_SECRET_BYTES = 32
 /** Long enough that two fleets never have the same label by chance. */
 const LABEL_BYTES = 8
 const PROTOCOL_PREFIX = '/noise/hearsay/'
+const ROSTER_SUFFIX = '/roster/1'
 const OPEN_LABEL = 'open'
 const OPEN_PROLOGUE = new TextEncoder().encode('hearsay/1 without a network key')
 
@@ -71,6 +76,7 @@ export type HandshakeListener = (handshake: {
 interface Handshake {
   protocol: string
   prologue: Uint8Array
+  roster?: RosterPort
 }
 
 function derive(secret: AdmissionSecret): Handshake {
@@ -97,21 +103,27 @@ export function admissionEncrypters(
   secrets: readonly AdmissionSecret[],
   nonce: Uint8Array,
   onHandshake: HandshakeListener,
-): ((components: NoiseComponents) => ConnectionEncrypter<NoiseExtensions>)[] {
+  roster?: RosterPort,
+): ((components: NoiseComponents) => ConnectionEncrypter)[] {
   const admissions =
     secrets.length === 0
       ? [{ protocol: PROTOCOL_PREFIX + OPEN_LABEL, prologue: OPEN_PROLOGUE }]
       : secrets.map(derive)
-  return admissions.map(
-    (admission) => (components) =>
-      new AdmissionEncrypter(components, admission, nonce, onHandshake),
-  )
+  const encrypter = (admission: Handshake) => (components: NoiseComponents) =>
+    new AdmissionEncrypter(components, admission, nonce, onHandshake)
+  if (roster?.isInForce !== true) return admissions.map(encrypter)
+  const both = admissions.flatMap((plain) => [
+    { ...plain, protocol: plain.protocol + ROSTER_SUFFIX, roster },
+    plain,
+  ])
+  return [...both.map(encrypter), (components) => roster.joins(components)]
 }
 
 /** The secrets that a running node accepts. */
 export class Admission {
   readonly #nonce: Uint8Array
   readonly #onHandshake: HandshakeListener
+  readonly #roster: RosterPort | undefined
   #secrets: readonly AdmissionSecret[]
   #protocols = new Set<string>()
   #components: NoiseComponents | undefined
@@ -120,7 +132,9 @@ export class Admission {
     secrets: readonly AdmissionSecret[],
     nonce: Uint8Array,
     onHandshake: HandshakeListener,
+    roster?: RosterPort,
   ) {
+    this.#roster = roster
     this.#secrets = secrets
     this.#nonce = nonce
     this.#onHandshake = onHandshake
@@ -128,7 +142,7 @@ export class Admission {
 
   /** The encrypters with which the node is created. */
   encrypters(): ReturnType<typeof admissionEncrypters> {
-    return admissionEncrypters(this.#secrets, this.#nonce, this.#onHandshake).map(
+    return admissionEncrypters(this.#secrets, this.#nonce, this.#onHandshake, this.#roster).map(
       (make) => (components) => {
         this.#components = components
         const encrypter = make(components)
@@ -147,8 +161,8 @@ export class Admission {
   replace(secrets: readonly AdmissionSecret[]): void {
     const components = this.#components
     if (components === undefined) throw new TypeError('the node was not made yet')
-    const made = admissionEncrypters(secrets, this.#nonce, this.#onHandshake).map((make) =>
-      make(components),
+    const made = admissionEncrypters(secrets, this.#nonce, this.#onHandshake, this.#roster).map(
+      (make) => make(components),
     )
     // This is the map that the upgrader itself uses: it offers the entries in this order at each dial and each call.
     const offered = components.upgrader.getConnectionEncrypters()
@@ -156,6 +170,12 @@ export class Admission {
     for (const encrypter of made) offered.set(encrypter.protocol, encrypter)
     this.#secrets = secrets
     this.#protocols = new Set(offered.keys())
+  }
+
+  /** A roster may have come into force. */
+  offerRoster(): void {
+    const isOffered = [...this.#protocols].some((protocol) => protocol.endsWith(ROSTER_SUFFIX))
+    if (this.#roster?.isInForce === true && !isOffered) this.replace(this.#secrets)
   }
 
   /** Whether a connection with the encryption `protocol` would be accepted now. */
@@ -169,6 +189,7 @@ type SecureOptions = Parameters<ConnectionEncrypter['secureOutbound']>[1]
 class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
   readonly protocol: string
   readonly #noise: ConnectionEncrypter<NoiseExtensions>
+  readonly #roster: RosterPort | undefined
   readonly #onHandshake: HandshakeListener
 
   constructor(
@@ -178,6 +199,7 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     onHandshake: HandshakeListener,
   ) {
     this.protocol = admission.protocol
+    this.#roster = admission.roster
     this.#noise = noise({
       prologueBytes: admission.prologue,
       extensions: { webtransportCerthashes: [nonce] },
@@ -193,6 +215,7 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
       'outbound',
       connection,
       await this.#noise.secureOutbound(joined(connection), options),
+      options,
     )
   }
 
@@ -204,14 +227,17 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
       'inbound',
       connection,
       await this.#noise.secureInbound(joined(connection), options),
+      options,
     )
   }
 
-  #told(
+  async #told(
     direction: 'inbound' | 'outbound',
     connection: MessageStream,
     secured: SecuredConnection<NoiseExtensions>,
-  ): SecuredConnection<NoiseExtensions> {
+    options: SecureOptions,
+  ): Promise<SecuredConnection<NoiseExtensions>> {
+    await this.#roster?.meet(secured.connection, secured.remotePeer.toString(), options?.signal)
     const nonce = secured.remoteExtensions?.webtransportCerthashes[0]
     this.#onHandshake({
       peer: secured.remotePeer.toString(),

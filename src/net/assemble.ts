@@ -63,7 +63,7 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     self,
     dial: (to) => host.dial(to),
     linked: () => new Set(linkedPeers()),
-    allows: (peer) => gate.allows(peer),
+    allows: (peer) => gate.mayDial(peer),
     isOwn: (address) => own.isOwn(address),
     isGone: (peer) => members?.isGone(peer) === true,
     needsAllBootstrap,
@@ -113,13 +113,13 @@ function searched(host: TransportHost, node: Node, dialler: Dialler): Discovery 
   const { self, options, tuning, gate, log } = host
   if (options.discovery === undefined) return undefined
   const found = (peer: PeerId, addresses: string[]): void => {
-    if (peer !== self && gate.allows(peer)) dialler.discovered(peer, addresses)
+    if (peer !== self && gate.mayDial(peer)) dialler.discovered(peer, addresses)
   }
   return discovery(node, options.discovery, tuning.discoveryIntervalMs, found, log)
 }
 
 export async function listen(
-  { tuning }: TransportHost,
+  { tuning, options }: TransportHost,
   { node, links, exchange }: Running,
 ): Promise<void> {
   await node.handle(
@@ -135,5 +135,6 @@ export async function listen(
       exchange.receive(stream, remotePeer.toString())
     await node.handle(PEERS_PROTOCOL, receive, { maxInboundStreams: 2 })
   }
+  await options.roster?.attach(node)
   await node.start()
 }

@@ -17,6 +17,16 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
     'the peer uses another network key, or is not a hearsay daemon. All daemons of a fleet need the same key file.',
     'network-key',
   ],
+  [
+    /its roster says removed/,
+    'this daemon was removed from the fleet. It can return only with an empty data directory and a new ticket.',
+    'refused',
+  ],
+  [
+    /its roster says unlisted/,
+    'this daemon is not on the roster of the peer. It needs a ticket: "hearsay fleet invite".',
+    'refused',
+  ],
   [/ECONNREFUSED/, 'nothing listens there. Is the daemon running, and is the port right?'],
   [/EINVAL:? [^\n]*\bfe[89ab][0-9a-f]:/i, LINK_LOCAL],
   [/EAFNOSUPPORT/, NO_FAMILY],
@@ -37,12 +47,12 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
   [/dial self/, 'it is the address of this daemon itself.'],
   [
     /blocked by gater/,
-    'that peer is not on the allow list of this daemon. To add it: "hearsay allow add".',
+    'that peer is not on the allow list of this daemon, or not on its roster. To add it: "hearsay allow add", or "hearsay fleet invite".',
     'refused',
   ],
   [
     /ECONNRESET|EPIPE|Unexpected EOF|connection closed/i,
-    'the peer closed the connection. If it has an allow list, this daemon may not be on it.',
+    'the peer closed the connection. If it has an allow list or a roster, this daemon may not be on it.',
     'refused',
   ],
   [

@@ -5,6 +5,7 @@ import type { BookEntry } from './address-book.ts'
 import type { Endpoint } from './bootstrap.ts'
 import type { Failure } from './contacts.ts'
 import type { Log } from './log.ts'
+import type { RosterPort } from './roster-port.ts'
 import type { PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
 
@@ -47,6 +48,7 @@ export interface Libp2pTransportOptions {
   log: Log
   /** Which of the peers with a secret may connect. Asked at every connection and for every gossip payload. */
   allows?: (peer: PeerId) => boolean
+  roster?: RosterPort
   /** Absent if the daemon keeps no member list. */
   members?: MemberView
   /** Whether it needs an answer from every bootstrap address now, even if there are enough links. */
@@ -66,7 +68,7 @@ export interface FleetTransport extends Transport {
   labels(): string[]
   /** The labels that a linked peer accepts, by its latest report; absent without a report. */
   labelsOf(peer: PeerId): string[] | undefined
-  /** Asks `allows` again about all connected peers. Returns those whose connections were closed. */
+  /** Asks `allows` and the roster again about all connected peers. Returns those whose connections were closed. */
   recheckAllowed(): PeerId[]
   /** The address book. */
   known(): BookEntry[]

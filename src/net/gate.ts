@@ -1,4 +1,4 @@
-/** Who may be connected: peers that have a secret of the fleet, and that the allow list allows. */
+/** Who may be connected: peers that have a secret of the fleet, and that the roster and the allow list allow. */
 import type { Connection } from '@libp2p/interface'
 import { Admission, assertListenAllowed } from './admission.ts'
 import type { AdmissionSecret, HandshakeListener } from './admission.ts'
@@ -6,7 +6,10 @@ import type { Libp2pTransportOptions } from './fleet-transport.ts'
 import type { Log } from './log.ts'
 import type { PeerId, TransportCounters } from './transport.ts'
 
-type GateOptions = Pick<Libp2pTransportOptions, 'admission' | 'listen' | 'allows'>
+type GateOptions = Pick<Libp2pTransportOptions, 'admission' | 'listen' | 'allows' | 'roster'>
+
+const NOT_ALLOWED = 'it is not on the allow list'
+const NOT_LISTED = 'it is not on the roster'
 
 export interface GateHost {
   self: PeerId
@@ -27,7 +30,7 @@ export class FleetGate {
     assertListenAllowed(options.admission, options.listen)
     this.#options = options
     this.#host = host
-    this.#admission = new Admission(options.admission, host.nonce, host.handshake)
+    this.#admission = new Admission(options.admission, host.nonce, host.handshake, options.roster)
   }
 
   get encrypters(): ReturnType<Admission['encrypters']> {
@@ -39,7 +42,16 @@ export class FleetGate {
   }
 
   allows(peer: PeerId): boolean {
-    return peer === this.#host.self || (this.#options.allows?.(peer) ?? true)
+    if (peer === this.#host.self) return true
+    return this.mayDial(peer) && (this.#options.roster?.admits(peer) ?? true)
+  }
+
+  /** A peer that is not on the roster may be a newer member, and prove that in the handshake. */
+  mayDial(peer: PeerId): boolean {
+    const { allows, roster } = this.#options
+    return (
+      peer === this.#host.self || ((allows?.(peer) ?? true) && roster?.isRemoved(peer) !== true)
+    )
   }
 
   /** Asked again when a connection is open: the lists may have changed during the handshake. */
@@ -53,7 +65,7 @@ export class FleetGate {
 
   turnedAway(peer: PeerId): void {
     this.#host.counters.peersTurnedAway++
-    this.#host.log.debug({ peer }, 'refused: it is not on the allow list')
+    this.#host.log.debug({ peer }, `refused: ${this.#whyNot(peer)}`)
   }
 
   /** Accepts exactly these secrets from now on. Returns the peers whose connections were closed. */
@@ -68,10 +80,18 @@ export class FleetGate {
 
   /** Returns the peers whose connections were closed. */
   recheckAllowed(): PeerId[] {
-    return this.#endConnections(
-      ({ remotePeer }) => !this.allows(remotePeer.toString()),
-      'it is not on the allow list',
-    )
+    this.#admission.offerRoster()
+    const ending = (reason: string): PeerId[] =>
+      this.#endConnections(
+        ({ remotePeer }) => this.#whyNot(remotePeer.toString()) === reason,
+        reason,
+      )
+    return [...ending(NOT_LISTED), ...ending(NOT_ALLOWED)]
+  }
+
+  #whyNot(peer: PeerId): string | undefined {
+    if (this.allows(peer)) return undefined
+    return this.#options.roster?.admits(peer) === false ? NOT_LISTED : NOT_ALLOWED
   }
 
   /** Closes every connection for which `ends` returns true, with everything on it. Returns their peers. */

@@ -41,6 +41,7 @@ export interface Gate {
   /** Something connected, and nothing is known about it yet. */
   knocked(): void
   allows(peer: string): boolean
+  mayDial(peer: string): boolean
   /** A peer with the secret was refused. */
   turnedAway(peer: string): void
 }
@@ -57,7 +58,7 @@ function gaterOf(gate: Gate): ConnectionGater {
       gate.knocked()
       return false
     },
-    denyOutboundConnection: (peer) => !gate.allows(peer.toString()),
+    denyOutboundConnection: (peer) => !gate.mayDial(peer.toString()),
     denyInboundEncryptedConnection: denies,
     denyOutboundEncryptedConnection: denies,
   }

@@ -6,6 +6,7 @@ import { Findings } from './findings.tsx'
 import { useNow, usePolled } from './hooks.ts'
 import { Members } from './members.tsx'
 import { namesOf } from './names.ts'
+import { Roster } from './roster.tsx'
 import { askJson } from './server.ts'
 import { Sign } from './signs.tsx'
 import { Time } from './time.tsx'
@@ -51,6 +52,7 @@ export function FleetView({ status, members, isOld }: Seen & { isOld: boolean })
         nameOf={nameOf}
         now={now}
       />
+      {status.roster !== undefined && <Roster roster={status.roster} now={now} />}
       <Findings />
       <Charts hour={hour.value} failure={hour.failure} />
     </>

@@ -44,6 +44,11 @@ import { describeOwner, removeOwner, writeOwner } from './owner.ts'
 import type { Store, StoreBatch } from './store.ts'
 
 const FORMAT_VERSION = 1
+/**
+ * Of a daemon with a roster. Releases that would ignore the roster, and admit removed machines, refuse it.
+ * A directory keeps this number whatever format its store has.
+ */
+const ROSTER_FORMAT_VERSION = 3
 
 const FORMAT_FILE = 'format'
 const STORE_DIRECTORY = 'store'
@@ -166,18 +171,30 @@ async function readFormat(at: string): Promise<boolean> {
         `"${formatLine().trimEnd()}"`,
     )
   }
-  if (Number(version) > FORMAT_VERSION) {
+  if (Number(version) > ROSTER_FORMAT_VERSION) {
     throw new HearsayError(
       'STORE_FROM_FUTURE',
-      `${at} has data format ${version}, but this version of hearsay reads formats up to ${FORMAT_VERSION}. Run the ` +
+      `${at} has data format ${version}, but this version of hearsay reads formats up to ${ROSTER_FORMAT_VERSION}. Run the ` +
         `version that wrote it or a later one`,
     )
   }
   return false
 }
 
-function formatLine(): string {
-  return `hearsay-data ${FORMAT_VERSION}\n`
+function formatLine(version = FORMAT_VERSION): string {
+  return `hearsay-data ${version}\n`
+}
+
+export async function hasRosterFormat({ path: at }: DataDirectory): Promise<boolean> {
+  return (await readFile(path.join(at, FORMAT_FILE), 'utf8')) === formatLine(ROSTER_FORMAT_VERSION)
+}
+
+export async function writeRosterFormat(data: DataDirectory): Promise<void> {
+  if (await hasRosterFormat(data)) return
+  const file = path.join(data.path, FORMAT_FILE)
+  await writeFileAtomic(file, formatLine(ROSTER_FORMAT_VERSION), 0o600).catch((error: unknown) => {
+    throw unusable(data.path, error)
+  })
 }
 
 async function openStore(at: string): Promise<Store> {

@@ -68,6 +68,9 @@ describe('control: the API description', () => {
       'post /v1/peers',
       'post /v1/removals',
       'post /v1/repair',
+      'post /v1/roster',
+      'post /v1/roster/removals',
+      'post /v1/roster/tickets',
       'post /v1/write',
       'put /v1/keys/{key}',
     ])

@@ -42,6 +42,7 @@ import { hash } from '../support/fleet.ts'
 import { listOptions } from '../support/member-lists.ts'
 import type { Seeded } from '../support/seeded.ts'
 import { mutateBytes, mutateProtobuf, mutateText } from './mutate.ts'
+import { rosterTargets } from './roster-targets.ts'
 import { gossipSample, linkSamples, recordSamples } from './samples.ts'
 
 export interface Target {
@@ -86,6 +87,7 @@ export function fuzzTargets(): Target[] {
     tellingTarget(),
     linesTarget(),
     queryTarget(),
+    ...rosterTargets(),
   ]
 }
 

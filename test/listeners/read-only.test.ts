@@ -71,6 +71,7 @@ describe('read-only sockets', function () {
     const routes = Object.entries(paths).flatMap(([path, methods]) =>
       Object.keys(methods).map((method) => [method.toUpperCase(), path] as const),
     )
+    await daemon.membership.roster!.init()
     assert.ok(routes.length >= 30, 'found too few routes to be right')
     for (const [method, path] of routes) {
       const answer = await send(method, path.replace(/\{\w+\}/, 'k'))

@@ -52,6 +52,7 @@ describe('help on the command line', function () {
         'doctor',
         'expire',
         'export',
+        'fleet',
         'forget',
         'get',
         'hdel',
@@ -177,7 +178,7 @@ describe('help on the command line', function () {
       }
       assert.ok((await home.ok('help', 'ttl')).endsWith(await home.ok('help', 'expiry')))
       assert.match(await home.ok('help', 'recover'), /hearsay restore DIR --revive PREFIX/)
-      for (const word of ['joining', 'fleet', 'Bootstrap']) {
+      for (const word of ['joining', 'cluster', 'Bootstrap']) {
         assert.equal(await home.ok('help', word), await home.ok('help', 'join'))
       }
     })

@@ -62,6 +62,7 @@ describe('commands without a daemon', function () {
       ['id'],
       ['web'],
       ['leave'],
+      ['fleet', 'status'],
       ['forget', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
       ['allow', 'list'],
       ['network-key', 'reload'],

@@ -22,6 +22,8 @@ const ELSEWHERE: Record<string, string> = {
   'redis.loadingUntilReady': 'test/listeners/readiness.test.ts',
   'metrics.listen': 'test/listeners/readiness.test.ts',
   networkKey: 'test/processes/membership.test.ts',
+  join: 'test/processes/roster.test.ts',
+  joinFile: 'test/processes/roster.test.ts',
   adopt: 'test/processes/membership.test.ts',
   allow: 'test/processes/membership.test.ts',
   first: 'test/processes/new-disk.test.ts',

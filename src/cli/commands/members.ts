@@ -4,6 +4,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { memberLines } from '../member-lines.ts'
 import { printJson, printLine, styleFor } from '../output.ts'
+import { rosterLines } from '../roster-text.ts'
 
 export function membersCommand(): Command {
   const command = new Command('members')
@@ -29,7 +30,10 @@ comparison.
 
 A daemon that has left is not listed. One that stays away is forgotten after
 members.forgetAfter (14 days); "hearsay forget --fleet" does it now. With --json
-the state "linked" means connected, and "unreached" means never reached.`,
+the state "linked" means connected, and "unreached" means never reached.
+
+With a roster, the last lines say who is invited or removed, and who has not
+confirmed a removal. "hearsay fleet status --json" has that for programs.`,
     )
   return withExamples(command, [
     'hearsay members',
@@ -39,8 +43,10 @@ the state "linked" means connected, and "unreached" means never reached.`,
 
 async function members(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
-    const all = await client.members()
+    const { members: all, roster } = await client.membersAndRoster()
     if (options.json === true) return printJson(all)
     for (const line of memberLines(all, Date.now(), styleFor(process.stdout))) await printLine(line)
+    for (const line of roster === undefined ? [] : rosterLines(roster, Date.now()))
+      await printLine(line)
   })
 }

@@ -7,6 +7,7 @@
 import type { Check } from './check.ts'
 import type { Status } from '../../daemon-api.ts'
 import { memberChecks } from './member-checks.ts'
+import { rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
 import { clock, heap, loop } from './machine-checks.ts'
 import {
@@ -41,11 +42,16 @@ export const CHECKS: readonly Check[] = [
   heap,
 ]
 
+/** A fleet without a roster is not told of one. */
+export function checksFor({ roster }: Status): readonly Check[] {
+  return roster === undefined ? CHECKS : [...CHECKS, rosterCheck]
+}
+
 /** Problems and notes as whole sentences, the most important first. */
 export function lookAt(status: Status, now: number): { problems: string[]; notes: string[] } {
   const problems: string[] = []
   const notes: string[] = []
-  for (const check of CHECKS) {
+  for (const check of checksFor(status)) {
     const problem = check.problem(status, now)
     const note = problem === undefined ? check.note?.(status, now) : undefined
     if (problem !== undefined) problems.push(problem)

@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { PeerStatus, Status } from '../../daemon-api.ts'
 import { VERSION } from '../../version.ts'
-import { CHECKS } from './checks.ts'
+import { checksFor } from './checks.ts'
 import { count } from '../words.ts'
 
 export interface Finding {
@@ -25,7 +25,7 @@ export interface Surroundings {
 }
 
 export function diagnose(status: Status, around: Surroundings, now: number): Finding[] {
-  const checked = CHECKS.map((check): Finding => {
+  const checked = checksFor(status).map((check): Finding => {
     const problem = check.problem(status, now)
     if (problem !== undefined) return { check: check.name, level: 'problem', text: problem }
     const note = check.note?.(status, now)

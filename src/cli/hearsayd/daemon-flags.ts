@@ -5,6 +5,7 @@ import { LOG_LEVELS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { resolveConfig } from '../../config/resolve.ts'
 import type { Statement } from '../../config/resolve.ts'
+import { withoutTickets } from '../../config/secrets.ts'
 import { VERSION } from '../../version.ts'
 
 export interface Flags {
@@ -15,6 +16,8 @@ export interface Flags {
   listen?: string[]
   bootstrap?: string[]
   networkKey?: string
+  join?: string
+  joinFile?: string
   adopt?: boolean
   name?: string
   first?: boolean
@@ -43,6 +46,8 @@ export function daemonCommand(): Command {
       repeatable,
     )
     .option('--network-key <file>', 'key file of the fleet ("hearsay network-key" makes one)')
+    .option('--join <ticket>', 'join a fleet with a ticket of "hearsay fleet invite"')
+    .option('--join-file <file>', 'the same, with the ticket in a file')
     .option('--adopt', 'take a map that was begun without a key file into this fleet')
     .option('--name <name>', 'name of this daemon in status and logs; by default the host name')
     .option('--first', 'first daemon of a new fleet: it has no other daemon to copy the map from')
@@ -55,7 +60,7 @@ export function daemonCommand(): Command {
     .showHelpAfterError('(--help explains, with examples)')
     .exitOverride()
     .configureOutput({
-      outputError: (text, write) => write(text.replace(/^error: /, 'hearsayd: ')),
+      outputError: (text, write) => write(withoutTickets(text.replace(/^error: /, 'hearsayd: '))),
     })
     .addHelpText(
       'after',
@@ -74,6 +79,7 @@ Examples:
   hearsayd
   hearsayd --data /tmp/second --bootstrap /ip4/127.0.0.1/tcp/4001/p2p/12D3KooW…
   hearsayd --network-key fleet.key --listen /ip4/0.0.0.0/tcp/4001 --first
+  hearsayd --join hearsay1-…
   hearsayd --config pod.yaml --bootstrap hearsay.example --bootstrap-expect 3
   hearsayd --config /etc/hearsay/hearsay.yaml --log-level debug`,
     )
@@ -87,6 +93,8 @@ const SETTINGS: Record<Exclude<keyof Flags, 'config'>, readonly string[]> = {
   listen: ['listen'],
   bootstrap: ['bootstrap'],
   networkKey: ['networkKey'],
+  join: ['join'],
+  joinFile: ['joinFile'],
   adopt: ['adopt'],
   name: ['name'],
   first: ['first'],

@@ -32,7 +32,13 @@ async function start(config: DaemonConfig, log: Logger, onLeft: () => void): Pro
   }
   // Loaded only now, because --help and errors in settings do not need it.
   const { createDaemon } = await import('../../daemon.ts')
-  return createDaemon(config, { log, onLeft, onFatal: () => process.exit(EXIT.failed) })
+  const commandLine = process.argv.slice(2)
+  return createDaemon(config, {
+    log,
+    onLeft,
+    commandLine,
+    onFatal: () => process.exit(EXIT.failed),
+  })
 }
 
 /** The daemon itself creates its data directory, with the right mode. */

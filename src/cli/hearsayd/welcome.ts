@@ -31,7 +31,7 @@ export function welcome(
   const next = [
     ['write', `${hearsay(config)} put greeting hello`],
     ['look', `${hearsay(config)} status`],
-    ['a second one', second(config, status.addresses[0])],
+    ...(status.roster === undefined ? [['a second one', second(config, status.addresses[0])]] : []),
     ['stop', 'Ctrl-C'],
   ]
   return [
@@ -44,7 +44,9 @@ export function welcome(
     '',
     ...table(next, '  '),
     '',
-    ...otherMachine(config, status, typedArguments),
+    ...(status.roster === undefined
+      ? otherMachine(config, status, typedArguments)
+      : invitation(config, status.roster.isAdmin)),
     '',
     '',
   ].join('\n')
@@ -56,6 +58,11 @@ function hearsay(config: DaemonConfig): string {
   const found = findSocket({ ...surroundings(), env }, undefined).path === config.socket.path
   const command = typed('hearsay')
   return found ? command : `${command} --socket ${quote(config.socket.path)}`
+}
+
+function invitation(config: DaemonConfig, isAdmin: boolean): string[] {
+  if (!isAdmin) return ['This daemon is on the roster. From now on it starts without a ticket.']
+  return ['To add a machine:', '', `  ${hearsay(config)} fleet invite NAME`]
 }
 
 function second(config: DaemonConfig, address: string | undefined): string {

@@ -13,6 +13,10 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The network key file is missing or damaged, or other users can read it. It must belong to the user that runs hearsayd, with mode 600.',
   BAD_ALLOW_LIST:
     'The file allow.json in the data directory is damaged. Restore it, or delete it and set "allow" in the configuration: without this file, removed peers could join again.',
+  BAD_ROSTER:
+    'The file roster.json in the data directory is damaged or missing. Restore it, or start once with --join and a new ticket: without this file, removed machines could connect again.',
+  BAD_TICKET:
+    'The ticket is damaged, or is no ticket. Copy the whole line that "hearsay fleet invite" printed.',
   BAD_IMPORT_LINE:
     'A line of an import is wrong. The message names it, and says what was imported. Correct the line, and continue with --from-line.',
   BAD_TEMPLATE:
@@ -78,6 +82,15 @@ const MEANINGS: Record<ErrorCode, string> = {
     'This daemon is not connected to that peer, or does not know it. "hearsay members" lists all that it knows.',
   ALLOW_LIST_NOT_IN_FORCE:
     'There is no allow list yet, and this would begin one that disconnects connected peers. "hearsay allow add --linked" begins one with all that are connected.',
+  NO_ROSTER:
+    'This daemon has no roster in force. "hearsay fleet init" makes one, and "hearsayd --join" joins one.',
+  ROSTER_EXISTS: 'The fleet has a roster already. "hearsay fleet status" shows it.',
+  ROSTER_FULL:
+    'The roster has too many members, or too long a history. "hearsay fleet init --new-key" begins one without a history.',
+  NO_ADMIN_KEY:
+    'Only the admin key can change the roster. Use a machine that has the file admin.key in its data directory, or copy that file here.',
+  TICKET_REFUSED:
+    'The ticket is used, expired, revoked, or of another fleet. The message says which. "hearsay fleet invite" makes a new one.',
   WRONG_CLUSTER: 'The peer belongs to another fleet.',
   OTHER_MAP:
     'The peer has another map, and neither daemon has a network key. Give them different ports. To join them, start one of them with an empty data directory and the address of the other (--bootstrap).',

@@ -1,7 +1,12 @@
 export const join = `
 HOW A MACHINE JOINS A FLEET
 
-It needs the key file of the fleet, and the address of any machine in it:
+With a ticket:
+
+  $ hearsay fleet init                        once, on the first machine
+  $ hearsay fleet invite pump-7               prints the command for the new one
+
+Or with the key file of the fleet, and the address of any machine in it:
 
   $ scp fleet.key new-machine:
   $ hearsay id --addresses                    the addresses of this machine
@@ -29,5 +34,5 @@ IF IT DOES NOT WORK
   hearsay allow list               if there is a list, add the new machine to it
 
 SEE ALSO
-  hearsay help security, connect, members, allow
+  hearsay help fleet, security, connect, members, allow
 `

@@ -5,7 +5,8 @@ TWO DOORS
 
   The network   Daemons talk to each other over TCP, encrypted. Everybody who
                 has the fleet's key file can join, read the whole map and change
-                it. Nobody else gets past the handshake.
+                it. Nobody else gets past the handshake. With a roster, a daemon
+                must also be on that.
   The socket    Programs and people on the machine talk to the daemon over a
                 unix socket. Everybody who can open it can read and change
                 everything. It has mode 0600 unless socket.mode and socket.group
@@ -35,6 +36,10 @@ every daemon before you begin the next:
 
 EXCLUDING A MEMBER
 
+  $ hearsay fleet remove edge-7               once, if the fleet has a roster
+
+Without a roster:
+
   $ hearsay allow add --linked                once: allow all that are connected
   $ hearsay allow remove edge-7               on every daemon; disconnects it
 
@@ -52,5 +57,5 @@ as it likes. Run separate fleets for people who do not trust each other.
 
 SEE ALSO
   hearsay help config
-  hearsay help network-key, allow
+  hearsay help fleet, network-key, allow
 `

@@ -5,6 +5,7 @@ import type { ControlContext } from '../context.ts'
 import { reserveBody } from '../reserved-body.ts'
 import { ERRORS } from '../schemas.ts'
 import { ref } from '../schema-objects.ts'
+import { rosterRoutes } from './roster.ts'
 
 /** Longer than any peer id, characters. */
 const PEER_ID_LENGTH_MAX = 128
@@ -20,6 +21,7 @@ export function membershipRoutes(app: FastifyInstance, context: ControlContext):
   addressBookRoutes(app, context)
   allowRoutes(app, context)
   networkKeyRoutes(app, context)
+  rosterRoutes(app, context)
 }
 
 function addressBookRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
@@ -31,7 +33,10 @@ function addressBookRoutes(app: FastifyInstance, { daemon }: ControlContext): vo
         response: { 200: { description: 'members', ...ref('Members') }, ...ERRORS },
       },
     },
-    () => Promise.resolve({ members: daemon.membership.members() }),
+    () => {
+      const roster = daemon.membership.roster?.summary()
+      return Promise.resolve({ members: daemon.membership.members(), ...(roster && { roster }) })
+    },
   )
 
   app.get(

@@ -1,0 +1,201 @@
+import { Command } from 'commander'
+
+import type { ControlClient } from '../../control/client.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Initialised, Removed } from '../../roster-api.ts'
+import { CONFIRM_MS, TICKET_TTL_MS } from '../../roster/limits.ts'
+import { parseCount, withClient, withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+import { parseDurationFlag } from '../durations.ts'
+import { printJson, printLine, say, styleFor, table, tell } from '../output.ts'
+import { memberState, namesOf, ticketState } from '../roster-text.ts'
+import { quote, typed } from '../shell-words.ts'
+import { count, span } from '../words.ts'
+
+export function fleetCommand(): Command {
+  const command = new Command('fleet')
+    .description('the roster: invite a machine with a ticket, or remove one for ever')
+    .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals()))
+    .addCommand(initCommand())
+    .addCommand(inviteCommand())
+    .addCommand(removeCommand())
+    .addCommand(
+      new Command('status')
+        .description('who is a member, invited or removed, and who has not confirmed')
+        .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals())),
+    )
+    .addHelpText(
+      'after',
+      `
+The roster is a signed list of the daemons that may connect. Every member has a
+copy. Only the admin key can change it: the file admin.key in the data directory
+of the daemon where "init" ran. Copy it to a second machine, or to a safe place.
+Reads, writes and restarts never need it.
+
+A ticket is a secret. Only the daemon that made it can redeem it, so the new
+machine must be able to reach that one.
+
+"remove" exits with 5 if a member has not confirmed: until it has, the removed
+machine may still connect there. The removal stays, and spreads by itself.`,
+    )
+  return withExamples(command, [
+    'hearsay fleet init',
+    'hearsay fleet invite pump-7',
+    'hearsay fleet invite pump --uses 20 --ttl 7d',
+    'hearsay fleet remove pump-7',
+    'hearsay fleet status',
+  ])
+}
+
+function initCommand(): Command {
+  return new Command('init')
+    .description('make the admin key, and a roster of the known members')
+    .option('--new-key', 'replace a lost or stolen admin key; every member must join again')
+    .action(async (_options: unknown, self: Command) => init(self.optsWithGlobals()))
+}
+
+function inviteCommand(): Command {
+  return new Command('invite')
+    .description('print the command with which a machine joins')
+    .argument('<name>', 'what the new daemon is called')
+    .option('--uses <n>', 'for this many machines; each name gets the end of the peer id')
+    .option('--ttl <duration>', 'how long the ticket is valid', '1h')
+    .option(
+      '--address <address>',
+      'where the new machine reaches this one, if NAT hides that; repeatable',
+      (value: string, before: string[] | undefined) => [...(before ?? []), value],
+    )
+    .action(async (name: string, _options: unknown, self: Command) =>
+      invite(name, self.optsWithGlobals()),
+    )
+}
+
+function removeCommand(): Command {
+  return new Command('remove')
+    .description('shut a machine out for ever, or revoke its ticket')
+    .argument('<name>', 'its name, or its peer id')
+    .option('--wait <duration>', 'how long to wait for the members to confirm', '10s')
+    .action(async (name: string, _options: unknown, self: Command) =>
+      remove(name, self.optsWithGlobals()),
+    )
+}
+
+/** A daemon that was not restarted after an upgrade has none of the routes. */
+function withRoster<T>(
+  options: GlobalOptions,
+  task: (client: ControlClient) => Promise<T>,
+  awaited?: string,
+): Promise<T> {
+  const checked = async (client: ControlClient): Promise<T> => {
+    const { version } = await client.id()
+    if (!/^0\.[12]\./.test(version)) return task(client)
+    const message = `the daemon runs version ${version}, which has no roster: upgrade and restart it`
+    throw new HearsayError('UNKNOWN_VERSION', message)
+  }
+  return withClient(options, checked, awaited)
+}
+
+async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void> {
+  const newKey = options.newKey === true
+  const made = await withRoster(options, (client) => client.initRoster({ newKey }))
+  if (options.json === true) return printJson(made)
+  const hearsay =
+    typed('hearsay') + (options.socket === undefined ? '' : ` --socket ${quote(options.socket)}`)
+  for (const line of initLines(made, hearsay)) await printLine(line)
+}
+
+function initLines(
+  { members, adminKeyFile, restartWith, needsRestart }: Initialised,
+  hearsay: string,
+) {
+  const lines = [
+    `The roster has ${count(members.length, 'member')}: ${members.map(({ name }) => name).join(', ')}.`,
+    `The admin key is ${adminKeyFile}. Keep a copy in a safe place.`,
+  ]
+  if (members.length > 1) {
+    lines.push(
+      'The other members work as before. Each enforces the roster after it has joined with a ticket.',
+    )
+  }
+  if (restartWith === undefined)
+    return [...lines, '', 'To add a machine:', '', `  ${hearsay} fleet invite NAME`]
+  const why = needsRestart
+    ? 'The daemon needs a restart for its new network key, and keeps its data.'
+    : 'Other machines cannot reach this daemon.'
+  const command = [typed('hearsayd'), ...restartWith.map(quote)].join(' ')
+  return [...lines, '', `${why} Stop it, then type:`, '', `  ${command}`]
+}
+
+async function invite(
+  name: string,
+  options: GlobalOptions & { uses?: string; ttl: string; address?: string[] },
+): Promise<void> {
+  const request = {
+    name,
+    uses: parseCount(options.uses ?? '1', '--uses'),
+    ttlMs: parseDurationFlag('--ttl', options.ttl, { like: '30m or 7d', ...TICKET_TTL_MS }),
+    addresses: options.address ?? [],
+  }
+  const made = await withRoster(options, (client) => client.invite(request))
+  if (options.json === true) return printJson(made)
+  const times = request.uses === 1 ? 'once' : `${request.uses} times`
+  tell(
+    `run this on the new machine; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
+  )
+  await printLine(`hearsayd --join ${made.ticket}`)
+  if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
+    say(
+      'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001',
+    )
+  }
+}
+
+async function remove(member: string, options: GlobalOptions & { wait: string }): Promise<void> {
+  const timeoutMs = parseDurationFlag('--wait', options.wait, {
+    like: '30s or 5m',
+    most: CONFIRM_MS.most,
+    plain: { name: 'seconds', ms: 1000 },
+  })
+  const task = (client: ControlClient): Promise<Removed> =>
+    client.removeMember({ member, timeoutMs })
+  const result = await withRoster(options, task, 'the members to confirm')
+  const { removed, ticketsRevoked, unconfirmed } = result
+  if (options.json === true) await printJson(result)
+  else {
+    if (ticketsRevoked > 0)
+      await printLine(`revoked ${count(ticketsRevoked, 'ticket')} of ${removed?.name ?? member}`)
+    const confirmed = unconfirmed.length === 0 ? '; every member has confirmed' : ''
+    if (removed !== undefined) await printLine(`removed ${removed.name}${confirmed}`)
+  }
+  if (unconfirmed.length === 0) return
+  const names = unconfirmed.map(({ name, joined }) => ({
+    name: joined ? name : `${name} (has not joined)`,
+  }))
+  throw new HearsayError(
+    'TOO_FEW_PEERS',
+    `not confirmed yet by ${namesOf(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
+      'removal as soon as it meets one that knows. Repeat this command to wait again',
+  )
+}
+
+async function status(options: GlobalOptions): Promise<void> {
+  const view = await withRoster(options, (client) => client.roster())
+  if (options.json === true) return printJson(view)
+  const now = Date.now()
+  const [head = '', ...rows] = table([
+    ['NAME', 'STATE', 'PEER ID'],
+    ...view.members.map((member) => [member.name, memberState(member), member.peer]),
+    ...view.invited.map((ticket) => [ticket.name, `invited, ${ticketState(ticket, now)}`, '-']),
+    ...view.removed.map(({ name, peer, at, unconfirmed }) => [
+      name,
+      `removed ${span(now - at)} ago${unconfirmed === 0 ? '' : `, not confirmed by ${unconfirmed}`}`,
+      peer,
+    ]),
+  ])
+  const key = `admin key ${view.admin} is ${view.isAdmin ? '' : 'not '}on this machine`
+  const last = `${count(view.members.length, 'member')}; ${key}`
+  for (const line of [styleFor(process.stdout)('dim', head), ...rows, '', last])
+    await printLine(line)
+  if (view.needsRestart)
+    say('the roster is in force only after a restart; "hearsay fleet init" prints the command')
+}

@@ -1,0 +1,39 @@
+/** The check of the roster: can a removed machine still connect somewhere? Only for a status that has a roster. */
+import { namesOf, rosterFacts } from '../roster-text.ts'
+import { count } from '../words.ts'
+import type { Check } from './check.ts'
+
+/** As long as a member may be away before it is a problem. */
+const UNCONFIRMED_LONG_MS = 3 * 60_000
+
+export const rosterCheck: Check = {
+  name: 'roster',
+  problem({ roster }, now) {
+    if (roster!.needsRestart) {
+      return 'The roster is in force only after a restart. "hearsay fleet init" prints the command again.'
+    }
+    const { removed, pending } = roster!
+    const late = removed.filter(
+      ({ at, unconfirmed }) => unconfirmed > 0 && now - at >= UNCONFIRMED_LONG_MS,
+    )
+    if (late.length === 0) return undefined
+    const who = namesOf(pending.filter(({ unconfirmed }) => unconfirmed > 0))
+    return (
+      `The removal of ${namesOf(late)} is not confirmed by ${who}, where a removed machine may still read and write. ` +
+      'Bring them online, let them join with a ticket, or remove them too. "hearsay fleet status" has the details.'
+    )
+  },
+  note({ roster }, now) {
+    const { invited, removed, notJoined, unconfirmed } = rosterFacts(roster!, now)
+    if (invited.length + notJoined.length + unconfirmed.length === 0) return undefined
+    return `Roster: ${[...invited, ...notJoined, ...removed, ...unconfirmed].join('; ')}.`
+  },
+  fine({ roster }) {
+    const { removed, counts } = roster!
+    const gone =
+      removed.length === 0
+        ? ''
+        : `; removed, and confirmed by all: ${namesOf(removed, counts.removed)}`
+    return count(counts.members, 'member') + gone
+  },
+}

@@ -1,0 +1,46 @@
+/** Length-prefixed JSON messages on a connection or a stream, bounded in size and time. */
+import type { MessageStream } from '@libp2p/interface'
+import { lpStream } from '@libp2p/utils'
+import { encode } from 'it-length-prefixed'
+import { MESSAGE_BYTES_MAX } from './limits.ts'
+
+export interface Channel {
+  /** Does not wait: the two sides take turns, so at most one message is buffered. */
+  send(message: object): void
+  receive(): Promise<Uint8Array>
+}
+
+/** A peer may be one message ahead, and its next protocol may begin before this side has read the last one. */
+const BUFFER_BYTES_MAX = 4 * MESSAGE_BYTES_MAX
+/** How long a peer may take to read the last message and hang up. */
+const LINGER_MS = 2_000
+
+export class StreamChannel implements Channel {
+  readonly #stream: MessageStream
+  readonly #messages: ReturnType<typeof lpStream>
+  readonly #signal: AbortSignal
+
+  constructor(stream: MessageStream, signal: AbortSignal, bytesMax = MESSAGE_BYTES_MAX) {
+    this.#stream = stream
+    this.#messages = lpStream(stream, { maxDataLength: bytesMax, maxBufferSize: BUFFER_BYTES_MAX })
+    this.#signal = signal
+  }
+
+  send(message: object): void {
+    this.#stream.send(encode.single(Buffer.from(JSON.stringify(message))))
+  }
+
+  async receive(): Promise<Uint8Array> {
+    return (await this.#messages.read({ signal: this.#signal })).subarray()
+  }
+
+  /** Waits until the peer hangs up. A reset from this side could destroy the last message before the peer has read it. */
+  async linger(): Promise<void> {
+    await this.#messages.read({ signal: AbortSignal.timeout(LINGER_MS) }).catch(() => undefined)
+  }
+
+  /** Leaves the stream, with what was not read, to the next protocol. */
+  release(): void {
+    this.#messages.unwrap()
+  }
+}

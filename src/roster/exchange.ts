@@ -1,0 +1,96 @@
+/**
+ * Two daemons bring their rosters up to date (F4). Both run the same code: in each round both send one message, and then
+ * read one. It ends when their digests are equal, or when neither had anything to send.
+ *
+ * Records go only to members, but are taken from anybody. So a new member proves itself to a member that was away, and
+ * gets its answer in the next round.
+ */
+import * as z from 'zod'
+import type { PeerId } from '../net/transport.ts'
+import type { Channel } from './channel.ts'
+import { OFFER_BYTES_MAX, PARENTS_MAX, ROUNDS_MAX } from './limits.ts'
+import type { Roster, Standing } from './roster.ts'
+import { Hash, parseJson, Signed, sizeOf, violation } from './signed.ts'
+
+const Message = z.object({
+  /** Label of the admin key. */
+  admin: z.string().max(64),
+  digest: Hash,
+  /** What the roster of the sender says of the receiver. It only explains a refusal. */
+  you: z.enum(['member', 'removed', 'unlisted']),
+  have: z.array(Hash).max(PARENTS_MAX).default([]),
+  records: z.array(Signed).default([]),
+  receipts: z.array(Signed).default([]),
+})
+type Message = z.infer<typeof Message>
+type Offer = Pick<Message, 'records' | 'receipts'>
+
+export interface Exchanged {
+  /** What the peer says of this daemon. */
+  standing: Standing
+  /** The peer was offered everything up to this revision, if it is a member. */
+  revision: number
+}
+
+/** Throws PROTOCOL_VIOLATION. */
+export function decodeMessage(bytes: Uint8Array): Message {
+  return parseJson(Message, bytes, 'roster message')
+}
+
+/** @param since the peer has the receipts up to this revision */
+export async function exchange(
+  roster: Roster,
+  peer: PeerId,
+  channel: Channel,
+  since = 0,
+): Promise<Exchanged> {
+  /** Signatures of what the peer has got or sent. */
+  const passed = new Set<string>()
+  let have: string[] | undefined
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    const you = roster.standingOf(peer)
+    const offer =
+      have !== undefined && you === 'member'
+        ? offerOf(roster, have, since, passed)
+        : { records: [], receipts: [] }
+    const { revision, label: admin } = roster
+    const digest = roster.digest()
+    channel.send({ admin, digest, you, have: roster.landmarks(), ...offer } satisfies Message)
+    const theirs = decodeMessage(await channel.receive())
+    const result = { standing: theirs.you, revision }
+    // While a fleet moves to a new admin key, each side admits by its own roster.
+    if (theirs.admin !== admin || theirs.digest === digest) return result
+    if (round > 0 && isEmpty(offer) && isEmpty(theirs)) return result
+    await merge(roster, peer, theirs, passed)
+    have = theirs.have
+  }
+  throw violation('too many roster messages')
+}
+
+const isEmpty = ({ records, receipts }: Offer): boolean => records.length + receipts.length === 0
+
+/** Records first: a receipt is taken only from a known member. */
+function offerOf(roster: Roster, have: string[], since: number, passed: Set<string>): Offer {
+  let room = OFFER_BYTES_MAX
+  const fitting = (all: Signed[]): Signed[] =>
+    all.filter((signed) => {
+      if (room <= 0 || passed.has(signed.signature)) return false
+      room -= sizeOf(signed)
+      passed.add(signed.signature)
+      return true
+    })
+  const records = fitting(roster.recordsBeyond(have).map(({ signed }) => signed))
+  return { records, receipts: fitting(roster.receiptsSince(since)) }
+}
+
+async function merge(
+  roster: Roster,
+  peer: PeerId,
+  { records, receipts }: Offer,
+  passed: Set<string>,
+): Promise<void> {
+  for (const signed of records) await roster.mergeRecord(signed)
+  if (roster.standingOf(peer) !== 'member') return
+  for (const signed of receipts) await roster.mergeReceipt(signed)
+  for (const { signature } of [...records, ...receipts]) passed.add(signature)
+}

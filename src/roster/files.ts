@@ -1,0 +1,145 @@
+/**
+ * The files of a roster in the data directory. Only their owner may read them.
+ *
+ * | name          | what                                                                             |
+ * |---------------|----------------------------------------------------------------------------------|
+ * | `roster.json` | admin public key, records, receipts, and the tickets that this daemon has made   |
+ * | `network.key` | the key file, unless the setting `networkKey` names another                      |
+ * | `admin.key`   | the admin key, on admin machines. It is read for each change, so it may be absent |
+ */
+import { existsSync } from 'node:fs'
+import { readFile, stat } from 'node:fs/promises'
+import path from 'node:path'
+import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys'
+import type { PrivateKey } from '@libp2p/interface'
+import * as z from 'zod'
+import { ROSTER_FILE } from '../config/roster-settings.ts'
+import { isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
+import { HearsayError } from '../errors.ts'
+import { codeOf, writeFileAtomic } from '../store/durable-files.ts'
+import { TicketId } from './records.ts'
+import { Roster } from './roster.ts'
+import { hashOf, sign, Signed, verify } from './signed.ts'
+
+const FILE_MODE = 0o600
+
+const Content = z.object({
+  version: z.literal(1),
+  admin: z.hex().length(64),
+  /** The daemon had no network key at `fleet init`, and its store has not been adopted since. */
+  adopts: z.boolean(),
+  /** The tickets with which this daemon has joined. A setting may still name one. */
+  joinedWith: z.array(TicketId),
+  secrets: z.record(TicketId, z.hex()),
+  records: z.array(Signed),
+  receipts: z.array(Signed),
+})
+
+export interface RosterState {
+  roster: Roster
+  adopts: boolean
+  joinedWith: string[]
+  /** Of the tickets that this daemon has made, by their ids, the oldest first. */
+  secrets: Map<string, string>
+}
+
+export class RosterFiles {
+  readonly roster: string
+  readonly networkKey: string
+  readonly adminKey: string
+
+  constructor(directory: string) {
+    this.roster = path.join(directory, ROSTER_FILE)
+    this.networkKey = path.join(directory, 'network.key')
+    this.adminKey = path.join(directory, 'admin.key')
+  }
+
+  /** Undefined if there is no file. Throws BAD_ROSTER. */
+  async read(): Promise<RosterState | undefined> {
+    try {
+      const { checksum, ...content } = JSON.parse(await readFile(this.roster, 'utf8')) as {
+        checksum: unknown
+      }
+      // It stands in for the signatures, which take seconds in a large roster.
+      if (checksum !== hashOf(JSON.stringify(content))) throw new Error('its checksum is wrong')
+      const { admin, secrets, adopts, joinedWith, ...stored } = Content.parse(content)
+      const roster = new Roster(publicKeyFromRaw(Buffer.from(admin, 'hex')), stored)
+      return { roster, adopts, joinedWith, secrets: new Map(Object.entries(secrets)) }
+    } catch (error) {
+      if (codeOf(error) === 'ENOENT') return undefined
+      // The messages of the parsers quote the file, which has secrets.
+      throw this.unusable(`cannot be read (${codeOf(error) ?? 'it is damaged'})`)
+    }
+  }
+
+  unusable(what: string): HearsayError {
+    return new HearsayError(
+      'BAD_ROSTER',
+      `the roster ${this.roster} ${what}. Without it, removed machines could connect again. Restore it, or start once ` +
+        'with --join and a new ticket',
+    )
+  }
+
+  /** Saves the state as it is at the call. Throws STORE_FAILED. */
+  write({ roster, adopts, joinedWith, secrets }: RosterState): Promise<void> {
+    const content: z.infer<typeof Content> = {
+      version: 1,
+      admin: Buffer.from(roster.admin.raw).toString('hex'),
+      adopts,
+      joinedWith,
+      secrets: Object.fromEntries(secrets),
+      records: roster.recordsBeyond([]).map(({ signed }) => signed),
+      receipts: roster.receiptsSince(0),
+    }
+    const checksum = hashOf(JSON.stringify(content))
+    return save(this.roster, `${JSON.stringify({ ...content, checksum })}\n`)
+  }
+
+  writeNetworkKey(text: string): Promise<void> {
+    return save(this.networkKey, text)
+  }
+
+  get hasAdminKey(): boolean {
+    return existsSync(this.adminKey)
+  }
+
+  writeAdminKey(key: PrivateKey): Promise<void> {
+    const head = '# The admin key of a hearsay fleet. Whoever has it can add and remove members.'
+    return save(this.adminKey, `${head}\n${Buffer.from(key.raw).toString('hex')}\n`)
+  }
+
+  /** Throws NO_ADMIN_KEY. */
+  async readAdminKey({ admin }: Roster): Promise<PrivateKey> {
+    const file = this.adminKey
+    const refuse = (what: string): HearsayError =>
+      new HearsayError('NO_ADMIN_KEY', `only the admin key can change the roster, and ${what}`)
+    const [found, text] = await Promise.all([stat(file), readFile(file, 'utf8')]).catch(
+      (error: unknown) => {
+        if (codeOf(error) !== 'ENOENT') throw refuse(`${file} cannot be read (${codeOf(error)})`)
+        throw refuse(
+          `this machine does not have it: use the machine of "fleet init", or copy its admin.key to ${file}`,
+        )
+      },
+    )
+    if (!isPrivate(found, thisProcess())) {
+      throw refuse(`other users can read or change ${file}; ${privacyAdvice(file, found)}`)
+    }
+    try {
+      const key = privateKeyFromRaw(Buffer.from(/^[0-9a-f]{128}$/m.exec(text)?.[0] ?? '', 'hex'))
+      // A key with a damaged private half can be decoded, and would sign records that no member takes.
+      await verify(admin, 'record', await sign(key, 'record', {}))
+      return key
+    } catch {
+      throw refuse(`${file} is damaged, or is the key of another roster`)
+    }
+  }
+}
+
+async function save(file: string, text: string): Promise<void> {
+  try {
+    await writeFileAtomic(file, text, FILE_MODE)
+  } catch (cause) {
+    const message = `${file} cannot be written: ${(cause as Error).message}`
+    throw new HearsayError('STORE_FAILED', message, { cause })
+  }
+}

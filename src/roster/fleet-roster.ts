@@ -1,0 +1,353 @@
+/** The roster as part of a running daemon: what `hearsay fleet` does. Until `fleet init` or `--join` it does nothing. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { generateKeyPair } from '@libp2p/crypto/keys'
+import type { DaemonConfig } from '../config/config.ts'
+import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../config/key-file.ts'
+import { USUAL_PORT } from '../config/roster-settings.ts'
+import { HearsayError } from '../errors.ts'
+import type { Member } from '../membership-api.ts'
+import { readAddress } from '../net/address-text.ts'
+import { endpointOf, isLoopback } from '../net/addresses.ts'
+import type { FleetTransport, MemberView } from '../net/fleet-transport.ts'
+import type { Log } from '../net/log.ts'
+import type { PeerId } from '../net/transport.ts'
+import type {
+  Initialised,
+  Invited,
+  InviteRequest,
+  NamedPeer,
+  Removed,
+  RemoveRequest,
+  RosterAdmin,
+  RosterSummary,
+  RosterView,
+} from '../roster-api.ts'
+import { writeRosterFormat } from '../store/data-dir.ts'
+import type { DataDirectory } from '../store/data-dir.ts'
+import type { RosterState } from './files.ts'
+import type { Welcome } from './join-protocol.ts'
+import { Keeper } from './keeper.ts'
+import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, CONFIRM_MS, NAME, ROSTER_BYTES_MAX } from './limits.ts'
+import { RosterNetwork } from './network.ts'
+import type { OpenedRoster } from './opening.ts'
+import { reconnect } from './reconnect.ts'
+import { Roster } from './roster.ts'
+import { formatTicket } from './ticket.ts'
+import { issue, openTickets, redeem, withIdEnd } from './tickets.ts'
+import { confirmationsOf, findNamed, isCalled, summaryOf } from './views.ts'
+import type { Confirmations } from './views.ts'
+
+const CONFIRM_POLL_MS = 50
+
+export interface RosterHost {
+  data: DataDirectory
+  /** The arguments of `hearsayd`, if that runs the daemon. */
+  commandLine?: readonly string[]
+  log: Log
+}
+
+/** The parts of the daemon that exist only after the roster. */
+export interface RosterFleet {
+  transport: FleetTransport
+  members: MemberView & { all(): Member[] }
+}
+
+export class FleetRoster implements RosterAdmin {
+  readonly network: RosterNetwork
+  readonly #config: DaemonConfig
+  readonly #host: RosterHost
+  readonly #keeper: Keeper
+  #fleet!: RosterFleet
+  #isStopped = false
+  #endReconnect: (() => void) | undefined
+  #cached: { roster: Roster; revision: number; confirmations: Confirmations } | undefined
+
+  constructor({ files, state, config }: OpenedRoster, host: RosterHost) {
+    this.#config = config
+    this.#host = host
+    this.#keeper = new Keeper(files, host.data.identity, state, host.log)
+    this.network = new RosterNetwork({
+      self: this.#keeper.self,
+      roster: () => this.#inForce(),
+      inviter: {
+        secretOf: (ticket) => this.#keeper.state?.secrets.get(ticket),
+        redeem: (ticket, peer) => this.#redeem(ticket, peer),
+      },
+      log: host.log,
+    })
+  }
+
+  /** Call it when the transport runs. */
+  async start(fleet: RosterFleet): Promise<void> {
+    this.#fleet = fleet
+    const { state, files } = this.#keeper
+    if (state?.adopts === true) {
+      state.adopts = false
+      await this.#keeper.inTurn(() => files.write(state))
+    }
+    await this.#keeper.start({
+      enforce: () => this.#enforce(),
+      spread: () => this.network.spread(),
+      addresses: () => this.#addresses(),
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#endReconnect?.()
+    this.network.stop()
+    await this.#keeper.stop()
+  }
+
+  view(): RosterView | undefined {
+    const roster = this.#keeper.state?.roster
+    if (roster === undefined) return undefined
+    const { members, removed } = this.#confirmations(roster)
+    const invited = openTickets(roster, Date.now()).map(({ name, usesLeft, expiresAt }) => ({
+      name,
+      usesLeft,
+      expiresAt,
+    }))
+    const isAdmin = this.#keeper.files.hasAdminKey
+    return {
+      admin: roster.label,
+      isAdmin,
+      needsRestart: this.#isKeyless,
+      members,
+      invited,
+      removed,
+    }
+  }
+
+  summary(): RosterSummary | undefined {
+    const view = this.view()
+    return view && summaryOf(view)
+  }
+
+  init({ newKey = false } = {}): Promise<Initialised> {
+    return this.#change(async () => {
+      const before = this.#keeper.state
+      if (before === undefined || newKey) await this.#found(before)
+      else if (!this.#isKeyless) {
+        const message = 'this fleet has a roster already; "hearsay fleet status" shows it'
+        throw new HearsayError('ROSTER_EXISTS', message)
+      }
+      const isReady = !this.#isKeyless && !this.#isLoopbackOnly()
+      return {
+        ...this.view()!,
+        adminKeyFile: this.#keeper.files.adminKey,
+        ...(isReady ? {} : { restartWith: this.#restartArguments() }),
+      }
+    })
+  }
+
+  invite(request: InviteRequest): Promise<Invited> {
+    return this.#change(async () => {
+      const state = this.#required()
+      const { roster } = state
+      const key = await this.#keeper.files.readAdminKey(roster)
+      const addresses = this.#ticketAddresses(request.addresses ?? [])
+      const cluster = hex(readKeyFile(this.#config.networkKey!).clusterId)
+      const {
+        ticket: id,
+        secret,
+        name,
+        usesLeft,
+        expiresAt,
+      } = await issue(state, key, request, Date.now())
+      await this.#keeper.commit()
+      this.#host.log.info({ invited: name, uses: usesLeft, expiresAt }, 'ticket made')
+      const made = { id, secret, cluster, admin: roster.label, peer: this.#keeper.self, addresses }
+      return { ticket: formatTicket(made), name, usesLeft, expiresAt, addresses }
+    })
+  }
+
+  async remove({ member, timeoutMs = CONFIRM_MS.usual }: RemoveRequest): Promise<Removed> {
+    const result = await this.#change(() => this.#remove(member))
+    const { roster } = this.#required()
+    // Its upkeep takes removed members out of the member list.
+    this.#fleet.members.all()
+    const peer = result.removed?.peer ?? ''
+    for (const until = performance.now() + timeoutMs; ; await sleep(CONFIRM_POLL_MS)) {
+      const unconfirmed = this.#confirmations(roster).missingFor(peer)
+      const isOver = unconfirmed.length === 0 || performance.now() >= until || this.#isStopped
+      if (isOver) return { ...result, unconfirmed }
+    }
+  }
+
+  async #remove(text: string): Promise<Omit<Removed, 'unconfirmed'>> {
+    const { roster } = this.#required()
+    const key = await this.#keeper.files.readAdminKey(roster)
+    const member = findNamed(roster.members(), text)
+    const tickets = openTickets(roster, Date.now()).filter(
+      ({ name, ticket }) =>
+        name === (member?.name ?? text) ||
+        roster.tickets.get(ticket)!.usedBy.has(member?.peer ?? ''),
+    )
+    // The command may be repeated, to wait for the receipts again.
+    const earlier = this.#confirmations(roster).removed.find((one) => isCalled(one, text))
+    const removed = member ?? (tickets.length === 0 ? earlier : undefined)
+    this.#assertRemovable(roster, text, removed, tickets.length)
+    for (const { ticket } of tickets) await roster.append(key, { type: 'revoke', ticket })
+    if (member !== undefined)
+      await roster.append(key, { type: 'remove', ...member, at: Date.now() })
+    await this.#keeper.commit()
+    this.#host.log.info({ removed: member, ticketsRevoked: tickets.length }, 'roster changed')
+    const who = removed === undefined ? {} : { removed: { peer: removed.peer, name: removed.name } }
+    return { ...who, ticketsRevoked: tickets.length }
+  }
+
+  #assertRemovable(
+    roster: Roster,
+    text: string,
+    found: NamedPeer | undefined,
+    tickets: number,
+  ): void {
+    if (found === undefined && tickets === 0) {
+      const message = `the roster has no member and no ticket called ${JSON.stringify(text)}: "hearsay fleet status" lists all`
+      throw new HearsayError('UNKNOWN_PEER', message)
+    }
+    if (found?.peer === this.#keeper.self) {
+      const message =
+        'that is this daemon itself: remove it on another machine that has the admin key'
+      throw new HearsayError('BAD_ARGUMENT', message)
+    }
+    if (roster.bytes >= ROSTER_BYTES_MAX.remove) {
+      const message =
+        'the roster is full: "hearsay fleet init --new-key" begins one without a history'
+      throw new HearsayError('ROSTER_FULL', message)
+    }
+  }
+
+  #redeem(ticket: string, peer: PeerId): Promise<Welcome> {
+    const { log } = this.#host
+    return this.#change(async () => {
+      const { roster } = this.#required()
+      const keyFile = formatNetworkKey(readKeyFile(this.#config.networkKey!))
+      const adminKey = () => this.#keeper.files.readAdminKey(roster)
+      await redeem(roster, adminKey, { ticket, peer }, Date.now())
+      await this.#keeper.commit()
+      log.info({ peer, member: roster.nameOf(peer) }, 'ticket redeemed')
+      return { keyFile, roster }
+    }).catch((error: unknown) => {
+      log.warn({ peer, reason: (error as Error).message }, 'ticket not redeemed')
+      throw error
+    })
+  }
+
+  /** The roster is written after its keys, so an interrupted `init` can be repeated. */
+  async #found(before: RosterState | undefined): Promise<void> {
+    const { files } = this.#keeper
+    const key = await generateKeyPair('Ed25519')
+    const roster = new Roster(key.publicKey)
+    for (const member of before?.roster.members() ?? this.#knownMembers()) {
+      await roster.append(key, { type: 'member', ...member })
+    }
+    const joinedWith = before?.joinedWith ?? []
+    const state = {
+      roster,
+      adopts: this.#isKeyless,
+      joinedWith,
+      secrets: new Map<string, string>(),
+    }
+    if (this.#isKeyless) await files.writeNetworkKey(formatNetworkKey(newNetworkKey()))
+    await files.writeAdminKey(key)
+    await files.write(state)
+    await this.#keeper.replace(state)
+    await writeRosterFormat(this.#host.data)
+    await this.network.handle()
+    this.#host.log.info({ admin: roster.label, members: roster.size }, 'roster made')
+  }
+
+  #knownMembers(): NamedPeer[] {
+    return this.#fleet.members.all().flatMap(({ peer, name = '', state }) => {
+      if (peer === undefined || state === 'replaced') return []
+      return [{ peer, name: NAME.test(name) ? name : withIdEnd('peer', peer) }]
+    })
+  }
+
+  #enforce(): void {
+    const { transport, members } = this.#fleet
+    if (this.#inForce() === undefined) return
+    const hungUp = transport.recheckAllowed()
+    if (hungUp.length > 0)
+      this.#host.log.info({ hungUp }, 'peers are not on the roster; disconnected')
+    this.#endReconnect ??= reconnect({
+      transport,
+      roster: () => this.#inForce(),
+      isAccountedFor: (peer) => members.isReachable(peer) || members.isGone(peer),
+    })
+  }
+
+  #change<T>(task: () => Promise<T>): Promise<T> {
+    return this.#keeper.inTurn(() => {
+      if (this.#isStopped) throw new HearsayError('STOPPING', 'the daemon is stopping')
+      return task()
+    })
+  }
+
+  /** A daemon gets another network key only by a restart. */
+  get #isKeyless(): boolean {
+    return this.#config.networkKey === undefined
+  }
+
+  #inForce(): Roster | undefined {
+    return this.#isKeyless ? undefined : this.#keeper.state?.roster
+  }
+
+  #required(): RosterState {
+    const { state } = this.#keeper
+    if (state !== undefined && !this.#isKeyless) return state
+    throw new HearsayError(
+      'NO_ROSTER',
+      state === undefined
+        ? 'this daemon has no roster: "hearsay fleet init" makes one, and "hearsayd --join" joins one'
+        : 'the daemon must be restarted first: "hearsay fleet init" prints the command again',
+    )
+  }
+
+  #confirmations(roster: Roster): Confirmations {
+    const { revision } = roster
+    if (this.#cached?.roster !== roster || this.#cached.revision !== revision) {
+      this.#cached = { roster, revision, confirmations: confirmationsOf(roster) }
+    }
+    return this.#cached.confirmations
+  }
+
+  /** Loopback addresses only if there are no others. */
+  #addresses(): string[] {
+    const all = this.#fleet.transport.addresses().map(endpointOf)
+    const useful = all.every(isLoopback) ? all : all.filter((address) => !isLoopback(address))
+    return useful.filter(({ length }) => length <= ADDRESS_LENGTH_MAX).slice(0, ADDRESSES_MAX)
+  }
+
+  #isLoopbackOnly(): boolean {
+    const { listen, announce } = this.#config
+    return [...listen, ...announce].every(isLoopback)
+  }
+
+  #ticketAddresses(given: readonly string[]): string[] {
+    const addresses = given.length > 0 ? given.map(readAddress).map(endpointOf) : this.#addresses()
+    if (addresses.length === 0) {
+      const message =
+        'this daemon does not listen, so nobody could redeem its ticket: invite on a machine that others can reach'
+      throw new HearsayError('BAD_ARGUMENT', message)
+    }
+    if (
+      addresses.length > ADDRESSES_MAX ||
+      addresses.some(({ length }) => length > ADDRESS_LENGTH_MAX)
+    ) {
+      const message = `a ticket has at most ${ADDRESSES_MAX} addresses of ${ADDRESS_LENGTH_MAX} characters`
+      throw new HearsayError('BAD_ARGUMENT', message)
+    }
+    return addresses
+  }
+
+  /** Without an earlier address, which may have the same port, and without a ticket, which is a secret. */
+  #restartArguments(): string[] {
+    const typed = this.#host.commandLine ?? []
+    const isDropped = (at: number): boolean =>
+      /^--(listen|join)(=|$)/.test(typed[at] ?? '') || /^--(listen|join)$/.test(typed[at - 1] ?? '')
+    return [...typed.filter((_, at) => !isDropped(at)), '--listen', `0.0.0.0:${USUAL_PORT}`]
+  }
+}

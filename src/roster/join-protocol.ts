@@ -1,0 +1,181 @@
+/**
+ * How a ticket is redeemed (F6). To libp2p this is a way to encrypt a connection, which never yields one: no muxer and no
+ * stream exist on it.
+ *
+ * 1. The new daemon names its ticket by the public id. The inviter says whether it knows it.
+ * 2. Noise, with the secret of the ticket as prologue (`net/admission.ts` explains why that is a proof). The ticket names the
+ *    peer id of the inviter, so both sides know who the other is.
+ * 3. The inviter sends a refusal, or the key file and the admin public key. Then both run `exchange.ts`.
+ */
+import { noise } from '@chainsafe/libp2p-noise'
+import type { NoiseComponents } from '@chainsafe/libp2p-noise'
+import { publicKeyFromRaw } from '@libp2p/crypto/keys'
+import type { ConnectionEncrypter, MessageStream, PrivateKey } from '@libp2p/interface'
+import { tcp } from '@libp2p/tcp'
+import { createLibp2p } from 'libp2p'
+import * as z from 'zod'
+import { HearsayError } from '../errors.ts'
+import { failureOf } from '../net/connect-errors.ts'
+import { patientSignal } from '../net/patience.ts'
+import { reach } from '../net/reach.ts'
+import type { PeerId } from '../net/transport.ts'
+import { wires } from '../net/wires.ts'
+import { StreamChannel } from './channel.ts'
+import { exchange } from './exchange.ts'
+import { EXCHANGE_MS } from './limits.ts'
+import { TicketId } from './records.ts'
+import { Roster } from './roster.ts'
+import { parseJson } from './signed.ts'
+import type { Ticket } from './ticket.ts'
+
+export const JOIN_PROTOCOL = '/hearsay/join/1'
+
+/** For the two messages before the handshake. */
+const PLAIN_BYTES_MAX = 256
+const CONNECT_MS = 10_000
+
+const Request = z.object({ ticket: TicketId })
+const Known = z.object({ isKnown: z.boolean() })
+const Answer = z.union([
+  z.object({ refusal: z.string().max(1024) }),
+  z.object({ keyFile: z.string().max(4096), admin: z.hex().length(64) }),
+])
+
+/** Throws PROTOCOL_VIOLATION. */
+export function decodeRequest(bytes: Uint8Array): string {
+  return parseJson(Request, bytes, 'request to join').ticket
+}
+
+export interface Welcome {
+  keyFile: string
+  roster: Roster
+}
+
+export interface Inviter {
+  secretOf(ticket: string): string | undefined
+  /** Resolves when the new member is on disk. The peer is shown the message of a `HearsayError`. */
+  redeem(ticket: string, peer: PeerId): Promise<Welcome>
+}
+
+type SecureOptions = Parameters<ConnectionEncrypter['secureInbound']>[1]
+type Side = (connection: MessageStream, options: SecureOptions) => Promise<void>
+
+const noiseWith = (secret: string, components: NoiseComponents): ConnectionEncrypter =>
+  noise({ prologueBytes: Buffer.from(secret, 'hex') })(components)
+
+const signalOf = (options: SecureOptions): AbortSignal =>
+  options?.signal ?? AbortSignal.timeout(EXCHANGE_MS)
+
+function encrypterOf(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
+  const ending = (side: Side | undefined) => {
+    return async (connection: MessageStream, options: SecureOptions): Promise<never> => {
+      // A dialler offers this last, to a peer that has none of its secrets.
+      if (side === undefined) throw new Error('could not negotiate /noise')
+      await side(connection, { ...options, skipStreamMuxerNegotiation: true })
+      throw new Error('the ticket was answered')
+    }
+  }
+  return {
+    protocol: JOIN_PROTOCOL,
+    secureInbound: ending(sides.inbound),
+    secureOutbound: ending(sides.outbound),
+  }
+}
+
+export function answerJoins(inviter: Inviter, components: NoiseComponents): ConnectionEncrypter {
+  const inbound: Side = async (connection, options) => {
+    const plain = new StreamChannel(connection, signalOf(options), PLAIN_BYTES_MAX)
+    const ticket = decodeRequest(await plain.receive())
+    const secret = inviter.secretOf(ticket)
+    plain.send({ isKnown: secret !== undefined })
+    if (secret === undefined) return plain.linger()
+    plain.release()
+    const secured = await noiseWith(secret, components).secureInbound(connection, options)
+    const peer = secured.remotePeer.toString()
+    const channel = new StreamChannel(secured.connection, signalOf(options))
+    const welcome = await inviter.redeem(ticket, peer).catch((error: unknown) => {
+      if (!(error instanceof HearsayError)) throw error
+      channel.send({ refusal: error.message })
+    })
+    if (welcome !== undefined) {
+      const { keyFile, roster } = welcome
+      channel.send({ keyFile, admin: Buffer.from(roster.admin.raw).toString('hex') })
+      await exchange(roster, peer, channel)
+    }
+    await channel.linger()
+  }
+  return encrypterOf({ inbound })
+}
+
+const FOREIGN =
+  'the daemon that the ticket names does not know it: the ticket belongs to another fleet, or to an earlier roster'
+
+async function ask(
+  ticket: Ticket,
+  components: NoiseComponents,
+  connection: MessageStream,
+  options: SecureOptions,
+): Promise<Welcome> {
+  const plain = new StreamChannel(connection, signalOf(options), PLAIN_BYTES_MAX)
+  plain.send({ ticket: ticket.id })
+  // Nobody has vouched for this answer, so the other addresses are still tried.
+  if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(FOREIGN)
+  plain.release()
+  const secured = await noiseWith(ticket.secret, components).secureOutbound(connection, options)
+  const channel = new StreamChannel(secured.connection, signalOf(options))
+  const answer = parseJson(Answer, await channel.receive(), 'answer')
+  if ('refusal' in answer) throw new HearsayError('TICKET_REFUSED', answer.refusal)
+  const roster = new Roster(publicKeyFromRaw(Buffer.from(answer.admin, 'hex')))
+  if (roster.label !== ticket.admin) throw new HearsayError('TICKET_REFUSED', FOREIGN)
+  await exchange(roster, ticket.peer, channel)
+  return { keyFile: answer.keyFile, roster }
+}
+
+/** Throws TICKET_REFUSED, CONNECT_FAILED. */
+export async function askToJoin(ticket: Ticket, privateKey: PrivateKey): Promise<Welcome> {
+  let answered!: { resolve: (welcome: Welcome) => void; reject: (error: unknown) => void }
+  const answer = new Promise<Welcome>((resolve, reject) => (answered = { resolve, reject }))
+  const asking = (components: NoiseComponents): ConnectionEncrypter =>
+    encrypterOf({
+      outbound: (connection, options) =>
+        ask(ticket, components, connection, options).then(answered.resolve, (error: unknown) => {
+          if (error instanceof HearsayError && error.code === 'TICKET_REFUSED')
+            answered.reject(error)
+          throw error
+        }),
+    })
+  const dialOpts = { noDelay: true, timeout: CONNECT_MS }
+  const node = await createLibp2p({
+    privateKey,
+    transports: [tcp({ dialOpts })],
+    connectionEncrypters: [asking],
+    services: { wires },
+  })
+  const ended = new AbortController()
+  const { signal, clear } = patientSignal(EXCHANGE_MS, ended.signal)
+  const addresses = ticket.addresses.map((address) => `${address}/p2p/${ticket.peer}`)
+  const dialled = reach(node.services.wires.dial, addresses, signal).catch((error: unknown) =>
+    answered.reject(notJoined(ticket, error)),
+  )
+  try {
+    return await answer
+  } finally {
+    ended.abort()
+    clear()
+    await dialled
+    await node.stop()
+  }
+}
+
+function notJoined({ addresses }: Ticket, error: unknown): HearsayError {
+  const all = error instanceof AggregateError ? error.errors.map(String).join() : ''
+  if (all.includes(FOREIGN) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {
+    return new HearsayError('TICKET_REFUSED', FOREIGN)
+  }
+  return new HearsayError(
+    'CONNECT_FAILED',
+    `only the daemon that made the ticket can redeem it, and it cannot be reached at ${addresses.join(', ')}: ` +
+      failureOf(error).reason,
+    { cause: error },
+  )
+}

@@ -1,0 +1,147 @@
+/** Keeps the roster of a running daemon: each change is enforced at once, saved, confirmed by a receipt, and passed on. */
+import type { PrivateKey } from '@libp2p/interface'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import type { Log } from '../net/log.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { RosterFiles, RosterState } from './files.ts'
+import type { ReceiptBody } from './records.ts'
+import { sign } from './signed.ts'
+
+/** Receipts alone are saved only now and then: members send them again. */
+const UPKEEP_MS = 5_000
+
+export interface KeeperHost {
+  /** There are new records: close what they forbid. */
+  enforce(): void
+  /** There is something that peers may lack. */
+  spread(): void
+  /** Where this daemon can be dialled. */
+  addresses(): string[]
+}
+
+export class Keeper {
+  readonly self: PeerId
+  readonly files: RosterFiles
+  readonly #identity: PrivateKey
+  readonly #log: Log
+  #state: RosterState | undefined
+  #host: KeeperHost | undefined
+  #timer: NodeJS.Timeout | undefined
+  #queue: Promise<unknown> = Promise.resolve()
+  #isScheduled = false
+  #enforcedSize = -1
+  #saved = { size: -1, revision: -1 }
+  /** The addresses of the latest receipt of this run. */
+  #announced: string | undefined
+
+  constructor(files: RosterFiles, identity: PrivateKey, state: RosterState | undefined, log: Log) {
+    this.files = files
+    this.#identity = identity
+    this.self = peerIdFromPrivateKey(identity).toString()
+    this.#log = log
+    if (state !== undefined) this.#take(state)
+  }
+
+  get state(): RosterState | undefined {
+    return this.#state
+  }
+
+  async start(host: KeeperHost): Promise<void> {
+    this.#host = host
+    await this.#upkeep()
+  }
+
+  async stop(): Promise<void> {
+    clearTimeout(this.#timer)
+    this.#host = undefined
+    await this.#upkeep()
+  }
+
+  /** Runs changes one after the other. */
+  inTurn<T>(task: () => Promise<T>): Promise<T> {
+    const done = this.#queue.then(task)
+    this.#queue = done.catch(() => undefined)
+    return done
+  }
+
+  /** Call it in turn, with a state that is on disk. */
+  async replace(state: RosterState): Promise<void> {
+    this.#take(state)
+    await this.commit()
+  }
+
+  /** Call it in turn. Saves the state and confirms it. Throws STORE_FAILED. */
+  async commit(): Promise<void> {
+    const state = this.#state
+    if (state === undefined) return
+    this.#enforce()
+    this.#wait()
+    const { roster } = state
+    const { size, revision } = roster
+    // A receipt promises that a removal survives a crash, so it names only what this write has.
+    const saved = { removals: roster.removals.size, latest: roster.latestRemovals() }
+    if (revision !== this.#saved.revision) await this.files.write(state)
+    this.#saved = { size, revision }
+    await this.#confirm(state, saved)
+  }
+
+  #take(state: RosterState): void {
+    const { size, revision } = state.roster
+    this.#state = state
+    this.#saved = { size, revision }
+    this.#enforcedSize = -1
+    this.#announced = undefined
+    state.roster.onChange = () => this.#changed()
+  }
+
+  /** Once for all records of a message. */
+  #changed(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    setImmediate(() => {
+      this.#isScheduled = false
+      if (this.#host === undefined) return
+      this.#enforce()
+      this.#host.spread()
+      if (this.#state?.roster.size !== this.#saved.size) void this.#upkeep()
+    })
+  }
+
+  #enforce(): void {
+    const size = this.#state?.roster.size ?? -1
+    if (this.#host === undefined || size === this.#enforcedSize) return
+    this.#enforcedSize = size
+    this.#host.enforce()
+  }
+
+  #wait(): void {
+    clearTimeout(this.#timer)
+    if (this.#host === undefined) return
+    this.#timer = setTimeout(() => {
+      this.#host?.spread()
+      void this.#upkeep()
+    }, UPKEEP_MS)
+  }
+
+  #upkeep(): Promise<void> {
+    return this.inTurn(() => this.commit()).catch((err: unknown) =>
+      this.#log.error(
+        { err },
+        'the roster was not saved; it is in force, and saved when the disk works',
+      ),
+    )
+  }
+
+  async #confirm({ roster }: RosterState, saved: Pick<ReceiptBody, 'removals' | 'latest'>) {
+    const addresses = this.#host?.addresses()
+    if (addresses === undefined) return
+    const before = roster.receiptOf(this.self)
+    // Only a change here counts: two copies of one daemon must not outbid each other for ever.
+    const isMoved = addresses.join() !== (this.#announced ?? before?.addresses.join())
+    if (before !== undefined && before.removals >= saved.removals && !isMoved) return
+    this.#announced = addresses.join()
+    const version = (before?.version ?? 0) + 1
+    const body: ReceiptBody = { peer: this.self, ...saved, addresses, version }
+    await roster.mergeReceipt(await sign(this.#identity, 'receipt', body))
+  }
+}

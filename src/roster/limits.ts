@@ -1,0 +1,34 @@
+/** Every bound of the roster. */
+
+const KiB = 1024
+const MiB = 1024 * KiB
+const HOUR_MS = 3_600_000
+
+/** The text of one record or receipt. */
+export const BODY_LENGTH_MAX = 16 * KiB
+/** Predecessors that one record names. Only admin machines that were partitioned from each other leave several. */
+export const PARENTS_MAX = 128
+/** As many as the member list holds. */
+export const MEMBERS_MAX = 4096
+export const ADDRESSES_MAX = 8
+export const ADDRESS_LENGTH_MAX = 200
+
+/** A roster never shrinks. Invitations end first, so that there is always room to remove members, and to merge. */
+export const ROSTER_BYTES_MAX = { invite: 4 * MiB, remove: 6 * MiB, merge: 8 * MiB }
+
+/** One message of an exchange, and how much of it records and receipts may fill before the last one. */
+export const MESSAGE_BYTES_MAX = 192 * KiB
+export const OFFER_BYTES_MAX = 64 * KiB
+/** Enough for the largest roster with its receipts. */
+export const ROUNDS_MAX = 256
+/** For an exchange on an open connection. In a handshake, the deadline of the handshake applies. */
+export const EXCHANGE_MS = 60_000
+
+/** Tickets that a daemon remembers. Closed ones are dropped first. */
+export const TICKETS_MAX = 1024
+export const TICKET_TTL_MS = { least: 1_000, usual: HOUR_MS, most: 365 * 24 * HOUR_MS }
+export const CONFIRM_MS = { usual: 10_000, most: HOUR_MS }
+
+/** As for the setting `name`. */
+export const NAME_LENGTH_MAX = 64
+export const NAME = /^[\p{L}\p{N}._-]{1,64}$/u

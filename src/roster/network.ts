@@ -1,0 +1,150 @@
+/**
+ * The roster on the network. Two daemons exchange their rosters right after the Noise handshake, before a muxer exists, so
+ * no stream can open earlier (F4). Later changes travel on streams of their own. An idle fleet sends nothing.
+ */
+import type { NoiseComponents } from '@chainsafe/libp2p-noise'
+import type { Connection, ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
+import type { Log } from '../net/log.ts'
+import { patientSignal } from '../net/patience.ts'
+import type { RosterPort } from '../net/roster-port.ts'
+import type { PeerId } from '../net/transport.ts'
+import { StreamChannel } from './channel.ts'
+import { exchange } from './exchange.ts'
+import { answerJoins } from './join-protocol.ts'
+import type { Inviter } from './join-protocol.ts'
+import { EXCHANGE_MS } from './limits.ts'
+import type { Roster } from './roster.ts'
+
+export const ROSTER_PROTOCOL = '/hearsay/roster/1'
+
+/** The receipts of a large fleet are collected for this long, and then passed on together. */
+const SPREAD_DELAY_MS = 50
+
+export interface NetworkHost {
+  self: PeerId
+  /** Undefined while the daemon has none in force. */
+  roster(): Roster | undefined
+  inviter: Inviter
+  log: Log
+}
+
+export class RosterNetwork implements RosterPort {
+  readonly #host: NetworkHost
+  /** Up to which revision each connected member was told. */
+  readonly #told = new Map<PeerId, number>()
+  readonly #telling = new Set<PeerId>()
+  #toldOf: Roster | undefined
+  #node: Libp2p | undefined
+  #isHandling = false
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(host: NetworkHost) {
+    this.#host = host
+  }
+
+  get isInForce(): boolean {
+    return this.#host.roster() !== undefined
+  }
+
+  admits(peer: PeerId): boolean {
+    return (this.#host.roster()?.standingOf(peer) ?? 'member') === 'member'
+  }
+
+  isRemoved(peer: PeerId): boolean {
+    return this.#host.roster()?.standingOf(peer) === 'removed'
+  }
+
+  joins(components: NoiseComponents): ConnectionEncrypter {
+    return answerJoins(this.#host.inviter, components)
+  }
+
+  async meet(stream: MessageStream, peer: PeerId, signal?: AbortSignal): Promise<void> {
+    const roster = this.#host.roster()
+    if (roster === undefined || peer === this.#host.self) return
+    const channel = new StreamChannel(stream, signal ?? AbortSignal.timeout(EXCHANGE_MS))
+    const { standing, revision } = await exchange(roster, peer, channel)
+    if (!this.admits(peer)) await channel.linger()
+    else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
+    else this.#note(roster, peer, revision)
+    channel.release()
+  }
+
+  async attach(node: Libp2p): Promise<void> {
+    this.#node = node
+    // The roster may have changed since the handshake.
+    node.addEventListener('connection:open', () => this.spread())
+    node.addEventListener('peer:disconnect', ({ detail }) => this.#told.delete(detail.toString()))
+    await this.handle()
+  }
+
+  /** A daemon without a roster does not show the protocol. */
+  async handle(): Promise<void> {
+    if (this.#node === undefined || this.#isHandling || !this.isInForce) return
+    this.#isHandling = true
+    await this.#node.handle(
+      ROSTER_PROTOCOL,
+      (stream, { remotePeer }) => this.#exchangeOn(stream, remotePeer.toString()),
+      { maxInboundStreams: 2 },
+    )
+  }
+
+  /** Tells each connected member what it has not been told. A failed attempt is repeated at the next call. */
+  spread(): void {
+    if (this.#node === undefined || !this.isInForce) return
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined
+      for (const connection of this.#node?.getConnections() ?? []) void this.#tell(connection)
+    }, SPREAD_DELAY_MS)
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer)
+    this.#node = undefined
+  }
+
+  async #tell(connection: Connection): Promise<void> {
+    const roster = this.#host.roster()
+    const peer = connection.remotePeer.toString()
+    if (roster === undefined || connection.status !== 'open' || this.#telling.has(peer)) return
+    const { revision } = roster
+    if (this.#since(roster, peer) === revision) return
+    this.#telling.add(peer)
+    try {
+      await this.#exchangeOn(await connection.newStream(ROSTER_PROTOCOL), peer)
+      this.spread()
+    } catch (err) {
+      // It has no roster yet. When it joins, it connects again.
+      if ((err as Error).name === 'UnsupportedProtocolError') this.#note(roster, peer, revision)
+      else this.#host.log.debug({ peer, err }, 'roster not exchanged')
+    } finally {
+      this.#telling.delete(peer)
+    }
+  }
+
+  async #exchangeOn(stream: MessageStream, peer: PeerId): Promise<void> {
+    const roster = this.#host.roster()!
+    const { signal, clear } = patientSignal(EXCHANGE_MS)
+    try {
+      const channel = new StreamChannel(stream, signal)
+      const { revision } = await exchange(roster, peer, channel, this.#since(roster, peer))
+      this.#note(roster, peer, revision)
+      await stream.close({ signal })
+    } catch (error) {
+      stream.abort(error as Error)
+      throw error
+    } finally {
+      clear()
+    }
+  }
+
+  #since(roster: Roster, peer: PeerId): number {
+    return roster === this.#toldOf ? (this.#told.get(peer) ?? 0) : 0
+  }
+
+  #note(roster: Roster, peer: PeerId, revision: number): void {
+    // Revisions of a roster that was replaced mean nothing.
+    if (roster !== this.#toldOf) this.#told.clear()
+    this.#toldOf = roster
+    this.#told.set(peer, revision)
+  }
+}

@@ -1,0 +1,217 @@
+/**
+ * The roster in memory: a grow-only set of records that the admin key has signed, and the latest receipt of each member.
+ * What it says depends only on the set, never on the order of arrival. Rules: docs/protocol.md#the-roster
+ */
+import type { PrivateKey, PublicKey } from '@libp2p/interface'
+import { peerIdFromString } from '@libp2p/peer-id'
+import type { PeerId } from '../net/transport.ts'
+import { PARENTS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
+import { isNewer, readReceipt, readRecord } from './records.ts'
+import type { Receipt, RosterRecord, Statement, StatementOf } from './records.ts'
+import { hashOf, labelOf, sign, sizeOf, verify, violation } from './signed.ts'
+import type { Signed } from './signed.ts'
+
+export type Standing = 'member' | 'removed' | 'unlisted'
+
+export interface TicketState {
+  invite: StatementOf<'invite'> | undefined
+  isRevoked: boolean
+  usedBy: Set<PeerId>
+}
+
+export class Roster {
+  readonly admin: PublicKey
+  readonly label: string
+  /** Counts the changes of records and receipts. */
+  revision = 0
+  bytes = 0
+  /** Called after each new record or receipt. */
+  onChange: () => void = () => undefined
+  /** Each record comes after its predecessors. */
+  readonly #records = new Map<string, RosterRecord>()
+  readonly #heads = new Set<string>()
+  readonly #names = new Map<PeerId, string>()
+  readonly #removed = new Set<PeerId>()
+  readonly #removals = new Map<string, StatementOf<'remove'>>()
+  readonly #tickets = new Map<string, TicketState>()
+  readonly #receipts = new Map<PeerId, Receipt & { revision: number }>()
+  #digest = { revision: -1, text: '' }
+
+  /** `stored` is trusted: it was checked when it arrived. */
+  constructor(admin: PublicKey, stored?: { records: Signed[]; receipts: Signed[] }) {
+    this.admin = admin
+    this.label = labelOf(admin)
+    for (const signed of stored?.records ?? []) this.#add(readRecord(signed))
+    for (const signed of stored?.receipts ?? []) this.#keep(readReceipt(signed))
+  }
+
+  /** A removal is for ever (F1), and only listed peers are members (F3). */
+  standingOf(peer: PeerId): Standing {
+    if (this.#removed.has(peer)) return 'removed'
+    return this.#names.has(peer) ? 'member' : 'unlisted'
+  }
+
+  nameOf(peer: PeerId): string | undefined {
+    return this.#names.get(peer)
+  }
+
+  members(): { peer: PeerId; name: string }[] {
+    return [...this.#names].flatMap(([peer, name]) =>
+      this.#removed.has(peer) ? [] : [{ peer, name }],
+    )
+  }
+
+  /** By the hash of their records. */
+  get removals(): ReadonlyMap<string, StatementOf<'remove'>> {
+    return this.#removals
+  }
+
+  get tickets(): ReadonlyMap<string, Readonly<TicketState>> {
+    return this.#tickets
+  }
+
+  /** A removed machine may still have the ticket with which it joined, so its removal revokes that. */
+  isRevoked({ isRevoked, usedBy }: Readonly<TicketState>): boolean {
+    return isRevoked || [...usedBy].some((peer) => this.#removed.has(peer))
+  }
+
+  get size(): number {
+    return this.#records.size
+  }
+
+  receiptOf(peer: PeerId): Receipt | undefined {
+    return this.#receipts.get(peer)
+  }
+
+  /** Signs a record that follows all known ones. */
+  async append(key: PrivateKey, statement: Statement): Promise<void> {
+    const parents = [...this.#heads].slice(-PARENTS_MAX)
+    this.#add(readRecord(await sign(key, 'record', { ...statement, parents })))
+  }
+
+  /** Takes a record of the admin key (F2), but not before its predecessors (F5). Throws PROTOCOL_VIOLATION. */
+  async mergeRecord(signed: Signed): Promise<void> {
+    if (this.#records.has(hashOf(signed.body))) return
+    await verify(this.admin, 'record', signed)
+    const record = readRecord(signed)
+    if (!record.parents.every((parent) => this.#records.has(parent))) {
+      throw violation('a record before its predecessors')
+    }
+    if (this.bytes + sizeOf(signed) > ROSTER_BYTES_MAX.merge) throw violation('too many records')
+    this.#add(record)
+  }
+
+  /** Takes a receipt that a member has signed for itself. Throws PROTOCOL_VIOLATION. */
+  async mergeReceipt(signed: Signed): Promise<void> {
+    const receipt = readReceipt(signed)
+    if (!this.#isNews(receipt)) return
+    const { publicKey } = peerIdFromString(receipt.peer)
+    if (publicKey === undefined) throw violation('a receipt without a key')
+    await verify(publicKey, 'receipt', signed)
+    this.#keep(receipt)
+  }
+
+  /** Equal on two daemons if they have the same records and receipts. */
+  digest(): string {
+    if (this.#digest.revision !== this.revision) {
+      const receipts = [...this.#receipts.values()].map(({ signed }) => signed.signature)
+      const text = hashOf([...this.#heads, ...receipts].sort().join())
+      this.#digest = { revision: this.revision, text }
+    }
+    return this.#digest.text
+  }
+
+  /** The latest records, and ever fewer of the older ones, as in a fetch of git. A peer sends what these do not cover. */
+  landmarks(): string[] {
+    const all = [...this.#records.keys()]
+    const older: string[] = []
+    for (let back = 2; back <= all.length; back *= 2) older.push(all[all.length - back]!)
+    return [...new Set([...this.#heads, ...older])].slice(-PARENTS_MAX)
+  }
+
+  /** The records that are neither among `hashes` nor their predecessors, each after its own. */
+  recordsBeyond(hashes: readonly string[]): RosterRecord[] {
+    const covered = this.historyOf(hashes)
+    return [...this.#records.values()].filter(({ hash }) => !covered.has(hash))
+  }
+
+  receiptsSince(revision: number): Signed[] {
+    const newer = [...this.#receipts.values()].filter((one) => one.revision > revision)
+    return newer.map(({ signed }) => signed)
+  }
+
+  /** The known ones of `hashes`, with all their predecessors. */
+  historyOf(hashes: readonly string[]): Set<string> {
+    const history = new Set<string>()
+    for (const todo = [...hashes]; todo.length > 0;) {
+      const record = this.#records.get(todo.pop()!)
+      if (record === undefined || history.has(record.hash)) continue
+      history.add(record.hash)
+      todo.push(...record.parents)
+    }
+    return history
+  }
+
+  /** The removals that no other removal follows. */
+  latestRemovals(): string[] {
+    const all = [...this.#removals.keys()]
+    const earlier = this.historyOf(all.flatMap((hash) => this.#records.get(hash)!.parents))
+    return all.filter((hash) => !earlier.has(hash)).slice(-PARENTS_MAX)
+  }
+
+  #add(record: RosterRecord): void {
+    const { hash, parents, statement, signed } = record
+    // Two exchanges may have checked it at the same time.
+    if (this.#records.has(hash)) return
+    this.#records.set(hash, record)
+    this.bytes += sizeOf(signed)
+    for (const parent of parents) this.#heads.delete(parent)
+    this.#heads.add(hash)
+    if (statement !== undefined) this.#apply(hash, statement)
+    this.revision++
+    this.onChange()
+  }
+
+  #apply(hash: string, statement: Statement): void {
+    switch (statement.type) {
+      case 'member': {
+        const { peer, name, ticket } = statement
+        // Two admin machines may have named it at the same time.
+        if (name <= (this.#names.get(peer) ?? name)) this.#names.set(peer, name)
+        if (ticket !== undefined) this.#ticket(ticket).usedBy.add(peer)
+        return
+      }
+      case 'remove':
+        this.#removed.add(statement.peer)
+        this.#removals.set(hash, statement)
+        this.#receipts.delete(statement.peer)
+        return
+      case 'invite':
+        this.#ticket(statement.ticket).invite = statement
+        return
+      case 'revoke':
+        this.#ticket(statement.ticket).isRevoked = true
+    }
+  }
+
+  #ticket(id: string): TicketState {
+    let state = this.#tickets.get(id)
+    if (state === undefined) {
+      state = { invite: undefined, isRevoked: false, usedBy: new Set() }
+      this.#tickets.set(id, state)
+    }
+    return state
+  }
+
+  #isNews(receipt: Receipt): boolean {
+    const known = this.#receipts.get(receipt.peer)
+    const isMember = this.standingOf(receipt.peer) === 'member'
+    return isMember && (known === undefined || isNewer(receipt, known))
+  }
+
+  #keep(receipt: Receipt): void {
+    if (!this.#isNews(receipt)) return
+    this.#receipts.set(receipt.peer, { ...receipt, revision: ++this.revision })
+    this.onChange()
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Signed JSON, with the Ed25519 keys of libp2p. A text travels exactly as it was signed, so nothing needs a canonical
+ * encoding, and fields of later releases pass through.
+ */
+import { createHash } from 'node:crypto'
+import type { PrivateKey, PublicKey } from '@libp2p/interface'
+import * as z from 'zod'
+import { HearsayError } from '../errors.ts'
+import { BODY_LENGTH_MAX } from './limits.ts'
+
+/** Part of what is signed, so that a signature for one purpose is never valid for another. */
+export type Purpose = 'record' | 'receipt'
+
+export const Signed = z.object({
+  /** ASCII, so that one text has one sequence of bytes. */
+  body: z
+    .string()
+    .max(BODY_LENGTH_MAX)
+    .regex(/^[ -~]*$/),
+  /** 64 bytes. */
+  signature: z.string().regex(/^[\w-]{86}$/),
+})
+export type Signed = z.infer<typeof Signed>
+
+export const Hash = z.string().regex(/^[\w-]{43}$/)
+
+export function hashOf(text: string | Uint8Array): string {
+  return createHash('sha256').update(text).digest('base64url')
+}
+
+export function sizeOf({ body, signature }: Signed): number {
+  return body.length + signature.length
+}
+
+const signedBytes = (purpose: Purpose, body: string): Uint8Array =>
+  Buffer.from(`hearsay/roster/1 ${purpose}\0${body}`)
+
+export async function sign(key: PrivateKey, purpose: Purpose, content: object): Promise<Signed> {
+  const body = JSON.stringify(content).replaceAll(
+    /[^ -~]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+  const signature = Buffer.from(await key.sign(signedBytes(purpose, body))).toString('base64url')
+  return { body, signature }
+}
+
+/** Throws PROTOCOL_VIOLATION. */
+export async function verify(key: PublicKey, purpose: Purpose, signed: Signed): Promise<void> {
+  const signature = Buffer.from(signed.signature, 'base64url')
+  if (await key.verify(signedBytes(purpose, signed.body), signature)) return
+  throw violation(`a ${purpose} with a wrong signature`)
+}
+
+/** Throws PROTOCOL_VIOLATION. The message has nothing of the text, which may hold secrets. */
+export function parseJson<T>(schema: z.ZodType<T>, text: string | Uint8Array, what: string): T {
+  try {
+    return schema.parse(JSON.parse(typeof text === 'string' ? text : Buffer.from(text).toString()))
+  } catch {
+    throw violation(`a malformed ${what}`)
+  }
+}
+
+export function violation(what: string): HearsayError {
+  return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
+}
+
+/** The public name of a key: 16 hexadecimal digits. */
+export function labelOf(key: PublicKey): string {
+  return createHash('sha256').update(key.raw).digest('hex').slice(0, 16)
+}

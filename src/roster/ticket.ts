@@ -1,0 +1,86 @@
+/**
+ * A ticket as text: `hearsay1-`, and these bytes in base64url.
+ *
+ *     CRC-32 of the rest, 4 | id, 8 | secret, 32 | cluster id, 16 | label of the admin key, 8 | peer id | addresses
+ *
+ * The peer id and each address are in their binary form, after one byte with their length. No message shows a ticket.
+ */
+import { crc32 } from 'node:zlib'
+import { multiaddr } from '@multiformats/multiaddr'
+import { HearsayError } from '../errors.ts'
+import { isPeerId, parseAddress } from '../net/addresses.ts'
+import type { PeerId } from '../net/transport.ts'
+import { ADDRESSES_MAX } from './limits.ts'
+
+const PREFIX = 'hearsay1-'
+const CHECKSUM_BYTES = 4
+const TEXT_LENGTH_MAX = 4096
+export const TICKET_ID_BYTES = 8
+export const TICKET_SECRET_BYTES = 32
+const CLUSTER_BYTES = 16
+const LABEL_BYTES = 8
+
+/** The first four are in hexadecimal digits. */
+export interface Ticket {
+  id: string
+  secret: string
+  cluster: string
+  admin: string
+  /** The daemon that made it, and its addresses without a peer id. */
+  peer: PeerId
+  addresses: string[]
+}
+
+export function formatTicket({ id, secret, cluster, admin, peer, addresses }: Ticket): string {
+  const parts = [`/p2p/${peer}`, ...addresses].map((address) => multiaddr(address).bytes)
+  const rest = Buffer.concat([
+    Buffer.from(id + secret + cluster + admin, 'hex'),
+    ...parts.flatMap((bytes) => [Uint8Array.of(bytes.length), bytes]),
+  ])
+  const checksum = Buffer.alloc(CHECKSUM_BYTES)
+  checksum.writeUInt32BE(crc32(rest))
+  return PREFIX + Buffer.concat([checksum, rest]).toString('base64url')
+}
+
+/** White space is ignored, because mail and terminals wrap long lines. Throws BAD_TICKET. */
+export function parseTicket(given: string): Ticket {
+  const text = given.replaceAll(/\s/g, '')
+  if (!text.startsWith(PREFIX)) {
+    throw new HearsayError(
+      'BAD_TICKET',
+      /^hearsay\d+-/.test(text)
+        ? 'the ticket was made by a later version of hearsay: upgrade this machine'
+        : `this is not a ticket: a ticket begins with "${PREFIX}", and "hearsay fleet invite NAME" prints one`,
+    )
+  }
+  const ticket = text.length <= TEXT_LENGTH_MAX ? decode(text.slice(PREFIX.length)) : undefined
+  if (ticket !== undefined) return ticket
+  throw new HearsayError(
+    'BAD_TICKET',
+    'the ticket is damaged: a part is missing or was changed. Copy the whole line again',
+  )
+}
+
+function decode(text: string): Ticket | undefined {
+  const bytes = Buffer.from(text, 'base64url')
+  let at = CHECKSUM_BYTES
+  const take = (length: number): Buffer => {
+    if (at + length > bytes.length) throw new RangeError('it ends early')
+    return bytes.subarray(at, (at += length))
+  }
+  try {
+    if (bytes.readUInt32BE() !== crc32(bytes.subarray(CHECKSUM_BYTES))) return undefined
+    const lengths = [TICKET_ID_BYTES, TICKET_SECRET_BYTES, CLUSTER_BYTES, LABEL_BYTES]
+    const [id = '', secret = '', cluster = '', admin = ''] = lengths.map((length) =>
+      take(length).toString('hex'),
+    )
+    const next = (): string => String(multiaddr(take(take(1).readUInt8())))
+    const peer = next().replace('/p2p/', '')
+    const addresses: string[] = []
+    while (at < bytes.length) addresses.push(String(parseAddress(next()).endpoint))
+    const isWhole = isPeerId(peer) && addresses.length > 0 && addresses.length <= ADDRESSES_MAX
+    return isWhole ? { id, secret, cluster, admin, peer, addresses } : undefined
+  } catch {
+    return undefined
+  }
+}

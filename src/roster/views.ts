@@ -1,0 +1,87 @@
+/** What a roster says for people: who is a member, invited or removed, and who has not confirmed a removal. */
+import { HearsayError } from '../errors.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { NamedPeer, Removal, RosterMember, RosterSummary, RosterView } from '../roster-api.ts'
+import type { Roster } from './roster.ts'
+
+/** As many as a status has room for. */
+const LISTED_MAX = 100
+/** A shorter text is always a name. */
+const ID_END_MIN = 6
+
+export interface Confirmations {
+  members: RosterMember[]
+  removed: Removal[]
+  /** The members that have not confirmed the removal of this peer. */
+  missingFor(peer: PeerId): RosterMember[]
+}
+
+export function confirmationsOf(roster: Roster): Confirmations {
+  // Most receipts name the same removals, so the history is walked only a few times.
+  const groups = new Map<string, { lacks: Set<PeerId>; members: RosterMember[] }>()
+  const members = roster.members().map(({ peer, name }): RosterMember => {
+    const receipt = roster.receiptOf(peer)
+    const latest = receipt?.latest ?? []
+    const key = latest.toSorted().join()
+    const group = groups.get(key) ?? { lacks: lacking(roster, latest), members: [] }
+    groups.set(key, group)
+    const member = { peer, name, joined: receipt !== undefined, unconfirmed: group.lacks.size }
+    group.members.push(member)
+    return member
+  })
+  const missingFor = (peer: PeerId): RosterMember[] =>
+    [...groups.values()].flatMap((group) => (group.lacks.has(peer) ? group.members : []))
+  const removals = new Map([...roster.removals.values()].map((one) => [one.peer, one]))
+  const removed = [...removals.values()].map(({ peer, name, at }) => ({
+    peer,
+    name,
+    at,
+    unconfirmed: missingFor(peer).length,
+  }))
+  return {
+    members: members.sort(byName),
+    removed: removed.sort((a, b) => b.at - a.at),
+    missingFor: (peer) => missingFor(peer).sort(byName),
+  }
+}
+
+const byName = (a: NamedPeer, b: NamedPeer): number => a.name.localeCompare(b.name)
+
+/** The removed peers of which a member with these latest removals does not know. */
+function lacking(roster: Roster, latest: readonly string[]): Set<PeerId> {
+  const history = roster.historyOf(latest)
+  const peers = new Set([...roster.removals.values()].map(({ peer }) => peer))
+  for (const [hash, { peer }] of roster.removals) if (history.has(hash)) peers.delete(peer)
+  return peers
+}
+
+export function summaryOf({ members, invited, removed, ...rest }: RosterView): RosterSummary {
+  const pending = members.filter(({ joined, unconfirmed }) => !joined || unconfirmed > 0)
+  const unconfirmedFirst = removed.toSorted((a, b) => +(b.unconfirmed > 0) - +(a.unconfirmed > 0))
+  return {
+    ...rest,
+    counts: {
+      members: members.length,
+      invited: invited.length,
+      removed: removed.length,
+      pending: pending.length,
+    },
+    invited: invited.slice(0, LISTED_MAX),
+    removed: unconfirmedFirst.slice(0, LISTED_MAX),
+    pending: pending.slice(0, LISTED_MAX),
+  }
+}
+
+/** By name, peer id, or the end of a peer id. Throws BAD_ARGUMENT if several match. */
+export function findNamed(peers: readonly NamedPeer[], text: string): NamedPeer | undefined {
+  const found = peers.filter((one) => isCalled(one, text))
+  if (found.length <= 1) return found[0]
+  const each = found.map(({ peer }) => peer).join(', ')
+  const message = `${found.length} members have the name ${JSON.stringify(text)}; use the peer id: ${each}`
+  throw new HearsayError('BAD_ARGUMENT', message)
+}
+
+export function isCalled({ peer, name }: NamedPeer, text: string): boolean {
+  const end = text.replace(/^…/, '')
+  return name === text || (end.length >= ID_END_MIN && peer.endsWith(end))
+}

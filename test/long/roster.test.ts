@@ -1,0 +1,251 @@
+/** Whole daemons with a roster, in one process. */
+import assert from 'node:assert/strict'
+import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
+import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import { bytes, freePort } from '../support/daemons.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
+import { until } from '../support/waits.ts'
+
+const rosterOf = (daemon: Daemon) => daemon.membership.roster!
+const addressOf = async (daemon: Daemon): Promise<string> => (await daemon.status()).addresses[0]!
+const names = (daemon: Daemon) =>
+  rosterOf(daemon)
+    .view()!
+    .members.map(({ name }) => name)
+const isLinked = (a: Daemon, b: Daemon): boolean => a.peers().some(({ peer }) => peer === b.peerId)
+const arrives = (daemon: Daemon, key: string) =>
+  until(`${key} to arrive`, () => daemon.get(bytes(key)) !== undefined)
+
+describe('daemons with a roster', function () {
+  this.timeout(120_000)
+  const daemons = new EmbeddedDaemons()
+  const ports = new Map<string, number>()
+  afterEach(() => daemons.end())
+
+  async function start(name: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> {
+    ports.set(name, ports.get(name) ?? (await freePort()))
+    const listen = [`/ip4/127.0.0.1/tcp/${ports.get(name)}`]
+    return daemons.start(name, { listen, drainTimeout: 0, ...settings })
+  }
+
+  function keyFile(name = 'fleet.key'): string {
+    writeFileSync(daemons.path(name), formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    return daemons.path(name)
+  }
+
+  async function found(name = 'a'): Promise<Daemon> {
+    const keyless = await start(name)
+    await rosterOf(keyless).init()
+    await keyless.stop()
+    return start(name)
+  }
+
+  async function add(admin: Daemon, name: string, settings = {}): Promise<Daemon> {
+    const { ticket } = await rosterOf(admin).invite({ name })
+    return start(name, { join: ticket, ...settings })
+  }
+
+  it('keeps a removed machine out, also at a member that was offline, and keeps what it wrote (F3, F4, F8)', async () => {
+    const a = await found()
+    let away = await add(a, 'away')
+    let x = await add(a, 'x')
+    await until('away to know x', () => names(away).includes('x'))
+    await away.stop()
+    await x.stop()
+    const { unconfirmed } = await rosterOf(a).remove({ member: 'x', timeoutMs: 0 })
+    assert.deepEqual(
+      unconfirmed.map(({ name }) => name),
+      ['away'],
+    )
+    let newer = await add(a, 'newer')
+    await Promise.all([a.stop(), newer.stop()])
+
+    away = await start('away')
+    x = await start('x')
+    await x.connect(await addressOf(away))
+    await x.put(bytes('late'), bytes('accepted before the news'))
+    await arrives(away, 'late')
+
+    // The admin machine is off, and these two have never met.
+    newer = await start('newer')
+    await away.connect(await addressOf(newer))
+    await until('x to be shut out', () => !isLinked(away, x) && !isLinked(x, away))
+    await arrives(newer, 'late')
+    await assert.rejects(x.connect(await addressOf(away)), /was removed from the fleet/)
+    await until('all to confirm', () => rosterOf(newer).view()!.removed[0]!.unconfirmed === 0)
+    assert.ok(away.membership.members().every(({ name }) => name !== 'x'))
+
+    await x.stop()
+    rmSync(daemons.path('x', 'identity.key'))
+    x = await start('x')
+    await assert.rejects(x.connect(await addressOf(away)), /not on the roster of the peer/)
+    const bare = await start('bare', { networkKey: daemons.path('x', 'network.key') })
+    await assert.rejects(bare.connect(await addressOf(away)), { code: 'CONNECT_FAILED' })
+    assert.deepEqual(
+      away.peers().map(({ peer }) => peer),
+      [newer.peerId],
+    )
+  })
+
+  it('lets nothing wait for a removed member', async () => {
+    const a = await found()
+    const [b, x] = [await add(a, 'b'), await add(a, 'x')]
+    await until('b to list x', () => b.membership.members().some(({ name }) => name === 'x'))
+    await x.stop()
+    assert.deepEqual((await rosterOf(a).remove({ member: 'x', timeoutMs: 60_000 })).unconfirmed, [])
+    for (const one of [a, b]) {
+      await until('x to be gone from the member list', () => {
+        const file = readFileSync(daemons.path(one === a ? 'a' : 'b', 'members.json'), 'utf8')
+        return !JSON.stringify((JSON.parse(file) as { members: unknown }).members).includes(
+          x.peerId,
+        )
+      })
+      assert.deepEqual(
+        one.membership.known().map(({ peer }) => peer),
+        [(one === a ? b : a).peerId],
+      )
+      assert.equal((await one.status()).members?.missing, 0)
+    }
+  })
+
+  it('redeems a ticket only where it was made, once, also over a restart (F6)', async () => {
+    let a = await found()
+    const b = await add(a, 'b')
+    copyFileSync(daemons.path('a', 'admin.key'), daemons.path('b', 'admin.key'))
+    const { ticket } = await rosterOf(a).invite({ name: 'c' })
+    await until('b to show the invitation', () => rosterOf(b).view()!.invited.length === 1)
+    await a.stop()
+    await assert.rejects(start('c', { join: ticket }), /only the daemon that made the ticket/)
+    a = await start('a')
+    const both = await Promise.allSettled(['c', 'd'].map((name) => start(name, { join: ticket })))
+    assert.deepEqual(both.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
+    assert.match(
+      readFileSync(daemons.path('a', 'roster.json'), 'utf8'),
+      /member[^}]+name\\":\\"c\\"/,
+    )
+    await a.stop()
+    a = await start('a')
+    await assert.rejects(start('e', { join: ticket }), /used already/)
+
+    const revoked = await rosterOf(a).invite({ name: 'e' })
+    assert.equal((await rosterOf(a).remove({ member: 'e' })).ticketsRevoked, 1)
+    await assert.rejects(start('e', { join: revoked.ticket }), /revoked/)
+    await add(b, 'e')
+    await until('a to know e', () => names(a).includes('e'))
+  })
+
+  it('refuses a foreign ticket before it is used up', async () => {
+    const [a, other] = [await found(), await found('other')]
+    const { ticket } = await rosterOf(a).invite({ name: 'x' })
+    await other.stop()
+    await assert.rejects(start('other', { join: ticket }), /another fleet than the map/)
+    await assert.rejects(
+      start('x', { join: ticket, networkKey: keyFile() }),
+      /another fleet than the key file/,
+    )
+    const local = await start('x')
+    await local.put(bytes('local'), bytes('1'))
+    await local.stop()
+    await assert.rejects(start('x', { join: ticket }), /add --adopt/)
+    assert.equal(rosterOf(a).view()!.invited.length, 1)
+    await start('x', { join: ticket, adopt: true })
+    await arrives(a, 'local')
+  })
+
+  it('moves an existing fleet over one daemon at a time, and trusts no admin key that a peer has (F7)', async () => {
+    const networkKey = keyFile()
+    const a = await start('a', { networkKey })
+    const old = { networkKey, bootstrap: [await addressOf(a)] }
+    let [b, x] = [await start('b', old), await start('x', old)]
+    await b.put(bytes('before'), bytes('1'))
+    await until(
+      'a to know all',
+      () => a.membership.members().filter(({ name }) => name).length === 3,
+    )
+    const made = await rosterOf(a).init()
+    assert.deepEqual(
+      made.members.map(({ name, joined }) => [name, joined]),
+      [
+        ['a', true],
+        ['b', false],
+        ['x', false],
+      ],
+    )
+    await assert.rejects(rosterOf(a).init(), { code: 'ROSTER_EXISTS' })
+    await a.put(bytes('meanwhile'), bytes('1'))
+    await arrives(b, 'meanwhile')
+    assert.equal(rosterOf(b).view(), undefined)
+    assert.equal(
+      readFileSync(daemons.path('b', 'format'), 'utf8'),
+      readFileSync(daemons.path('x', 'format'), 'utf8'),
+    )
+    assert.notEqual(
+      readFileSync(daemons.path('a', 'format'), 'utf8'),
+      readFileSync(daemons.path('b', 'format'), 'utf8'),
+    )
+    assert.equal(existsSync(daemons.path('b', 'roster.json')), false)
+
+    const { unconfirmed } = await rosterOf(a).remove({ member: 'x', timeoutMs: 0 })
+    assert.deepEqual(unconfirmed, [{ peer: b.peerId, name: 'b', joined: false, unconfirmed: 1 }])
+    await b.stop()
+    b = await add(a, 'b', old)
+    assert.equal(b.peerId, unconfirmed[0]!.peer)
+    assert.notEqual(b.get(bytes('before')), undefined)
+    assert.deepEqual((await rosterOf(a).remove({ member: 'x', timeoutMs: 60_000 })).unconfirmed, [])
+
+    // A roster of its own, with the same members, gives it nothing.
+    await rosterOf(x).init()
+    await assert.rejects(x.connect(await addressOf(b)), /was removed/)
+    assert.deepEqual([rosterOf(b).view()!.admin, names(b)], [made.admin, ['a', 'b']])
+  })
+
+  it('does not start without its roster, and gets it back with a ticket (F7)', async () => {
+    const a = await found()
+    const { ticket } = await rosterOf(a).invite({ name: 'b' })
+    const b = await start('b', { join: ticket })
+    await b.put(bytes('k'), bytes('1'))
+    await arrives(a, 'k')
+    await b.stop()
+    assert.equal(readFileSync(daemons.path('b', 'format'), 'utf8'), 'hearsay-data 3\n')
+    const file = daemons.path('b', 'roster.json')
+    writeFileSync(file, readFileSync(file, 'utf8').replace('"adopts":false', '"adopts":true'))
+    await assert.rejects(start('b'), { code: 'BAD_ROSTER', message: /damaged/ })
+    rmSync(file)
+    await assert.rejects(start('b'), { code: 'BAD_ROSTER', message: /missing/ })
+    assert.deepEqual(names(await add(a, 'b')), ['a', 'b'])
+  })
+
+  it('needs the admin key only for changes, finds members without an address book, and replaces a lost key', async () => {
+    const a = await found()
+    const { ticket } = await rosterOf(a).invite({ name: 'b' })
+    let b = await start('b', { join: ticket })
+    let c = await add(a, 'c')
+    await until('b and c to have all receipts', () =>
+      [b, c].every(
+        (one) =>
+          rosterOf(one)
+            .view()!
+            .members.filter(({ joined }) => joined).length === 3,
+      ),
+    )
+    const early = await rosterOf(a).invite({ name: 'early' })
+    renameSync(daemons.path('a', 'admin.key'), daemons.path('safe'))
+    await assert.rejects(rosterOf(a).invite({ name: 'd' }), { code: 'NO_ADMIN_KEY' })
+    await assert.rejects(start('early', { join: early.ticket }), /only the admin key/)
+    await daemons.stop()
+    for (const name of ['b', 'c']) rmSync(daemons.path(name, 'peers.json'))
+    b = await start('b', { join: ticket })
+    c = await start('c')
+    await b.put(bytes('without a'), bytes('1'))
+    await arrives(c, 'without a')
+
+    const { admin } = await rosterOf(b).init({ newKey: true })
+    await c.stop()
+    c = await add(b, 'c')
+    assert.deepEqual([rosterOf(c).view()!.admin, names(c)], [admin, ['a', 'b', 'c']])
+    await b.stop()
+    // Its setting still names the ticket of the old key.
+    assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
+  })
+})

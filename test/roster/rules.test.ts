@@ -1,0 +1,222 @@
+/** The rules of the roster that need no daemon. F7 and F8 are in `long/roster.test.ts`. */
+import assert from 'node:assert/strict'
+import { HearsayError } from '../../src/errors.ts'
+import { decodeMessage, exchange } from '../../src/roster/exchange.ts'
+import { MESSAGE_BYTES_MAX, ROUNDS_MAX } from '../../src/roster/limits.ts'
+import { sign } from '../../src/roster/signed.ts'
+import { formatTicket, parseTicket } from '../../src/roster/ticket.ts'
+import { openTickets } from '../../src/roster/tickets.ts'
+import { confirmationsOf } from '../../src/roster/views.ts'
+import { mutateText } from '../fuzz/mutate.ts'
+import { Seeded } from '../support/seeded.ts'
+import { Machine, meet } from './machines.ts'
+
+const recordsIn = (messages: Buffer[] = []) => messages.flatMap((one) => decodeMessage(one).records)
+const allOf = ({ roster }: Machine) => roster.recordsBeyond([]).map(({ signed }) => signed)
+
+describe('the roster', function () {
+  this.timeout(60_000)
+  let first: Machine
+  beforeEach(async () => (first = await Machine.found()))
+
+  it('F1: a removal survives what another admin machine does meanwhile', async () => {
+    const [second, x] = [await first.add('second'), await first.add('x')]
+    await meet(first, second)
+    await first.remove(x)
+    await second.redeem(await second.ticket('x'), x)
+    await second.add('y')
+    await meet(first, second)
+    for (const one of [first, second]) assert.deepEqual(one.names(), ['first', 'second', 'y'])
+  })
+
+  it('F2: a member cannot invite', async () => {
+    const [x, next] = [await first.add('x'), await first.stranger()]
+    await x.roster.append(x.identity, { type: 'member', peer: next.peer, name: 'next' })
+    await assert.rejects(meet(first, x), /a record with a wrong signature/)
+    assert.deepEqual(first.names(), ['first', 'x'])
+  })
+
+  it('F3: a copy of the roster does not admit a new peer id', async () => {
+    const next = await first.stranger()
+    for (const signed of allOf(first)) await next.roster.mergeRecord(signed)
+    await meet(first, next)
+    assert.equal(first.admits(next), false)
+  })
+
+  it('F4: a member that was away takes records from a newer one, and answers with its own', async () => {
+    const away = await first.add('away')
+    const newer = await first.add('newer')
+    await away.add('other')
+    assert.equal(away.admits(newer), false)
+    await meet(away, newer)
+    for (const one of [away, newer])
+      assert.deepEqual(one.names(), ['away', 'first', 'newer', 'other'])
+  })
+
+  it('F4: neither a stranger nor a removed member gets records or receipts', async () => {
+    const x = await first.add('x')
+    await first.remove(x)
+    await first.confirm()
+    for (const [other, you] of [
+      [x, 'removed'],
+      [await first.stranger(), 'unlisted'],
+    ] as const) {
+      const [sent = []] = await meet(first, other)
+      for (const { records, receipts } of sent.map(decodeMessage))
+        assert.deepEqual([...records, ...receipts], [])
+      assert.equal(decodeMessage(sent.at(-1)!).you, you)
+    }
+  })
+
+  it('F4: a peer that never ends an exchange is cut off', async () => {
+    const message = {
+      admin: first.roster.label,
+      digest: 'd'.repeat(43),
+      you: 'member',
+      records: allOf(first),
+    }
+    let rounds = 0
+    const channel = {
+      send: () => void rounds++,
+      receive: () => Promise.resolve(Buffer.from(JSON.stringify(message))),
+    }
+    await assert.rejects(exchange(first.roster, 'anybody', channel), /too many roster messages/)
+    assert.equal(rounds, ROUNDS_MAX)
+  })
+
+  it('F4: no change of a message adds anything but what the admin key has signed', async () => {
+    const away = await first.add('away')
+    const newer = await first.add('newer')
+    const [, sent = []] = await meet(await first.stranger(), newer)
+    const valid = Buffer.from(
+      JSON.stringify({ ...decodeMessage(sent[0]!), records: allOf(first).slice(-2) }),
+    )
+    const random = new Seeded(1)
+    for (let run = 0; run < 1_000; run++) {
+      const inputs = [mutateText(valid, valid, random), sent[0]!]
+      const channel = {
+        send: () => undefined,
+        receive: () => Promise.resolve(inputs.shift() ?? sent[0]!),
+      }
+      await exchange(away.roster, newer.peer, channel).catch((error: unknown) =>
+        assert.ok(error instanceof HearsayError),
+      )
+    }
+    const bodies = new Set(allOf(first).map(({ body }) => body))
+    assert.ok(allOf(away).every(({ body }) => bodies.has(body)))
+  })
+
+  it('F5: a later record is not taken without the removal before it', async () => {
+    const [away, x] = [await first.add('away'), await first.add('x')]
+    await meet(first, away)
+    await first.remove(x)
+    await first.ticket('later')
+    await assert.rejects(away.roster.mergeRecord(allOf(first).at(-1)!), /before its predecessors/)
+    assert.deepEqual(openTickets(away.roster, 0), [])
+  })
+
+  it('F6: a ticket works once, and again only for the same peer id', async () => {
+    const ticket = await first.ticket('x')
+    const x = await first.redeem(ticket, await first.stranger())
+    await first.redeem(ticket, x)
+    await assert.rejects(first.redeem(ticket, await first.stranger()), /used already/)
+    assert.deepEqual(first.names(), ['first', 'x'])
+  })
+
+  it('F6: a ticket expires', async () => {
+    const ticket = await first.ticket('x', { ttlMs: 1_000, uses: 2 })
+    await first.redeem(ticket, await first.stranger(), 999)
+    await assert.rejects(first.redeem(ticket, await first.stranger(), 1_000), /expired at 1970/)
+  })
+
+  it('F6: no daemon gets the name of another', async () => {
+    const tickets = [
+      await first.ticket('x'),
+      await first.ticket('x'),
+      await first.ticket('pump', { uses: 2 }),
+    ]
+    const ends: string[] = []
+    for (const ticket of [...tickets, tickets[2]!]) {
+      ends.push((await first.redeem(ticket, await first.stranger())).peer.slice(-6))
+    }
+    const names = ['first', 'x', `x-${ends[1]}`, `pump-${ends[2]}`, `pump-${ends[3]}`]
+    assert.deepEqual(first.names(), names.sort())
+    await assert.rejects(first.add('x'), /is for the member x/)
+  })
+
+  it('F6: a removed machine cannot use its ticket again, under any peer id', async () => {
+    const ticket = await first.ticket('pump', { uses: 5 })
+    const x = await first.redeem(ticket, await first.stranger())
+    await first.remove(x)
+    await assert.rejects(first.redeem(ticket, x), /removed from the fleet/)
+    await assert.rejects(first.redeem(ticket, await first.stranger()), /revoked/)
+  })
+
+  it('stores and passes on records of a later release', async () => {
+    const [x, y] = [await first.add('x'), await first.add('y')]
+    const later = await sign(first.admin, 'record', { type: 'group', name: 'grüße', parents: [] })
+    await first.roster.mergeRecord(later)
+    await meet(first, x)
+    await meet(x, y)
+    assert.deepEqual(allOf(y).at(-1), later)
+  })
+
+  it('counts a removal as confirmed only by the receipt of the member itself', async () => {
+    const [b, c, x] = [await first.add('b'), await first.add('c'), await first.add('x')]
+    const missing = () =>
+      confirmationsOf(first.roster)
+        .missingFor(x.peer)
+        .map(({ name }) => name)
+    await c.confirm()
+    await first.remove(x)
+    await first.confirm()
+    await meet(first, b)
+    await b.confirm()
+    await meet(b, c)
+    await meet(first, c)
+    assert.deepEqual(missing(), ['c'])
+    const body = { ...b.roster.receiptOf(b.peer), signed: undefined, peer: c.peer }
+    await assert.rejects(
+      first.roster.mergeReceipt(await sign(b.identity, 'receipt', body)),
+      /wrong signature/,
+    )
+    await c.confirm()
+    await meet(first, c)
+    assert.deepEqual(missing(), [])
+  })
+
+  it('sends a long history in bounded messages, and later only what is new', async () => {
+    const x = await first.add('x')
+    for (let i = 0; i < 700; i++) await first.ticket(`t${i}`)
+    const [whole = []] = await meet(first, x)
+    assert.equal(x.roster.size, first.roster.size)
+    assert.ok(whole.length > 3 && whole.every(({ length }) => length <= MESSAGE_BYTES_MAX))
+    await first.ticket('one-more')
+    assert.ok((await meet(first, x)).flatMap(recordsIn).length <= 3)
+    assert.equal((await meet(first, x)).flat().length, 2)
+  })
+
+  it('reads its own ticket, also wrapped, and notices every changed character', () => {
+    const addresses = [
+      '/ip4/10.0.0.1/tcp/4001',
+      '/ip6/2001:db8::1/tcp/1',
+      '/dns/hub.example/tcp/4001',
+    ]
+    const hexes = {
+      id: '01'.repeat(8),
+      secret: '02'.repeat(32),
+      cluster: '03'.repeat(16),
+      admin: '04'.repeat(8),
+    }
+    const ticket = { ...hexes, peer: first.peer, addresses }
+    const text = formatTicket(ticket)
+    assert.deepEqual(parseTicket(` ${text.slice(0, 70)}\n${text.slice(70)}\n`), ticket)
+    for (let at = 9; at < text.length - 1; at++) {
+      const changed = text.slice(0, at) + (text[at] === 'A' ? 'B' : 'A') + text.slice(at + 1)
+      for (const bad of [changed, text.slice(0, at)])
+        assert.throws(() => parseTicket(bad), /damaged/)
+    }
+    assert.throws(() => parseTicket(text.slice(1)), /not a ticket/)
+    assert.throws(() => parseTicket(text.replace('hearsay1', 'hearsay2')), /later version/)
+  })
+})
