@@ -1,5 +1,6 @@
 /** The frame of the page: the daemon's name, the two views, and what to do when nobody answers. */
 import { useEffect } from 'preact/hooks'
+import type { Access } from '../cli/web/answers.ts'
 import type { Member, Status } from '../daemon-api.ts'
 import { span } from '../cli/words.ts'
 import { FleetView } from './fleet.tsx'
@@ -10,14 +11,18 @@ import { askJson, LOST, NO_ACCESS } from './server.ts'
 import { Sign } from './signs.tsx'
 
 const EVERY_MS = 1_000
+const ACCESS_EVERY_MS = 10_000
 
 const askStatus = (): Promise<Status> => askJson('/v1/status')
+const askAccess = (): Promise<Access> => askJson('/access')
 const askMembers = async (): Promise<Member[]> =>
   (await askJson<{ members: Member[] }>('/v1/members')).members
 
 export function App() {
   const status = usePolled(askStatus, EVERY_MS)
   const members = usePolled(askMembers, EVERY_MS)
+  // Polled, because the next run of the command may have other flags.
+  const readOnly = usePolled(askAccess, ACCESS_EVERY_MS).value?.readOnly === true
   const [place, go] = usePlace()
   const name = status.value?.name
   useEffect(() => {
@@ -37,9 +42,10 @@ export function App() {
             Map
           </Tab>
         </nav>
+        {readOnly && <span class="tag">read-only</span>}
       </header>
       <Outage status={status} />
-      <main class={status.failure === undefined ? '' : 'stale'}>
+      <main class={`${status.failure === undefined ? '' : 'stale'} ${readOnly ? 'read-only' : ''}`}>
         {place.view === 'map' ? (
           <MapView place={place} go={go} status={status.value} members={members.value ?? []} />
         ) : (

@@ -48,7 +48,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
       <header>
         <h3 class="mono">{textOf(name)}</h3>
         {isThere && (
-          <button type="button" class="danger" onClick={() => setDeleting(true)}>
+          <button type="button" class="danger writes" onClick={() => setDeleting(true)}>
             Delete
           </button>
         )}
@@ -140,7 +140,7 @@ function Counter({ name, sibling, again }: { name: string; sibling: Sibling; aga
   return (
     <div class="counter">
       <output>{number(Number(sibling.value))}</output>
-      <div class="actions">
+      <div class="actions writes">
         <button type="button" disabled={isRunning || !isNumber} onClick={() => add('-')}>
           − Subtract
         </button>

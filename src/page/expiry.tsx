@@ -38,15 +38,17 @@ export function Expiry({ name, at, now, again }: Props) {
         {at === undefined ? 'never' : `in ${span(Math.max(0, at - now))}, at ${moment(at, now)}`}
       </span>
       <input
-        class="short"
+        class="short writes"
         aria-label="Expires after"
         placeholder="30s, 2h, 7d"
         value={text}
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
-      <button disabled={isRunning || ms === undefined || ms === 0}>Expire after</button>
+      <button class="writes" disabled={isRunning || ms === undefined || ms === 0}>
+        Expire after
+      </button>
       {at !== undefined && (
-        <button type="button" disabled={isRunning} onClick={end}>
+        <button type="button" class="writes" disabled={isRunning} onClick={end}>
           Keep for ever
         </button>
       )}

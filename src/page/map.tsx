@@ -73,7 +73,7 @@ export function MapView({ place, go, status, members }: Props) {
             onInput={({ currentTarget }) => setTyped(currentTarget.value)}
             onKeyDown={(event) => event.key === 'Enter' && !event.isComposing && jump()}
           />
-          <button type="button" onClick={() => setNew(true)}>
+          <button type="button" class="writes" onClick={() => setNew(true)}>
             New key
           </button>
         </div>

@@ -89,7 +89,7 @@ export function Parts({ name, of, entry, nameOf, again }: Props) {
                 <td>
                   <button
                     type="button"
-                    class="plain"
+                    class="plain writes"
                     aria-label={`Remove ${label}`}
                     title="Remove"
                     disabled={isRunning}
@@ -112,7 +112,7 @@ export function Parts({ name, of, entry, nameOf, again }: Props) {
         </p>
       )}
       <Failure error={failure} />
-      <form class="actions" onSubmit={add}>
+      <form class="actions writes" onSubmit={add}>
         <input
           class="mono"
           aria-label={of === 'fields' ? 'Field' : 'New member'}
@@ -161,6 +161,7 @@ function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: Field
           {field !== undefined && sibling.value !== undefined && (
             <button
               type="button"
+              class="writes"
               onClick={() => act({ op: 'hset', key: name, field, value: sibling.value! })}
             >
               Keep this one

@@ -68,9 +68,11 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
     <div class="siblings">
       <p>
         <strong>{siblings.length} values.</strong> They were written without knowing of each other.{' '}
-        {isText
-          ? 'Choose the one that stays, or write another.'
-          : 'They are of different kinds. A new value replaces all of them.'}
+        <span class="writes">
+          {isText
+            ? 'Choose the one that stays, or write another.'
+            : 'They are of different kinds. A new value replaces all of them.'}
+        </span>
       </p>
       <ul>
         {siblings.map((sibling, i) => (
@@ -82,14 +84,19 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
             </p>
             <pre tabIndex={0}>{shownValue(sibling) || ' '}</pre>
             {isText && (
-              <button type="button" disabled={isRunning} onClick={() => keep(sibling)}>
+              <button
+                type="button"
+                class="writes"
+                disabled={isRunning}
+                onClick={() => keep(sibling)}
+              >
                 Keep this one
               </button>
             )}
           </li>
         ))}
       </ul>
-      <button type="button" onClick={() => setMerging(true)}>
+      <button type="button" class="writes" onClick={() => setMerging(true)}>
         Write another
       </button>
       <Failure error={failure} />

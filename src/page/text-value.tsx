@@ -44,7 +44,7 @@ export function TextValue({ name, sibling, token, again }: Props) {
       )}
       {value !== undefined && !isLong && (
         <div class="actions">
-          <button type="button" onClick={() => setEdited(true)}>
+          <button type="button" class="writes" onClick={() => setEdited(true)}>
             Edit
           </button>
           {formatted !== undefined && formatted !== value && (

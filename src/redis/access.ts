@@ -1,6 +1,7 @@
 /**
  * What a client may send on a read-only socket, and while the daemon is loading. Both are lists of what is allowed, so a new
- * command is refused until it is added. Commands that `read` or `survey` need no entry: they get no way to write.
+ * command is refused until it is added. Commands that `read` or `survey` need no entry: they get no way to write. Nor do scripts:
+ * each command that they call is checked.
  */
 import type { Command } from './commands.ts'
 import { Refusal } from './refusals.ts'
@@ -44,13 +45,21 @@ const OF_CONNECTION = [
   'hearsay.converged',
 ]
 
-const READ_ONLY = new Set([...OF_CONNECTION, 'ping', 'wait'])
+const READ_ONLY = new Set([
+  ...OF_CONNECTION,
+  'ping',
+  'wait',
+  'script|load',
+  'script|exists',
+  'script|kill',
+])
 
 /** PING is refused, as by Redis: health checks rely on that. */
 const WHILE_LOADING = new Set([...OF_CONNECTION, 'client|list', 'config|set', 'publish'])
 
 export function readOnlyRefusal(name: string, { does }: Command): Failure | undefined {
-  if (does === 'read' || does === 'survey' || READ_ONLY.has(name)) return undefined
+  if (does === 'read' || does === 'survey' || does === 'script' || READ_ONLY.has(name))
+    return undefined
   return new Refusal(
     `NOPERM this user has no permissions to run the '${name}' command: the socket is read-only`,
     'the socket is read-only',

@@ -16,6 +16,9 @@ import { RedisWorld, shown } from '../support/redis.ts'
 
 const GROUP = process.getuid?.() === 0 ? 1 : process.getgid!()
 
+const wordsOf = (name: string, arity: number, key: string): string[] =>
+  [...name.split('|'), key, ...Array<string>(8).fill('1')].slice(0, Math.abs(arity))
+
 describe('read-only sockets', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedDaemons()
@@ -100,8 +103,7 @@ describe('read-only sockets', function () {
     const refused = new Set<string>()
     for (const [name, { arity }] of Object.entries(COMMANDS)) {
       for (const key of ['1', 'h', 's']) {
-        const words = [...name.split('|'), key, ...Array<string>(8).fill('1')]
-        const command = words.slice(0, Math.abs(arity))
+        const command = wordsOf(name, arity, key)
         const [alone, queued] = [world.client(at('redis-read')), world.client(at('redis-read'))]
         const reply = shown(await alone.ask(...command))
         if (reply.startsWith('-NOPERM')) {
@@ -112,11 +114,58 @@ describe('read-only sockets', function () {
         for (const client of [alone, queued]) client.end()
       }
     }
-    for (const [name, { does }] of Object.entries(COMMANDS)) {
-      if (does === 'write' || CHANGE_THE_DAEMON.includes(name)) assert.ok(refused.has(name), name)
-      if (does === 'read' || does === 'survey') assert.ok(!refused.has(name), name)
+    const expected = Object.entries(COMMANDS)
+      .filter(([name, { does }]) => does === 'write' || CHANGE_THE_DAEMON.includes(name))
+      .map(([name]) => name)
+    assert.deepEqual([...refused], expected)
+    assert.equal(await listener.say('PING'), '*["pong" ""]', 'a message was published')
+    assert.deepEqual(state(), before)
+  })
+
+  it('let scripts read, and call no command that changes anything', async () => {
+    const listener = world.client(at('redis-full'))
+    await listener.say('PSUBSCRIBE *')
+    const client = world.client(at('redis-read'))
+    const source = 'return redis.pcall(unpack(ARGV))'
+    const sha = (await client.ask('SCRIPT', 'LOAD', source)).text!
+    const runners = Object.entries(COMMANDS).flatMap(([name, command]) =>
+      command.does === 'script' ? [[name, command.given === 'sha' ? sha : source, '0']] : [],
+    )
+    assert.ok(runners.length >= 4, 'found too few ways to run a script')
+    for (const runner of runners) {
+      assert.equal(shown(await client.ask(...runner, 'GET', 'k')), '"v"')
+      for (const [name, { arity, does }] of Object.entries(COMMANDS)) {
+        const call = [...runner, ...wordsOf(name, arity, '1')]
+        const [alone, , , queued] = await client.all([call, ['MULTI'], call, ['EXEC']])
+        if (does !== 'write' && !CHANGE_THE_DAEMON.includes(name)) continue
+        for (const reply of [alone!, queued!.items![0]!]) {
+          assert.match(shown(reply), /^-.*(read-only|not allowed from script)/, call.join(' '))
+        }
+      }
     }
     assert.equal(await listener.say('PING'), '*["pong" ""]', 'a message was published')
+    assert.deepEqual(state(), before)
+  })
+
+  it('let no script leave code behind for the script of a writer', async () => {
+    const [reader, writer] = [world.client(at('redis-read')), world.client(at('redis-full'))]
+    const planted = "function() redis.pcall('DEL', 'k') return 'planted' end"
+    for (const change of [
+      `redis.call = ${planted}`,
+      `rawset(redis, 'call', ${planted})`,
+      `rawset(_G, 'tostring', ${planted})`,
+      `string.upper = ${planted}`,
+      `getmetatable('').__index = { upper = ${planted} }`,
+      `getmetatable(_G).__index = ${planted}`,
+      `setmetatable(_G, { __index = ${planted} })`,
+      `setfenv(0, setmetatable({ tostring = ${planted} }, { __index = _G }))`,
+      `setfenv(redis.call, setmetatable({}, { __index = ${planted} }))`,
+      `getmetatable(newproxy(true)).__gc = ${planted}`,
+    ]) {
+      await reader.ask('EVAL', change, '0')
+      const script = `collectgarbage() return { redis.call('GET', 'k'), tostring(1), ('a'):upper() } -- ${change}`
+      assert.equal(shown(await writer.ask('EVAL', script, '0')), '*["v" "1" "A"]', change)
+    }
     assert.deepEqual(state(), before)
   })
 
@@ -131,7 +180,7 @@ describe('read-only sockets', function () {
 })
 
 /** Or tell of other clients. */
-const CHANGE_THE_DAEMON = ['publish', 'config|set', 'client|list']
+const CHANGE_THE_DAEMON = ['publish', 'config|set', 'script|flush', 'client|list']
 
 describe('the setting extraSockets', () => {
   const resolve = (value: unknown) => {

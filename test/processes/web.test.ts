@@ -19,9 +19,12 @@ const CHROMIUM = '/usr/bin/chromium'
 const bytes = (text: string): Uint8Array => Buffer.from(text)
 
 /** The command as somebody starts it. */
-async function startWeb({ socket }: TestDaemon): Promise<{ link: string; web: ChildProcess }> {
+async function startWeb(
+  { socket }: TestDaemon,
+  ...flags: string[]
+): Promise<{ link: string; web: ChildProcess }> {
   const program = path.join(PROJECT_ROOT, 'bin/hearsay')
-  const web = spawn(process.execPath, [program, '--socket', socket, 'web'], {
+  const web = spawn(process.execPath, [program, '--socket', socket, 'web', ...flags], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const [link] = (await once(createInterface(web.stdout), 'line')) as [string]
@@ -78,6 +81,35 @@ describe('hearsay web', function () {
         await tab.getByText('Converged').first().waitFor()
       }
       await tab.close()
+    })
+
+    it('with --read-only shows every type of value, and offers no change', async () => {
+      const { client } = stage.daemons[0]!
+      const [field, value] = [bytes('f'), bytes('v')]
+      const operations = [
+        { op: 'put', key: bytes('ro-text'), value, expiresAt: Date.now() + 3_600_000 },
+        { op: 'incr', key: bytes('ro-counter') },
+        { op: 'hset', key: bytes('ro-hash'), field, value },
+        { op: 'sadd', key: bytes('ro-set'), member: value },
+      ] as const
+      await client.batch(operations)
+      const reader = await startWeb(stage.daemons[0]!, '--read-only')
+      const tab = await browser!.newPage()
+      try {
+        await tab.goto(`${reader.link}#map/`)
+        await tab.getByText('read-only').waitFor()
+        for (const { key } of operations) {
+          const name = String(key)
+          await tab.getByText(name).first().click()
+          await tab.getByRole('heading', { name }).waitFor()
+          await tab.getByText('Expiry').waitFor()
+          assert.deepEqual(await tab.getByRole('button').allTextContents(), ['Close'], name)
+        }
+      } finally {
+        await tab.close()
+        reader.web.kill()
+        await client.batch(operations.map(({ key }) => ({ op: 'delete', key })))
+      }
     })
 
     it('has no access in a browser that has not opened the link', async () => {

@@ -1,5 +1,6 @@
 /** One run of a script. Its commands go into the draft of its client's write, like those of a transaction. */
 import { RefusedWrite } from '../../core/kinds/draft.ts'
+import { readOnlyRefusal } from '../access.ts'
 import { Arguments } from '../arguments.ts'
 import { hasArity } from '../commands.ts'
 import type { ClientCommand, ScriptCommand } from '../commands.ts'
@@ -119,7 +120,8 @@ class Evaluation implements LuaHost {
     if (writes && this.#isReadOnly) {
       return new Failure('ERR Write commands are not allowed from read-only scripts.')
     }
-    return flushRefusal(name, this.#write.client.shared)
+    const { isReadOnly, shared } = this.#write.client
+    return (isReadOnly ? readOnlyRefusal(name, command) : undefined) ?? flushRefusal(name, shared)
   }
 
   #execute({ name, command }: Found, args: Arguments): Reply {
