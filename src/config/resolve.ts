@@ -71,7 +71,9 @@ function fromStatements(
   if (result.success) return result.data ?? {}
   throw refuse(code, result.error.issues, (issue) => {
     const by = statements.find(({ path: knob }) => knob.every((key, i) => key === issue.path[i]))
-    return `${by?.by ?? 'settings'}: ${issue.message}`
+    const last = issue.path.slice(by?.path.length).at(-1)
+    const field = typeof last === 'string' ? `${last}: ` : ''
+    return `${by?.by ?? 'settings'}: ${field}${issue.message}`
   })
 }
 

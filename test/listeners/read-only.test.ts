@@ -199,7 +199,7 @@ describe('the setting extraSockets', () => {
     const socket = { path: 'r', access: 'read' }
     const cases: [unknown, RegExp][] = [
       ['r', /expected a list of sockets/],
-      [[{ path: 'r' }], /expected read or full, found nothing/],
+      [[{ path: 'r' }], /HEARSAY_EXTRA_SOCKETS: access: expected read or full, found nothing/],
       [[{ access: 'read' }], /expected a path, found nothing/],
       [[{ ...socket, access: 'readonly' }], /expected read or full, found readonly/],
       [[{ ...socket, protocol: 'resp' }], /expected http or redis/],
