@@ -13,6 +13,7 @@ import { delCommand } from './commands/del.ts'
 import { doctorCommand } from './commands/doctor.ts'
 import { expireCommand } from './commands/expire.ts'
 import { exportCommand } from './commands/export.ts'
+import { fleetCommand } from './commands/fleet.ts'
 import { forgetCommand } from './commands/forget.ts'
 import { getCommand } from './commands/get.ts'
 import { hdelCommand } from './commands/hdel.ts'
@@ -33,6 +34,7 @@ import { peersCommand } from './commands/peers.ts'
 import { persistCommand } from './commands/persist.ts'
 import { putCommand } from './commands/put.ts'
 import { registerCommand } from './commands/register.ts'
+import { readyCommand } from './commands/ready.ts'
 import { removalsCommand } from './commands/removals.ts'
 import { renderCommand } from './commands/render.ts'
 import { repairCommand } from './commands/repair.ts'
@@ -85,9 +87,11 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     topCommand,
     webCommand,
     doctorCommand,
+    readyCommand,
     convergedCommand,
     peersCommand,
     connectCommand,
+    fleetCommand,
     leaveCommand,
     forgetCommand,
     allowCommand,

@@ -9,9 +9,10 @@ import type * as z from 'zod'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { nearest } from '../nearest.ts'
-import { defaultConfig, defaultDataDir, surroundings } from './config.ts'
+import { defaultConfig, defaultDataDir, redisSocketOf, surroundings } from './config.ts'
 import type { DaemonConfig, Surroundings } from './config.ts'
 import { pathOfVariable } from './environment.ts'
+import { ROSTER_LISTEN, usesRoster } from './roster-settings.ts'
 import { knobPaths, settingsSchema } from './schema.ts'
 import type { Settings } from './schema.ts'
 import { withoutSecrets } from './secrets.ts'
@@ -47,6 +48,7 @@ function resolve(sources: Sources): DaemonConfig {
   ]
   const said = layers.reduce<Settings>((below, above) => overlay(below, above), {})
   const config = overlay<DaemonConfig>(defaultConfig(said.data ?? defaultDataDir(at), at), said)
+  if (said.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
   checkTogether(config)
   return config
 }
@@ -69,7 +71,9 @@ function fromStatements(
   if (result.success) return result.data ?? {}
   throw refuse(code, result.error.issues, (issue) => {
     const by = statements.find(({ path: knob }) => knob.every((key, i) => key === issue.path[i]))
-    return `${by?.by ?? 'settings'}: ${issue.message}`
+    const last = issue.path.slice(by?.path.length).at(-1)
+    const field = typeof last === 'string' ? `${last}: ` : ''
+    return `${by?.by ?? 'settings'}: ${field}${issue.message}`
   })
 }
 
@@ -119,6 +123,7 @@ const plain = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
  * elsewhere.
  */
 function suggest(at: readonly string[], key: string): string {
+  if (at[0] === 'extraSockets') return '; known here: path, protocol, access, mode, group'
   const knobs = knobPaths()
   const siblings = new Set(
     knobs
@@ -151,13 +156,21 @@ function isSection(value: unknown): value is object {
 /** Errors that no single setting shows. */
 function checkTogether(config: DaemonConfig): void {
   const open = config.listen.find((address) => !isLoopback(address))
-  if (config.networkKey === undefined && open !== undefined) {
+  if (config.networkKey === undefined && open !== undefined && !usesRoster(config)) {
     throw new HearsayError(
       'BAD_CONFIG',
       `listen: ${open} can be reached from other machines, and without a network key everybody could join; ` +
         'make a key with "hearsay network-key > FILE" and give it to every daemon as --network-key FILE, ' +
         'or listen on /ip4/127.0.0.1/tcp/0',
     )
+  }
+  const taken = new Set([config.socket.path, redisSocketOf(config)])
+  for (const { path: extra } of config.extraSockets ?? []) {
+    if (taken.has(extra)) {
+      const message = `extraSockets: ${extra} is the path of another socket of this daemon`
+      throw new HearsayError('BAD_CONFIG', message)
+    }
+    taken.add(extra)
   }
   const { limits } = config
   if (limits.writeQueueBytes < limits.valueBytes) {

@@ -28,6 +28,7 @@ import type {
   StoreCheck,
   StoreLoss,
 } from '../daemon-api.ts'
+import { ROSTER_SCHEMAS } from './roster-schemas.ts'
 import {
   choice,
   count,
@@ -239,6 +240,7 @@ const Status = object<Status>({
       tooOld: optional(listOf(ref('Member'))),
     }),
   ),
+  roster: optional(ref('RosterSummary')),
   formation: optional(
     object<NonNullable<Status['formation']>>({
       expected: count,
@@ -360,7 +362,8 @@ export const DAEMON_SCHEMAS = {
   Receipt,
   Peer,
   Member,
-  Members: object({ members: listOf(ref('Member')) }),
+  ...ROSTER_SCHEMAS,
+  Members: object({ members: listOf(ref('Member')), roster: optional(ref('RosterSummary')) }),
   Cluster,
   StoreLoss,
   StoreCheck,

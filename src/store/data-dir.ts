@@ -43,8 +43,11 @@ import { openLevelStore } from './level-store.ts'
 import { describeOwner, removeOwner, writeOwner } from './owner.ts'
 import type { Store, StoreBatch } from './store.ts'
 
-/** A directory begins with format 1, and changes with its store (`core/self/format.ts`). */
-const FORMAT_MAX = 2
+/**
+ * Of a daemon with a roster. Releases that would ignore the roster, and admit removed machines, refuse it.
+ * A directory keeps this number whatever format its store has.
+ */
+const ROSTER_FORMAT_VERSION = 3
 
 const FORMAT_FILE = 'format'
 const STORE_DIRECTORY = 'store'
@@ -170,13 +173,13 @@ async function readFormat(at: string): Promise<number | undefined> {
     throw new HearsayError(
       'STORE_DAMAGED',
       `${file} should have the version of a data directory, but cannot be read. If ${at} has data of hearsay, write this line to the file: ` +
-        `"${formatLine(FORMAT_MAX).trimEnd()}"`,
+        `"${formatLine(2).trimEnd()}"`,
     )
   }
-  if (Number(version) > FORMAT_MAX) {
+  if (Number(version) > ROSTER_FORMAT_VERSION) {
     throw new HearsayError(
       'STORE_FROM_FUTURE',
-      `${at} has data format ${version}, but this version of hearsay reads formats up to ${FORMAT_MAX}. Run the ` +
+      `${at} has data format ${version}, but this version of hearsay reads formats up to ${ROSTER_FORMAT_VERSION}. Run the ` +
         `version that wrote it or a later one`,
     )
   }
@@ -189,6 +192,17 @@ function writeFormat(at: string, format: number): Promise<void> {
 
 function formatLine(format: number): string {
   return `hearsay-data ${format}\n`
+}
+
+export async function hasRosterFormat({ path: at }: DataDirectory): Promise<boolean> {
+  return (await readFile(path.join(at, FORMAT_FILE), 'utf8')) === formatLine(ROSTER_FORMAT_VERSION)
+}
+
+export async function writeRosterFormat(data: DataDirectory): Promise<void> {
+  if (await hasRosterFormat(data)) return
+  await writeFormat(data.path, ROSTER_FORMAT_VERSION).catch((error: unknown) => {
+    throw unusable(data.path, error)
+  })
 }
 
 async function openStore(at: string): Promise<Store> {
@@ -291,7 +305,7 @@ class OpenDirectory implements DataDirectory {
   }
 
   async #setFormat(format: number): Promise<void> {
-    await writeFormat(this.path, format)
+    if (!(await hasRosterFormat(this))) await writeFormat(this.path, format)
     this.#format = format
   }
 
