@@ -269,6 +269,14 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     replace: `if (false)`,
   },
   {
+    name: 'E12 record',
+    what: 'watchers are not told when the removal of a record ends a key',
+    world,
+    file: 'map/change.js',
+    find: `if (isRecord && !generation?.values)`,
+    replace: `if (isRecord)`,
+  },
+  {
     name: 'E13',
     what: 'a daemon switches without waiting for absent members',
     world,
@@ -278,11 +286,11 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E14',
-    what: 'each daemon converts an old key into a generation of its own',
+    what: 'plain strings share one generation',
     world,
-    file: 'kinds/format1/converting.js',
-    find: `lifetime: { generation: generationOf(item), deadline },`,
-    replace: `lifetime: { generation: '', deadline },`,
+    file: 'kinds/generation.js',
+    find: `return isOwn ? idOf(item) : GENERATION_ZERO;`,
+    replace: `return GENERATION_ZERO;`,
   },
   {
     name: 'E14 convert',

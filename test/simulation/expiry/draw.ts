@@ -40,7 +40,17 @@ const APPLICATIONS: Record<string, readonly string[]> = {
   presence: ['SADD K F; PEXPIRE K T', 'SADD K F', 'SREM K F', 'PEXPIRE K T', 'PERSIST K', 'DEL K'],
 }
 
-const FAULTS = ['partition', 'gossip', 'links', 'crash', 'clock', 'absence', 'departure'] as const
+const FAULTS = [
+  'partition',
+  'gossip',
+  'links',
+  'latency',
+  'extension',
+  'crash',
+  'clock',
+  'absence',
+  'departure',
+] as const
 type Fault = (typeof FAULTS)[number]
 
 /** Upper bounds of TTLs in seconds, and of the pauses between requests in milliseconds. */
@@ -88,7 +98,7 @@ class Drawing {
     this.#isOld = isOld
     this.#tempo = random.pick(TEMPOS)
     this.#applications = random.some(Object.keys(APPLICATIONS), random.pick([1, 1, 2]))
-    this.#faults = random.some([...FAULTS, 'partition', 'partition'], random.int(0, 4))
+    this.#faults = random.some([...FAULTS, 'partition', 'extension'], random.int(0, 4))
     this.#slots = Array.from({ length: random.int(8, 30) }, () => [])
   }
 
@@ -149,6 +159,25 @@ class Drawing {
         return during(`gossip ${random.pick([0.3, 1])}`, 'gossip 0')
       case 'links':
         return during('links 0.03', 'links 0')
+      case 'latency':
+        // Rounds of garbage collection take seconds, so requests fall into them.
+        this.#slots[from]!.push(`gossip ${random.pick([0, 1])}`)
+        return during(`delay ${random.pick([300, 2_000])}`, 'delay 5')
+      case 'extension': {
+        // The key expires on one side of a partition, and lives on at the other.
+        const key = random.pick(this.#applications)
+        const other = random.pick(this.#nodes)
+        this.#slots[from]!.push(
+          'pass 50',
+          `${node}: PEXPIRE ${key} 2000`,
+          'pass 50',
+          `split ${node}`,
+        )
+        this.#slots[from]!.push(
+          `${other}: ${random.pick([`PERSIST ${key}`, `PEXPIRE ${key} 90000`])}`,
+        )
+        return during(`pass ${random.pick([500, 2_500, 2_500, 40_000])}`, 'heal')
+      }
       case 'crash':
         this.#slots[from]!.push(`crash ${node}`)
         return void this.#slots[random.pick([from, to])]?.push(`start ${node}`)

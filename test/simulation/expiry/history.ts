@@ -7,6 +7,7 @@
  * | `pass MS`, `sleep MS`               | time passes; in a sleep all machines are suspended, so days cost nothing        |
  * | `split 0 2`, `heal`                 | these nodes are partitioned from the others; all partitions heal                |
  * | `gossip P`, `links P`               | the probability that a payload is lost; that a message breaks its link          |
+ * | `delay MS`                          | the largest latency of a link                                                   |
  * | `crash N`, `start N`, `upgrade N`   | an upgrade is a restart that offers format 2                                    |
  * | `leave N`, `forget N`               | it never returns; an operator says so                                           |
  * | `clock N MS`                        | its wall clock is ahead by so much                                              |
@@ -106,6 +107,7 @@ export class HistoryRun {
     else if (name === 'split') fleet.split(rest.map((index) => fleet.nodes[Number(index)]!))
     else if (name === 'heal') fleet.network.heal()
     else if (name === 'gossip') fleet.faults.gossipLoss = first
+    else if (name === 'delay') fleet.faults.linkDelay = [1, first]
     else if (name === 'links') fleet.faults.linkCut = first
     else if (name === 'crash') this.#crash(node)
     else if (name === 'start') this.#start(node)

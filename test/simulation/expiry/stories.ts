@@ -124,7 +124,8 @@ export const STORIES: readonly Story[] = [
   {
     name: 'a full map collects before it refuses a write',
     nodes: 3,
-    steps: `memory 4000 | ${Array.from({ length: 12 }, (_, at) => `0: SET k${at} 1 PX 100 | pass 300`).join(' | ')} | pass 6000`,
+    steps:
+      '0: SET a 1 PX 1000; SET b 1 PX 1000; SET c 1 PX 1000; SET d 1 PX 1000 | pass 1100 | memory 1000 | 0: SET k 1 | pass 6000 | expect k 1',
   },
   {
     name: 'watchers are told when the removal of a record ends a key',
@@ -132,5 +133,37 @@ export const STORIES: readonly Story[] = [
     nodes: 3,
     steps:
       '0: SADD k c; PEXPIRE k 5000 | gossip 0.3 | pass 2776 | 0: SADD k a; PEXPIRE k 6000 | pass 21 | 0: SADD k b; PEXPIRE k 1000',
+  },
+  {
+    name: 'a put replaces what has expired here and was extended elsewhere',
+    nodes: 2,
+    steps:
+      '0: SET k 1 PX 2000 | pass 500 | split 0 | 1: PERSIST k | pass 3000 | 0: SET k 4 PX 30000 | heal | expect k 4 | pass 31000 | expect k nil',
+  },
+  {
+    name: 'a reset removes counts that have expired here and were extended elsewhere',
+    nodes: 2,
+    steps:
+      '1: INCRBY k 1; PEXPIRE k 2000 | pass 500 | split 0 | 1: PERSIST k; INCRBY k 4 | pass 3000 | 0: DEL k | pass 100 | heal | expect k 4',
+  },
+  {
+    name: 'a reset outlives the next increment of its node',
+    nodes: 2,
+    isOld: true,
+    steps:
+      '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | split 0 | 1: PERSIST k | 0: DEL k; INCRBY k 4; PEXPIRE k 2000 | pass 3000 | heal | expect k nil',
+  },
+  {
+    name: 'a node that has not heard of a shorter TTL cannot extend what a round has deleted',
+    nodes: 2,
+    steps:
+      '0: SET k 1 | pass 500 | gossip 1 | 0: PEXPIRE k 1000 | pass 11000 | 1: PEXPIRE k 600000',
+  },
+  {
+    name: 'a returning member keeps the record that hides its own write',
+    nodes: 3,
+    ...HOLD,
+    steps:
+      '0: HSET k a 1 | pass 500 | gossip 1 | 2: HSET k b 4 | pass 10 | gossip 0 | 0: PEXPIRE k 2000 | pass 50 | split 2 | pass 60000 | heal | expect k nil',
   },
 ]
