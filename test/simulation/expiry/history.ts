@@ -126,7 +126,8 @@ export class HistoryRun {
   #send(node: SimNode, line: string): void {
     if (!node.isOn || this.#busy.has(node)) return
     const commands = line.split('; ').map((command) => command.split(' '))
-    if (commands.some(([, key]) => this.#key(key!).values + commands.length > VALUES_MAX)) return
+    const numbered = commands.filter((words) => words.includes('*'))
+    if (numbered.some(([, key]) => this.#key(key!).values + numbered.length > VALUES_MAX)) return
     this.#busy.set(node, undefined)
     const filled = commands.map((words) => this.#filled(words))
     this.fleet.send(node, filled, (exchanges) => {

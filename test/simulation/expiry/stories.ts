@@ -166,4 +166,21 @@ export const STORIES: readonly Story[] = [
     steps:
       '0: HSET k a 1 | pass 500 | gossip 1 | 2: HSET k b 4 | pass 10 | gossip 0 | 0: PEXPIRE k 2000 | pass 50 | split 2 | pass 60000 | heal | expect k nil',
   },
+  {
+    name: 'the TTL of a plain string does not end the next one',
+    nodes: 2,
+    steps: '0: SET k 1 | pass 500 | 0: PEXPIRE k 5000 | 1: SET k 4 | pass 6000 | expect k 4',
+  },
+  {
+    name: 'a count that is written again stays in its generation',
+    nodes: 2,
+    steps:
+      'crash 0 | start 0 | 0: INCRBY k 1; PEXPIRE k 200000 | pass 190000 | expect k 1 | pass 10000 | expect k nil',
+  },
+  {
+    name: 'a member that is away holds the switch back',
+    nodes: 3,
+    isOld: true,
+    steps: 'crash 2 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000',
+  },
 ]
