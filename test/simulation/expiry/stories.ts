@@ -155,9 +155,10 @@ export const STORIES: readonly Story[] = [
   },
   {
     name: 'a node that has not heard of a shorter TTL cannot extend what a round has deleted',
-    nodes: 2,
+    nodes: 3,
+    isStar: true,
     steps:
-      '0: SET k 1 | pass 500 | gossip 1 | 0: PEXPIRE k 1000 | pass 11000 | 1: PEXPIRE k 600000',
+      '0: SET k 1 | pass 500 | gossip 1 | 1: PEXPIRE k 1000 | pass 10000 | 2: PEXPIRE k 600000 | pass 20000',
   },
   {
     name: 'a returning member keeps the record that hides its own write',
@@ -182,5 +183,11 @@ export const STORIES: readonly Story[] = [
     nodes: 3,
     isOld: true,
     steps: 'crash 2 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000',
+  },
+  {
+    name: 'a round keeps the record of a key that is deleted while it runs',
+    nodes: 2,
+    steps:
+      '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
   },
 ]
