@@ -155,8 +155,30 @@ export interface Status {
   formation?: Formation
   /** Absent without a roster. */
   roster?: RosterSummary
+  /** Absent for daemons before version 0.3.0. */
+  redis?: RedisStatus
   counters: Record<string, number>
   transport: TransportCounters
+}
+
+/** The Redis clients of this daemon, since its start. */
+export interface RedisStatus {
+  /** Connected now. */
+  clients: number
+  connections: number
+  rejectedConnections: number
+  commands: { command: string; calls: number; errors: number; totalMs: number }[]
+  /** A bucket counts the commands that took at most so long. */
+  latency: {
+    kind: string
+    count: number
+    totalMs: number
+    buckets: { ms: number; count: number }[]
+  }[]
+  /** Unknown commands, and those refused for a limit, a setting or the password, with the latest reason and its wall clock. */
+  refused: { command: string; count: number; reason: string; at: number }[]
+  /** Successful SET NX that met a different concurrent value. */
+  nxConflicts: { count: number; latest: { key: string; database: number; at: number }[] }
 }
 
 export interface Readiness {

@@ -45,6 +45,7 @@ import {
 } from './schema-objects.ts'
 
 const texts = listOf(text)
+const fraction = { type: 'number' }
 const numbers = { type: 'object', additionalProperties: { type: 'number' } }
 
 const Completeness = {
@@ -239,6 +240,27 @@ const Status = object<Status>({
       met: count,
       unanswered: listOf(object({ address: text, reason: text })),
       existing: texts,
+    }),
+  ),
+  redis: optional(
+    object<NonNullable<Status['redis']>>({
+      clients: count,
+      connections: count,
+      rejectedConnections: count,
+      commands: listOf(object({ command: text, calls: count, errors: count, totalMs: fraction })),
+      latency: listOf(
+        object({
+          kind: text,
+          count,
+          totalMs: fraction,
+          buckets: listOf(object({ ms: fraction, count })),
+        }),
+      ),
+      refused: listOf(object({ command: text, count, reason: text, at: wallClock })),
+      nxConflicts: object({
+        count,
+        latest: listOf(object({ key: text, database: count, at: wallClock })),
+      }),
     }),
   ),
   counters: numbers,

@@ -1,9 +1,12 @@
 /** Prometheus metrics: all numbers of the `status`, read at each request. `metric-list.ts` has the list. */
 import { Counter, Gauge, Registry, collectDefaultMetrics } from 'prom-client'
+import type { Metric } from 'prom-client'
 import type { Status } from '../daemon-api.ts'
 import { FLEET_GAUGES, MEMBER_GAUGES } from './member-metrics.ts'
 import { COUNTERS, describedSources, GAUGES, PEER_GAUGES } from './metric-list.ts'
 import type { CounterSource } from './metric-list.ts'
+import { REDIS_METRICS } from './redis-metrics.ts'
+import type { Sample } from './redis-metrics.ts'
 
 /** snake_case of a counter's name: `sessions.equal` becomes `sessions_equal`. */
 function snake(name: string): string {
@@ -24,7 +27,7 @@ export class Metrics {
 
   constructor() {
     collectDefaultMetrics({ register: this.#registry })
-    this.#setters = [this.#buildInfo(), ...this.#gauges(), ...this.#counters()]
+    this.#setters = [this.#buildInfo(), ...this.#gauges(), ...this.#counters(), ...this.#ofRedis()]
   }
 
   async render(status: Status): Promise<string> {
@@ -94,6 +97,16 @@ export class Metrics {
           counter.inc({ [label]: value }, countOf(status, source))
         }
       }
+    })
+  }
+
+  /** The histogram of prom-client takes only single observations. Its registry takes whatever has `get`. */
+  #ofRedis(): Set[] {
+    return REDIS_METRICS.map(({ name, help, type, read }): Set => {
+      let values: Sample[] = []
+      const metric = { name, type, get: () => ({ name, help, type, values }) }
+      this.#registry.registerMetric(metric as unknown as Metric)
+      return ({ redis }) => (values = redis === undefined ? [] : read(redis))
     })
   }
 

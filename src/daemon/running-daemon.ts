@@ -257,6 +257,7 @@ export class RunningDaemon implements Daemon {
       startedAt: this.#startedAt,
       watchers: this.#watchers.count,
     })
+    if (this.#redis !== undefined) status.redis = this.#redis.status()
     const members = this.membership.summary(this.#driver.map.hasKinds)
     const formation = this.#formation()
     const roster = this.membership.roster?.summary()

@@ -23,7 +23,12 @@ const OF_CONNECTION = [
   'client|setname',
   'client|setinfo',
   'client|info',
+  'client|reply',
   'config|get',
+  'latency|latest',
+  'latency|histogram',
+  'slowlog|len',
+  'module|list',
   'command',
   'command|count',
   'command|info',
@@ -38,6 +43,10 @@ const OF_CONNECTION = [
   'psubscribe',
   'unsubscribe',
   'punsubscribe',
+  'ssubscribe',
+  'sunsubscribe',
+  'pubsub|shardchannels',
+  'pubsub|shardnumsub',
   'pubsub|channels',
   'pubsub|numsub',
   'pubsub|numpat',
@@ -55,7 +64,16 @@ const READ_ONLY = new Set([
 ])
 
 /** PING is refused, as by Redis: health checks rely on that. */
-const WHILE_LOADING = new Set([...OF_CONNECTION, 'client|list', 'config|set', 'publish'])
+const WHILE_LOADING = new Set([
+  ...OF_CONNECTION,
+  'client|list',
+  'client|kill',
+  'config|set',
+  'slowlog|get',
+  'slowlog|reset',
+  'publish',
+  'spublish',
+])
 
 export function readOnlyRefusal(name: string, { does }: Command): Failure | undefined {
   if (does === 'read' || does === 'survey' || does === 'script' || READ_ONLY.has(name))

@@ -45,7 +45,7 @@ export class Answers {
   addMessage(message: Shaped, protocol: Protocol): void {
     if (this.waiting === 0) return this.#output.add(message, protocol)
     let bytes = MESSAGE_BYTES
-    for (const word of message.items as readonly string[]) bytes += word.length
+    for (const word of message.items) if (typeof word === 'string') bytes += word.length
     this.#slots.push({ protocol, reply: message, bytes })
     this.#messageBytes += bytes
   }

@@ -1,21 +1,26 @@
 /** One client, as its commands see and change it. `execution.ts` runs them. */
 import { Answers } from './answers.ts'
+import { BLOCKING } from './command-stats.ts'
 import type { Caller } from './commands.ts'
 import type { Door } from './door.ts'
 import { failureOrThrow } from './failures.ts'
 import { lookAt } from './look.ts'
 import { Refusal } from './refusals.ts'
-import { Failure, shaped } from './reply.ts'
+import { Failure, shaped, spoken } from './reply.ts'
 import type { Output, Protocol, Reply } from './reply.ts'
 import { Saved } from './saved.ts'
+import { WAYS } from './subscriptions.ts'
+import type { Way } from './subscriptions.ts'
 import { Transaction, Watches } from './transaction.ts'
 import { Writes } from './writes.ts'
 
-const BLOCKING = new Set(['wait', 'hearsay.converged'])
+/** Puts out no bytes. */
+const NO_REPLY = spoken(2, [])
 
 export interface ClientHost {
   output: Output
   address: string
+  localAddress: string
   /** No password is needed, or it was given. */
   isKnown: boolean
   isReadOnly: boolean
@@ -27,6 +32,8 @@ export interface ClientHost {
   wake(): void
   /** Closes the connection when all answers are sent. */
   end(): void
+  /** Closes it at once. */
+  kill(): void
   /** It sends nothing more, or is gone. */
   isLeaving(): boolean
 }
@@ -42,7 +49,16 @@ export class Client implements Caller {
   name = ''
   isKnown: boolean
   transaction: Transaction | undefined
-  readonly listens = { channels: new Set<string>(), patterns: new Set<string>() }
+  readonly listens = {
+    channels: new Set<string>(),
+    patterns: new Set<string>(),
+    shards: new Set<string>(),
+  }
+  readonly library = { 'lib-name': '', 'lib-ver': '' }
+  activeAt = performance.now()
+  #replies: 'ON' | 'OFF' | 'SKIP' = 'ON'
+  /** The latest command gets no reply. */
+  #isMuted = false
   readonly #saved = new Saved()
   latest = ''
   readonly #answers: Answers
@@ -77,6 +93,18 @@ export class Client implements Caller {
     return this.#told === undefined
   }
 
+  /** Its next command has come. */
+  next(): void {
+    this.activeAt = performance.now()
+    this.#isMuted = this.#replies !== 'ON'
+    if (this.#replies === 'SKIP') this.#replies = 'ON'
+  }
+
+  setReplies(mode: 'ON' | 'OFF' | 'SKIP'): void {
+    if (mode !== 'SKIP' || this.#replies !== 'OFF') this.#replies = mode
+    this.#isMuted = mode !== 'ON'
+  }
+
   /** WATCH. */
   watch(keys: readonly string[]): void {
     const replica = this.shared.driver.read()
@@ -89,6 +117,7 @@ export class Client implements Caller {
     this.protocol = 2
     this.name = ''
     this.isKnown = this.#host.isKnown
+    this.setReplies('ON')
     this.discard()
     this.unsubscribeAll()
   }
@@ -99,6 +128,10 @@ export class Client implements Caller {
 
   get address(): string {
     return this.#host.address
+  }
+
+  get localAddress(): string {
+    return this.#host.localAddress
   }
 
   get queued(): number | undefined {
@@ -126,6 +159,11 @@ export class Client implements Caller {
     this.#host.end()
   }
 
+  kill(): void {
+    this.#host.kill()
+    this.shared.leave(this)
+  }
+
   get isLeaving(): boolean {
     return this.#host.isLeaving()
   }
@@ -136,47 +174,56 @@ export class Client implements Caller {
   }
 
   get subscribed(): number {
-    return this.listens.channels.size + this.listens.patterns.size
+    return this.listens.channels.size + this.listens.patterns.size + this.listens.shards.size
   }
 
-  unsubscribe(way: 'channels' | 'patterns', name: string): void {
+  unsubscribe(way: Way, name: string): void {
     if (!this.listens[way].delete(name)) return
     const { subscriptions } = this.shared
-    if (way === 'channels') subscriptions.removeChannel(name, this)
-    else subscriptions.removePattern(name, this)
+    if (way === 'patterns') subscriptions.removePattern(name, this)
+    else subscriptions.removeChannel(name, this, way)
   }
 
   unsubscribeAll(): void {
-    for (const way of ['channels', 'patterns'] as const) {
+    for (const way of WAYS) {
       for (const name of this.listens[way]) this.unsubscribe(way, name)
     }
   }
 
-  tell(reply: Reply, command = this.latest): void {
+  tell(reply: Reply): void {
     if (this.#told !== undefined) return void this.#told.push(reply)
-    this.note(command, reply)
-    this.#answers.add(reply, this.protocol)
+    this.note(this.latest, reply)
+    if (!this.#isMuted) this.#answers.add(reply, this.protocol)
+  }
+
+  /** The reply to a command that does not begin. */
+  reject(command: string, failure: Failure): void {
+    this.note(command, failure, 'rejected')
+    if (!this.#isMuted) this.#answers.add(failure, this.protocol)
   }
 
   /** Reserves the place of a later answer to the latest command. */
   tellLater(): (reply: Reply) => void {
     const answer = this.#answers.reserve(this.protocol)
     const command = this.latest
+    const isMuted = this.#isMuted
     return (reply) => {
       this.note(command, reply)
-      answer(reply)
+      answer(isMuted ? NO_REPLY : reply)
     }
   }
 
   /** Every reply passes here once. */
-  note(command: string, reply: Reply): void {
+  note(command: string, reply: Reply, how: 'failed' | 'rejected' = 'failed'): void {
     if (!(reply instanceof Failure)) return
-    this.shared.stats.errorReplies++
+    const { stats, commands } = this.shared
+    stats.errorReplies++
+    if (Object.hasOwn(commands, command)) stats.byCommand.of(command)[how]++
     if (reply instanceof Refusal) this.shared.refusals.note(this, command, reply)
   }
 
-  /** A message, which it has not asked for just now. */
-  push(words: readonly string[]): void {
+  /** A message, or the news of a subscription. CLIENT REPLY mutes neither. */
+  push(words: readonly Reply[]): void {
     const message = shaped('push', words)
     if (this.#told === undefined) this.#answers.addMessage(message, this.protocol)
     else this.#told.push(message)

@@ -1,6 +1,7 @@
 /** The description of a command: how many words it needs, and what it does. */
 import type { Draft } from '../core/kinds/draft.ts'
 import type { Daemon } from '../daemon-api.ts'
+import type { AccessEvents } from './access-events.ts'
 import type { Arguments } from './arguments.ts'
 import type { Cursors } from './cursors.ts'
 import type { KeyspaceEvents, Notify } from './events.ts'
@@ -13,7 +14,7 @@ import type { Posts } from './posts.ts'
 import type { Protocol, Reply } from './reply.ts'
 import type { Scripts } from './scripts/scripts.ts'
 import type { Stats } from './stats.ts'
-import type { Subscriptions } from './subscriptions.ts'
+import type { Subscriptions, Way } from './subscriptions.ts'
 
 /** Called again if it throws `Unfinished` (`core/kinds/draft.ts`). */
 export type Write = (draft: Draft) => Reply
@@ -33,6 +34,8 @@ export interface Shared {
   readonly subscriptions: Subscriptions
   readonly posts: Posts
   readonly events: KeyspaceEvents
+  readonly accessEvents: AccessEvents
+  readonly claims: { add(key: string, value: Uint8Array): void }
   readonly driver: Pick<MapPort, 'map'>
   readonly stats: Stats
   readonly scripts: Scripts
@@ -49,12 +52,16 @@ export interface Caller {
   readonly shared: Shared
   readonly id: number
   readonly address: string
+  readonly localAddress: string
+  /** Monotonic time of its latest command. */
+  readonly activeAt: number
+  readonly library: Record<'lib-name' | 'lib-ver', string>
   readonly since: number
   /** Its latest command. */
   readonly latest: string
   /** Commands that wait for EXEC; undefined outside of a transaction. */
   readonly queued: number | undefined
-  readonly listens: Readonly<Record<'channels' | 'patterns', Set<string>>>
+  readonly listens: Readonly<Record<Way, Set<string>>>
   /** How many names it listens to. */
   readonly subscribed: number
   /** In a command that waits for other daemons. */
@@ -67,8 +74,8 @@ export interface Caller {
   /** Has given the password, or needs none. */
   isKnown: boolean
   tell(reply: Reply): void
-  push(words: readonly string[]): void
-  unsubscribe(way: 'channels' | 'patterns', name: string): void
+  push(words: readonly Reply[]): void
+  unsubscribe(way: Way, name: string): void
   watch(keys: readonly string[]): void
   unwatch(): void
   /** MULTI, EXEC and DISCARD. */
@@ -83,6 +90,10 @@ export interface Caller {
   forget(): void
   /** Ends the connection when all answers are sent. */
   end(): void
+  /** Ends it at once. */
+  kill(): void
+  /** CLIENT REPLY. */
+  setReplies(mode: 'ON' | 'OFF' | 'SKIP'): void
 }
 
 interface Common {

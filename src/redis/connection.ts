@@ -72,10 +72,16 @@ export class Connection {
     const execution = new Execution(door, {
       output: this.#output,
       address,
+      localAddress:
+        socket.localPort === undefined ? address : `${socket.localAddress}:${socket.localPort}`,
       isKnown: !needsPassword,
       isReadOnly,
       wake: () => this.#soon(),
       end: () => (this.#isEnding = true),
+      kill: () => {
+        this.#isEnding = true
+        socket.destroy()
+      },
       isLeaving: () => this.#hasAll || socket.destroyed,
     })
     this.#execution = execution
@@ -181,7 +187,7 @@ export class Connection {
       this.#execution.execute(request)
     } catch (error) {
       if (!(error instanceof ProtocolFault)) throw error
-      this.#execution.client.tell(new Failure(`ERR Protocol error: ${error.message}`))
+      this.#execution.client.reject('', new Failure(`ERR Protocol error: ${error.message}`))
       this.#isEnding = true
     }
     return true

@@ -1,5 +1,7 @@
 /** What all Redis clients of a daemon share. */
 import type { Log } from '../net/log.ts'
+import { AccessEvents } from './access-events.ts'
+import { Claims } from './claims.ts'
 import type { Caller, Fleet, Shared } from './commands.ts'
 import { Cursors } from './cursors.ts'
 import type { Budget, RequestLimits } from './parser.ts'
@@ -58,7 +60,11 @@ export class Door implements Shared {
   readonly driver: MapPort
   readonly memoryBytes: number
   readonly clientsMax: number
-  readonly stats = new Stats()
+  readonly stats = new Stats((key) => this.accessEvents.tell('keymiss', key))
+  readonly accessEvents = new AccessEvents((channel, text) =>
+    this.subscriptions.deliver(channel, text),
+  )
+  readonly claims = new Claims(() => lookAt(this.driver.map, Date.now()))
   readonly scripts = new Scripts()
   readonly keyCounts = new KeyCounts(() => lookAt(this.driver.map, Date.now()))
   readonly commands = COMMANDS
@@ -96,7 +102,8 @@ export class Door implements Shared {
       send: post,
       channels: () => this.subscriptions.channels,
       patterns: () => this.subscriptions.patterns,
-      deliver: (channel, text) => this.subscriptions.deliver(channel, text),
+      shards: () => this.subscriptions.shards,
+      deliver: (channel, text, way) => this.subscriptions.deliver(channel, text, way),
     })
     this.limits = {
       arguments: ARGUMENTS_MAX,

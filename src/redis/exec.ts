@@ -57,16 +57,18 @@ export async function runScript(
     reply = orFailure(() => evaluate(write, command, args))
     return null
   }, args.bytesOfAll)
-  events.end(refusal === null)
   if (refusal === null) write!.done()
-  return refusal ?? reply
+  events.end(refusal === null)
+  if (refusal !== null) return refusal
+  for (const effect of write!.afterwards) effect()
+  return reply
 }
 
 /** Commands that do not concern the map run when the others are on the disk. So nobody hears of what did not happen. */
-function inside(write: WholeWrite, { command, args: words }: Queued): Reply {
+function inside(write: WholeWrite, { name, command, args: words }: Queued): Reply {
   const { client } = write
   const args = new Arguments(words, client.database)
-  write.commands++
+  write.commands.push(name)
   if (command.does === 'script') return orFailure(() => evaluate(write, command, args))
   if (command.does !== 'talk') return write.run(command, args)
   return command.isOfMap ? orFailure(() => command.run(client, args) as Reply) : null

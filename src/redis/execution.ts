@@ -9,6 +9,7 @@ import { loadingRefusal, readOnlyRefusal } from './access.ts'
 import { Arguments, wrongNumber } from './arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
+import type { Call } from './command-stats.ts'
 import { hasArity } from './commands.ts'
 import type { Command, SurveyCommand } from './commands.ts'
 import type { Door } from './door.ts'
@@ -38,6 +39,8 @@ const FOR_SUBSCRIBERS = new Set([
   'psubscribe',
   'unsubscribe',
   'punsubscribe',
+  'ssubscribe',
+  'sunsubscribe',
   'ping',
   'quit',
   'reset',
@@ -49,6 +52,8 @@ export class Execution {
   readonly #door: Door
   readonly #wake: () => void
   #look: WholeLook | undefined
+  /** The latest command, until its latency is counted or left to its later reply. */
+  #call: Call | undefined
   /** A command takes its time. */
   #isWaiting = false
   /** What begins when everything before it is answered. */
@@ -72,13 +77,16 @@ export class Execution {
 
   execute({ args, tooLarge }: Request): void {
     const { client } = this
+    client.next()
     const found = commandOf(args)
     const refusal = this.#refusal(found, args, tooLarge)
     if (refusal !== undefined) return this.#refuse(refusal, found)
     const { name, command } = found as Found
     client.latest = name
     if (client.transaction === undefined || AT_ONCE.has(name)) {
+      this.#call = { name, args, began: client.activeAt }
       this.#begin(command, args)
+      if (this.#next === undefined) this.#ended()
       this.#door.stats.commands++
     } else {
       client.transaction.add(name, command, args)
@@ -94,10 +102,10 @@ export class Execution {
       const why = refusal.message.replace(/^ERR /, '')
       const message = `EXECABORT Transaction discarded because of: ${why}`
       const failure = refusal instanceof Refusal ? new Refusal(message, why) : new Failure(message)
-      return client.tell(failure, name)
+      return client.reject(name, failure)
     }
     if (client.transaction !== undefined) client.transaction.isSpoiled = true
-    client.tell(refusal, name)
+    client.reject(name, refusal)
   }
 
   #refusal(
@@ -148,16 +156,16 @@ export class Execution {
       const args = new Arguments(words, client.database)
       const { isQuiet } = client
       if (command.does === 'write') {
-        const write = new PendingWrite(command, args, this.#door.events)
-        return client.writes.add(write.answeredBy(client.tellLater()))
+        const write = new PendingWrite(command, args, this.#door)
+        return client.writes.add(write.answeredBy(this.#later()))
       }
       if (command.does === 'script') {
-        return void runScript(client, command, args).then(client.tellLater())
+        return void runScript(client, command, args).then(this.#later())
       }
       if (command.does === 'read') {
         const { lookups } = this.#door.stats
         if (isQuiet) return client.tell(lookups.read(command, this.#now(), args))
-        return client.writes.add(new PendingRead(command, args, lookups, client.tellLater()))
+        return client.writes.add(new PendingRead(command, args, lookups, this.#later()))
       }
       const run = (): Promise<Reply> | Reply | undefined =>
         command.does === 'talk' ? command.run(client, args) : this.#survey(command, args)
@@ -180,8 +188,23 @@ export class Execution {
     }
   }
 
-  #wait(reply: Promise<Reply>): void {
+  #ended(): void {
+    if (this.#call !== undefined) this.#door.stats.byCommand.ended(this.#call, this.client)
+    this.#call = undefined
+  }
+
+  #later(): (reply: Reply) => void {
+    const call = this.#call!
+    this.#call = undefined
     const answer = this.client.tellLater()
+    return (reply) => {
+      this.#door.stats.byCommand.ended(call, this.client)
+      answer(reply)
+    }
+  }
+
+  #wait(reply: Promise<Reply>): void {
+    const answer = this.#later()
     this.#isWaiting = true
     void reply.catch(failureOrThrow).then((value) => {
       this.#isWaiting = false
@@ -194,6 +217,7 @@ export class Execution {
     if (next !== undefined && this.client.isQuiet) {
       this.#next = undefined
       this.#talk(next)
+      this.#ended()
     }
     this.#wake()
   }

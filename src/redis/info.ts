@@ -59,6 +59,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     keyspace_hits: stats.lookups.hits,
     keyspace_misses: stats.lookups.misses,
     pubsub_channels: subscriptions.channelCount,
+    pubsubshard_channels: subscriptions.shards.size,
     pubsub_patterns: subscriptions.patternCount,
     total_error_replies: stats.errorReplies,
     hearsay_messages_sent: posts.counters.sent,
@@ -70,6 +71,13 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     const { system, user } = process.cpuUsage()
     return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) }
   },
+  Commandstats: ({ stats }) =>
+    Object.fromEntries(
+      Array.from(stats.byCommand.all, ([name, { calls, us, rejected, failed }]) => [
+        `cmdstat_${name}`,
+        `calls=${calls},usec=${Math.round(us)},usec_per_call=${(us / Math.max(1, calls)).toFixed(2)},rejected_calls=${rejected},failed_calls=${failed}`,
+      ]),
+    ),
   Cluster: () => ({ cluster_enabled: 0 }),
   Keyspace: ({ keyCounts }) =>
     Object.fromEntries(
@@ -97,7 +105,9 @@ export function info({ shared, mayWait }: Caller, args: Arguments): Reply | Prom
   const isAll = names.has('all') || names.has('everything')
   const reply = (): Reply => {
     const sections = Object.entries(SECTIONS)
-      .filter(([name]) => isPlain || isAll || names.has(name.toLowerCase()))
+      .filter(
+        ([name]) => (isPlain && name !== 'Commandstats') || isAll || names.has(name.toLowerCase()),
+      )
       .map(([name, section]) => textOf(name, section(shared)))
     return shaped('text', [sections.join('\r\n')])
   }

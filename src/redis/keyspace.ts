@@ -1,4 +1,5 @@
 /** Keys of any kind. */
+import { DATABASE_COUNT } from '../core/kinds/databases.ts'
 import { Unfinished } from '../core/kinds/draft.ts'
 import { bytesOf, integerOf, kindOf } from '../core/kinds/reading.ts'
 import type { KeyKind } from '../core/kinds/reading.ts'
@@ -80,12 +81,14 @@ function randomKey(look: WholeLook, { database }: Arguments): string | null {
   return null
 }
 
-function flush(args: Arguments, notify: Notify): Write {
+const DATABASES = Array.from({ length: DATABASE_COUNT }, (_, database) => database)
+
+function flush(args: Arguments, notify: Notify, databases = [args.database]): Write {
   const mode = args.length === 1 ? 'SYNC' : args.word(1)
   if (args.length > 2 || (mode !== 'SYNC' && mode !== 'ASYNC')) throw new Failure(SYNTAX)
   let left: string[] | undefined
   return (draft) => {
-    left ??= [...lookInto(draft).keysFrom(args.database)].reverse()
+    left ??= databases.flatMap((database) => [...lookInto(draft).keysFrom(database)]).reverse()
     for (let key = left.at(-1); key !== undefined; key = left.at(-1)) {
       if (draft.isFull) throw new Unfinished()
       removeKey(draft, key)
@@ -148,6 +151,7 @@ export const KEYSPACE: Commands = {
     return ['0', found]
   }),
   flushdb: write(-1, flush, [0, 0, 0]),
+  flushall: write(-1, (args, notify) => flush(args, notify, DATABASES), [0, 0, 0]),
   'object|encoding': read(3, (look, args) => encodingAt(look, args.key(2)), [2, 2, 1]),
   'memory|usage': read(-3, (look, args) => memoryAt(look, args.key(2)), [2, 2, 1]),
 }

@@ -1,8 +1,9 @@
 /** Commands of a client that wait for a commit: writes, and reads that must see them. */
 import type { Draft } from '../core/kinds/draft.ts'
 import type { Arguments } from './arguments.ts'
-import type { ReadCommand, Write, WriteCommand } from './commands.ts'
-import type { KeyspaceEvents, Told } from './events.ts'
+import type { ReadCommand, Shared, Write, WriteCommand } from './commands.ts'
+import { Creations } from './creations.ts'
+import type { Told } from './events.ts'
 import { lookInto } from './look.ts'
 import { Failure } from './reply.ts'
 import type { Reply } from './reply.ts'
@@ -14,18 +15,25 @@ type Answer = (reply: Reply) => void
 export class PendingWrite implements Pending {
   readonly #command: WriteCommand
   readonly #args: Arguments
-  readonly #events: KeyspaceEvents
-  #told: Told
-  #write: Write
+  readonly #shared: Shared
+  #told!: Told
+  #creations!: Creations
+  #write!: Write
   #answer: Answer = () => undefined
 
   /** Throws a `Failure` for wrong arguments. */
-  constructor(command: WriteCommand, args: Arguments, events: KeyspaceEvents) {
+  constructor(command: WriteCommand, args: Arguments, shared: Shared) {
     this.#command = command
     this.#args = args
-    this.#events = events
-    this.#told = events.begin()
-    this.#write = command.prepare(args, this.#told.notify)
+    this.#shared = shared
+    this.#prepare()
+  }
+
+  #prepare(): void {
+    this.#told = this.#shared.events.begin()
+    this.#creations = new Creations(this.#shared)
+    const write = this.#command.prepare(this.#args, this.#told.notify)
+    this.#write = this.#creations.observe(this.#command, this.#args, write)
   }
 
   answeredBy(answer: Answer): this {
@@ -43,12 +51,13 @@ export class PendingWrite implements Pending {
 
   reset(): void {
     this.#told.end(false)
-    this.#told = this.#events.begin()
-    this.#write = this.#command.prepare(this.#args, this.#told.notify)
+    this.#prepare()
   }
 
   answer(reply: Reply): void {
-    this.#told.end(!(reply instanceof Failure))
+    const isDone = !(reply instanceof Failure)
+    if (isDone) this.#creations.done()
+    this.#told.end(isDone)
     this.#answer(reply)
   }
 }

@@ -6,9 +6,9 @@
  */
 import { fromBinary, toBinary } from '../core/dots/bytes.ts'
 import { Post } from '../core/wire/messages.ts'
-import type { Audience } from '../core/wire/messages.ts'
+import type { Audience, Said } from '../core/wire/messages.ts'
 import { globOf } from './glob.ts'
-import type { Counts } from './subscriptions.ts'
+import type { ChannelWay, Counts, Way } from './subscriptions.ts'
 
 /** Of a channel and its message together. With what surrounds them they fit in one payload of gossip. */
 export const MESSAGE_BYTES_MAX = 60 * 1024
@@ -23,6 +23,7 @@ const DAEMONS_MAX = 10_000
 
 interface Listeners {
   channels: Counts
+  shards: Counts
   patterns: Map<string, { matches: (channel: string) => boolean; count: number }>
   /** Monotonic time. */
   at: number
@@ -33,13 +34,14 @@ export interface PostsHost {
   send: ((bytes: Uint8Array) => void) | undefined
   channels(): Counts
   patterns(): Counts
-  deliver(channel: string, text: string): void
+  shards(): Counts
+  deliver(channel: string, text: string, way: ChannelWay): void
 }
 
 export class Posts {
   readonly #host: PostsHost
   readonly #daemons = new Map<string, Listeners>()
-  #waiting: { channel: string; text: string }[] = []
+  #waiting: { channel: string; text: string; way: ChannelWay }[] = []
   #bytes = 0
   #second = 0
   #bytesOfSecond = 0
@@ -54,7 +56,7 @@ export class Posts {
   }
 
   /** Sends a message to the other daemons, together with what else is said in this turn. */
-  say(channel: string, text: string): void {
+  say(channel: string, text: string, way: ChannelWay = 'channels'): void {
     if (this.#host.send === undefined) return
     const bytes = channel.length + text.length + 16
     const second = Math.floor(performance.now() / 1000)
@@ -68,18 +70,19 @@ export class Posts {
     this.counters.sent++
     if (this.#bytes + bytes > POST_BYTES_MAX) this.#flush()
     this.#bytes += bytes
-    if (this.#waiting.push({ channel, text }) === 1) setImmediate(() => this.#flush())
+    if (this.#waiting.push({ channel, text, way }) === 1) setImmediate(() => this.#flush())
   }
 
   #flush(): void {
     if (this.#waiting.length === 0) return
-    const said = this.#waiting.map(({ channel, text }) => ({
-      channel: fromBinary(channel),
-      text: fromBinary(text),
-    }))
+    const [said, sharded]: [Said[], Said[]] = [[], []]
+    for (const { channel, text, way } of this.#waiting) {
+      const messages = way === 'shards' ? sharded : said
+      messages.push({ channel: fromBinary(channel), text: fromBinary(text) })
+    }
     this.#waiting = []
     this.#bytes = 0
-    this.#host.send?.(Post.encode({ said }))
+    this.#host.send?.(Post.encode({ said, sharded }))
   }
 
   /** Who listens here has changed, or somebody new may want to know it. */
@@ -93,8 +96,8 @@ export class Posts {
 
   #tellAudience(): void {
     this.#tellsAt = Infinity
-    const audience = audienceOf(this.#host.channels(), this.#host.patterns())
-    const isEmpty = audience.channels.length + audience.patterns.length === 0
+    const audience = audienceOf(this.#host)
+    const isEmpty = isNobody(audience)
     if (isEmpty && !this.#isRemembered) return
     this.#isRemembered = !isEmpty
     this.#host.send?.(Post.encode({ said: [], audience }))
@@ -110,9 +113,11 @@ export class Posts {
       return false
     }
     if (post.audience !== undefined) this.#remember(author, post.audience)
-    for (const { channel, text } of post.said) {
-      this.counters.received++
-      this.#host.deliver(toBinary(channel), toBinary(text))
+    for (const way of ['channels', 'shards'] as const) {
+      for (const { channel, text } of way === 'shards' ? post.sharded : post.said) {
+        this.counters.received++
+        this.#host.deliver(toBinary(channel), toBinary(text), way)
+      }
     }
     return true
   }
@@ -123,9 +128,9 @@ export class Posts {
       patterns.set(pattern, { matches: globOf(pattern), count })
     }
     this.#daemons.delete(author)
-    if (audience.channels.length + patterns.size === 0) return
-    const channels = countsOf(audience.channels)
-    this.#daemons.set(author, { channels, patterns, at: performance.now() })
+    if (isNobody(audience)) return
+    const [channels, shards] = [countsOf(audience.channels), countsOf(audience.shards)]
+    this.#daemons.set(author, { channels, patterns, shards, at: performance.now() })
     for (const oldest of this.#daemons.keys()) {
       if (this.#daemons.size <= DAEMONS_MAX) break
       this.#daemons.delete(oldest)
@@ -141,23 +146,24 @@ export class Posts {
   }
 
   /** How many clients of other daemons get a message, as far as known. */
-  reached(channel: string): number {
+  reached(channel: string, way: ChannelWay = 'channels'): number {
     let count = 0
-    for (const { channels, patterns } of this.#listeners()) {
-      count += channels.get(channel) ?? 0
-      for (const one of patterns.values()) if (one.matches(channel)) count += one.count
+    for (const listeners of this.#listeners()) {
+      count += listeners[way].get(channel) ?? 0
+      if (way === 'shards') continue
+      for (const one of listeners.patterns.values()) if (one.matches(channel)) count += one.count
     }
     return count
   }
 
   /** Clients of other daemons by the channel, or the pattern, that they have subscribed to. */
-  elsewhere(of: 'channels' | 'patterns'): Counts {
+  elsewhere(of: Way): Counts {
     const all = new Map<string, number>()
     const add = (name: string, count: number): unknown =>
       all.set(name, (all.get(name) ?? 0) + count)
-    for (const { channels, patterns } of this.#listeners()) {
-      if (of === 'channels') for (const [name, count] of channels) add(name, count)
-      else for (const [name, { count }] of patterns) add(name, count)
+    for (const listeners of this.#listeners()) {
+      if (of !== 'patterns') for (const [name, count] of listeners[of]) add(name, count)
+      else for (const [name, { count }] of listeners.patterns) add(name, count)
     }
     return all
   }
@@ -171,9 +177,13 @@ export class Posts {
   }
 }
 
-const NOBODY: Audience = { channels: [], patterns: [] }
+const NOBODY: Audience = { channels: [], patterns: [], shards: [] }
 
-function audienceOf(channels: Counts, patterns: Counts): Audience {
+function isNobody({ channels, patterns, shards }: Audience): boolean {
+  return channels.length + patterns.length + shards.length === 0
+}
+
+function audienceOf(host: PostsHost): Audience {
   let room = POST_BYTES_MAX
   const listed = (counts: Counts): Audience['channels'] => {
     const all: Audience['channels'] = []
@@ -184,7 +194,11 @@ function audienceOf(channels: Counts, patterns: Counts): Audience {
     }
     return all
   }
-  return { patterns: listed(patterns), channels: listed(channels) }
+  return {
+    patterns: listed(host.patterns()),
+    channels: listed(host.channels()),
+    shards: listed(host.shards()),
+  }
 }
 
 function countsOf(listeners: Audience['channels']): Counts {

@@ -5,10 +5,13 @@ import type { Caller, ClientCommand, Commands } from './commands.ts'
 import { globOf } from './glob.ts'
 import { MESSAGE_BYTES_MAX } from './posts.ts'
 import { Refusal } from './refusals.ts'
-import { shaped } from './reply.ts'
 import type { Reply } from './reply.ts'
+import type { ChannelWay, Way } from './subscriptions.ts'
 
-type Way = 'channels' | 'patterns'
+/** Shard channels are counted apart from the others. */
+function countOf({ listens }: Caller, way: Way): number {
+  return way === 'shards' ? listens.shards.size : listens.channels.size + listens.patterns.size
+}
 
 /** Each name gets an answer of its own. */
 function subscribing(word: string, way: Way): ClientCommand {
@@ -16,9 +19,9 @@ function subscribing(word: string, way: Way): ClientCommand {
     const { subscriptions } = client.shared
     for (const name of args.texts(1)) {
       client.listens[way].add(name)
-      if (way === 'channels') subscriptions.addChannel(name, client)
-      else subscriptions.addPattern(name, client)
-      client.tell(shaped('push', [word, name, client.subscribed]))
+      if (way === 'patterns') subscriptions.addPattern(name, client)
+      else subscriptions.addChannel(name, client, way)
+      client.push([word, name, countOf(client, way)])
     }
     return undefined
   })
@@ -29,30 +32,32 @@ function unsubscribing(word: string, way: Way): ClientCommand {
     const names = args.length > 1 ? args.texts(1) : [...client.listens[way]]
     for (const name of names) {
       client.unsubscribe(way, name)
-      client.tell(shaped('push', [word, name, client.subscribed]))
+      client.push([word, name, countOf(client, way)])
     }
-    if (names.length === 0) client.tell(shaped('push', [word, null, client.subscribed]))
+    if (names.length === 0) client.push([word, null, countOf(client, way)])
     return undefined
   })
 }
 
-/** How many would get the message. Throws if it cannot be sent. */
-function audience(client: Caller, args: Arguments): number {
-  const { posts, subscriptions } = client.shared
-  const [channel, text] = [args.text(1), args.text(2)]
-  if (channel.length + text.length > MESSAGE_BYTES_MAX) {
-    const message = `ERR the channel and the message have ${channel.length + text.length} bytes, at most ${MESSAGE_BYTES_MAX} are sent through a fleet`
-    throw new Refusal(message)
+function publishing(way: ChannelWay): ClientCommand {
+  const foresee = ({ shared }: Caller, args: Arguments): number => {
+    const bytes = args.bytes(1).length + args.bytes(2).length
+    if (bytes > MESSAGE_BYTES_MAX) {
+      const message = `ERR the channel and the message have ${bytes} bytes, at most ${MESSAGE_BYTES_MAX} are sent through a fleet`
+      throw new Refusal(message)
+    }
+    const channel = args.text(1)
+    return shared.subscriptions.reached(channel, way) + shared.posts.reached(channel, way)
   }
-  return subscriptions.reached(channel) + posts.reached(channel)
-}
-
-function publish(client: Caller, args: Arguments): Reply {
-  const reached = audience(client, args)
-  const [channel, text] = [args.text(1), args.text(2)]
-  client.shared.posts.say(channel, text)
-  client.shared.subscriptions.deliver(channel, text)
-  return reached
+  const publish = (client: Caller, args: Arguments): Reply => {
+    const reached = foresee(client, args)
+    const [channel, text] = [args.text(1), args.text(2)]
+    client.shared.posts.say(channel, text, way)
+    client.shared.subscriptions.deliver(channel, text, way)
+    return reached
+  }
+  // Whoever hears it reads what was written before it.
+  return talk(3, publish, { waits: true, inScript: true, foresee })
 }
 
 function sum({ shared }: Caller, of: Way): Map<string, number> {
@@ -62,28 +67,34 @@ function sum({ shared }: Caller, of: Way): Map<string, number> {
   return all
 }
 
+function listing(way: ChannelWay): ClientCommand {
+  const list = (client: Caller, args: Arguments): Reply => {
+    const matches = args.length > 2 ? globOf(args.text(2)) : () => true
+    return [...sum(client, way).keys()].filter(matches)
+  }
+  return talk(-2, list, IN_SCRIPT)
+}
+
+function counting(way: ChannelWay): ClientCommand {
+  const count = (client: Caller, args: Arguments): Reply => {
+    const counts = sum(client, way)
+    return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
+  }
+  return talk(-2, count, IN_SCRIPT)
+}
+
 export const PUBSUB: Commands = {
   subscribe: subscribing('subscribe', 'channels'),
   psubscribe: subscribing('psubscribe', 'patterns'),
+  ssubscribe: subscribing('ssubscribe', 'shards'),
   unsubscribe: unsubscribing('unsubscribe', 'channels'),
   punsubscribe: unsubscribing('punsubscribe', 'patterns'),
-  // Whoever hears it reads what was written before it.
-  publish: talk(3, publish, { waits: true, inScript: true, foresee: audience }),
-  'pubsub|channels': talk(
-    -2,
-    (client, args) => {
-      const matches = args.length > 2 ? globOf(args.text(2)) : () => true
-      return [...sum(client, 'channels').keys()].filter(matches)
-    },
-    IN_SCRIPT,
-  ),
-  'pubsub|numsub': talk(
-    -2,
-    (client, args) => {
-      const counts = sum(client, 'channels')
-      return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
-    },
-    IN_SCRIPT,
-  ),
+  sunsubscribe: unsubscribing('sunsubscribe', 'shards'),
+  publish: publishing('channels'),
+  spublish: publishing('shards'),
+  'pubsub|channels': listing('channels'),
+  'pubsub|shardchannels': listing('shards'),
+  'pubsub|numsub': counting('channels'),
+  'pubsub|shardnumsub': counting('shards'),
   'pubsub|numpat': talk(2, (client) => sum(client, 'patterns').size, IN_SCRIPT),
 }

@@ -13,12 +13,14 @@ import { extraSocketsOf } from '../listeners/extra-sockets.ts'
 import { listenOnPort, tcpAddressOf } from '../listeners/tcp.ts'
 import type { TcpAddress } from '../listeners/tcp.ts'
 import type { Log } from '../net/log.ts'
+import type { RedisStatus } from '../status-api.ts'
 import { Connection } from './connection.ts'
 import { Door } from './door.ts'
 import type { DoorOptions } from './door.ts'
 import { lookAt } from './look.ts'
 import { PasswordFile } from './password.ts'
 import { createTlsServer, tlsFilesOf } from './tls.ts'
+import { redisStatusOf } from './status.ts'
 
 /** Gossip begins a moment after a connection. */
 const MET_MS = 1_000
@@ -49,6 +51,7 @@ export interface RedisServer {
   receive(author: string, bytes: Uint8Array): boolean
   /** Names of the core whose visible state may have changed. */
   changed(names: Iterable<string>): void
+  status(): RedisStatus
   /** Other daemons may not know yet who listens here. */
   met(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
@@ -141,7 +144,11 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     return {
       ...where,
       receive: (author, bytes) => door.posts.receive(author, bytes),
-      changed: (names) => door.events.changed(names, () => lookAt(door.driver.map, Date.now())),
+      changed: (names) => {
+        door.events.changed(names, () => lookAt(door.driver.map, Date.now()))
+        door.claims.changed(names)
+      },
+      status: () => redisStatusOf(door),
       met: () => door.posts.audienceChanged(MET_MS),
       reloadPassword: () => {
         if (password === undefined) return

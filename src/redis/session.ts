@@ -1,11 +1,10 @@
 /** What a client reports about itself, and asks about the daemon. */
-import { DATABASE_COUNT } from '../core/kinds/databases.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
+import { checkedName } from './client-commands.ts'
 import { ALL_KEYS, IN_SCRIPT, talk } from './commands.ts'
 import type { Caller, Command, Commands } from './commands.ts'
-import { globOf } from './glob.ts'
-import { EVICTION_POLICY, info, REDIS_VERSION } from './info.ts'
+import { info, REDIS_VERSION } from './info.ts'
 import { Refusal } from './refusals.ts'
 import { Failure, OK, shaped, Status } from './reply.ts'
 import type { Reply } from './reply.ts'
@@ -14,7 +13,6 @@ const PONG = new Status('PONG')
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
 const NO_PASSWORD =
   'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?'
-const BAD_NAME = 'ERR Client names cannot contain spaces, newlines or special characters.'
 const HELLO_FIRST =
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time'
 
@@ -58,11 +56,6 @@ function hello(client: Caller, args: Arguments): Reply {
   return shaped('map', Object.entries({ ...fields, ...rest }).flat())
 }
 
-function checkedName(name: string): string {
-  if (/[^!-~]/.test(name)) throw new Failure(BAD_NAME)
-  return name
-}
-
 function select(client: Caller, args: Arguments): Reply {
   client.database = args.databaseAt(1)
   return OK
@@ -73,25 +66,6 @@ function reset(client: Caller): Reply {
   return new Status('RESET')
 }
 
-function lineOf(client: Caller): string {
-  const { id, address, name, since, database, queued, latest, protocol } = client
-  const age = Math.floor((Date.now() - since) / 1000)
-  const fields = {
-    id,
-    addr: address,
-    name,
-    age,
-    db: database,
-    multi: queued ?? -1,
-    cmd: latest,
-    user: 'default',
-    resp: protocol,
-  }
-  return Object.entries(fields)
-    .map(([field, value]) => `${field}=${value}`)
-    .join(' ')
-}
-
 /** Without a time it waits for ever. */
 function wait(client: Caller, args: Arguments): Reply | Promise<Reply> {
   const [daemons, ms] = [
@@ -100,40 +74,6 @@ function wait(client: Caller, args: Arguments): Reply | Promise<Reply> {
   ]
   if (ms < 0) throw new Failure('ERR timeout is negative')
   return client.savedOn(daemons, ms === 0 ? Infinity : ms)
-}
-
-/** What programs ask before they start. */
-const SETTINGS: Readonly<Record<string, string>> = {
-  appendonly: 'yes',
-  databases: String(DATABASE_COUNT),
-  'maxmemory-policy': EVICTION_POLICY,
-  save: '',
-  timeout: '0',
-}
-
-const EVENTS = 'notify-keyspace-events'
-
-function configGet({ shared }: Caller, args: Arguments): Reply {
-  const settings = Object.entries({
-    ...SETTINGS,
-    maxclients: String(shared.clientsMax),
-    maxmemory: String(shared.memoryBytes),
-    [EVENTS]: shared.events.setting,
-  })
-  const patterns = args.texts(2).map((pattern) => globOf(pattern.toLowerCase()))
-  const found = settings.filter(([name]) => patterns.some((matches) => matches(name)))
-  return shaped('map', found.flat())
-}
-
-/** One setting can be changed. */
-function configSet({ shared }: Caller, args: Arguments): Reply {
-  const unknown = args.texts(2).find((name, at) => at % 2 === 0 && name.toLowerCase() !== EVENTS)
-  if (unknown !== undefined || args.length % 2 !== 0) {
-    const message = `ERR Unknown option or number of arguments for CONFIG SET - '${unknown ?? args.text(2)}'`
-    throw new Refusal(message, `only ${EVENTS} can be set`)
-  }
-  shared.events.setting = args.text(3)
-  return OK
 }
 
 function flagsOf(command: Command): string[] {
@@ -188,19 +128,6 @@ export const SESSION: Commands = {
   time: talk(1, time, IN_SCRIPT),
   wait: talk(3, wait, { waits: true }),
   info: talk(-1, info, { waits: true, inScript: true }),
-  'client|id': talk(2, (client) => client.id),
-  'client|getname': talk(2, (client) => (client.name === '' ? null : client.name)),
-  'client|setname': talk(3, (client, args) => {
-    client.name = checkedName(args.text(2))
-    return OK
-  }),
-  'client|setinfo': talk(4, () => OK),
-  'client|info': talk(2, (client) => shaped('text', [`${lineOf(client)}\n`])),
-  'client|list': talk(-2, ({ shared }) =>
-    shaped('text', [Array.from(shared.clients.values(), (one) => `${lineOf(one)}\n`).join('')]),
-  ),
-  'config|get': talk(-3, configGet),
-  'config|set': talk(-4, configSet),
   command: talk(-1, (client) => commandInfo(client, namesOf(client))),
   'command|count': talk(2, (client) => namesOf(client).length),
   'command|info': talk(-2, (client, args) =>

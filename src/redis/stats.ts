@@ -1,5 +1,6 @@
 /** What INFO counts, since the start of the daemon. */
 import type { Arguments } from './arguments.ts'
+import { CommandStats } from './command-stats.ts'
 import type { WholeLook } from './look.ts'
 import type { Reply } from './reply.ts'
 import { isThere } from './values.ts'
@@ -10,10 +11,28 @@ interface Read {
   readonly run: (look: WholeLook, args: Arguments) => Reply
 }
 
+export function keyPositions(
+  { keys: [first, last, step] }: Pick<Read, 'keys'>,
+  args: Arguments,
+): number[] {
+  const positions: number[] = []
+  if (first === 0) return positions
+  const end = last < 0 ? args.length + last : last
+  for (let at = first; at <= end; at += step) positions.push(at)
+  return positions
+}
+
 /** Keys that reading commands found, and did not find. */
 export class Lookups {
   hits = 0
   misses = 0
+  readonly #onMiss: ((key: string) => void) | undefined
+  /** Without `onMiss` they are kept for `add`. */
+  readonly #missed: string[] = []
+
+  constructor(onMiss?: (key: string) => void) {
+    this.#onMiss = onMiss
+  }
 
   /** Runs the command, and counts its keys. */
   read(command: Read, look: WholeLook, args: Arguments): Reply {
@@ -29,17 +48,22 @@ export class Lookups {
   }
 
   /** For reads inside a write, which may be run again: they count when the write is done. */
-  add({ hits, misses }: Lookups): void {
-    this.hits += hits
-    this.misses += misses
+  add(other: Lookups): void {
+    this.hits += other.hits
+    for (const key of other.#missed) this.#miss(key)
   }
 
-  #count({ keys: [first, last, step] }: Read, look: WholeLook, args: Arguments): void {
-    if (first === 0) return
-    const end = last < 0 ? args.length + last : last
-    for (let at = first; at <= end; at += step) {
-      if (isThere(look, args.key(at))) this.hits++
-      else this.misses++
+  #miss(key: string): void {
+    this.misses++
+    if (this.#onMiss === undefined) this.#missed.push(key)
+    else this.#onMiss(key)
+  }
+
+  #count(command: Read, look: WholeLook, args: Arguments): void {
+    for (const at of keyPositions(command, args)) {
+      const key = args.key(at)
+      if (isThere(look, key)) this.hits++
+      else this.#miss(key)
     }
   }
 }
@@ -52,5 +76,10 @@ export class Stats {
   errorReplies = 0
   inputBytes = 0
   outputBytes = 0
-  readonly lookups = new Lookups()
+  readonly lookups: Lookups
+  readonly byCommand = new CommandStats()
+
+  constructor(onMiss: (key: string) => void) {
+    this.lookups = new Lookups(onMiss)
+  }
 }

@@ -9,13 +9,21 @@ interface Listener {
 /** How many clients listen, by channel or pattern. */
 export type Counts = ReadonlyMap<string, number>
 
+/** Shard channels are a namespace of their own, which no pattern matches. */
+export const WAYS = ['channels', 'patterns', 'shards'] as const
+export type Way = (typeof WAYS)[number]
+export type ChannelWay = Exclude<Way, 'patterns'>
+
 interface Pattern {
   matches: (channel: string) => boolean
   clients: Set<Listener>
 }
 
 export class Subscriptions {
-  readonly #channels = new Map<string, Set<Listener>>()
+  readonly #named = {
+    channels: new Map<string, Set<Listener>>(),
+    shards: new Map<string, Set<Listener>>(),
+  }
   readonly #patterns = new Map<string, Pattern>()
   readonly #changed: () => void
 
@@ -23,9 +31,9 @@ export class Subscriptions {
     this.#changed = changed
   }
 
-  addChannel(channel: string, client: Listener): void {
-    const clients = this.#channels.get(channel)
-    if (clients === undefined) this.#channels.set(channel, new Set([client]))
+  addChannel(channel: string, client: Listener, way: ChannelWay = 'channels'): void {
+    const clients = this.#named[way].get(channel)
+    if (clients === undefined) this.#named[way].set(channel, new Set([client]))
     else clients.add(client)
     this.#changed()
   }
@@ -37,9 +45,9 @@ export class Subscriptions {
     this.#changed()
   }
 
-  removeChannel(channel: string, client: Listener): void {
-    const clients = this.#channels.get(channel)
-    if (clients?.delete(client) === true && clients.size === 0) this.#channels.delete(channel)
+  removeChannel(channel: string, client: Listener, way: ChannelWay = 'channels'): void {
+    const clients = this.#named[way].get(channel)
+    if (clients?.delete(client) === true && clients.size === 0) this.#named[way].delete(channel)
     this.#changed()
   }
 
@@ -51,7 +59,7 @@ export class Subscriptions {
   }
 
   get channelCount(): number {
-    return this.#channels.size
+    return this.#named.channels.size
   }
 
   get patternCount(): number {
@@ -59,7 +67,11 @@ export class Subscriptions {
   }
 
   get channels(): Counts {
-    return new Map(Array.from(this.#channels, ([name, clients]) => [name, clients.size]))
+    return new Map(Array.from(this.#named.channels, ([name, clients]) => [name, clients.size]))
+  }
+
+  get shards(): Counts {
+    return new Map(Array.from(this.#named.shards, ([name, clients]) => [name, clients.size]))
   }
 
   get patterns(): Counts {
@@ -67,18 +79,20 @@ export class Subscriptions {
   }
 
   /** How many get a message: a client counts once for each way in which it does. */
-  reached(channel: string): number {
-    let count = this.#channels.get(channel)?.size ?? 0
+  reached(channel: string, way: ChannelWay = 'channels'): number {
+    let count = this.#named[way].get(channel)?.size ?? 0
+    if (way === 'shards') return count
     for (const { matches, clients } of this.#patterns.values()) {
       if (matches(channel)) count += clients.size
     }
     return count
   }
 
-  deliver(channel: string, text: string): void {
-    for (const client of this.#channels.get(channel) ?? []) {
-      client.push(['message', channel, text])
+  deliver(channel: string, text: string, way: ChannelWay = 'channels'): void {
+    for (const client of this.#named[way].get(channel) ?? []) {
+      client.push([way === 'shards' ? 'smessage' : 'message', channel, text])
     }
+    if (way === 'shards') return
     for (const [pattern, { matches, clients }] of this.#patterns) {
       if (!matches(channel)) continue
       for (const client of clients) {

@@ -1,7 +1,9 @@
 /** All commands by their names. */
 import { toBinary } from '../core/dots/bytes.ts'
 import { latin1Of } from '../latin1.ts'
+import { ADMINISTRATION } from './administration.ts'
 import { wrongNumber } from './arguments.ts'
+import { CLIENT_COMMANDS } from './client-commands.ts'
 import type { Command, Commands } from './commands.ts'
 import { COPYING } from './copying.ts'
 import { EXPIRY } from './expiry.ts'
@@ -9,7 +11,7 @@ import { FLEET } from './fleet.ts'
 import { HASHES } from './hashes.ts'
 import { KEYSPACE } from './keyspace.ts'
 import { PUBSUB } from './pubsub.ts'
-import { UnknownCommand } from './refusals.ts'
+import { UnknownCommand, UNSUITED } from './refusals.ts'
 import type { Failure } from './reply.ts'
 import { SCRIPTING } from './scripts/commands.ts'
 import { SESSION } from './session.ts'
@@ -19,6 +21,8 @@ import { STRINGS } from './strings.ts'
 /** A subcommand is called `config|get`. */
 export const COMMANDS: Commands = {
   ...SESSION,
+  ...CLIENT_COMMANDS,
+  ...ADMINISTRATION,
   ...STRINGS,
   ...EXPIRY,
   ...KEYSPACE,
@@ -72,12 +76,16 @@ function shown(word: string, most = SHOWN_MAX): string {
 }
 
 function unknown(typed: string, args: readonly Uint8Array[]): Failure {
+  const name = typed.toLowerCase()
+  const why = UNSUITED.get(name)
+  if (why !== undefined)
+    return new UnknownCommand(name, `ERR unknown command '${typed}': ${why}`, why)
   let rest = ''
   for (let at = 1; at < args.length && rest.length < SHOWN_MAX; at++) {
     rest += `'${shown(latin1Of(args[at]!), SHOWN_MAX - rest.length)}' `
   }
   return new UnknownCommand(
-    typed.toLowerCase(),
+    name,
     `ERR unknown command '${shown(typed)}', with args beginning with: ${rest}`,
   )
 }

@@ -3,6 +3,7 @@ import type { Draft } from '../core/kinds/draft.ts'
 import type { Arguments } from './arguments.ts'
 import type { Client } from './client.ts'
 import type { ReadCommand, SurveyCommand, WriteCommand } from './commands.ts'
+import { Creations } from './creations.ts'
 import type { Notify } from './events.ts'
 import { failureInside } from './failures.ts'
 import { lookInto } from './look.ts'
@@ -17,8 +18,9 @@ export class WholeWrite {
   readonly budget: Budget
   /** What happens when the write is on the disk. So nobody hears of what did not happen. */
   readonly afterwards: (() => unknown)[] = []
-  /** How many have run. */
-  commands = 0
+  /** The names of those that have run. */
+  readonly commands: string[] = []
+  readonly #creations: Creations
   readonly #look: WholeLook
   readonly #notify: Notify
   readonly #lookups = new Lookups()
@@ -29,23 +31,27 @@ export class WholeWrite {
     this.budget = client.shared.scripts.budget()
     this.#look = lookInto(draft)
     this.#notify = notify
+    this.#creations = new Creations(client.shared)
   }
 
   /** Throws `RefusedWrite` if nothing may be written. Other errors are replies. */
   run(command: ReadCommand | SurveyCommand | WriteCommand, args: Arguments): Reply {
     return orFailure(() => {
       if (command.does === 'read') return this.#lookups.read(command, this.#look, args)
-      if (command.does === 'write') return command.prepare(args, this.#notify)(this.draft)
-      return toEnd(command.run(this.#look, args, this.client.shared.cursors))
+      if (command.does === 'survey')
+        return toEnd(command.run(this.#look, args, this.client.shared.cursors))
+      const write = command.prepare(args, this.#notify)
+      return this.#creations.observe(command, args, write)(this.draft)
     })
   }
 
   /** It is on the disk. */
   done(): void {
     const { stats } = this.client.shared
-    stats.commands += this.commands
+    stats.commands += this.commands.length
+    for (const name of this.commands) stats.byCommand.of(name).calls++
+    this.#creations.done()
     stats.lookups.add(this.#lookups)
-    for (const effect of this.afterwards) effect()
   }
 }
 

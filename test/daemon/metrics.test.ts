@@ -8,12 +8,20 @@ import { FLEET_GAUGES, MEMBER_GAUGES } from '../../src/daemon/member-metrics.ts'
 import { forTextfile } from '../../src/cli/textfile.ts'
 import { COUNTERS, describedSources, GAUGES, PEER_GAUGES } from '../../src/daemon/metric-list.ts'
 import { Metrics } from '../../src/daemon/metrics.ts'
+import { REDIS_METRICS } from '../../src/daemon/redis-metrics.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import type { Member } from '../../src/membership-api.ts'
 import { peer, status } from '../support/status-fixture.ts'
 import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
 
-const LISTED = [...GAUGES, ...FLEET_GAUGES, ...PEER_GAUGES, ...MEMBER_GAUGES, ...COUNTERS]
+const LISTED = [
+  ...GAUGES,
+  ...FLEET_GAUGES,
+  ...PEER_GAUGES,
+  ...MEMBER_GAUGES,
+  ...COUNTERS,
+  ...REDIS_METRICS,
+]
 
 /** The names of our metrics in the output, with their types. */
 function families(text: string): Map<string, string> {

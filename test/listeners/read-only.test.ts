@@ -180,7 +180,16 @@ describe('read-only sockets', function () {
 })
 
 /** Or tell of other clients. */
-const CHANGE_THE_DAEMON = ['publish', 'config|set', 'script|flush', 'client|list']
+const CHANGE_THE_DAEMON = [
+  'publish',
+  'config|set',
+  'script|flush',
+  'client|list',
+  'spublish',
+  'client|kill',
+  'slowlog|get',
+  'slowlog|reset',
+]
 
 describe('the setting extraSockets', () => {
   const resolve = (value: unknown) => {

@@ -1,11 +1,16 @@
 /** Redis clients of a fleet: writes on all machines are merged, and a published message reaches all machines. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import path from 'node:path'
+import { promisify } from 'node:util'
 import { CUT_SETTINGS } from '../support/cut-cases.ts'
-import { converged, until, useFleet } from '../support/daemons.ts'
+import { converged, PROJECT_ROOT, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { Relays } from '../support/network.ts'
 import { shown, WireClient } from '../support/redis.ts'
+
+const run = promisify(execFile)
+const HEARSAY = path.join(PROJECT_ROOT, 'bin/hearsay')
 
 describe('Redis clients of a fleet', function () {
   this.timeout(120_000)
@@ -56,6 +61,64 @@ describe('Redis clients of a fleet', function () {
     const listed: string[] = []
     for await (const { key } of await daemons[0]!.client.list()) listed.push(String(key))
     assert.deepEqual(listed.sort(), ['h', 'n', 's'])
+  })
+
+  it('count with scripts in a partition, and doctor names a lock with two holders', async () => {
+    const network = await Relays.create(fleet())
+    const daemons = await fleet().startMany(2, CUT_SETTINGS, (i) => network.options(i))
+    const clients = daemons.map(clientOf)
+    await converged(daemons)
+    network.cut(0, 1)
+    network.cut(1, 0)
+    const limiter =
+      "if redis.call('incr', KEYS[1]) == 1 then redis.call('expire', KEYS[1], 600) end"
+    for (const [at, client] of clients.entries()) {
+      await client.all(Array.from({ length: 50 }, () => ['EVAL', limiter, 1, 'n']))
+      assert.equal(await client.say(`SET lock ${at} NX EX 600`), '+OK')
+      await client.all([
+        ['SETNX', 'same', 'value'],
+        ['SET', 'plain', at],
+        ['SET', `own${at}`, at, 'NX'],
+        ['BLPOP', 'jobs', 0],
+      ])
+    }
+    network.heal()
+    await converged(daemons, { waitMs: 60_000 })
+    for (const [at, daemon] of daemons.entries()) {
+      assert.equal(await clients[at]!.say('GET n'), '"100"')
+      assert.match(await clients[at]!.say('TTL n'), /^:[56]\d\d$/)
+      const hearsay = (command: string) =>
+        run(process.execPath, [HEARSAY, '--socket', daemon.socket, command])
+      // It rejects unless the exit code is 0.
+      const doctor = (await hearsay('doctor')).stdout.replaceAll(/\s+/g, ' ')
+      assert.match(doctor, /1 time since the start, SET NX .* to "lock"\. .*two holders/)
+      assert.match(doctor, /BLPOP \(1 time\): .*Keep job queues on Redis/)
+      const { stdout } = await hearsay('metrics')
+      for (const line of [
+        'clients 1',
+        'nx_conflicts_total 1',
+        'refused_total{command="BLPOP"} 1',
+        'commands_total{command="INCR"} 50',
+        'latency_seconds_bucket{kind="script",le="+Inf"} 50',
+        'latency_seconds_count{kind="script"} 50',
+      ]) {
+        assert.ok(stdout.includes(`\nhearsay_redis_${line}\n`), line)
+      }
+    }
+  })
+
+  it('publish to shard channels on other machines, which no pattern hears', async () => {
+    const daemons = await fleet().startMany(2)
+    const [sender, listener] = daemons.map(clientOf) as [WireClient, WireClient]
+    await listener.all([
+      ['PSUBSCRIBE', '*'],
+      ['SSUBSCRIBE', 'room'],
+    ])
+    const isKnown = async () => (await sender.say('PUBSUB SHARDNUMSUB room')) === '*["room" :1]'
+    await until('the subscriber to be known', isKnown)
+    assert.equal(await sender.say('SPUBLISH room hello'), ':1')
+    assert.deepEqual((await listener.next()).map(shown), ['*["smessage" "room" "hello"]'])
+    assert.equal(await listener.say('PING'), '*["pong" ""]')
   })
 
   it('wait until other machines have what they wrote', async () => {

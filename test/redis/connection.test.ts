@@ -54,7 +54,7 @@ describe('a connection of a Redis client', () => {
     assert.equal(await client.say('RESET'), '+RESET')
     assert.match(await client.say('GET a'), /^-NOAUTH/, 'it is known after RESET')
     assert.equal(await client.say('AUTH default secret'), '+OK')
-    assert.match(await client.say('CLIENT INFO'), / name= .* db=0 .* resp=2\n/)
+    assert.match(await client.say('CLIENT INFO'), / name= .* db=0 .* resp=2 /)
   })
 
   it('is not ended because its client was once slow to read', async () => {

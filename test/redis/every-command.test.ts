@@ -133,6 +133,20 @@ EVALSHA_RO ${SHA} 0  :7
 SCRIPT FLUSH                        +OK
 SCRIPT KILL                         /^-NOTBUSY/
 FLUSHDB                             +OK
+FLUSHALL                            +OK
+CLIENT REPLY ON                     +OK
+CLIENT KILL ID 99                   :0
+SLOWLOG RESET                       +OK
+SLOWLOG LEN                         /^:\\d$/
+SLOWLOG GET 0                       *[]
+MODULE LIST                         *[]
+LATENCY LATEST                      *[]
+LATENCY HISTOGRAM echo              /^\\*\\["echo" \\*\\["calls" :1 "histogram_usec" \\*\\[:\\d+ :1\\]/
+SSUBSCRIBE news                     *["ssubscribe" "news" :1]
+SUNSUBSCRIBE                        *["sunsubscribe" "news" :0]
+SPUBLISH news hello                 :0
+PUBSUB SHARDCHANNELS                *[]
+PUBSUB SHARDNUMSUB news             *["news" :0]
 SUBSCRIBE news                      *["subscribe" "news" :1]
 PSUBSCRIBE n*                       *["psubscribe" "n*" :2]
 PUNSUBSCRIBE                        *["punsubscribe" "n*" :1]

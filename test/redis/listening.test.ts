@@ -47,7 +47,7 @@ describe('the server for Redis clients', () => {
     assert.match(await client.say('PING'), /^-NOAUTH/)
     assert.equal(await client.say('AUTH secret'), '+OK')
     const list = await world.client(socket!).say('CLIENT LIST')
-    assert.deepEqual(list.match(/(?<=addr=)\S+/g), [
+    assert.deepEqual(list.match(/(?<= addr=)\S+/g), [
       `127.0.0.1:${client.socket.localPort}`,
       'unix:0',
     ])

@@ -10,7 +10,12 @@ import { stoppedClock } from '../support/redis-memory.ts'
 import { encodeCommand, RedisWorld, shown } from '../support/redis.ts'
 import type { WireClient } from '../support/redis.ts'
 
-const nobody = { channels: () => new Map(), patterns: () => new Map(), deliver: () => undefined }
+const nobody = {
+  channels: () => new Map(),
+  patterns: () => new Map(),
+  shards: () => new Map(),
+  deliver: () => undefined,
+}
 
 describe('messages between daemons', () => {
   const world = new RedisWorld()
@@ -92,7 +97,11 @@ describe('messages between daemons', () => {
 
   it('go to nobody at a daemon that has not said for long that somebody listens', () => {
     const posts = new Posts({ ...nobody, send: () => undefined })
-    const audience = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [] }
+    const audience = {
+      channels: [{ name: Buffer.from('news'), count: 2 }],
+      patterns: [],
+      shards: [],
+    }
     posts.receive('a', Post.encode({ said: [], audience }))
     const now = performance.now.bind(performance)
     try {
@@ -107,7 +116,7 @@ describe('messages between daemons', () => {
     const sent: Uint8Array[] = []
     const posts = new Posts({ ...nobody, send: (bytes) => sent.push(bytes) })
     const other = new Posts({ ...nobody, send: () => undefined })
-    const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [] }
+    const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [], shards: [] }
     other.receive('a', Post.encode({ said: [], audience: before }))
     assert.equal(other.reached('news'), 2)
     posts.audienceChanged(0)
@@ -157,7 +166,7 @@ describe('the posts of one daemon', () => {
       Object.entries(counts).map(([name, count]) => ({ name: Buffer.from(name), count }))
     return Post.encode({
       said: [],
-      audience: { channels: listed(channels), patterns: listed(patterns) },
+      audience: { channels: listed(channels), patterns: listed(patterns), shards: [] },
     })
   }
 

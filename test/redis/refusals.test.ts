@@ -21,6 +21,9 @@ describe('a refused Redis command', () => {
     ['a large value', `SET private ${'x'.repeat(70_000)}`, /command SET: an argument has 70000/],
     ['a large message', `PUBLISH private ${'x'.repeat(62_000)}`, /command PUBLISH: the channel/],
     ['a setting', 'CONFIG SET requirepass private', /command CONFIG SET: only notify-keyspace/],
+    ['FLUSHALL', 'FLUSHALL', /command FLUSHALL: .*redis\.allowFlush$/],
+    ['a blocking pop', 'BLPOP private 0', /command BLPOP: .*two machines could take the same job/],
+    ['a stream', 'XADD private * a 1', /command XADD: hearsay has no streams, because/],
     ['a cluster', 'CLUSTER SLOTS', /command CLUSTER: .*cluster support disabled/],
     ['a wrong password', 'AUTH somebody private', /command AUTH: WRONGPASS/],
   ] as const) {

@@ -104,9 +104,10 @@ describe('the session of a Redis client', () => {
     await first.say('CLIENT SETNAME first; SELECT 3; MULTI; GET a')
     redis.clock.tick(2999)
     const second = redis.client()
+    const rest = 'sub=0 psub=0 ssub=0 lib-name= lib-ver=\n'
     const lines = [
-      'id=1 addr=unix:0 name=first age=2 db=3 multi=1 cmd=get user=default resp=2\n',
-      'id=2 addr=unix:0 name= age=0 db=0 multi=-1 cmd=client|list user=default resp=2\n',
+      `id=1 addr=unix:0 laddr=unix:0 name=first age=2 db=3 multi=1 cmd=get user=default resp=2 idle=2 ${rest}`,
+      `id=2 addr=unix:0 laddr=unix:0 name= age=0 db=0 multi=-1 cmd=client|list user=default resp=2 idle=0 ${rest}`,
     ]
     assert.equal(await second.say('CLIENT LIST'), `"${lines.join('')}"`)
     assert.equal(await first.say('QUIT; PING'), '+OK')
@@ -119,7 +120,7 @@ describe('the session of a Redis client', () => {
       (await client.say(line)).match(/(?<=# )\w+/g)?.join(' ')
     const all = 'Server Clients Memory Persistence Stats Replication CPU Cluster Keyspace'
     assert.equal(await sections('INFO'), all)
-    assert.equal(await sections('INFO everything'), all)
+    assert.equal(await sections('INFO everything'), all.replace('CPU', 'CPU Commandstats'))
     assert.equal(await sections('INFO STATS clients none'), 'Clients Stats')
     redis.clock.tick(2999)
     assert.match(await client.say('INFO server'), /\nuptime_in_seconds:2\r/)

@@ -7,6 +7,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import type { PeerStatus, Status } from '../../daemon-api.ts'
 import { VERSION } from '../../version.ts'
 import { checksFor } from './checks.ts'
+import { lockConflicts, refusedCommands } from './redis-findings.ts'
 import { count } from '../words.ts'
 
 export interface Finding {
@@ -38,7 +39,16 @@ export function diagnose(status: Status, around: Surroundings, now: number): Fin
     siblingsFinding(status, around),
     clonesFinding(status),
     droppedFinding(status),
+    ...redisFindings(status),
     versionFinding(status),
+  ]
+}
+
+function redisFindings({ redis }: Status): Finding[] {
+  if (redis === undefined || redis.connections === 0) return []
+  return [
+    { check: 'redis', ...refusedCommands(redis) },
+    { check: 'locks', ...lockConflicts(redis) },
   ]
 }
 

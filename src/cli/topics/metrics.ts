@@ -1,6 +1,7 @@
 /** `hearsay help metrics`: made from the list that the daemon serves. */
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../daemon/member-metrics.ts'
 import { COUNTERS, GAUGES, PEER_GAUGES } from '../../daemon/metric-list.ts'
+import { REDIS_METRICS } from '../../daemon/redis-metrics.ts'
 import { definitions } from './layout.ts'
 
 export function metrics(): string {
@@ -37,6 +38,10 @@ ${definitions(MEMBER_GAUGES.map(({ name, help }) => [`${name}{peer="12D3KooW..."
 COUNTERS
 
 ${definitions(counters)}
+
+REDIS CLIENTS
+
+${definitions(REDIS_METRICS.map(({ name, label, help }) => [label === undefined ? name : `${name}{${label}="..."}`, help]))}
 
 SEE ALSO
   hearsay help monitoring

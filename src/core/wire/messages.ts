@@ -6875,6 +6875,7 @@ export namespace TourReport {
 export interface Post {
   said: Said[]
   audience?: Audience
+  sharded: Said[]
 }
 
 export namespace Post {
@@ -6899,12 +6900,20 @@ export namespace Post {
           Audience.codec().encode(obj.audience, w)
         }
 
+        if (obj.sharded != null && obj.sharded.length > 0) {
+          for (const value of obj.sharded) {
+            w.uint32(26)
+            Said.codec().encode(value, w)
+          }
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
-          said: []
+          said: [],
+          sharded: []
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -6929,6 +6938,16 @@ export namespace Post {
               })
               break
             }
+            case 3: {
+              if (opts.limits?.sharded != null && obj.sharded.length === opts.limits.sharded) {
+                throw new MaxLengthError('Decode error - repeated field "sharded" had too many elements')
+              }
+
+              obj.sharded.push(Said.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.sharded$
+              }))
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -6939,7 +6958,8 @@ export namespace Post {
         return obj
       }, function * (reader, length, prefix, opts = {}) {
         const obj = {
-          said: 0
+          said: 0,
+          sharded: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -6970,6 +6990,24 @@ export namespace Post {
               yield * Audience.codec().stream(reader, reader.uint32(), `${prefix}.audience`, {
                 limits: opts.limits?.audience
               })
+
+              break
+            }
+            case 3: {
+              if (opts.limits?.sharded != null && obj.sharded === opts.limits.sharded) {
+                throw new MaxLengthError('Streaming decode error - repeated field "sharded" had too many elements')
+              }
+
+              for (const evt of Said.codec().stream(reader, reader.uint32(), `${prefix}.sharded[]`, {
+                limits: opts.limits?.sharded$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.sharded
+                }
+              }
+
+              obj.sharded++
 
               break
             }
@@ -7021,6 +7059,30 @@ export namespace Post {
     index: number
   }
 
+  export interface PostAudienceShardsNameFieldEvent {
+    field: '$.audience.shards[].name'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PostAudienceShardsCountFieldEvent {
+    field: '$.audience.shards[].count'
+    value: number
+    index: number
+  }
+
+  export interface PostShardedChannelFieldEvent {
+    field: '$.sharded[].channel'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PostShardedTextFieldEvent {
+    field: '$.sharded[].text'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
   export function encode (obj: Partial<Post>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Post.codec())
   }
@@ -7029,7 +7091,7 @@ export namespace Post {
     return decodeMessage(buf, Post.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Post>): Generator<PostSaidChannelFieldEvent | PostSaidTextFieldEvent | PostAudienceChannelsNameFieldEvent | PostAudienceChannelsCountFieldEvent | PostAudiencePatternsNameFieldEvent | PostAudiencePatternsCountFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Post>): Generator<PostSaidChannelFieldEvent | PostSaidTextFieldEvent | PostAudienceChannelsNameFieldEvent | PostAudienceChannelsCountFieldEvent | PostAudiencePatternsNameFieldEvent | PostAudiencePatternsCountFieldEvent | PostAudienceShardsNameFieldEvent | PostAudienceShardsCountFieldEvent | PostShardedChannelFieldEvent | PostShardedTextFieldEvent> {
     return streamMessage(buf, Post.codec(), opts)
   }
 }
@@ -7149,6 +7211,7 @@ export namespace Said {
 export interface Audience {
   channels: Listeners[]
   patterns: Listeners[]
+  shards: Listeners[]
 }
 
 export namespace Audience {
@@ -7175,13 +7238,21 @@ export namespace Audience {
           }
         }
 
+        if (obj.shards != null && obj.shards.length > 0) {
+          for (const value of obj.shards) {
+            w.uint32(26)
+            Listeners.codec().encode(value, w)
+          }
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
           channels: [],
-          patterns: []
+          patterns: [],
+          shards: []
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -7210,6 +7281,16 @@ export namespace Audience {
               }))
               break
             }
+            case 3: {
+              if (opts.limits?.shards != null && obj.shards.length === opts.limits.shards) {
+                throw new MaxLengthError('Decode error - repeated field "shards" had too many elements')
+              }
+
+              obj.shards.push(Listeners.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.shards$
+              }))
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -7221,7 +7302,8 @@ export namespace Audience {
       }, function * (reader, length, prefix, opts = {}) {
         const obj = {
           channels: 0,
-          patterns: 0
+          patterns: 0,
+          shards: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -7266,6 +7348,24 @@ export namespace Audience {
 
               break
             }
+            case 3: {
+              if (opts.limits?.shards != null && obj.shards === opts.limits.shards) {
+                throw new MaxLengthError('Streaming decode error - repeated field "shards" had too many elements')
+              }
+
+              for (const evt of Listeners.codec().stream(reader, reader.uint32(), `${prefix}.shards[]`, {
+                limits: opts.limits?.shards$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.shards
+                }
+              }
+
+              obj.shards++
+
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -7302,6 +7402,18 @@ export namespace Audience {
     index: number
   }
 
+  export interface AudienceShardsNameFieldEvent {
+    field: '$.shards[].name'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface AudienceShardsCountFieldEvent {
+    field: '$.shards[].count'
+    value: number
+    index: number
+  }
+
   export function encode (obj: Partial<Audience>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Audience.codec())
   }
@@ -7310,7 +7422,7 @@ export namespace Audience {
     return decodeMessage(buf, Audience.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Audience>): Generator<AudienceChannelsNameFieldEvent | AudienceChannelsCountFieldEvent | AudiencePatternsNameFieldEvent | AudiencePatternsCountFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Audience>): Generator<AudienceChannelsNameFieldEvent | AudienceChannelsCountFieldEvent | AudiencePatternsNameFieldEvent | AudiencePatternsCountFieldEvent | AudienceShardsNameFieldEvent | AudienceShardsCountFieldEvent> {
     return streamMessage(buf, Audience.codec(), opts)
   }
 }

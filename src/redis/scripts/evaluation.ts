@@ -4,7 +4,7 @@ import { readOnlyRefusal } from '../access.ts'
 import { Arguments } from '../arguments.ts'
 import { hasArity } from '../commands.ts'
 import type { ClientCommand, ScriptCommand } from '../commands.ts'
-import { flushRefusal, Refusal, UnknownCommand } from '../refusals.ts'
+import { flushRefusal, UnknownCommand, UNSUITED } from '../refusals.ts'
 import { Failure, OK } from '../reply.ts'
 import type { Reply } from '../reply.ts'
 import { commandOf } from '../table.ts'
@@ -96,12 +96,13 @@ class Evaluation implements LuaHost {
     const found = commandOf(args.all)
     if (found instanceof UnknownCommand) {
       client.note(found.command, found)
+      if (UNSUITED.has(found.command)) return new Failure(found.message)
       return new Failure('ERR Unknown Redis command called from script')
     }
     if (found instanceof Failure) return new Failure(WRONG_NUMBER)
     try {
       const reply = this.#refusal(found, args) ?? this.#execute(found, args)
-      if (reply instanceof Refusal) client.note(found.name, reply)
+      client.note(found.name, reply)
       return reply
     } catch (error) {
       if (!(error instanceof RefusedWrite)) throw error
@@ -125,7 +126,7 @@ class Evaluation implements LuaHost {
   }
 
   #execute({ name, command }: Found, args: Arguments): Reply {
-    this.#write.commands++
+    this.#write.commands.push(name)
     if (command.does === 'talk') return this.#talk(name, command, args)
     if (command.does === 'script') return new Failure(NOT_ALLOWED)
     const reply = this.#write.run(command, args)
