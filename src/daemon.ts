@@ -108,13 +108,7 @@ async function assemble(
   if (inviter !== undefined) book.saw(inviter.peer, [], inviter.addresses)
   const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)
   if (isPortOpen) book.hasPort(ROSTER_LISTEN, book.lastPort(ROSTER_LISTEN) ?? USUAL_PORT)
-  const isListedWithOthers = (opened.state?.roster.members().length ?? 0) > 1
-  const hasPeers =
-    config.bootstrap.length > 0 ||
-    book.size > 0 ||
-    config.discovery.mdns ||
-    expectsFleet ||
-    isListedWithOthers
+  const knowsPeers = config.bootstrap.length > 0 || book.size > 0 || config.discovery.mdns
   await book.close()
   const peerId = peerIdFromPrivateKey(data.identity).toString()
   // If there are two copies of a process, the core and the transport must tell the same one to stop.
@@ -123,6 +117,11 @@ async function assemble(
   const forgetAfterMs = config.members?.forgetAfter ?? FORGET_AFTER_MS
   const listOptions = { self, hash: cluster.hash, forgetAfterMs }
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
+  const listed = opened.state?.roster.members() ?? []
+  const hasPeers =
+    knowsPeers ||
+    expectsFleet ||
+    listed.some(({ peer }) => peer !== peerId && !members.isGone(peer))
   const engineOptions = {
     ...engineOptionsOf(config, cluster, peerId, hasPeers),
     nonce,

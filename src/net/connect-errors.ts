@@ -83,7 +83,7 @@ export function failureOf(error: unknown): { kind: FailureKind; reason: string }
   return { kind, reason }
 }
 
-function messagesOf(error: unknown): string[] {
+export function messagesOf(error: unknown): string[] {
   if (error instanceof AggregateError) return error.errors.flatMap(messagesOf)
   if (!(error instanceof Error)) return [String(error)]
   return [

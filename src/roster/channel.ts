@@ -2,7 +2,8 @@
 import type { MessageStream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { encode } from 'it-length-prefixed'
-import { MESSAGE_BYTES_MAX } from './limits.ts'
+import { patientSignal } from '../net/patience.ts'
+import { MESSAGE_BYTES_MAX, MESSAGE_MS } from './limits.ts'
 
 export interface Channel {
   /** Does not wait: the two sides take turns, so at most one message is buffered. */
@@ -18,12 +19,13 @@ const LINGER_MS = 2_000
 export class StreamChannel implements Channel {
   readonly #stream: MessageStream
   readonly #messages: ReturnType<typeof lpStream>
-  readonly #signal: AbortSignal
+  /** A deadline for all messages together, besides that of each. */
+  deadline: AbortSignal | undefined
 
-  constructor(stream: MessageStream, signal: AbortSignal, bytesMax = MESSAGE_BYTES_MAX) {
+  constructor(stream: MessageStream, deadline?: AbortSignal, bytesMax = MESSAGE_BYTES_MAX) {
     this.#stream = stream
     this.#messages = lpStream(stream, { maxDataLength: bytesMax, maxBufferSize: BUFFER_BYTES_MAX })
-    this.#signal = signal
+    this.deadline = deadline
   }
 
   send(message: object): void {
@@ -31,7 +33,9 @@ export class StreamChannel implements Channel {
   }
 
   async receive(): Promise<Uint8Array> {
-    return (await this.#messages.read({ signal: this.#signal })).subarray()
+    this.deadline?.throwIfAborted()
+    const { signal, clear } = patientSignal(MESSAGE_MS, this.deadline)
+    return (await this.#messages.read({ signal }).finally(clear)).subarray()
   }
 
   /** Waits until the peer hangs up. A reset from this side could destroy the last message before the peer has read it. */

@@ -15,7 +15,7 @@ import { Hash, parseJson, Signed, sizeOf, violation } from './signed.ts'
 const Message = z.object({
   /** Label of the admin key. */
   admin: z.string().max(64),
-  digest: Hash,
+  digests: z.tuple([Hash, Hash]),
   /** What the roster of the sender says of the receiver. It only explains a refusal. */
   you: z.enum(['member', 'removed', 'unlisted']),
   have: z.array(Hash).max(PARENTS_MAX).default([]),
@@ -37,29 +37,36 @@ export function decodeMessage(bytes: Uint8Array): Message {
   return parseJson(Message, bytes, 'roster message')
 }
 
-/** @param since the peer has the receipts up to this revision */
+/**
+ * @param since the peer has the receipts up to this revision. `no receipts` is for a handshake: they do not decide who is
+ *   admitted, and on a slow line they could outlast it.
+ */
 export async function exchange(
   roster: Roster,
   peer: PeerId,
   channel: Channel,
-  since = 0,
+  since: number | 'no receipts' = 0,
 ): Promise<Exchanged> {
   /** Signatures of what the peer has got or sent. */
   const passed = new Set<string>()
+  const withReceipts = since !== 'no receipts'
   let have: string[] | undefined
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const you = roster.standingOf(peer)
     const offer =
       have !== undefined && you === 'member'
-        ? offerOf(roster, have, since, passed)
+        ? offerOf(roster, have, withReceipts ? since : Infinity, passed)
         : { records: [], receipts: [] }
     const { revision, label: admin } = roster
-    const digest = roster.digest()
-    channel.send({ admin, digest, you, have: roster.landmarks(), ...offer } satisfies Message)
+    const digests = roster.digests()
+    channel.send({ admin, digests, you, have: roster.landmarks(), ...offer } satisfies Message)
     const theirs = decodeMessage(await channel.receive())
-    const result = { standing: theirs.you, revision }
+    const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
+    const isWhole = withReceipts || (sameRecords && sameReceipts)
+    const result = { standing: theirs.you, revision: isWhole ? revision : 0 }
     // While a fleet moves to a new admin key, each side admits by its own roster.
-    if (theirs.admin !== admin || theirs.digest === digest) return result
+    if (theirs.admin !== admin) return result
+    if (sameRecords && (sameReceipts || !withReceipts)) return result
     if (round > 0 && isEmpty(offer) && isEmpty(theirs)) return result
     await merge(roster, peer, theirs, passed)
     have = theirs.have

@@ -15,14 +15,13 @@ import { tcp } from '@libp2p/tcp'
 import { createLibp2p } from 'libp2p'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
-import { failureOf } from '../net/connect-errors.ts'
-import { patientSignal } from '../net/patience.ts'
+import { failureOf, messagesOf } from '../net/connect-errors.ts'
 import { reach } from '../net/reach.ts'
 import type { PeerId } from '../net/transport.ts'
 import { wires } from '../net/wires.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
-import { EXCHANGE_MS } from './limits.ts'
+import { MESSAGE_MS } from './limits.ts'
 import { TicketId } from './records.ts'
 import { Roster } from './roster.ts'
 import { parseJson } from './signed.ts'
@@ -63,9 +62,6 @@ type Side = (connection: MessageStream, options: SecureOptions) => Promise<void>
 const noiseWith = (secret: string, components: NoiseComponents): ConnectionEncrypter =>
   noise({ prologueBytes: Buffer.from(secret, 'hex') })(components)
 
-const signalOf = (options: SecureOptions): AbortSignal =>
-  options?.signal ?? AbortSignal.timeout(EXCHANGE_MS)
-
 function encrypterOf(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
   const ending = (side: Side | undefined) => {
     return async (connection: MessageStream, options: SecureOptions): Promise<never> => {
@@ -84,7 +80,7 @@ function encrypterOf(sides: { inbound?: Side; outbound?: Side }): ConnectionEncr
 
 export function answerJoins(inviter: Inviter, components: NoiseComponents): ConnectionEncrypter {
   const inbound: Side = async (connection, options) => {
-    const plain = new StreamChannel(connection, signalOf(options), PLAIN_BYTES_MAX)
+    const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
     const ticket = decodeRequest(await plain.receive())
     const secret = inviter.secretOf(ticket)
     plain.send({ isKnown: secret !== undefined })
@@ -92,13 +88,15 @@ export function answerJoins(inviter: Inviter, components: NoiseComponents): Conn
     plain.release()
     const secured = await noiseWith(secret, components).secureInbound(connection, options)
     const peer = secured.remotePeer.toString()
-    const channel = new StreamChannel(secured.connection, signalOf(options))
+    const channel = new StreamChannel(secured.connection, options?.signal)
     const welcome = await inviter.redeem(ticket, peer).catch((error: unknown) => {
       if (!(error instanceof HearsayError)) throw error
       channel.send({ refusal: error.message })
     })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
+      // It is a member now, and a large roster may take long on its line.
+      channel.deadline = undefined
       channel.send({ keyFile, admin: Buffer.from(roster.admin.raw).toString('hex') })
       await exchange(roster, peer, channel)
     }
@@ -108,7 +106,7 @@ export function answerJoins(inviter: Inviter, components: NoiseComponents): Conn
 }
 
 const FOREIGN =
-  'the daemon that the ticket names does not know it: the ticket belongs to another fleet, or to an earlier roster'
+  'the daemon at the address of the ticket does not know it: the ticket belongs to another fleet, or to an earlier roster'
 
 async function ask(
   ticket: Ticket,
@@ -116,13 +114,17 @@ async function ask(
   connection: MessageStream,
   options: SecureOptions,
 ): Promise<Welcome> {
-  const plain = new StreamChannel(connection, signalOf(options), PLAIN_BYTES_MAX)
+  const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
   plain.send({ ticket: ticket.id })
   // Nobody has vouched for this answer, so the other addresses are still tried.
   if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(FOREIGN)
   plain.release()
-  const secured = await noiseWith(ticket.secret, components).secureOutbound(connection, options)
-  const channel = new StreamChannel(secured.connection, signalOf(options))
+  const signal = AbortSignal.timeout(MESSAGE_MS)
+  const secured = await noiseWith(ticket.secret, components).secureOutbound(connection, {
+    ...options,
+    signal,
+  })
+  const channel = new StreamChannel(secured.connection, options?.signal)
   const answer = parseJson(Answer, await channel.receive(), 'answer')
   if ('refusal' in answer) throw new HearsayError('TICKET_REFUSED', answer.refusal)
   const roster = new Roster(publicKeyFromRaw(Buffer.from(answer.admin, 'hex')))
@@ -152,23 +154,21 @@ export async function askToJoin(ticket: Ticket, privateKey: PrivateKey): Promise
     services: { wires },
   })
   const ended = new AbortController()
-  const { signal, clear } = patientSignal(EXCHANGE_MS, ended.signal)
   const addresses = ticket.addresses.map((address) => `${address}/p2p/${ticket.peer}`)
-  const dialled = reach(node.services.wires.dial, addresses, signal).catch((error: unknown) =>
+  const dialled = reach(node.services.wires.dial, addresses, ended.signal).catch((error: unknown) =>
     answered.reject(notJoined(ticket, error)),
   )
   try {
     return await answer
   } finally {
     ended.abort()
-    clear()
     await dialled
     await node.stop()
   }
 }
 
 function notJoined({ addresses }: Ticket, error: unknown): HearsayError {
-  const all = error instanceof AggregateError ? error.errors.map(String).join() : ''
+  const all = messagesOf(error).join()
   if (all.includes(FOREIGN) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {
     return new HearsayError('TICKET_REFUSED', FOREIGN)
   }

@@ -17,12 +17,12 @@ export const ADDRESS_LENGTH_MAX = 200
 export const ROSTER_BYTES_MAX = { invite: 4 * MiB, remove: 6 * MiB, merge: 8 * MiB }
 
 /** One message of an exchange, and how much of it records and receipts may fill before the last one. */
-export const MESSAGE_BYTES_MAX = 192 * KiB
-export const OFFER_BYTES_MAX = 64 * KiB
+export const MESSAGE_BYTES_MAX = 96 * KiB
+export const OFFER_BYTES_MAX = 32 * KiB
 /** Enough for the largest roster with its receipts. */
-export const ROUNDS_MAX = 256
-/** For an exchange on an open connection. In a handshake, the deadline of the handshake applies. */
-export const EXCHANGE_MS = 60_000
+export const ROUNDS_MAX = 512
+/** For each message of a member, so a slow line may take long. A peer that may be no member has the deadline of the handshake. */
+export const MESSAGE_MS = 60_000
 
 /** Tickets that a daemon remembers. Closed ones are dropped first. */
 export const TICKETS_MAX = 1024

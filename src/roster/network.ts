@@ -5,14 +5,13 @@
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { Connection, ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
 import type { Log } from '../net/log.ts'
-import { patientSignal } from '../net/patience.ts'
 import type { RosterPort } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
 import { answerJoins } from './join-protocol.ts'
 import type { Inviter } from './join-protocol.ts'
-import { EXCHANGE_MS } from './limits.ts'
+import { MESSAGE_MS } from './limits.ts'
 import type { Roster } from './roster.ts'
 
 export const ROSTER_PROTOCOL = '/hearsay/roster/1'
@@ -61,8 +60,8 @@ export class RosterNetwork implements RosterPort {
   async meet(stream: MessageStream, peer: PeerId, signal?: AbortSignal): Promise<void> {
     const roster = this.#host.roster()
     if (roster === undefined || peer === this.#host.self) return
-    const channel = new StreamChannel(stream, signal ?? AbortSignal.timeout(EXCHANGE_MS))
-    const { standing, revision } = await exchange(roster, peer, channel)
+    const channel = new StreamChannel(stream, signal)
+    const { standing, revision } = await exchange(roster, peer, channel, 'no receipts')
     if (!this.admits(peer)) await channel.linger()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#note(roster, peer, revision)
@@ -71,7 +70,7 @@ export class RosterNetwork implements RosterPort {
 
   async attach(node: Libp2p): Promise<void> {
     this.#node = node
-    // The roster may have changed since the handshake.
+    // The handshake carries no receipts, and the roster may have changed since.
     node.addEventListener('connection:open', () => this.spread())
     node.addEventListener('peer:disconnect', ({ detail }) => this.#told.delete(detail.toString()))
     await this.handle()
@@ -123,17 +122,14 @@ export class RosterNetwork implements RosterPort {
 
   async #exchangeOn(stream: MessageStream, peer: PeerId): Promise<void> {
     const roster = this.#host.roster()!
-    const { signal, clear } = patientSignal(EXCHANGE_MS)
     try {
-      const channel = new StreamChannel(stream, signal)
+      const channel = new StreamChannel(stream)
       const { revision } = await exchange(roster, peer, channel, this.#since(roster, peer))
       this.#note(roster, peer, revision)
-      await stream.close({ signal })
+      await stream.close({ signal: AbortSignal.timeout(MESSAGE_MS) })
     } catch (error) {
       stream.abort(error as Error)
       throw error
-    } finally {
-      clear()
     }
   }
 

@@ -19,6 +19,8 @@ export interface TicketState {
   usedBy: Set<PeerId>
 }
 
+const digestOf = (texts: string[]): string => hashOf(texts.sort().join())
+
 export class Roster {
   readonly admin: PublicKey
   readonly label: string
@@ -35,7 +37,7 @@ export class Roster {
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
   readonly #receipts = new Map<PeerId, Receipt & { revision: number }>()
-  #digest = { revision: -1, text: '' }
+  #digests: { revision: number; both: [string, string] } | undefined
 
   /** `stored` is trusted: it was checked when it arrived. */
   constructor(admin: PublicKey, stored?: { records: Signed[]; receipts: Signed[] }) {
@@ -111,14 +113,14 @@ export class Roster {
     this.#keep(receipt)
   }
 
-  /** Equal on two daemons if they have the same records and receipts. */
-  digest(): string {
-    if (this.#digest.revision !== this.revision) {
+  /** Of the records, and of the receipts. */
+  digests(): [string, string] {
+    if (this.#digests?.revision !== this.revision) {
       const receipts = [...this.#receipts.values()].map(({ signed }) => signed.signature)
-      const text = hashOf([...this.#heads, ...receipts].sort().join())
-      this.#digest = { revision: this.revision, text }
+      const both: [string, string] = [digestOf([...this.#heads]), digestOf(receipts)]
+      this.#digests = { revision: this.revision, both }
     }
-    return this.#digest.text
+    return this.#digests.both
   }
 
   /** The latest records, and ever fewer of the older ones, as in a fetch of git. A peer sends what these do not cover. */

@@ -1,8 +1,12 @@
 /** Whole daemons with a roster, in one process. */
 import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { encode } from 'it-length-prefixed'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import { JOIN_PROTOCOL } from '../../src/roster/join-protocol.ts'
+import { formatTicket, parseTicket } from '../../src/roster/ticket.ts'
 import { bytes, freePort } from '../support/daemons.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { until } from '../support/waits.ts'
@@ -107,6 +111,36 @@ describe('daemons with a roster', function () {
       )
       assert.equal((await one.status()).members?.missing, 0)
     }
+  })
+
+  it('is complete alone when all others have left, also after a restart', async () => {
+    let a = await found()
+    const b = await add(a, 'b', { drainTimeout: 60_000 })
+    await until('b to be complete', () => b.completeness().state === 'complete')
+    await b.leave()
+    await until('a to forget b', () => a.membership.known().length === 0)
+    await a.stop()
+    a = await start('a')
+    assert.equal(a.completeness().state, 'complete')
+  })
+
+  it('needs the secret of a ticket, and hangs up on a request that is too long (F6)', async () => {
+    const a = await found()
+    const { ticket } = await rosterOf(a).invite({ name: 'b' })
+    const guessed = formatTicket({ ...parseTicket(ticket), secret: '00'.repeat(32) })
+    await assert.rejects(start('b', { join: guessed }), { code: 'CONNECT_FAILED' })
+    const socket = connect(ports.get('a')!, '127.0.0.1').on('error', () => undefined)
+    const lines = ['/multistream/1.0.0\n', `${JOIN_PROTOCOL}\n`]
+    socket.write(lines.map((line) => String.fromCharCode(line.length) + line).join(''))
+    const request = JSON.stringify({ ticket: parseTicket(ticket).id, padding: ' '.repeat(300) })
+    socket.write(encode.single(Buffer.from(request)).subarray())
+    let answer = ''
+    await new Promise((resolve) =>
+      socket.on('data', (data) => (answer += String(data))).on('close', resolve),
+    )
+    assert.doesNotMatch(answer, /isKnown/)
+    assert.deepEqual(names(a), ['a'])
+    assert.deepEqual(names(await start('b', { join: ticket })), ['a', 'b'])
   })
 
   it('redeems a ticket only where it was made, once, also over a restart (F6)', async () => {
@@ -240,7 +274,16 @@ describe('daemons with a roster', function () {
     await b.put(bytes('without a'), bytes('1'))
     await arrives(c, 'without a')
 
+    copyFileSync(daemons.path('safe'), daemons.path('b', 'admin.key'))
+    const ofOldKey = await rosterOf(b).invite({ name: 'd' })
     const { admin } = await rosterOf(b).init({ newKey: true })
+    const foreign = { code: 'TICKET_REFUSED', message: /another fleet, or to an earlier roster/ }
+    await assert.rejects(start('d', { join: ofOldKey.ticket }), foreign)
+    await c.stop()
+    c = await start('c')
+    await b.put(bytes('between two keys'), bytes('1'))
+    await arrives(c, 'between two keys')
+    assert.notEqual(rosterOf(c).view()!.admin, admin)
     await c.stop()
     c = await add(b, 'c')
     assert.deepEqual([rosterOf(c).view()!.admin, names(c)], [admin, ['a', 'b', 'c']])

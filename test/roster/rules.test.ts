@@ -71,7 +71,7 @@ describe('the roster', function () {
   it('F4: a peer that never ends an exchange is cut off', async () => {
     const message = {
       admin: first.roster.label,
-      digest: 'd'.repeat(43),
+      digests: ['d'.repeat(43), 'd'.repeat(43)],
       you: 'member',
       records: allOf(first),
     }
