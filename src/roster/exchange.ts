@@ -19,6 +19,7 @@ const Message = z.object({
   /** What the roster of the sender says of the receiver. It only explains a refusal. */
   you: z.enum(['member', 'removed', 'unlisted']),
   have: z.array(Hash).max(PARENTS_MAX).default([]),
+  buckets: z.array(z.string().max(16)).max(64).default([]),
   records: z.array(Signed).default([]),
   receipts: z.array(Signed).default([]),
 })
@@ -50,16 +51,17 @@ export async function exchange(
   /** Signatures of what the peer has got or sent. */
   const passed = new Set<string>()
   const withReceipts = since !== 'no receipts'
-  let have: string[] | undefined
+  let last: Message | undefined
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const you = roster.standingOf(peer)
     const offer =
-      have !== undefined && you === 'member'
-        ? offerOf(roster, have, withReceipts ? since : Infinity, passed)
+      last !== undefined && you === 'member'
+        ? offerOf(roster, last, withReceipts ? since : Infinity, passed)
         : { records: [], receipts: [] }
     const { revision, label: admin } = roster
-    const digests = roster.digests()
-    channel.send({ admin, digests, you, have: roster.landmarks(), ...offer } satisfies Message)
+    const { both: digests, buckets } = roster.digests()
+    const summary = { digests, have: roster.landmarks(), buckets: withReceipts ? buckets : [] }
+    channel.send({ admin, you, ...summary, ...offer } satisfies Message)
     const theirs = decodeMessage(await channel.receive())
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
     const isWhole = withReceipts || (sameRecords && sameReceipts)
@@ -69,7 +71,7 @@ export async function exchange(
     if (sameRecords && (sameReceipts || !withReceipts)) return result
     if (round > 0 && isEmpty(offer) && isEmpty(theirs)) return result
     await merge(roster, peer, theirs, passed)
-    have = theirs.have
+    last = theirs
   }
   throw violation('too many roster messages')
 }
@@ -77,7 +79,12 @@ export async function exchange(
 const isEmpty = ({ records, receipts }: Offer): boolean => records.length + receipts.length === 0
 
 /** Records first: a receipt is taken only from a known member. */
-function offerOf(roster: Roster, have: string[], since: number, passed: Set<string>): Offer {
+function offerOf(
+  roster: Roster,
+  { have, buckets }: Message,
+  since: number,
+  passed: Set<string>,
+): Offer {
   let room = OFFER_BYTES_MAX
   const fitting = (all: Signed[]): Signed[] =>
     all.filter((signed) => {
@@ -87,7 +94,7 @@ function offerOf(roster: Roster, have: string[], since: number, passed: Set<stri
       return true
     })
   const records = fitting(roster.recordsBeyond(have).map(({ signed }) => signed))
-  return { records, receipts: fitting(roster.receiptsSince(since)) }
+  return { records, receipts: fitting(roster.receiptsSince(since, buckets)) }
 }
 
 async function merge(

@@ -149,7 +149,7 @@ export async function askToJoin(ticket: Ticket, privateKey: PrivateKey): Promise
   const dialOpts = { noDelay: true, timeout: CONNECT_MS }
   const node = await createLibp2p({
     privateKey,
-    transports: [tcp({ dialOpts })],
+    transports: [tcp({ dialOpts, outboundSocketInactivityTimeout: MESSAGE_MS })],
     connectionEncrypters: [asking],
     services: { wires },
   })

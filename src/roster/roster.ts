@@ -19,6 +19,16 @@ export interface TicketState {
   usedBy: Set<PeerId>
 }
 
+interface Digests {
+  /** Of the records, and of the receipts. */
+  both: [string, string]
+  /** For each bucket of receipts its name and a digest, so that one new receipt does not send all others again. */
+  buckets: string[]
+}
+
+const BUCKET_DIGEST_LENGTH = 11
+/** One of 58. */
+const bucketOf = (peer: PeerId): string => peer.slice(-1)
 const digestOf = (texts: string[]): string => hashOf(texts.sort().join())
 
 export class Roster {
@@ -37,7 +47,7 @@ export class Roster {
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
   readonly #receipts = new Map<PeerId, Receipt & { revision: number }>()
-  #digests: { revision: number; both: [string, string] } | undefined
+  #digests: (Digests & { revision: number }) | undefined
 
   /** `stored` is trusted: it was checked when it arrived. */
   constructor(admin: PublicKey, stored?: { records: Signed[]; receipts: Signed[] }) {
@@ -113,14 +123,22 @@ export class Roster {
     this.#keep(receipt)
   }
 
-  /** Of the records, and of the receipts. */
-  digests(): [string, string] {
+  digests(): Digests {
     if (this.#digests?.revision !== this.revision) {
-      const receipts = [...this.#receipts.values()].map(({ signed }) => signed.signature)
-      const both: [string, string] = [digestOf([...this.#heads]), digestOf(receipts)]
-      this.#digests = { revision: this.revision, both }
+      const signatures = new Map<string, string[]>()
+      for (const { peer, signed } of this.#receipts.values()) {
+        const bucket = bucketOf(peer)
+        const all = signatures.get(bucket) ?? []
+        all.push(signed.signature)
+        signatures.set(bucket, all)
+      }
+      const buckets = [...signatures].map(
+        ([bucket, all]) => bucket + digestOf(all).slice(0, BUCKET_DIGEST_LENGTH),
+      )
+      const both: Digests['both'] = [digestOf([...this.#heads]), digestOf(buckets)]
+      this.#digests = { revision: this.revision, both, buckets }
     }
-    return this.#digests.both
+    return this.#digests
   }
 
   /** The latest records, and ever fewer of the older ones, as in a fetch of git. A peer sends what these do not cover. */
@@ -137,9 +155,16 @@ export class Roster {
     return [...this.#records.values()].filter(({ hash }) => !covered.has(hash))
   }
 
-  receiptsSince(revision: number): Signed[] {
-    const newer = [...this.#receipts.values()].filter((one) => one.revision > revision)
-    return newer.map(({ signed }) => signed)
+  /** @param equal digests of a peer's buckets: their receipts are left out if they are the same here */
+  receiptsSince(revision: number, equal: readonly string[] = []): Signed[] {
+    const same = new Set(
+      this.digests()
+        .buckets.filter((one) => equal.includes(one))
+        .map((one) => one[0]),
+    )
+    return [...this.#receipts.values()]
+      .filter((one) => one.revision > revision && !same.has(bucketOf(one.peer)))
+      .map(({ signed }) => signed)
   }
 
   /** The known ones of `hashes`, with all their predecessors. */

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import type { ChildProcessWithoutNullStreams } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { chromium } from 'playwright-core'
+import { startWeb } from '../../src/cli/web/server.ts'
 import { ControlClient } from '../../src/control/client.ts'
 import { finished, Home } from '../support/cli.ts'
 import type { Ran } from '../support/cli.ts'
@@ -49,7 +51,25 @@ function connectMachines(): string | undefined {
   return undefined
 }
 
-describe('hearsay fleet', function () {
+const CHROMIUM = '/usr/bin/chromium'
+const lack = existsSync(CHROMIUM) ? '' : ` (web UI skipped: there is no ${CHROMIUM})`
+
+async function assertPageShows(socket: string): Promise<void> {
+  if (lack !== '') return
+  const web = await startWeb(socket, 0)
+  const browser = await chromium.launch({ executablePath: CHROMIUM })
+  try {
+    const page = await browser.newPage()
+    await page.goto(web.link)
+    const text = await page.locator('section.panel', { hasText: /^Roster/ }).innerText()
+    assert.match(text, /router\s+Not confirmed[^]*spare\s+Invited[^]*pump-7\s+Removed/)
+  } finally {
+    await browser.close()
+    await web.close()
+  }
+}
+
+describe(`hearsay fleet${lack}`, function () {
   this.timeout(180_000)
   const home = new Home()
   const children: ChildProcessWithoutNullStreams[] = []
@@ -103,7 +123,11 @@ describe('hearsay fleet', function () {
     const line = await ok('machine1', 'hearsay fleet invite pump-7')
     const ticket = line.replace('hearsayd --join ', '')
     const pump = await run('pump', line)
-    assert.equal(await ok('pump', 'hearsay get color --max-staleness 0'), 'blue')
+    await until(
+      'the key to arrive',
+      async () => (await clientOf('pump').getAll(bytes('color'))).entry,
+    )
+    assert.equal(await ok('pump', 'hearsay get color'), 'blue')
     const [link] = await clientOf('machine1').peers()
     assert.deepEqual([link?.name, link?.address.split('/')[2]], ['pump-7', '10.77.0.2'])
 
@@ -134,6 +158,7 @@ describe('hearsay fleet', function () {
         /invited: spare \(expires in [^]*removed: pump-7[^]*not confirmed by: router/,
       )
     }
+    await assertPageShows(home.path('machine1/hearsay.sock'))
     const router = await run('router', 'hearsayd')
     const confirmed = await ok('machine1', 'hearsay fleet remove pump-7 --wait 60')
     assert.equal(confirmed, 'removed pump-7; every member has confirmed')

@@ -185,6 +185,21 @@ describe('the roster', function () {
     assert.deepEqual(missing(), [])
   })
 
+  it('does not send all receipts because one is new', async () => {
+    const members: Machine[] = []
+    for (let i = 0; i < 30; i++) members.push(await first.add(`m${i}`))
+    for (const one of members) {
+      await one.confirm()
+      await meet(first, one)
+    }
+    await first.confirm()
+    const last = members.at(-1)!
+    const sent = (await meet(first, last)).flat().flatMap((one) => decodeMessage(one).receipts)
+    const alike = members.filter(({ peer }) => peer.at(-1) === first.peer.at(-1))
+    assert.equal(sent.length, 1 + 2 * alike.length)
+    assert.deepEqual(last.roster.digests().both, first.roster.digests().both)
+  })
+
   it('sends a long history in bounded messages, and later only what is new', async () => {
     const x = await first.add('x')
     for (let i = 0; i < 700; i++) await first.ticket(`t${i}`)
