@@ -116,7 +116,7 @@ class History {
     for (const one of this.#fleet.daemons) if (!one.running) await one.start()
     const expected = this.#members.map(({ peerId }) => peerId).sort()
     const isExact = (peers: (string | undefined)[]): boolean =>
-      peers.sort().join() === expected.join()
+      peers.map(String).sort().join() === expected.join()
     for (const one of this.#members) {
       const isRight = async (): Promise<boolean> => {
         const { client, peerId } = one
