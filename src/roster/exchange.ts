@@ -15,10 +15,11 @@ import { Hash, parseJson, Signed, sizeOf, violation } from './signed.ts'
 const Message = z.object({
   /** Label of the admin key. */
   admin: z.string().max(64),
-  digest: Hash,
+  digests: z.tuple([Hash, Hash]),
   /** What the roster of the sender says of the receiver. It only explains a refusal. */
   you: z.enum(['member', 'removed', 'unlisted']),
   have: z.array(Hash).max(PARENTS_MAX).default([]),
+  buckets: z.array(z.string().max(16)).max(64).default([]),
   records: z.array(Signed).default([]),
   receipts: z.array(Signed).default([]),
 })
@@ -37,32 +38,40 @@ export function decodeMessage(bytes: Uint8Array): Message {
   return parseJson(Message, bytes, 'roster message')
 }
 
-/** @param since the peer has the receipts up to this revision */
+/**
+ * @param since the peer has the receipts up to this revision. `no receipts` is for a handshake: they do not decide who is
+ *   admitted, and on a slow line they could outlast it.
+ */
 export async function exchange(
   roster: Roster,
   peer: PeerId,
   channel: Channel,
-  since = 0,
+  since: number | 'no receipts' = 0,
 ): Promise<Exchanged> {
   /** Signatures of what the peer has got or sent. */
   const passed = new Set<string>()
-  let have: string[] | undefined
+  const withReceipts = since !== 'no receipts'
+  let last: Message | undefined
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const you = roster.standingOf(peer)
     const offer =
-      have !== undefined && you === 'member'
-        ? offerOf(roster, have, since, passed)
+      last !== undefined && you === 'member'
+        ? offerOf(roster, last, withReceipts ? since : Infinity, passed)
         : { records: [], receipts: [] }
     const { revision, label: admin } = roster
-    const digest = roster.digest()
-    channel.send({ admin, digest, you, have: roster.landmarks(), ...offer } satisfies Message)
+    const { both: digests, buckets } = roster.digests()
+    const summary = { digests, have: roster.landmarks(), buckets: withReceipts ? buckets : [] }
+    channel.send({ admin, you, ...summary, ...offer } satisfies Message)
     const theirs = decodeMessage(await channel.receive())
-    const result = { standing: theirs.you, revision }
+    const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
+    const isWhole = withReceipts || (sameRecords && sameReceipts)
+    const result = { standing: theirs.you, revision: isWhole ? revision : 0 }
     // While a fleet moves to a new admin key, each side admits by its own roster.
-    if (theirs.admin !== admin || theirs.digest === digest) return result
+    if (theirs.admin !== admin) return result
+    if (sameRecords && (sameReceipts || !withReceipts)) return result
     if (round > 0 && isEmpty(offer) && isEmpty(theirs)) return result
     await merge(roster, peer, theirs, passed)
-    have = theirs.have
+    last = theirs
   }
   throw violation('too many roster messages')
 }
@@ -70,7 +79,12 @@ export async function exchange(
 const isEmpty = ({ records, receipts }: Offer): boolean => records.length + receipts.length === 0
 
 /** Records first: a receipt is taken only from a known member. */
-function offerOf(roster: Roster, have: string[], since: number, passed: Set<string>): Offer {
+function offerOf(
+  roster: Roster,
+  { have, buckets }: Message,
+  since: number,
+  passed: Set<string>,
+): Offer {
   let room = OFFER_BYTES_MAX
   const fitting = (all: Signed[]): Signed[] =>
     all.filter((signed) => {
@@ -80,7 +94,7 @@ function offerOf(roster: Roster, have: string[], since: number, passed: Set<stri
       return true
     })
   const records = fitting(roster.recordsBeyond(have).map(({ signed }) => signed))
-  return { records, receipts: fitting(roster.receiptsSince(since)) }
+  return { records, receipts: fitting(roster.receiptsSince(since, buckets)) }
 }
 
 async function merge(

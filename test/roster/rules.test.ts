@@ -71,7 +71,7 @@ describe('the roster', function () {
   it('F4: a peer that never ends an exchange is cut off', async () => {
     const message = {
       admin: first.roster.label,
-      digest: 'd'.repeat(43),
+      digests: ['d'.repeat(43), 'd'.repeat(43)],
       you: 'member',
       records: allOf(first),
     }
@@ -183,6 +183,21 @@ describe('the roster', function () {
     await c.confirm()
     await meet(first, c)
     assert.deepEqual(missing(), [])
+  })
+
+  it('does not send all receipts because one is new', async () => {
+    const members: Machine[] = []
+    for (let i = 0; i < 30; i++) members.push(await first.add(`m${i}`))
+    for (const one of members) {
+      await one.confirm()
+      await meet(first, one)
+    }
+    await first.confirm()
+    const last = members.at(-1)!
+    const sent = (await meet(first, last)).flat().flatMap((one) => decodeMessage(one).receipts)
+    const alike = members.filter(({ peer }) => peer.at(-1) === first.peer.at(-1))
+    assert.equal(sent.length, 1 + 2 * alike.length)
+    assert.deepEqual(last.roster.digests().both, first.roster.digests().both)
   })
 
   it('sends a long history in bounded messages, and later only what is new', async () => {
