@@ -166,7 +166,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'The clock of {{ $labels.instance }} is in doubt'
-          description: Until this is corrected, it does not delete expired values. Is NTP running there and on its peers?
+          description: Until this is corrected, keys expire at the wrong time there, and expired values may stay. Is NTP running there and on its peers?
+
+      - alert: HearsayExtensionLost
+        expr: increase(hearsay_extensions_lost_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} was away, and keys whose TTL it had extended are gone'
+          description: Its log names them under EXTENSION_LOST. Write them again, and consider a longer expiry.hold.
 
       - alert: HearsayNoGossip
         expr: hearsay_peers_without_gossip > 0

@@ -13,6 +13,8 @@ import type { KindMutation, KindWritten, Mutation, Operation } from '../daemon-a
 interface Step extends KindWritten {
   /** After a put or a delete: the values of the key, which the next write with its token replaces. */
   held?: readonly Dot[]
+  /** A delete found nothing visible. It may still have removed what had expired. */
+  foundNothing?: boolean
 }
 
 export interface Operated extends Step {
@@ -71,11 +73,12 @@ function plainStep(mutation: LocalMutation, limits: WriteLimits): Command<Step> 
   const command = writesAsCommand([mutation])
   return (draft) => {
     check(mutation, limits)
-    return { held: command(draft)[0]!.held }
+    const { held, dot } = command(draft)[0]!
+    return { held, foundNothing: dot === undefined }
   }
 }
 
-function kindStep(mutation: KindMutation, limits: WriteLimits): Command<KindWritten> {
+function kindStep(mutation: KindMutation, limits: WriteLimits): Command<Step> {
   const key = toBinary(mutation.key)
   // What has been done of it when it goes on in the next commit.
   const progress = {}
@@ -90,7 +93,7 @@ function check(mutation: LocalMutation, limits: WriteLimits): void {
   if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
 }
 
-function operate(draft: Draft, key: string, mutation: KindMutation, progress: object): KindWritten {
+function operate(draft: Draft, key: string, mutation: KindMutation, progress: object): Step {
   switch (mutation.op) {
     case 'incr':
       return { value: String(increment(draft, key, mutation.by ?? 1n)) }
@@ -105,11 +108,9 @@ function operate(draft: Draft, key: string, mutation: KindMutation, progress: ob
     case 'sadd':
       return { added: addMember(draft, key, toBinary(mutation.member)) }
     case 'hdel':
-      removeCell(draft, key, 'f', toBinary(mutation.field))
-      return {}
+      return { foundNothing: !removeCell(draft, key, 'f', toBinary(mutation.field)) }
     case 'srem':
-      removeCell(draft, key, 'm', toBinary(mutation.member))
-      return {}
+      return { foundNothing: !removeCell(draft, key, 'm', toBinary(mutation.member)) }
     case 'expire':
       setLife(draft, key, Math.floor(mutation.expiresAt), progress)
       return {}

@@ -93,8 +93,9 @@ async function operate(
 function operatedView(
   key: string,
   { dots, removed }: { dots: readonly Dot[]; removed: readonly Dot[] },
-  { value, added, held }: Operated,
+  { value, added, held, foundNothing }: Operated,
 ): Written {
+  if (foundNothing === true) return { token: encodeToken(key, held ?? []), superseded: 0 }
   const made = dots.at(-1)
   const token = encodeToken(key, held ?? dots.slice(0, -1), made && { made, gone: removed })
   return {

@@ -173,7 +173,7 @@ async function readFormat(at: string): Promise<number | undefined> {
     throw new HearsayError(
       'STORE_DAMAGED',
       `${file} should have the version of a data directory, but cannot be read. If ${at} has data of hearsay, write this line to the file: ` +
-        `"${formatLine(2).trimEnd()}"`,
+        `"${formatLine(1).trimEnd()}"`,
     )
   }
   if (Number(version) > ROSTER_FORMAT_VERSION) {

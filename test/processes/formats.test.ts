@@ -55,6 +55,18 @@ describe('formats', function () {
     assert.equal((await b.client.get(bytes('late'))).found, true)
   })
 
+  it('a delete of what has expired, and is not freed yet, finds nothing', async () => {
+    const a = await fleet().start({ settings: { expiry: { purgeInterval: '1h' } } })
+    const [key, member] = [bytes('set'), bytes('m')]
+    const expiresAt = Date.now() + 1_000
+    const added = ['m', 'n'].map((one) => ({ op: 'sadd' as const, key, member: bytes(one) }))
+    await a.client.batch([...added, { op: 'expire', key, expiresAt }])
+    await until('it to expire', async () => !(await a.client.get(key)).found)
+    const [removed] = await a.client.batch([{ op: 'srem', key, member }])
+    const deleted = await a.client.delete(key)
+    assert.deepEqual([removed?.dot, deleted.dot, deleted.superseded], [undefined, undefined, 0])
+  })
+
   it('a backup has the TTLs of format 2, for restore and for --revive; expired data names the absent member', async () => {
     const settings = { expiry: { purgeInterval: '200ms' } }
     const [a, b] = (await fleet().startMany(2, settings)) as [TestDaemon, TestDaemon]

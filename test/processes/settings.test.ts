@@ -189,7 +189,9 @@ describe('the setting', function () {
     )
     for (const [setting, file] of Object.entries(ELSEWHERE)) {
       const source = readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
-      assert.ok(source.includes(setting.split('.').at(-1)!), `${file} does not set ${setting}`)
+      const name = setting.split('.').at(-1)!
+      const flag = `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
+      assert.ok(source.includes(name) || source.includes(flag), `${file} does not set ${setting}`)
     }
   })
 })

@@ -31,7 +31,7 @@ export function garbageWords({ garbage }: Status): string | undefined {
 export const format: Check = {
   name: 'format',
   problem: () => undefined,
-  fine: formatWords,
+  fine: (status) => `writes format ${formatWords(status)}`,
 }
 
 export const expired: Check = {

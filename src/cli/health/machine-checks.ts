@@ -18,7 +18,7 @@ export const clock: Check = {
     const apart = peers.some((peer) => clockIsOff(peer.clockOffsetMs))
     if (!doubt || (!apart && (upMs ?? now - startedAt) < CLOCK_TRUSTED_AFTER_MS)) return undefined
     return (
-      `The clock is in doubt: ${reason ?? 'no reason given'}. Expired values are hidden, but not deleted until the clock ` +
+      `The clock is in doubt: ${reason ?? 'no reason given'}. Expired values are hidden, but may not be deleted until the clock ` +
       'is trusted again. Compare the clocks ("hearsay peers", CLOCK), and set the wrong one. Is NTP running?'
     )
   },

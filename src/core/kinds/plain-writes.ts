@@ -15,7 +15,7 @@ import type { Command, Draft } from './draft.ts'
 import { unexpired, unexpiredIn } from './expiring.ts'
 import { isOver } from './format1/life.ts'
 import * as format1 from './format1/writing.ts'
-import { countsOf, entriesOf, isVisible } from './reading.ts'
+import { countsOf, entriesOf, isVisible, kindOf } from './reading.ts'
 import { isCounted, together } from './tallies.ts'
 import { clearCell, removeKey, replaceString, setString } from './writing.ts'
 import type { Progress } from './writing.ts'
@@ -45,6 +45,8 @@ export interface DraftedResult extends LocalResult {
 }
 
 interface Begun extends Progress {
+  /** Whether a delete found only what had expired. It removes that (E4), but its answer is that nothing was there. */
+  foundNothing?: boolean
   dots: Dot[]
   removed: Dot[]
 }
@@ -73,7 +75,10 @@ function writeOne(draft: Draft, mutation: LocalMutation, begun: Begun): DraftedR
   try {
     if (mutation.observed !== undefined) written = writeObserved(draft, mutation, mutation.observed)
     else if (op === 'put') written = setString(draft, key, value, expiry, begun)
-    else removeKey(draft, key)
+    else {
+      begun.foundNothing ??= draft.format > 1 && kindOf(draft, key, draft.wall) === undefined
+      removeKey(draft, key)
+    }
   } catch (error) {
     if (error instanceof Unfinished) keep()
     throw error
@@ -81,6 +86,7 @@ function writeOne(draft: Draft, mutation: LocalMutation, begun: Begun): DraftedR
   keep()
   const { dots, removed } = begun
   const held = draft.siblings(key).map(dotOf)
+  if (begun.foundNothing === true) return { dot: undefined, superseded: 0, held, removed, dots }
   const dot = written ?? dots.at(-1)
   return { dot, superseded: removed.length, held, removed, dots }
 }

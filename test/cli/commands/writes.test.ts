@@ -188,12 +188,14 @@ describe('commands that write', () => {
     ['sadd k m', 'srem k m'],
   ]
   for (const [first, line] of changes) {
+    // A new TTL replaces no value.
+    const expected = /^(expire|persist) /.test(line) ? 0 : 1
     it(`${line} --json prints only the answer of the daemon`, async () => {
       await shows(first)
       const all = [await json<Written | Written[]>(line)].flat()
       assert.deepEqual(
         all.map(({ superseded }) => ({ superseded })),
-        [{ superseded: 1 }],
+        [{ superseded: expected }],
       )
     })
   }

@@ -14,6 +14,8 @@ const VALUES: Record<string, string[]> = {
   '--name': ['flagged'],
   '--first': [],
   '--bootstrap-expect': ['777'],
+  '--join': ['a-ticket'],
+  '--join-file': ['/flags/ticket'],
   '--log-level': ['trace'],
 }
 
