@@ -128,7 +128,7 @@ describe('acting on changes', function () {
       chmodSync(home.path('out'), 0o640)
       const old = statSync(home.path('out'))
       const render = () =>
-        start('render', 't', 'out', '--json', '--', 'sh', '-c', 'cat out; exit 9')
+        start('render', 't', 'out', '--json', '--', 'sh', '-c', 'cat out; test -e mended || exit 9')
       const failed = render()
       assert.deepEqual([await failed.exit, failed.seen.out, read('out')], [[1, null], '', 'old\n'])
       assert.match(failed.seen.err, /BAD_TEMPLATE.*t: port is not in the map.*line:1/)
@@ -141,14 +141,28 @@ describe('acting on changes', function () {
       assert.notEqual(written.ino, old.ino)
       assert.equal(written.mode, old.mode)
 
+      writeFileSync(home.path('mended'), '')
+      const retry = render()
+      assert.deepEqual(await retry.exit, [0, null])
+      assert.equal(retry.seen.out, '{"file":"out","changed":false}\n80\n')
+
       const second = render()
       assert.deepEqual(await second.exit, [0, null])
       assert.equal(second.seen.out, '{"file":"out","changed":false}\n')
       assert.equal(statSync(home.path('out')).ino, written.ino)
       assert.deepEqual(
-        readdirSync(home.dir).filter((name) => name.endsWith('.part')),
+        readdirSync(home.dir).filter((name) => name.includes('.hearsay-')),
         [],
       )
+    })
+
+    it('--watch runs the command that had failed before its restart', async () => {
+      writeFileSync(home.path('t'), 'text')
+      const failing = start('render', 't', 'out', '--watch', '--', 'false')
+      await failing.says('it will run again')
+      failing.child.kill('SIGKILL')
+      await failing.exit
+      await start('render', 't', 'out', '--watch', '--', 'cat', 'out').prints('text')
     })
 
     it('writes nothing while the daemon is syncing', async () => {

@@ -1,5 +1,6 @@
 /** `hearsay render`: keeps a file equal to the result of a template, and runs a command after each change of the file. */
-import { readFile, stat } from 'node:fs/promises'
+import { readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
+import path from 'node:path'
 
 import type { ControlClient } from '../../control/client.ts'
 import { HearsayError } from '../../errors.ts'
@@ -8,6 +9,7 @@ import { refusalText } from '../exit.ts'
 import { writeOutputFile } from '../output-file.ts'
 import { print, printLine, say } from '../output.ts'
 import { exitLike, runStep } from './child.ts'
+import type { Outcome } from './child.ts'
 import { CompleteReader } from './complete-reader.ts'
 import { react } from './react.ts'
 import type { Timing } from './react.ts'
@@ -29,8 +31,8 @@ export async function renderOnce(client: ControlClient, rendering: Rendering): P
   if (file === '-') return print(text)
   const changed = await update(file, text)
   await report(file, changed, json)
-  if (!changed || command.length === 0) return
-  const outcome = await runStep(command, [])
+  if (command.length === 0 || !(changed || (await hasFailedBefore(file)))) return
+  const outcome = await runCommand(rendering)
   if (outcome.problem === undefined) return
   say(outcome.problem)
   exitLike(outcome)
@@ -51,7 +53,7 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
     try {
       const changed = await update(file, text)
       if (changed || isFirst || problem !== undefined) await report(file, changed, json)
-      if (changed) isCommandDue = command.length > 0
+      if (changed || (isFirst && (await hasFailedBefore(file)))) isCommandDue = command.length > 0
       isFirst = false
       problem = undefined
       return true
@@ -68,12 +70,39 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
       if (text instanceof HearsayError) keepOld(text)
       else if (!(await write(text))) return 'retry'
       if (!isCommandDue) return 'done'
-      const outcome = await runStep(command, [])
+      const outcome = await runCommand(rendering)
       isCommandDue = outcome.problem !== undefined
       if (isCommandDue) say(`${outcome.problem}; it will run again`)
       return isCommandDue ? 'retry' : 'done'
     },
   })
+}
+
+/** Leaves a marker after a failure. Otherwise the next `render` would find the file up to date, and never reload. */
+async function runCommand({ file, command }: Rendering): Promise<Outcome> {
+  const outcome = await runStep(command, [])
+  const marker = await markerOf(file)
+  if (marker === undefined) return outcome
+  const hasFailed = outcome.problem !== undefined
+  // It may be there already. A full disk must not hide the outcome of the command.
+  await (hasFailed ? writeFile(marker, '', { flag: 'wx' }) : rm(marker)).catch(() => undefined)
+  return outcome
+}
+
+async function hasFailedBefore(file: string): Promise<boolean> {
+  const marker = await markerOf(file)
+  return marker !== undefined && (await stat(marker).catch(() => undefined)) !== undefined
+}
+
+/** Hidden from a reader that includes `DIRECTORY/*`. A pipe or a device has none: it is written each time. */
+async function markerOf(file: string): Promise<string | undefined> {
+  try {
+    const target = await realpath(file)
+    if (!(await stat(target)).isFile()) return undefined
+    return path.join(path.dirname(target), `.hearsay-${path.basename(target)}.failed`)
+  } catch {
+    return undefined
+  }
 }
 
 /** Whether the file had to be written. */

@@ -31,7 +31,8 @@ export function renderCommand(): Command {
 The file is replaced atomically, only if the result differs, and never while the
 daemon is syncing. It keeps its mode. If the template fails, the old file stays.
 With --watch, a command that fails runs again with backoff. Without it, the
-command's exit code is that of "render".
+command's exit code is that of "render". After a failure, the next "render" runs
+the command although the file is up to date.
 
 A template is one file, without includes. It has three more filters:
 
