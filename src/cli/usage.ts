@@ -33,6 +33,7 @@ const HINTS: Record<string, (command: Command, message: string) => string | unde
       : undefined,
   'commander.unknownOption': (command, message) => {
     if (/'--?(?:prefix|recurse|recursive)'/.test(message)) return '"list" and "watch" take a prefix'
+    if (['register', 'render'].includes(command.name())) return 'your command goes after --'
     const mayBeText = takesKeys(command) && /'-[^-]/.test(message)
     return mayBeText
       ? `write text that begins with a dash after --: ${command.name()} -- …`

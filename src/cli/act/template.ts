@@ -1,7 +1,7 @@
 /** Liquid templates that read the map, with the filters `list`, `get` and `parse_json`. Values are data, never templates. */
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
-import { Liquid, LiquidError, toValue } from 'liquidjs'
+import { ForTag, Liquid, LiquidError, toValue } from 'liquidjs'
 
 import { textOf } from '../../client/text.ts'
 import { reasonOf } from '../../config/yaml-file.ts'
@@ -13,6 +13,8 @@ import type { Item, View } from './view.ts'
 const RENDER_MS_MAX = 60_000
 /** Characters and array elements that one rendering may create. */
 const RENDER_MEMORY_MAX = 500_000_000
+/** In valid JSON. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** The text, or why this state of the map gives none. It throws if the daemon could not be read. */
 export type Template = (view: View) => Promise<string | HearsayError>
@@ -27,11 +29,13 @@ export async function loadTemplate(file: string): Promise<Template> {
     lenientIf: true,
     // As in the original Liquid, `{%-` and `-%}` take all white space on their side.
     greedy: true,
+    outputEscape: refuseObject,
     renderLimit: RENDER_MS_MAX,
     memoryLimit: RENDER_MEMORY_MAX,
   })
   // A template is one file: the time limit does not stop one that includes itself.
   for (const tag of ['include', 'render', 'layout']) delete liquid.tags[tag]
+  liquid.registerTag('for', StrictForTag)
   liquid.registerFilter('list', (prefix: unknown) => list(view, bytesOf(prefix, 'list')))
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
     get(view, bytesOf(key, 'get'), fallback),
@@ -60,6 +64,29 @@ export async function loadTemplate(file: string): Promise<Template> {
       return bad(error)
     }
   }
+}
+
+/** Liquid ignores a filter here, and would loop once over the prefix itself. */
+class StrictForTag extends ForTag {
+  constructor(...args: ConstructorParameters<typeof ForTag>) {
+    super(...args)
+    const { input, begin, end } = this.collection
+    const contentEnd = this.token.contentRange[1]
+    if (!input.slice(end, contentEnd).trimStart().startsWith('|')) return
+    const value = input.slice(begin, contentEnd).trim()
+    throw new Error(
+      `"for" takes no filter: write {% assign items = ${value} %}, and loop over items`,
+    )
+  }
+}
+
+/** Liquid would write "[object Object]". It makes the text of everything else itself. */
+function refuseObject(value: unknown): string {
+  if (Array.isArray(value)) value.forEach(refuseObject)
+  else if (value instanceof Object && Object.getPrototypeOf(value) === Object.prototype) {
+    throw new Error('an object has no text: name one of its fields, or add "| json"')
+  }
+  return value as string
 }
 
 function bytesOf(input: unknown, filter: string): Uint8Array {
@@ -101,9 +128,16 @@ function valueOf({ key, value, fields, members }: Item): unknown {
 
 function parseJson(text: unknown, ...fallback: unknown[]): unknown {
   try {
-    return JSON.parse(String(toValue(text)))
+    const json = String(toValue(text))
+    const data: unknown = JSON.parse(json)
+    return /\d{16}/.test(json) ? JSON.parse(json.replace(STRING_OR_NUMBER, keepDigits)) : data
   } catch (cause) {
     if (fallback.length > 0) return fallback[0]
     throw new Error(`parse_json: ${(cause as Error).message}`, { cause })
   }
+}
+
+/** A JavaScript number would round a 64-bit id. */
+function keepDigits(token: string): string {
+  return /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token
 }

@@ -54,6 +54,11 @@ export class View {
 
   async get(key: Uint8Array): Promise<Item | undefined> {
     const name = latin1Of(key)
+    // A template may get a key for each of thousands that it has listed.
+    for (let length = 0; length < name.length; length++) {
+      const listed = this.#lists.get(name.slice(0, length))
+      if (listed !== undefined) return listed.get(name)
+    }
     if (!this.#keys.has(name)) {
       const { completeness, entry } = await this.#client.getAll(key)
       refuseSyncing(completeness)

@@ -51,6 +51,11 @@ describe('acting on changes', function () {
       ['{% assign a = "absent" | get: nil %}{% if a %}yes{% else %}no{% endif %}', 'no'],
       ['{{ "hash" | get | json }} {{ "set" | get | json }}', '{"city":"Bern"} ["anna","ben"]'],
       ['{{ "counter" | get }}', '7'],
+      ['{% assign s = "set" | get %}{% for m in s limit: 1 %}{{ m }}{% endfor %}{{ nil }}', 'anna'],
+      [
+        `{{ '[1234567890123456789, -9007199254740993, 1.2345678901234567, "a 12345678901234567", 5]' | parse_json | json }}`,
+        '["1234567890123456789","-9007199254740993",1.2345678901234567,"a 12345678901234567",5]',
+      ],
     ] as const) {
       assert.equal(await rendered(source), expected, source)
     }
@@ -63,6 +68,8 @@ describe('acting on changes', function () {
       ['{{ "binary" | get }}', /the value of binary is not UTF-8/],
       ['{{ "s/b" | get | parse_json }}', /parse_json: /],
       ['{{ 1 | list }}', /list needs a text/],
+      ['\n{{ "hash" | get }}', /an object has no text: .*"\| json".*line:2/],
+      ['{% echo "s/" | list %}', /an object has no text/],
     ] as const) {
       const error = await rendered(source)
       assert.ok(error instanceof Error, source)
@@ -74,6 +81,19 @@ describe('acting on changes', function () {
     })
     await assert.rejects(rendered('{% include "t" %}'), /tag "include" not found/)
     await assert.rejects(rendered('{{ "a" | lsit }}'), /undefined filter: lsit/)
+    await assert.rejects(
+      rendered('{% for a in "s/" | list %}{{ a }}{% endfor %}'),
+      /"for" takes no filter: .*assign items = "s\/" \| list/,
+    )
+  })
+
+  it('takes a key from a list that it has read, without another request', async () => {
+    const view = new View(client)
+    await view.list(bytes('s/'))
+    replace(client, 'getAll', () => Promise.reject(new Error('asked the daemon')))
+    assert.equal(Buffer.from((await view.get(bytes('s/a')))!.value).toString(), '{"port":80}')
+    assert.equal(await view.get(bytes('s/absent')), undefined)
+    await assert.rejects(view.get(bytes('s')), /asked the daemon/)
   })
 
   it('a renewal does not outdate a view, another value does', async () => {
@@ -152,6 +172,7 @@ describe('acting on changes', function () {
       ['watch a/ --debounce 1s', /--debounce needs --exec/],
       ['watch --debounce 5 --exec -- cat', /--debounce: .*lacks a unit/],
       ['register k -- sleep 1', /an argument is missing before --/],
+      ['register k v python3 -m http.server', /your command goes after --/],
       ['register k v', /the command is missing/],
       ['register k v --ttl 1ms -- true', /--ttl: expected a duration from 100ms/],
       ['register k v --check localhost:80 -- true', /--check: expected a URL/],
