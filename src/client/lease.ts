@@ -23,6 +23,8 @@ const CHECK_INTERVAL_MS_MAX = 10_000
 const RETRY_MS = 500
 /** A stalled daemon must not keep a service from exiting. */
 const RELEASE_MS = 3000
+/** Of all leases of one client. They renew at the same moment, and must not use up the requests that the daemon takes. */
+const CONCURRENT_REQUESTS_MAX = 64
 
 /** Trying again would not help. */
 const REFUSALS = new Set<ErrorCode>(['RESERVED_KEY', 'KEY_TOO_LARGE', 'VALUE_TOO_LARGE'])
@@ -134,7 +136,10 @@ export class LeaseKeeper implements Lease {
     }
     try {
       const ttlMs = this.#ttlMs
-      const { token, clockDoubt } = await this.#control.put(this.#key, this.#value, { ttlMs })
+      const { token, clockDoubt } = await inTurn(this.#control, () => {
+        this.#released.signal.throwIfAborted()
+        return this.#control.put(this.#key, this.#value, { ttlMs })
+      })
       this.#token = token
       return { held: true, ...(clockDoubt === undefined ? {} : { clockDoubt }) }
     } catch (error) {
@@ -161,14 +166,28 @@ export class LeaseKeeper implements Lease {
   }
 
   async #withdraw(): Promise<void> {
-    if (this.#token === undefined) return
+    const token = this.#token
+    if (token === undefined) return
     try {
-      await this.#control.delete(this.#key, { token: this.#token })
+      await inTurn(this.#control, () => this.#control.delete(this.#key, { token }))
       this.#token = undefined
     } catch {
       // The next failed check tries again, and the TTL removes the value in any case.
     }
   }
+}
+
+/** The latest requests of each client's leases. They never reject. */
+const latestRequests = new WeakMap<ControlClient, Promise<unknown>[]>()
+
+/** Each request waits for the one that came CONCURRENT_REQUESTS_MAX before it. */
+function inTurn<T>(control: ControlClient, request: () => Promise<T>): Promise<T> {
+  const latest = latestRequests.get(control) ?? []
+  latestRequests.set(control, latest)
+  const before = latest.length < CONCURRENT_REQUESTS_MAX ? undefined : latest.shift()
+  const answer = Promise.resolve(before).then(request)
+  latest.push(answer.catch(() => undefined))
+  return answer
 }
 
 function refuseImpossible(key: Uint8Array, value: Uint8Array, ttlMs: number): void {

@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net'
 
 import { connect } from '../../src/client/index.ts'
 import type { Client, Lease, LeaseOptions } from '../../src/client/index.ts'
+import { REQUESTS_MAX } from '../../src/control/limits.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { until } from '../support/waits.ts'
 
@@ -43,6 +44,15 @@ describe('a lease', function () {
     await one.release()
     assert.equal(one.held, false)
     await holds('a', undefined)
+  })
+
+  it('is one of more leases than the daemon takes requests at a time', async () => {
+    const keys = Array.from({ length: 2 * REQUESTS_MAX }, (_, i) => `many/${i}`)
+    const all = await Promise.all(keys.map((key) => map.lease(key, 'v', { ttlMs: 600_000 })))
+    const held = all.filter((one) => one.held).length
+    await Promise.all(all.map((one) => one.release()))
+    assert.equal(held, keys.length)
+    await until('all to be deleted', async () => (await map.list('many/').next()).done === true)
   })
 
   it('does not delete the value of its successor', async () => {
