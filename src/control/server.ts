@@ -64,6 +64,7 @@ export interface ControlServerOptions {
   /** Name or number of the socket file's group. */
   group?: string
   isReadOnly?: boolean
+  isExtra?: boolean
   version: string
   log: Pick<Log, 'info' | 'error'>
   watchHeartbeatMs?: number
@@ -83,12 +84,13 @@ export async function startControlServer(options: ControlServerOptions): Promise
     options
   const context = new ControlContext({ daemon, version, watchHeartbeatMs, snapshotPatienceMs })
   const app = createApp(context, options)
-  const { group, mode = 0o600 } = options
+  const { group, mode = 0o600, isExtra = false } = options
   try {
     await app.ready()
     await listenOnSocket(app.server, {
       socketPath,
       mode,
+      isExtra,
       ...(group === undefined ? {} : { group }),
     })
   } catch (error) {

@@ -21,6 +21,8 @@ export interface SocketFile {
   mode: number
   /** Name or number. If absent, the group of the process. */
   group?: string
+  /** It comes from the setting `extraSockets`, so advice must not name the settings of the main socket. */
+  isExtra?: boolean
 }
 
 /** Only the owner has access. Directories that another thread creates at the same moment stay usable. */
@@ -29,23 +31,27 @@ const UMASK = 0o077
 const run = promisify(execFile)
 
 /** The kernel would shorten a longer path, and so use another file. */
-export function checkSocketPath(path: string): void {
+export function checkSocketPath(path: string, isExtra = false): void {
   const length = Buffer.byteLength(path)
   if (length <= SOCKET_PATH_BYTES_MAX) return
   throw new HearsayError(
     'SOCKET_PATH_TOO_LONG',
     `the socket path is ${length} bytes long, and this system allows ${SOCKET_PATH_BYTES_MAX}: ${path}. ` +
-      'Choose a shorter one, for instance below /run or /tmp, with --socket or HEARSAY_SOCKET',
+      `Choose a shorter one, for instance below /run or /tmp, ${whereToChoose(isExtra)}`,
   )
+}
+
+function whereToChoose(isExtra = false): string {
+  return isExtra ? 'in extraSockets' : 'with --socket or HEARSAY_SOCKET'
 }
 
 /** Listens on a file with the given group and mode. Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
 export async function listenOnSocket(server: Server, file: SocketFile): Promise<void> {
-  checkSocketPath(file.socketPath)
-  await removeLeftOver(file.socketPath)
-  await listen(server, file.socketPath)
+  checkSocketPath(file.socketPath, file.isExtra)
+  await removeLeftOver(file)
+  await listen(server, file)
   try {
-    if (file.group !== undefined) await setGroup(file.socketPath, file.group)
+    if (file.group !== undefined) await setGroup(file, file.group)
     await chmod(file.socketPath, file.mode)
   } catch (error) {
     await new Promise((resolve) => server.close(resolve))
@@ -53,10 +59,10 @@ export async function listenOnSocket(server: Server, file: SocketFile): Promise<
   }
 }
 
-function listen(server: Server, path: string): Promise<void> {
+function listen(server: Server, { socketPath: path, isExtra }: SocketFile): Promise<void> {
   return new Promise((resolve, reject) => {
     const failed = (error: NodeJS.ErrnoException): void =>
-      reject(error.code === 'EADDRINUSE' ? inUse(path) : unusable(path, error))
+      reject(error.code === 'EADDRINUSE' ? inUse(path, isExtra) : unusable(path, error))
     server.once('error', failed)
     // Node binds a unix socket before `listen` returns, so the mask applies to exactly that.
     const umask = process.umask(UMASK)
@@ -72,17 +78,17 @@ function listen(server: Server, path: string): Promise<void> {
 }
 
 /** Removes the socket of a dead daemon: one on which nothing listens. */
-async function removeLeftOver(path: string): Promise<void> {
+async function removeLeftOver({ socketPath: path, isExtra }: SocketFile): Promise<void> {
   const found = statOf(path)
   if (found === undefined) return
   if (!found.isSocket()) {
     throw new HearsayError(
       'SOCKET_UNUSABLE',
-      `${path} exists, but is not a socket. Remove it, or choose another path with --socket`,
+      `${path} exists, but is not a socket. Remove it, or choose another path ${whereToChoose(isExtra)}`,
     )
   }
   const answer = await knock(path)
-  if (answer === 'listening') throw inUse(path)
+  if (answer === 'listening') throw inUse(path, isExtra)
   if (answer === 'gone') return
   if (answer !== 'dead') throw unusable(path, answer)
   // Another daemon may have created a new socket at this path since.
@@ -119,25 +125,29 @@ function knock(path: string): Promise<'listening' | 'dead' | 'gone' | Error> {
   })
 }
 
-async function setGroup(path: string, group: string): Promise<void> {
+async function setGroup({ socketPath: path, isExtra }: SocketFile, group: string): Promise<void> {
   try {
     // Node cannot find a group by its name, and groups are not only in /etc/group.
     if (/^\d+$/.test(group)) await chown(path, -1, Number(group))
     else await run('chgrp', ['--', group, path])
   } catch (cause) {
+    // Group= would give the readers the main socket, too.
+    const advice = isExtra
+      ? 'add the lines for extraSockets from the head of the unit file'
+      : 'set Group= in the unit instead, and leave out socket.group'
     throw new HearsayError(
       'SOCKET_UNUSABLE',
       `the socket ${path} cannot be given to the group ${JSON.stringify(group)}: ${(cause as Error).message.trim()}. ` +
-        'A daemon may only use groups that its user is in. Under systemd set Group= in the unit instead, and leave out socket.group',
+        `A daemon may only use groups that its user is in. Under systemd ${advice}`,
       { cause },
     )
   }
 }
 
-function inUse(path: string): HearsayError {
+function inUse(path: string, isExtra?: boolean): HearsayError {
   return new HearsayError(
     'SOCKET_IN_USE',
-    `another daemon listens on ${path}. Stop it, or choose another path with --socket or HEARSAY_SOCKET`,
+    `another daemon listens on ${path}. Stop it, or choose another path ${whereToChoose(isExtra)}`,
   )
 }
 

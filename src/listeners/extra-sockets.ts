@@ -13,6 +13,7 @@ export function extraSocketsOf(
     .map(({ path, mode = MODE, group, access }) => ({
       socketPath: path,
       mode,
+      isExtra: true,
       ...(group === undefined ? {} : { group }),
       // A program in JavaScript may give any word.
       isReadOnly: access !== 'full',

@@ -1,11 +1,12 @@
 /** Extra sockets. The walks take their routes and commands from the daemon, so a new one is tried without a change here. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync, statSync } from 'node:fs'
+import { existsSync, statSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { examine } from '../../src/cli/commands/doctor.ts'
+import { startWeb } from '../../src/cli/web/server.ts'
 import { connect } from '../../src/client/index.ts'
 import { resolveConfig } from '../../src/config/resolve.ts'
 import { ControlClient } from '../../src/control/client.ts'
@@ -66,6 +67,38 @@ describe('read-only sockets', function () {
     assert.equal(rights[0]!.gid, GROUP)
     await daemon.stop()
     assert.deepEqual(['read', 'redis-read', 'full'].map(at).filter(existsSync), [])
+  })
+
+  it('that cannot open name their own setting, and not those of the main socket', async () => {
+    writeFileSync(at('file'), '')
+    for (const protocol of ['http', 'redis'] as const) {
+      for (const wrong of [
+        { path: at('read') },
+        { path: at('file') },
+        { path: at('x'.repeat(110)) },
+        { path: at('new'), group: 'no-such-group' },
+      ]) {
+        const extraSockets = [{ ...wrong, protocol, access: 'read' as const }]
+        await assert.rejects(daemons.start('b', { extraSockets }), ({ message }: Error) => {
+          assert.match(message, /extraSockets/)
+          assert.doesNotMatch(message, /--socket|socket\.group|set Group=/)
+          return true
+        })
+      }
+    }
+  })
+
+  it('make the web UI read-only', async () => {
+    for (const [socket, readOnly] of Object.entries({ read: true, full: false })) {
+      const web = await startWeb(at(socket), 0)
+      const { origin, searchParams } = new URL(web.link)
+      const headers = { authorization: `Bearer ${searchParams.get('token')}` }
+      const access = await fetch(`${origin}/access`, { headers })
+        .then((answer) => answer.json())
+        .finally(() => web.close())
+      assert.deepEqual(access, { readOnly })
+    }
+    assert.deepEqual(state(), before)
   })
 
   it('answer every route that reads, and refuse every other one', async () => {

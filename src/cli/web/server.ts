@@ -134,13 +134,19 @@ async function answer(
     throw new HearsayError('READ_ONLY', 'this page is read-only: it was started with --read-only')
   }
   if (PASSED.has(name) || name === WRITE) return pass(context, request, response, url)
-  if (name === 'GET /access')
-    return sendJson(response, { readOnly: context.readOnly } satisfies Access)
+  if (name === 'GET /access') return sendJson(response, await access(context))
   if (name === 'GET /key') return pass(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await rows(context, url, response))
   if (name === 'GET /doctor') return sendJson(response, await examine(context.client))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
+}
+
+/** An empty batch changes nothing. A read-only socket refuses it with a code of its own. */
+async function access({ client, readOnly }: Context): Promise<Access> {
+  if (readOnly) return { readOnly }
+  const refusal: unknown = await client.batch([]).catch((error: unknown) => error)
+  return { readOnly: refusal instanceof HearsayError && refusal.code === 'READ_ONLY' }
 }
 
 function refuse(response: ServerResponse, why: string): void {
