@@ -164,6 +164,16 @@ function toMultiaddr(found: unknown): string | undefined {
   }
 }
 
+/** Without a port, an address would get the one for peers. */
+function addressWithPort(example: string) {
+  const hasPort = (text: string): boolean => /:\d+\s*$|\/tcp\//.test(text)
+  return knob(
+    `an address such as ${example}`,
+    (found) => (hasPort(String(found)) ? toMultiaddr(found) : undefined),
+    (found) => (toMultiaddr(found) === undefined ? undefined : 'it has no port'),
+  )
+}
+
 const addresses = (example: string) =>
   list(
     'addresses',
@@ -275,7 +285,7 @@ export function settingsSchema(base: PathBase) {
       loadingUntilReady: flag(),
       allowFlush: flag(),
     }),
-    metrics: section({ listen: knob('an address such as 0.0.0.0:9464', toMultiaddr) }),
+    metrics: section({ listen: addressWithPort('0.0.0.0:9464') }),
     listen: addresses('0.0.0.0:4001 or /ip4/0.0.0.0/tcp/4001'),
     announce: addresses(ADDRESS_EXAMPLE),
     bootstrap: addresses(`${ADDRESS_EXAMPLE}/p2p/12D3KooW…`),

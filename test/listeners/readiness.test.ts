@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { Redis } from 'ioredis'
 import { connect } from '../../src/client/index.ts'
+import { resolveConfig } from '../../src/config/resolve.ts'
 import { startMetricsPort } from '../../src/listeners/metrics-port.ts'
 import { COMMANDS } from '../../src/redis/table.ts'
 import { CollectedLog } from '../support/collected-log.ts'
@@ -140,6 +141,16 @@ describe('the metrics port', () => {
       assert.equal(await get(port, '/healthz'), '503 the store is failing')
     } finally {
       await server.close()
+    }
+  })
+})
+
+describe('the setting metrics.listen', () => {
+  it('needs a port, and does not take the one for peers', () => {
+    for (const address of ['0.0.0.0', 'localhost', '[::1]']) {
+      const env = { HEARSAY_DATA: '/d', HEARSAY_METRICS_LISTEN: address }
+      const at = { env, root: false, home: '/home/ann', hostname: 'a', platform: 'linux' }
+      assert.throws(() => resolveConfig({ at, cwd: '/' }), /such as 0.0.0.0:9464.*has no port/)
     }
   })
 })
