@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { Home } from '../support/cli.ts'
@@ -31,6 +31,21 @@ describe('a deployed daemon', function () {
     const [code, out, json] = await waiting
     assert.deepEqual([code, out], [0, 'ready\n'])
     assert.match(json, /"ready": ?true/)
+  })
+
+  it('lets readers enter the directory that it makes for their socket, under any umask', async () => {
+    const sockets = [{ path: home.path('run/read/s'), access: 'read' }]
+    // As in the systemd unit.
+    const umask = process.umask(0o077)
+    home.spawn('hearsayd', [], { env: { HEARSAY_EXTRA_SOCKETS: JSON.stringify(sockets) } })
+    process.umask(umask)
+    await home.ok('ready', '--wait', '60')
+    const modes = ['run', 'run/read', 'd'].map((name) => statSync(home.path(name)).mode & 0o777)
+    assert.deepEqual(modes, [0o755, 0o755, 0o700])
+  })
+
+  it('is explained by "hearsay help kubernetes"', async () => {
+    assert.match(await home.ok('help', 'kubernetes'), /docs\/deploy\.md/)
   })
 
   it(`is scraped by Prometheus${lack}`, async function () {

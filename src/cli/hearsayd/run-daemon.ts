@@ -27,9 +27,14 @@ import { createLogger } from './log.ts'
 const EXIT_AT_ONCE = 130
 
 async function start(config: DaemonConfig, log: Logger, onLeft: () => void): Promise<Daemon> {
-  for (const socket of [config.socket, ...(config.extraSockets ?? [])]) {
-    makeSocketDirectory(socket.path, config)
+  // Extra sockets are for other users, who must be able to enter the directory whatever the umask is.
+  const umask = process.umask(0o022)
+  try {
+    for (const socket of config.extraSockets ?? []) makeSocketDirectory(socket.path, config)
+  } finally {
+    process.umask(umask)
   }
+  makeSocketDirectory(config.socket.path, config)
   // Loaded only now, because --help and errors in settings do not need it.
   const { createDaemon } = await import('../../daemon.ts')
   const commandLine = process.argv.slice(2)

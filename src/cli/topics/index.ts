@@ -83,7 +83,19 @@ export const TOPICS: Record<string, Topic> = {
   monitoring: {
     about: 'status, top, doctor, Prometheus, systemd',
     text: monitoring,
-    words: ['monitor', 'prometheus', 'systemd', 'health', 'log', 'logs', 'alerts'],
+    words: [
+      'monitor',
+      'prometheus',
+      'systemd',
+      'health',
+      'log',
+      'logs',
+      'alerts',
+      'deploy',
+      'docker',
+      'compose',
+      'kubernetes',
+    ],
   },
   metrics: { about: 'every metric', text: metrics, words: ['metric'] },
   codes: {

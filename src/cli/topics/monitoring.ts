@@ -42,6 +42,11 @@ on its socket. The watchdog restarts a daemon that hangs, or that cannot write
 its store. Logs are JSON lines:
   journalctl -u hearsayd -o cat
 
+IN CONTAINERS
+
+config/ has a Containerfile, a compose file and Kubernetes manifests with these
+probes. docs/deploy.md explains them.
+
 WHEN A DAEMON STANDS STILL
 
 If a daemon does nothing for a second or more, its log says EVENT_LOOP_STALLED
