@@ -93,10 +93,12 @@ describe('read-only sockets', function () {
       const web = await startWeb(at(socket), 0)
       const { origin, searchParams } = new URL(web.link)
       const headers = { authorization: `Bearer ${searchParams.get('token')}` }
-      const access = await fetch(`${origin}/access`, { headers })
-        .then((answer) => answer.json())
-        .finally(() => web.close())
-      assert.deepEqual(access, { readOnly })
+      const access = fetch(`${origin}/access`, { headers }).then((answer) => answer.json())
+      try {
+        assert.deepEqual(await access, { readOnly })
+      } finally {
+        await web.close()
+      }
     }
     assert.deepEqual(state(), before)
   })

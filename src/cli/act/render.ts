@@ -1,9 +1,10 @@
 /** `hearsay render`: keeps a file equal to the result of a template, and runs a command after each change of the file. */
-import { readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
+import { readFile, realpath, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 
 import type { ControlClient } from '../../control/client.ts'
 import { HearsayError } from '../../errors.ts'
+import { writeFileAtomic } from '../../store/durable-files.ts'
 import { printable } from '../bytes.ts'
 import { refusalText } from '../exit.ts'
 import { writeOutputFile } from '../output-file.ts'
@@ -84,8 +85,8 @@ async function runCommand({ file, command }: Rendering): Promise<Outcome> {
   const marker = await markerOf(file)
   if (marker === undefined) return outcome
   const hasFailed = outcome.problem !== undefined
-  // It may be there already. A full disk must not hide the outcome of the command.
-  await (hasFailed ? writeFile(marker, '', { flag: 'wx' }) : rm(marker)).catch(() => undefined)
+  // A full disk must not hide the outcome of the command.
+  await (hasFailed ? writeFileAtomic(marker, '', 0o644) : rm(marker)).catch(() => undefined)
   return outcome
 }
 
