@@ -1,22 +1,21 @@
 /** The common parts of hashes and sets: their entries, scans, and random choices. */
 import { entriesInOrder } from '../core/kinds/reading.ts'
-import type { CellValue } from '../core/kinds/reading.ts'
 import { removeCell } from '../core/kinds/writing.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
 import { read, write } from './commands.ts'
 import type { ReadCommand, WriteCommand } from './commands.ts'
-import type { Look, WholeLook } from './look.ts'
+import { sizeIn } from './look.ts'
+import type { Look } from './look.ts'
 import type { Cursors } from './cursors.ts'
 import { globOf } from './glob.ts'
 import { Failure } from './reply.ts'
 import type { Reply } from './reply.ts'
+import { sampleEntries } from './sampling.ts'
+import type { Entry } from './sampling.ts'
 import { isKind, isThere } from './values.ts'
 
-export interface Entry {
-  field: string
-  value: CellValue
-}
+export type { Entry }
 
 const KINDS = { f: 'hash', m: 'set' } as const
 type Letter = keyof typeof KINDS
@@ -26,8 +25,8 @@ export function entriesAt(look: Look, key: string, letter: Letter): Iterable<Ent
   return isKind(look, key, KINDS[letter]) ? entriesInOrder(look, key, letter, look.wall) : []
 }
 
-export function sizeAt(look: WholeLook, key: string, letter: Letter): number {
-  return isKind(look, key, KINDS[letter]) ? look.sizeOf(key, letter) : 0
+export function sizeAt(look: Look, key: string, letter: Letter): number {
+  return isKind(look, key, KINDS[letter]) ? sizeIn(look, key, letter) : 0
 }
 
 /** HDEL and SREM. */
@@ -111,15 +110,24 @@ export function choosing(
 ): ReadCommand {
   return read(-2, (look, args) => {
     if (args.length === 2) {
-      const [one] = chosenOf([...entriesAt(look, args.key(1), letter)], 1)
+      const [one] = randomEntries(look, args.key(1), letter, 1)
       return one?.field ?? null
     }
     const count = args.integer(2, NOT_AN_INTEGER)
     if (args.length > countsMax) throw new Failure(SYNTAX)
     if (Math.abs(count) > Number.MAX_SAFE_INTEGER / 2) throw new Failure(COUNT_OUT_OF_RANGE)
-    const entries = [...entriesAt(look, args.key(1), letter)]
-    return show(count >= 0 ? chosenOf(entries, count) : drawnOf(entries, -count), args)
+    return show(randomEntries(look, args.key(1), letter, count), args)
   })
+}
+
+/** Different ones; with a negative count, ones that may repeat. Throws WRONGTYPE for a key of another kind. */
+export function randomEntries(look: Look, key: string, letter: Letter, count: number): Entry[] {
+  if (!isKind(look, key, KINDS[letter])) return []
+  if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
+  const sample = sampleEntries(look, key, letter, { count: Math.abs(count), mayRepeat: count < 0 })
+  if (sample !== undefined) return sample
+  const entries = [...entriesAt(look, key, letter)]
+  return count >= 0 ? chosenOf(entries, count) : drawnOf(entries, -count)
 }
 
 /** Some different ones at random. Changes the array. */
@@ -138,7 +146,5 @@ export function chosenOf<T>(all: T[], count: number): T[] {
 const DRAWN_MAX = 1_000_000
 
 function drawnOf<T>(all: readonly T[], count: number): T[] {
-  if (all.length === 0) return []
-  if (count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
   return Array.from({ length: count }, () => all[Math.floor(Math.random() * all.length)]!)
 }

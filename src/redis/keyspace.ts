@@ -17,6 +17,7 @@ import { globOf, literalStart } from './glob.ts'
 import { lookInto } from './look.ts'
 import { Failure, OK, Status } from './reply.ts'
 import type { Reply } from './reply.ts'
+import { sampleKey } from './sampling.ts'
 import { shownKeys } from './shown-keys.ts'
 import { isThere, stringAt } from './values.ts'
 
@@ -70,14 +71,10 @@ function* count(look: WholeLook, args: Arguments): Generator<void, Reply> {
   return size
 }
 
-/** At random, but keys after a long gap in the order are more likely. */
 function randomKey(look: WholeLook, { database }: Arguments): string | null {
-  const start = String.fromCharCode(Math.floor(Math.random() * 256))
-  for (const from of [prefixOf(database) + start, prefixOf(database)]) {
-    for (const key of look.keysFrom(database, from)) {
-      if (isThere(look, key)) return userKey(database, key)
-    }
-  }
+  const drawn = sampleKey(look, database)
+  if (drawn !== undefined) return userKey(database, drawn)
+  for (const key of look.keysFrom(database)) if (isThere(look, key)) return userKey(database, key)
   return null
 }
 

@@ -1,8 +1,9 @@
 /** The map for commands that read: the committed state, or the state inside a write. */
 import { keyOfCell } from '../core/kinds/cells.ts'
 import type { Draft } from '../core/kinds/draft.ts'
-import { CommittedView } from '../core/kinds/map-view.ts'
-import { entriesOf } from '../core/kinds/reading.ts'
+import { cellGenerations } from '../core/kinds/expiring.ts'
+import { CommittedView, viewOf } from '../core/kinds/map-view.ts'
+import { entriesOf, readCellOf } from '../core/kinds/reading.ts'
 import type { MapView } from '../core/kinds/reading.ts'
 import { keysFrom, sizeOfKey } from '../core/kinds/user-keys.ts'
 import type { Replica } from '../core/map/replica.ts'
@@ -17,7 +18,6 @@ export interface Look extends MapView {
 export interface WholeLook extends Look {
   /** Those of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
   keysFrom(database: number, from?: string): Iterable<string>
-  sizeOf(key: string, letter: 'f' | 'm'): number
 }
 
 export function lookAt(replica: Replica, wall: number): WholeLook {
@@ -34,10 +34,6 @@ class CommittedLook extends CommittedView implements WholeLook {
 
   keysFrom(database: number, from?: string): Iterable<string> {
     return keysOf(this.committed, database, from)
-  }
-
-  sizeOf(key: string, letter: 'f' | 'm'): number {
-    return sizeOfKey(this.committed, key, letter, this.wall)
   }
 }
 
@@ -61,8 +57,31 @@ export function lookInto(draft: Draft): WholeLook {
       }
       return [...names].sort()
     },
-    sizeOf: (key, letter) => [...entriesOf(draft, key, letter, draft.wall)].length,
   }
+}
+
+/** The fields of a hash or the members of a set. Inside a write, it reads only the cells that differ from the committed ones. */
+export function sizeIn(look: Look, key: string, letter: 'f' | 'm'): number {
+  const { committed, wall } = look
+  if (changesTtl(look, key)) return [...entriesOf(look, key, letter, wall)].length
+  const before = viewOf(committed)
+  let size = sizeOfKey(committed, key, letter, wall)
+  for (const name of new Set(look.changed(key, letter).flatMap((names) => [...names]))) {
+    if (readCellOf(look, key, name, wall) !== undefined) size++
+    if (readCellOf(before, key, name, wall) !== undefined) size--
+  }
+  return size
+}
+
+/** Whether an uncommitted TTL may show or hide cells that have not changed themselves. */
+function changesTtl(look: Look, key: string): boolean {
+  if (look.changed(key, 't').some(({ size }) => size > 0)) return true
+  const deadlines = new Map(cellGenerations(look, key).map(({ id, deadline }) => [id, deadline]))
+  return look.committed.generations
+    .withCells(key)
+    .some(
+      ({ id, deadline }) => deadline > look.wall !== (deadlines.get(id) ?? deadline) > look.wall,
+    )
 }
 
 function* keysOf(replica: Replica, database: number, from = ''): Generator<string> {

@@ -5,7 +5,7 @@ import type { Draft } from '../core/kinds/draft.ts'
 import { addMember, removeCell } from '../core/kinds/writing.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { choosing, chosenOf, entriesAt, removing, scanEntries, sizeAt } from './collections.ts'
+import { choosing, entriesAt, randomEntries, removing, scanEntries, sizeAt } from './collections.ts'
 import { ALL_KEYS, read, survey, write } from './commands.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './commands.ts'
 import { storing as storingSet } from './copying.ts'
@@ -24,10 +24,24 @@ function hasMember(look: Look, key: string, member: string): number {
 }
 
 /** Makes one set of several. */
-export type Combine = (sets: string[][]) => Iterable<string>
+type Combine = (sets: readonly Members[]) => Iterable<string>
+
+/** A set that is read only as far as needed. */
+interface Members extends Iterable<string> {
+  readonly size: number
+  has(member: string): boolean
+}
 
 function combined(combine: Combine, look: Look, keys: readonly string[]): string[] {
-  return Array.from(combine(keys.map((key) => membersAt(look, key))))
+  const sets = keys.map((key): Members => {
+    const size = sizeAt(look, key, 'm')
+    return {
+      size,
+      has: (member) => size > 0 && hasMember(look, key, member) === 1,
+      [Symbol.iterator]: () => membersAt(look, key).values(),
+    }
+  })
+  return Array.from(combine(sets))
 }
 
 function combining(combine: Combine): ReadCommand {
@@ -57,17 +71,13 @@ function storing(combine: Combine, event: string): WriteCommand {
   )
 }
 
-/** Members of the first set for which `keeps` holds, given the other sets. */
-function firstWhere(keeps: (others: Set<string>[], member: string) => boolean) {
-  return ([first = [], ...rest]: string[][]): string[] => {
-    const others = rest.map((set) => new Set(set))
-    return first.filter((member) => keeps(others, member))
-  }
+const inAll: Combine = (sets) => {
+  const [smallest = [], ...others] = sets.toSorted((a, b) => a.size - b.size)
+  return [...smallest].filter((member) => others.every((set) => set.has(member)))
 }
-
-export const inAll = firstWhere((others, member) => others.every((set) => set.has(member)))
-export const inFirstAlone = firstWhere((others, member) => !others.some((set) => set.has(member)))
-export const inAny: Combine = (sets) => new Set(sets.flat())
+const inFirstAlone: Combine = ([first = [], ...others]) =>
+  [...first].filter((member) => !others.some((set) => set.has(member)))
+const inAny: Combine = (sets) => new Set(sets.flatMap((set) => [...set]))
 
 /** SINTERCARD. */
 function countCommon(look: Look, args: Arguments): Reply {
@@ -111,7 +121,7 @@ function spop(args: Arguments, notify: Notify): Write {
   const count = args.length === 3 ? args.integer(2, POSITIVE) : undefined
   if (count !== undefined && count < 0) throw new Failure(POSITIVE)
   return (draft) => {
-    const chosen = chosenOf(membersAt(draft, key), count ?? 1)
+    const chosen = randomEntries(draft, key, 'm', count ?? 1).map(({ field }) => field)
     for (const member of chosen) removeCell(draft, key, 'm', member)
     if (chosen.length > 0) notify('spop', key)
     if (chosen.length > 0 && !isThere(draft, key)) notify('del', key)

@@ -185,6 +185,15 @@ export class Replica {
     return this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
   }
 
+  /** How many held items have a name before this one. */
+  rankOfName(name: string): number {
+    return this.#byKey.rank((entry) => (entry.key < name ? -1 : 1))
+  }
+
+  nameAtRank(rank: number): string | undefined {
+    return this.#byKey.at(rank)?.key
+  }
+
   /** Held items of `actor` from counter `from` on, ascending; continues with later actors. */
   fromDot(actor: ActorId, from: number): Cursor<Item> {
     const probe: Dot = { actor, counter: from }
