@@ -360,7 +360,11 @@ export class HistoryRun {
 
   #wait(ms: number): void {
     // Counters are exact only if their nodes run at some time in the days after a reset: they repeat it about every hour.
-    if (ms > DAY_MS) for (const step of [`sleep ${DAY_MS / 12}`, 'pass 3000']) this.step(step)
+    if (ms > DAY_MS) {
+      this.step(`sleep ${DAY_MS / 12}`)
+      this.step('pass 3000')
+      this.#agree()
+    }
     if (ms > 0) this.step(`${ms < SLEEP_MS_MIN ? 'pass' : 'sleep'} ${ms}`)
   }
 

@@ -102,8 +102,8 @@ export function viewAfter(view: View, effect: Effect): View {
     case 'remove':
       if (effect.cell === undefined) return NO_KEY
       cells.delete(effect.cell)
-      return cells.size === 0 ? NO_KEY : { ...view, cells }
   }
+  return cells.size === 0 ? NO_KEY : { ...view, cells }
 }
 
 /** `5`, `a=1 b=2`, `x y` or `nil`. */
