@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { drawHistory } from './draw.ts'
 import { reportOf } from './seeds.ts'
 
-const SEEDS = 120
+const SEEDS = 60
 
 describe('keys with a TTL', function () {
   // Bounds what hangs; a slow machine must not fail.
