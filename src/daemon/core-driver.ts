@@ -265,12 +265,8 @@ export class CoreDriver {
   }
 
   #refused({ code, message }: Extract<WriteOutcome, { ok: false }>['refusal']): HearsayError {
-    if (code !== 'MEMORY_FULL') return new HearsayError(code, message)
-    this.#memory.full()
-    const absent = this.#engine.garbage(Date.now()).waitsFor.map(({ peer, name }) => name || peer)
-    if (absent.length === 0) return new HearsayError(code, message)
-    const advice = `Expired keys cannot be freed without ${absent.slice(0, 5).join(', ')}: bring them back, or run "hearsay forget --fleet NAME"`
-    return new HearsayError(code, `${message}. ${advice}`)
+    if (code === 'MEMORY_FULL') this.#memory.full()
+    return new HearsayError(code, message)
   }
 
   /**

@@ -112,8 +112,7 @@ function operate(draft: Draft, key: string, mutation: KindMutation, progress: ob
     case 'srem':
       return { foundNothing: !removeCell(draft, key, 'm', toBinary(mutation.member)) }
     case 'expire':
-      setLife(draft, key, Math.floor(mutation.expiresAt), progress)
-      return {}
+      return { foundNothing: !setLife(draft, key, Math.floor(mutation.expiresAt), progress) }
     case 'persist':
     default:
       setLife(draft, key, 0, progress)

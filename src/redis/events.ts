@@ -56,6 +56,8 @@ export class KeyspaceEvents {
   #letters = new Set<string>()
   /** Keys with events that are told by `Told`, by their number. */
   readonly #own = new Map<string, number>()
+  /** Those of them that the core has named meanwhile. They may have expired before their write was answered. */
+  readonly #named = new Map<string, () => Look>()
   /** The deadlines that were told as `expired`: of generations, and of TTLs of format 1. */
   readonly #toldEnds = new WeakMap<Generation | Item, number>()
 
@@ -98,6 +100,10 @@ export class KeyspaceEvents {
           if (left === 0) this.#own.delete(key)
           else this.#own.set(key, left)
           if (isDone && event !== undefined) this.#tell(event, key)
+          const look = left === 0 ? this.#named.get(key) : undefined
+          if (look === undefined) continue
+          this.#named.delete(key)
+          this.#tellEnd(look(), key, undefined)
         }
       },
     }
@@ -111,7 +117,10 @@ export class KeyspaceEvents {
     for (const name of names) {
       const cell = parseCell(name)
       const key = cell?.key ?? name
-      if (this.#own.has(key)) continue
+      if (this.#own.has(key)) {
+        this.#named.set(key, look)
+        continue
+      }
       if (this.#tellEnd(now, key, cell)) continue
       const event = cell === undefined ? ofString(now, key) : ofCell(now, name, cell)
       if (event === undefined || told.has(event + key)) continue

@@ -109,7 +109,12 @@ function expire(name: string, unit: Unit): WriteCommand {
     return (draft) => {
       if (goesOn !== undefined) return goesOn(draft)
       const end = endFor(endOf(draft, key), draft.wall)
-      if (end === undefined || !isThere(draft, key)) return 0
+      if (end === undefined) return 0
+      if (!isThere(draft, key)) {
+        // As DEL does: elsewhere, an expired key may have been extended.
+        if (end <= draft.wall) removeKey(draft, key)
+        return 0
+      }
       goesOn = end <= draft.wall ? removing(key, notify) : living(key, end, notify)
       return goesOn(draft)
     }

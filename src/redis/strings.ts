@@ -241,8 +241,9 @@ export const STRINGS: Commands = {
     let value: Uint8Array | null | undefined
     return (draft) => {
       value ??= bytesAt(draft, key)
-      if (value === null) return null
+      // Also if it has expired here: elsewhere it may have been extended.
       removeKey(draft, key)
+      if (value === null) return null
       notify('del', key)
       return value
     }

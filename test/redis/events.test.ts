@@ -87,3 +87,20 @@ describe('keyspace events', () => {
     redis.door.events.changed(['a'], () => assert.fail('the map was read'))
   })
 })
+
+describe('a key that expires before its write is on the disk', () => {
+  const redis = MemoryRedis.forEachTest()
+
+  it('is told as expired, once', async () => {
+    const [client, listener] = [redis.client(), redis.client()]
+    await listener.say('CONFIG SET notify-keyspace-events Ex; SUBSCRIBE __keyevent@0__:expired')
+    redis.holdDisk()
+    client.send('SET k v PX 1')
+    await redis.settle()
+    redis.clock.tick(5)
+    redis.releaseDisk()
+    await redis.settle()
+    redis.clock.tick(1_000)
+    assert.deepEqual(await listener.received(), ['*["message" "__keyevent@0__:expired" "k"]'])
+  })
+})

@@ -36,12 +36,12 @@ export const format: Check = {
 
 export const expired: Check = {
   name: 'expired data',
-  problem({ garbage, memory }) {
+  problem({ garbage, memory, counters }) {
     if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
-    if (memory.nearlyFull !== true || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0))
-      return undefined
+    const isShort = memory.nearlyFull === true || (counters['writesRefusedForMemory'] ?? 0) > 0
+    if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
     return (
-      `Memory is nearly full, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${named(garbage.waitsFor)}, ` +
+      `Memory is short, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${named(garbage.waitsFor)}, ` +
       'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay forget --fleet NAME".'
     )
   },

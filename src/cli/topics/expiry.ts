@@ -19,7 +19,8 @@ that are present, caches. A lock cannot be made of it ("hearsay help
 consistency").
 
 Changing a TTL writes no value, so it never undoes a delete on another machine.
-Of two concurrent TTLs the longer one wins.
+Of two concurrent TTLs the longer one wins. A TTL that was set before the fleet
+switched to format 2 lacks these promises, up to its first renewal.
 
 Expired keys are freed within seconds. Those that an absent member may have
 extended wait for it: "hearsay status" names it. A quorum waits for expiry.hold

@@ -40,6 +40,8 @@ const CROWD_ITEMS = 8
 const CROWD_CELLS = 1_000
 /** For how long a returning member looks for lost extensions, at most. */
 const CATCH_UP_MS = 10 * 60_000
+/** Of the fence around a daemon without links, which needs no round. */
+const NO_ROUND = '\0'.repeat(ROUND_ID_BYTES)
 
 export interface CollectorHost extends Pick<
   RoundsHost,
@@ -92,7 +94,9 @@ export class Collector {
     const { options, replica } = host
     this.#host = host
     this.history = history
-    this.#fence = new Fence(options.peerId, '\0'.repeat(ROUND_ID_BYTES))
+    replica.memory.waitsFor = () =>
+      this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
+    this.#fence = new Fence(options.peerId, NO_ROUND)
     this.#lost = new LostExtensions({ ...host, peer: toBinary(options.peerHash) })
     this.#rounds = new Rounds({
       ...host,
@@ -128,6 +132,9 @@ export class Collector {
 
   linkLost(peer: Peer): void {
     this.#fence.linkLost(peer.id, this.#host.now().mono)
+    const { peers, options } = this.#host
+    if (peers.size === 0)
+      this.#fence.set(NO_ROUND, [options.peerId], Infinity, this.#host.lastDot())
     this.#rounds.linkLost(peer)
   }
 
@@ -247,7 +254,13 @@ export class Collector {
       this.#isHurried = false
       return this.#release()
     }
-    this.#turnAt ??= mono + interval * (0.5 + options.random.float() / 2)
+    if (this.#turnAt === undefined) {
+      // The first keys with a TTL need a fence soon, if members are absent.
+      const isAbsent = options.members?.expected().some(({ isReachable }) => !isReachable) === true
+      this.#turnAt =
+        mono +
+        (isAbsent ? Math.min(interval, PAUSE_MS) : interval) * (0.5 + options.random.float() / 2)
+    }
     const isHurried = this.#isHurried && mono >= this.#hurryAt
     if (!isHurried && mono < this.#turnAt) return
     this.#isHurried = false

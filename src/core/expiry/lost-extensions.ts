@@ -9,6 +9,7 @@
 import { fromBinary } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'
 import { isRecordName } from '../kinds/cells.ts'
+import { isReplaced } from '../kinds/replaced.ts'
 import { peerOf } from '../kinds/tallies.ts'
 import type { Change } from '../map/change.ts'
 
@@ -51,7 +52,7 @@ export class LostExtensions {
       if (generation === undefined || generation.deadline <= change.wall || local.has(item))
         continue
       const { key, name } = generation
-      if (this.#counted.has(key) || change.siblings(item.key).length > 0) continue
+      if (this.#counted.has(key) || isReplaced(item, change.siblings(item.key))) continue
       if (change.siblings(name).some(({ actor }) => peerOf(actor) === this.#host.peer))
         keys.add(key)
     }

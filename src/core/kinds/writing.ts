@@ -222,7 +222,10 @@ export function setLife(draft: Draft, key: string, until: number, progress: Prog
   if (draft.format === 1) return format1.setLife(draft, key, until, progress)
   const deadline = until === 0 ? NEVER : until
   if (progress.hasRecords !== true) {
-    if (kindOf(draft, key, draft.wall) === undefined) return false
+    if (kindOf(draft, key, draft.wall) === undefined) {
+      if (deadline <= draft.wall) removeKey(draft, key)
+      return false
+    }
     if (deadline <= draft.wall) progress.isDelete = true
     else {
       for (const generation of shownGenerations(draft, key, draft.wall).keys()) {

@@ -32,6 +32,7 @@ interface Sized {
 const PULL_AGAIN_MS = 5 * 60_000
 /** Each log beside the map may take this share of what the map may take. */
 const LOG_SHARE = 1 / 16
+const NAMED_MAX = 5
 
 export class MemoryBound {
   #bounds: MemoryBounds = { writes: Infinity, peers: Infinity }
@@ -42,6 +43,8 @@ export class MemoryBound {
   /** Since the start. */
   writesRefused = 0
   itemsLeftOut = 0
+  /** Names of the absent members for which expired data waits. */
+  waitsFor = (): string[] => []
 
   set(bounds: MemoryBounds): void {
     this.#bounds = bounds
@@ -79,7 +82,10 @@ export class MemoryBound {
     const message =
       'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon ' +
       'with more memory ("hearsay doctor" says how). Reads, deletes and other writes still work'
-    return { code: 'MEMORY_FULL', message }
+    const absent = this.waitsFor().slice(0, NAMED_MAX).join(', ')
+    if (absent === '') return { code: 'MEMORY_FULL', message }
+    const advice = `Expired keys cannot be freed without ${absent}: bring them back, or run "hearsay forget --fleet NAME"`
+    return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
   }
 
   /** Whether an item of a peer may be accepted; `replaced` are the items that it replaces. */

@@ -168,6 +168,43 @@ describe('garbage collection', () => {
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
   })
 
+  it('also counts a counter that the member had incremented', () => {
+    const world = new World(3)
+    const [a, , away] = world.nodes
+    world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
+    world.fleet.split([away])
+    world.do(away, 'INCR n', 'EXPIRE n 100000')
+    world.fleet.pass(2 * HOUR_MS)
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual([world.shows(away, 'n'), away.live.counters()['extensionsLost']], ['1', 1])
+  })
+
+  it('frees the very first keys with a TTL after the only other member has gone', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.fleet.crash(b)
+    world.fleet.pass(ROUNDS_MS)
+    world.do(a, 'SET k v EX 1')
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(a.live.replica.size, 0)
+  })
+
+  for (const line of ['GETDEL k', 'EXPIRE k 0']) {
+    it(`is not needed after ${line} of an expired key, which an extension cannot bring back`, () => {
+      const world = new World(2)
+      const [a, b] = world.nodes
+      world.do(a, 'SET k old EX 15')
+      world.fleet.split([b])
+      world.do(b, 'EXPIRE k 6000')
+      world.fleet.pass(ROUNDS_MS)
+      world.do(a, line)
+      world.fleet.heal()
+      world.fleet.agree()
+      assert.equal(world.shows(b, 'k'), '')
+    })
+  }
+
   for (const nodes of [1, 3]) {
     it(`makes room before a write is refused, with ${nodes} members`, () => {
       const world = new World(nodes)
@@ -203,6 +240,10 @@ describe('garbage collection', () => {
     world.do(a, 'SET new v')
     world.fleet.pass(5_000)
     assert.deepEqual(world.refusals(), ['MEMORY_FULL'])
+    assert.match(
+      JSON.stringify(world.effects.filter(({ type }) => type === 'commanded')),
+      /cannot be freed without node1/,
+    )
     world.do(a, 'DEL old')
     assert.equal(a.live.replica.size, 0)
   })
