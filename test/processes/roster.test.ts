@@ -148,8 +148,11 @@ describe(`hearsay fleet${lack}`, function () {
     await joined.stop()
     await clientOf('machine1').invite({ name: 'spare' })
 
+    const reinstalled = await type('machine1', 'hearsay fleet invite pump-7').end
+    assert.match(reinstalled.err, /pump-7 is a member already[^]*fleet remove pump-7/)
+
     const waited = await type('machine1', 'hearsay fleet remove pump-7 --wait 1').end
-    assert.deepEqual([waited.code, waited.out], [5, 'removed pump-7\n'])
+    assert.deepEqual([waited.code, waited.out], [5, 'revoked 1 ticket of pump-7\nremoved pump-7\n'])
     assert.match(waited.err, /not confirmed yet by router,/)
     for (const command of ['members', 'doctor']) {
       const { out } = await type('machine1', `hearsay ${command}`).end

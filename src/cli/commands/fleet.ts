@@ -136,13 +136,22 @@ async function invite(
     ttlMs: parseDurationFlag('--ttl', options.ttl, { like: '30m or 7d', ...TICKET_TTL_MS }),
     addresses: options.address ?? [],
   }
-  const made = await withRoster(options, (client) => client.invite(request))
+  const [{ members }, made] = await withRoster(
+    options,
+    async (client) => [await client.roster(), await client.invite(request)] as const,
+  )
   if (options.json === true) return printJson(made)
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
   tell(
     `run this on the new machine; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)
+  if (request.uses === 1 && members.some((member) => member.name === name && member.joined)) {
+    say(
+      `${name} is a member already, so the ticket works only with its present data directory. For a new disk, ` +
+        `run "hearsay fleet remove ${name}" first, and invite it again`,
+    )
+  }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
     say(
       'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001',
