@@ -8,7 +8,12 @@ import pino from 'pino'
 import { FORGET_AFTER_MS } from './config/config.ts'
 import type { DaemonConfig } from './config/config.ts'
 import { readKeyFile } from './config/key-file.ts'
-import { ROSTER_LISTEN, USUAL_PORT, usesRoster } from './config/roster-settings.ts'
+import {
+  ROSTER_LISTEN,
+  USUAL_PORT,
+  usesRoster,
+  withoutAbsentKeyFile,
+} from './config/roster-settings.ts'
 import { toBinary, toHex } from './core/dots/bytes.ts'
 import { SIZES } from './core/repair/sizes.ts'
 import type { EngineOptions } from './core/settings.ts'
@@ -55,7 +60,7 @@ export async function createDaemon(
   const [listen, announce, bootstrap] = [given.listen, given.announce, given.bootstrap].map(
     (addresses) => addresses.map(readAddress),
   ) as [string[], string[], string[]]
-  const settings = { ...given, listen, announce, bootstrap }
+  const settings = withoutAbsentKeyFile({ ...given, listen, announce, bootstrap })
   checkTogether(settings)
   const data = await openDataDirectory(settings.data)
   try {
@@ -105,6 +110,8 @@ async function assemble(
   const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
   if (config.adopt) await adoptStore(data, cluster, options.log)
   const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
+  // A join that has failed leaves a data directory without a store.
+  const isFirstJoin = inviter !== undefined && book.size === 0
   if (inviter !== undefined) book.saw(inviter.peer, [], inviter.addresses)
   const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)
   if (isPortOpen) book.hasPort(ROSTER_LISTEN, book.lastPort(ROSTER_LISTEN) ?? USUAL_PORT)
@@ -127,7 +134,7 @@ async function assemble(
     nonce,
     members: members.list,
   }
-  const loaded = await loadEngine(data, engineOptions, options.log)
+  const loaded = await loadEngine(data, { ...engineOptions, isFirstJoin }, options.log)
   const transport = createLibp2pTransport({
     privateKey: data.identity,
     nonce,

@@ -4,6 +4,7 @@ import path from 'node:path'
 import type { DaemonConfig } from './config.ts'
 
 export const ROSTER_FILE = 'roster.json'
+export const NETWORK_KEY_FILE = 'network.key'
 
 /** The default of `listen` for a daemon with a roster. It takes port 4001 if that is free. */
 export const ROSTER_LISTEN = '/ip4/0.0.0.0/tcp/0'
@@ -12,4 +13,12 @@ export const USUAL_PORT = 4001
 /** Whether the daemon has a roster, or will get one at its start. */
 export function usesRoster({ data, join, joinFile }: DaemonConfig): boolean {
   return (join ?? joinFile) !== undefined || existsSync(path.join(data, ROSTER_FILE))
+}
+
+/** Machines share their settings, but only some have the key file that these name. The others get theirs with a ticket. */
+export function withoutAbsentKeyFile(config: DaemonConfig): DaemonConfig {
+  const { networkKey, ...rest } = config
+  if (networkKey === undefined || existsSync(networkKey) || !usesRoster(config)) return config
+  const has = (file: string): boolean => existsSync(path.join(config.data, file))
+  return has(NETWORK_KEY_FILE) || !has(ROSTER_FILE) ? rest : config
 }

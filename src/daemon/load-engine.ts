@@ -42,7 +42,7 @@ export interface Loss {
  */
 export async function loadEngine(
   data: DataDirectory,
-  options: EngineOptions,
+  options: EngineOptions & { isFirstJoin?: boolean },
   log: Log,
   memory?: { replica: Replica; meta: Meta },
 ): Promise<{ engine: Engine; loss: Loss | undefined }> {
@@ -70,7 +70,8 @@ export async function loadEngine(
   if (loaded.damage.length === 0) {
     await data.store.releaseMemory()
     if (map === undefined) {
-      if (!data.isNew) log.warn({ code: 'STORE_MISSING' }, missing(data.path))
+      if (!data.isNew && options.isFirstJoin !== true)
+        log.warn({ code: 'STORE_MISSING' }, missing(data.path))
       const identity = firstIdentity(options)
       await data.store.commit(encodeBirth(options.map, options.hash, identity), { sync: true })
       const meta = identity === undefined ? loaded.meta : { ...loaded.meta, identity }

@@ -7,13 +7,13 @@
  * | `network.key` | the key file, unless the setting `networkKey` names another                      |
  * | `admin.key`   | the admin key, on admin machines. It is read for each change, so it may be absent |
  */
-import { existsSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import * as z from 'zod'
-import { ROSTER_FILE } from '../config/roster-settings.ts'
+import { NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
 import { isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import { codeOf, writeFileAtomic } from '../store/durable-files.ts'
@@ -28,7 +28,7 @@ const Content = z.object({
   admin: z.hex().length(64),
   /** The daemon had no network key at `fleet init`, and its store has not been adopted since. */
   adopts: z.boolean(),
-  /** The tickets with which this daemon has joined. A setting may still name one. */
+  /** The tickets with which this daemon has joined, or which it has ignored as a member. A setting may still name one. */
   joinedWith: z.array(TicketId),
   secrets: z.record(TicketId, z.hex()),
   records: z.array(Signed),
@@ -50,7 +50,7 @@ export class RosterFiles {
 
   constructor(directory: string) {
     this.roster = path.join(directory, ROSTER_FILE)
-    this.networkKey = path.join(directory, 'network.key')
+    this.networkKey = path.join(directory, NETWORK_KEY_FILE)
     this.adminKey = path.join(directory, 'admin.key')
   }
 
@@ -99,8 +99,13 @@ export class RosterFiles {
     return save(this.networkKey, text)
   }
 
-  get hasAdminKey(): boolean {
-    return existsSync(this.adminKey)
+  /** The file may be left from an earlier roster. A private key ends with its public key. */
+  hasAdminKey({ admin }: Roster): boolean {
+    try {
+      return readFileSync(this.adminKey, 'utf8').includes(Buffer.from(admin.raw).toString('hex'))
+    } catch {
+      return false
+    }
   }
 
   writeAdminKey(key: PrivateKey): Promise<void> {

@@ -108,7 +108,7 @@ export class FleetRoster implements RosterAdmin {
       usesLeft,
       expiresAt,
     }))
-    const isAdmin = this.#keeper.files.hasAdminKey
+    const isAdmin = this.#keeper.files.hasAdminKey(roster)
     return {
       admin: roster.label,
       isAdmin,

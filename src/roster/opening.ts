@@ -14,6 +14,9 @@ import { askToJoin } from './join-protocol.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
 
+const IGNORED =
+  'the ticket is ignored, because this daemon has joined that fleet before. If it was removed, it can return only with an empty data directory'
+
 export interface OpenedRoster {
   files: RosterFiles
   state: RosterState | undefined
@@ -50,6 +53,12 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   if (state === undefined) {
     if (await hasRosterFormat(data)) throw files.unusable('is missing')
     return { files, state: undefined, config: given }
+  }
+  if (ticket !== undefined && !state.joinedWith.includes(ticket.id)) {
+    // After a change of the admin key, this ticket must not lead back to the old one.
+    state.joinedWith.push(ticket.id)
+    await files.write(state)
+    log.warn({ admin: state.roster.label }, IGNORED)
   }
   await writeRosterFormat(data)
   const name = state.roster.nameOf(self) ?? given.name

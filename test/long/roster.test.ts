@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { encode } from 'it-length-prefixed'
+import { pino } from 'pino'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
 import { JOIN_PROTOCOL } from '../../src/roster/join-protocol.ts'
@@ -25,12 +26,15 @@ describe('daemons with a roster', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedDaemons()
   const ports = new Map<string, number>()
+  let warnings: string[] = []
+  const log = pino({ level: 'warn' }, { write: (line) => warnings.push(line) })
+  beforeEach(() => (warnings = []))
   afterEach(() => daemons.end())
 
   async function start(name: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> {
     ports.set(name, ports.get(name) ?? (await freePort()))
     const listen = [`/ip4/127.0.0.1/tcp/${ports.get(name)}`]
-    return daemons.start(name, { listen, drainTimeout: 0, ...settings })
+    return daemons.start(name, { listen, drainTimeout: 0, ...settings }, { log })
   }
 
   function keyFile(name = 'fleet.key'): string {
@@ -290,5 +294,51 @@ describe('daemons with a roster', function () {
     await b.stop()
     // Its setting still names the ticket of the old key.
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
+  })
+
+  it('does not return to a replaced admin key by a ticket that it has ignored before (F7)', async () => {
+    const stolen = await found()
+    await (await add(stolen, 'b')).stop()
+    const { ticket } = await rosterOf(stolen).invite({ name: 'b' })
+    const b = await start('b', { join: ticket })
+    const { admin } = await rosterOf(b).init({ newKey: true })
+    await b.stop()
+    assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
+  })
+
+  it('says that a new ticket does not bring a removed machine back', async () => {
+    const a = await found()
+    await (await add(a, 'b')).stop()
+    await rosterOf(a).remove({ member: 'b', timeoutMs: 0 })
+    await add(a, 'b')
+    assert.match(warnings.join(), /ticket is ignored.*empty data directory/)
+  })
+
+  it('does not take the file of a replaced admin key for the admin key', async () => {
+    const a = await found()
+    const b = await add(a, 'b')
+    await rosterOf(b).init({ newKey: true })
+    await a.stop()
+    const isAdmin = [await add(b, 'a'), b].map((one) => rosterOf(one).view()!.isAdmin)
+    assert.deepEqual(isAdmin, [false, true])
+  })
+
+  it('joins with settings that name a key file which the machine does not have', async () => {
+    const a = await found()
+    const profile = { networkKey: daemons.path('etc', 'fleet.key') }
+    await assert.rejects(start('b', profile), { code: 'BAD_KEY_FILE' })
+    await (await add(a, 'b', profile)).stop()
+    await a.put(bytes('k'), bytes('1'))
+    await arrives(await start('b', profile), 'k')
+  })
+
+  it('reports no lost store after a join that had failed', async () => {
+    const a = await found()
+    await assert.rejects(start('b', { join: 'typo' }), { code: 'BAD_TICKET' })
+    await (await add(a, 'b')).stop()
+    assert.doesNotMatch(warnings.join(), /STORE_MISSING/)
+    rmSync(daemons.path('b', 'store'), { recursive: true })
+    await start('b')
+    assert.match(warnings.join(), /STORE_MISSING/)
   })
 })
