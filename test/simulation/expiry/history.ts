@@ -179,6 +179,8 @@ export class HistoryRun {
       this.#note(`${node.id} ${label} -> ${answer}   (${viewText(before)} => ${viewText(after)})`)
       const key = this.#key(words[1]!)
       const stamp = this.#knowledge.stamp(node, first)
+      // In format 1 a write also races with the purge of its key, which each node does by itself.
+      if (key.hasTtl && before.cells.size === 0) key.isSerial = false
       if (after.deadline !== Infinity) {
         key.hasTtl = true
         this.#lastDeadline = Math.max(this.#lastDeadline, after.deadline)

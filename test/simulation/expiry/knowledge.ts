@@ -20,6 +20,8 @@ export interface Stamp {
   readonly node: number
   readonly count: number
   readonly knew: Known
+  /** It wrote nothing, so nothing was synced, and a crash took what it had seen. */
+  isLost?: boolean
 }
 
 /** No dot of a command is before this one. */
@@ -93,7 +95,9 @@ export class Knowledge {
   crashed(node: SimNode): void {
     const saved = this.#saved[node.index]!
     while (saved.at(-1)!.batches > node.disk.batches) saved.pop()
-    this.#known[node.index] = { ...this.of(node), sure: saved.at(-1)!.sure }
+    const { sure } = saved.at(-1)!
+    for (const stamp of this.#commands[node.index]!.slice(sure[node.index])) stamp.isLost = true
+    this.#known[node.index] = { ...this.of(node), sure }
   }
 
   #learn(node: SimNode, sure: Vector): void {

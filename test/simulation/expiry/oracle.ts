@@ -197,7 +197,9 @@ export class KeyOracle {
   #verdicts({ known, wall }: Reader): Verdict[] {
     return this.#writes.map((write) => {
       const [earliest, latest] = [earliestOf(write, known), latestOf(write, known)]
-      const remover = write.removedBy.find(({ stamp }) => surelyKnows(known, stamp))
+      const remover = write.removedBy.find(
+        ({ stamp }) => !stamp.isLost && surelyKnows(known, stamp),
+      )
       let ban: Verdict['ban']
       if (!mayKnow(known, write.stamp)) ban = ['invented', 'which cannot have arrived']
       else if (remover !== undefined) ban = ['returned', `which ${remover.label} removed`]
