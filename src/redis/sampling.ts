@@ -95,7 +95,8 @@ export function sampleKey(look: Look, database: number): string | undefined {
   const between = database === 0 ? ranksOf(committed, CELLS) : { first: Infinity, count: 0 }
   const strings = all.count - between.count
   const keys = strings + Math.min(cells.count, committed.census.keys)
-  for (let misses = 0; keys > 0 && misses < MISSES_MAX; misses++) {
+  if (keys === 0) return undefined
+  for (let misses = 0; misses < MISSES_MAX; misses++) {
     const at = below(keys)
     const string = all.first + at
     const rank =
