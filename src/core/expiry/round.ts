@@ -92,8 +92,8 @@ export class Rounds {
     }
     const round = this.#add(id, peer, Math.min(wire.withinMs, ROUND_MS), report)
     this.#host.asked()
-    this.#host.proofs.want(peer, round.reportsBy, (outcome) => {
-      if (this.#hasItems(outcome)) this.#ask(round)
+    this.#getItems(peer, round.reportsBy, (hasItems) => {
+      if (hasItems) this.#ask(round)
       else report([])
     })
     return true
@@ -104,9 +104,9 @@ export class Rounds {
     if (round === undefined || !round.asked.delete(peer)) return
     if (wire.participants.length > 0) {
       round.proving++
-      this.#host.proofs.want(peer, round.by, (outcome) => {
+      this.#getItems(peer, round.by, (hasItems) => {
         round.proving--
-        if (this.#hasItems(outcome)) {
+        if (hasItems) {
           round.children.push(peer)
           round.participants.push(
             ...wire.participants.slice(0, MEMBERS_MAX - round.participants.length),
@@ -146,6 +146,12 @@ export class Rounds {
       if (asked.size > 0) deadline = Math.min(deadline, reportsBy)
     }
     return deadline
+  }
+
+  #getItems(peer: Peer, by: number, done: (hasItems: boolean) => void): void {
+    this.#host.proofs.want(peer, by, (outcome) => done(this.#hasItems(outcome)), {
+      itemsOnly: true,
+    })
   }
 
   /** Removals do not matter: a record that is still here only delays. A full daemon takes every record, too (E11). */

@@ -340,9 +340,10 @@ function rememberCount(writer: Writer, name: string, counter: number): void {
   counted.delete(name)
   counted.set(name, counter)
   if (counted.size <= COUNTED_MAX) return
+  // Many at once: a Map searches past all its deleted entries to find the oldest.
   for (const oldest of counted.keys()) {
+    if (counted.size <= COUNTED_MAX - COUNTED_MAX / 16) return
     counted.delete(oldest)
-    return
   }
 }
 

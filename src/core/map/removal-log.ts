@@ -27,7 +27,9 @@ export class RemovalLog {
     compare: (a, b) => compareDots(a, b) || compareDots(a.removed, b.removed),
   })
   readonly #byRemoved = new Map<string, Removal>()
-  readonly #oldestFirst = new Set<Removal>()
+  /** A queue that begins at `#first`. A Set would search past all its deleted entries for each new one. */
+  #oldestFirst: (Removal | undefined)[] = []
+  #first = 0
   readonly #bytesMax: () => number
   #bytes = 0
 
@@ -38,17 +40,23 @@ export class RemovalLog {
 
   add(removal: Removal): void {
     if (!this.#byMutation.insert(removal)) return
-    this.#oldestFirst.add(removal)
+    this.#oldestFirst.push(removal)
     this.#byRemoved.set(dotText(removal.removed), removal)
     this.#bytes += sizeOf(removal)
-    for (const oldest of this.#oldestFirst) {
-      if (this.#oldestFirst.size <= REMOVALS_MAX && this.#bytes <= this.#bytesMax()) return
-      this.#bytes -= sizeOf(oldest)
-      this.#oldestFirst.delete(oldest)
-      this.#byMutation.delete(oldest)
-      const text = dotText(oldest.removed)
-      if (this.#byRemoved.get(text) === oldest) this.#byRemoved.delete(text)
-    }
+    const bytesMax = Math.max(0, this.#bytesMax())
+    while (this.#byMutation.size > REMOVALS_MAX || this.#bytes > bytesMax) this.#forgetOldest()
+  }
+
+  #forgetOldest(): void {
+    const oldest = this.#oldestFirst[this.#first]!
+    this.#oldestFirst[this.#first++] = undefined
+    this.#bytes -= sizeOf(oldest)
+    this.#byMutation.delete(oldest)
+    const text = dotText(oldest.removed)
+    if (this.#byRemoved.get(text) === oldest) this.#byRemoved.delete(text)
+    if (this.#first < REMOVALS_MAX) return
+    this.#oldestFirst = this.#oldestFirst.slice(this.#first)
+    this.#first = 0
   }
 
   /** The delete that removed an item, if it is remembered. */

@@ -21,6 +21,8 @@ import type { Now } from '../now.ts'
 export interface ProofRequest {
   /** Monotonic time when the wait ends. */
   by: number
+  /** Removals need not be proved. That saves the range step, which takes long while writes go on. */
+  itemsOnly: boolean
   done(outcome: ProofOutcome): void
 }
 

@@ -29,8 +29,8 @@ export class Proofs {
   }
 
   /** @param by monotonic time when the wait ends */
-  want(peer: Peer, by: number, done: ProofRequest['done']): void {
-    peer.proofs.push({ by, done })
+  want(peer: Peer, by: number, done: ProofRequest['done'], { itemsOnly = false } = {}): void {
+    peer.proofs.push({ by, done, itemsOnly })
     this.#host.compare(peer)
   }
 

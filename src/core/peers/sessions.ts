@@ -99,10 +99,15 @@ export class Sessions {
 
   #ask(peer: Peer, thorough: boolean): void {
     peer.unansweredSince ??= this.#host.now().mono
-    this.#start(peer, { thorough, prove: !thorough && peer.takeProofs() }).ask()
+    const prove = !thorough && peer.takeProofs()
+    const itemsOnly = prove && peer.proving.every((one) => one.itemsOnly)
+    this.#start(peer, { thorough, prove, itemsOnly }).ask()
   }
 
-  #start(peer: Peer, how: { thorough: boolean; prove: boolean }): RepairSession {
+  #start(
+    peer: Peer,
+    how: { thorough: boolean; prove: boolean; itemsOnly?: boolean },
+  ): RepairSession {
     const { inlineBytes } = this.#host.options.settings.gossip
     const { includeRecent } = peer
     const options = { id: this.#nextSession++, includeRecent, ...how, inlineBytes }

@@ -43,6 +43,8 @@ export interface SessionOptions {
   thorough: boolean
   /** Find out whether this replica has everything that the peer has now, removals included. */
   prove: boolean
+  /** For that proof, the pull is enough. */
+  itemsOnly?: boolean
   /** Larger items are not sent by gossip. */
   inlineBytes: number
 }
@@ -161,7 +163,7 @@ export class RepairSession {
 
   #compare(theirs: Digest, mine: Digest): void {
     const { host, now } = this.#talk
-    const { prove } = this.#options
+    const { prove, itemsOnly = false } = this.#options
     const comparison = compareDigests(theirs, mine)
     const { contextsEqual, fingerprintsEqual } = comparison
     this.#view.clockAhead = theirs.clock - now.mono
@@ -173,7 +175,8 @@ export class RepairSession {
     }
     // Nobody knows the age of a digest that the peer sent by itself.
     this.proven = this.#digestsAsked > 0 && contextsEqual && fingerprintsEqual
-    if (prove) this.#plan = { pull: !contextsEqual, ranges: this.proven ? 'none' : 'all' }
+    if (prove)
+      this.#plan = { pull: !contextsEqual, ranges: this.proven || itemsOnly ? 'none' : 'all' }
     // Only for the range step, because the next write after a snapshot must copy.
     if (contextsEqual && this.#plan.ranges !== 'none') {
       this.#view.equalContext = host.replica.context.snapshot()

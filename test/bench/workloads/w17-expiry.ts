@@ -1,6 +1,6 @@
 /**
  * W17: what TTLs cost, in format 2 and in format 1 (`upgrade.format`). A cache of three daemons gets 1,000 new keys a second with a
- * TTL of 1 s; the two fleets run at the same time, so that other work disturbs both alike. And the bytes of one EXPIRE, with values
+ * TTL of 1 s; the fleets run at the same time, so that other work disturbs both alike. And the bytes of one EXPIRE, with values
  * of several sizes: what the daemon publishes, before encryption and framing.
  */
 import path from 'node:path'
@@ -99,11 +99,12 @@ export const w17: Workload = {
     await bench.alternate('one EXPIRE', [hearsay], ({ note }) =>
       expireBytes(bench.size(5_000, 100_000), note),
     )
-    for (const [name, load] of Object.entries(LOADS)) {
-      await bench.alternate(`${keys} keys, ${name}`, [hearsay], async ({ note }) => {
-        bench.progress(`W17  ${name}`)
-        await Promise.all([cache(2, load, keys, note), cache(1, load, keys, note)])
+    await bench.alternate(`${keys} keys`, [hearsay], async ({ note }) => {
+      const runs = Object.entries(LOADS).flatMap(([name, load]) => {
+        const named: Notes = (figure, ...rest) => note(`${name}, ${figure}`, ...rest)
+        return [cache(2, load, keys, named), cache(1, load, keys, named)]
       })
-    }
+      await Promise.all(runs)
+    })
   },
 }
