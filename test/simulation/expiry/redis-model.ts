@@ -46,12 +46,14 @@ export function redisDoes(words: Words, view: View, wall: number): [Effect, Answ
     case 'DEL':
       return [{ does: 'remove' }, flag(exists)]
     case 'GETDEL':
-      return [exists ? { does: 'remove' } : NOTHING, string]
+      return [{ does: 'remove' }, string]
     case 'GETEX':
       return [exists ? expiring(second) : NOTHING, string]
     case 'PEXPIRE': {
-      const isMet = exists && isConditionMet(second, view.deadline, wall + Number(first))
-      return [isMet ? expiring(first) : NOTHING, flag(isMet)]
+      const isMet = isConditionMet(second, view.deadline, wall + Number(first))
+      // As DEL does, a deadline in the past also removes what has expired.
+      const applies = isMet && (exists || Number(first) <= 0)
+      return [applies ? expiring(first) : NOTHING, flag(isMet && exists)]
     }
     case 'PERSIST':
       return view.deadline === Infinity
