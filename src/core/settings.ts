@@ -2,9 +2,6 @@ import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
 import type { RepairSizes } from './repair/sizes.ts'
 
-/** The default of `expiry.hold`. */
-export const HOLD_MS = 24 * 60 * 60_000
-
 /** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
 export interface CoreSettings {
   repair: {

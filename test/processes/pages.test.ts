@@ -8,11 +8,16 @@ import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
 
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
+/** Its commands need machines of their own, which `roster.test.ts` has. */
+const RUN_ELSEWHERE = 'docs/roster.md'
 const PAGES = [
   'README.md',
   ...readdirSync(path.join(PROJECT_ROOT, 'docs')).map((name) => `docs/${name}`),
 ].filter(
-  (page) => page.endsWith('.md') && blocksOf(page).some(({ language }) => RUN.includes(language)),
+  (page) =>
+    page.endsWith('.md') &&
+    page !== RUN_ELSEWHERE &&
+    blocksOf(page).some(({ language }) => RUN.includes(language)),
 )
 
 describe('pages', function () {

@@ -6,10 +6,11 @@
 import { toBinary } from '../dots/bytes.ts'
 import { creatorOf } from '../kinds/generation.ts'
 import type { Generation } from '../kinds/generation-index.ts'
-import { HOLD_MS } from '../settings.ts'
 import type { CoreSettings } from '../settings.ts'
 import type { Participant } from '../wire/messages.ts'
 
+/** For settings of a program that knows no `expiry.hold`. */
+const HOLD_MS = 24 * 60 * 60_000
 /** If garbage that waits for absent members takes this share of what a map may take, it waits only briefly. */
 export const GARBAGE_SHARE = 0.1
 /** A full daemon is helped if a round frees this share. */

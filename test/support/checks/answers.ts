@@ -29,10 +29,14 @@ export class Answers {
       })
       fact.acknowledged = true
       if (op === 'put') this.#checkPut(node, mutation, fact)
+      // A token replaces only the values that had arrived here.
+      const kills = this.#known.account(node).committed?.kills ?? []
       const gone =
-        observed?.map((one) => this.#known.facts.get(one)) ??
-        this.#known.account(node).committed?.kills.filter((kill) => kill.item?.key === key)
-      for (const one of gone ?? []) {
+        observed
+          ?.map((one) => this.#known.facts.get(one))
+          .filter((one) => one !== undefined && kills.includes(one)) ??
+        kills.filter((kill) => kill.item?.key === key)
+      for (const one of gone) {
         const isForgotten =
           node.broken && one !== undefined && this.#known.forgotten.has(dotText(one))
         if (one === undefined || one === fact || isForgotten) continue
