@@ -4,7 +4,7 @@ import path from 'node:path'
 import { build } from 'esbuild'
 
 export async function bundlePage(project: string, out: string): Promise<void> {
-  const source = path.join(project, 'src/page')
+  const source = path.join(project, 'src/web-ui')
   await mkdir(out, { recursive: true })
   await build({
     entryPoints: [path.join(source, 'page.tsx'), path.join(source, 'page.css')],

@@ -2,12 +2,12 @@
 import type { Command } from 'commander'
 
 import { surroundings } from '../config/config.ts'
-import { ControlClient } from '../control/client.ts'
+import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
 import { VERSION } from '../version.ts'
-import { say } from './output.ts'
-import { patientClient } from './patience.ts'
-import { typed } from './shell-words.ts'
+import { say } from './output/output.ts'
+import { patientClient } from './output/slow-notice.ts'
+import { typed } from './output/shell-words.ts'
 import { findSocket } from '../config/find-socket.ts'
 import type { FoundSocket } from '../config/find-socket.ts'
 
@@ -54,7 +54,7 @@ async function withHint(error: HearsayError, socket: FoundSocket): Promise<Hears
   const others =
     socket.others.length === 0 ? '' : `, and there is none at ${socket.others.join(', ')}`
   // Loaded only here, because it loads everything that reads a daemon's settings.
-  const { startHint } = await import('./start-hint.ts')
+  const { startHint } = await import('./output/start-hint.ts')
   const hint = startHint(socket.path, surroundings(), typed('hearsayd'))
   return new HearsayError('NO_DAEMON', `${error.message}${others}. ${hint}`, { cause: error })
 }

@@ -3,7 +3,7 @@ import { CommanderError } from 'commander'
 
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
-import { printable } from './bytes.ts'
+import { printable } from './options/bytes.ts'
 
 export const EXIT = {
   done: 0,

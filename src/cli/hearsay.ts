@@ -2,7 +2,7 @@
 import '../with-resolvers.ts'
 import { once } from 'node:events'
 
-import { endQuietlyWhenNobodyReads } from './output.ts'
+import { endQuietlyWhenNobodyReads } from './output/output.ts'
 import { run } from './run.ts'
 
 endQuietlyWhenNobodyReads()

@@ -1,14 +1,14 @@
 /** What the commands for counters, hashes and sets share. */
 import type { Command } from 'commander'
 
-import type { Operation, Written } from '../daemon-api.ts'
+import type { Operation, Written } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
-import { withFormOptions } from './bytes.ts'
-import type { FormOptions } from './bytes.ts'
+import { withFormOptions } from './options/bytes.ts'
+import type { FormOptions } from './options/bytes.ts'
 import { withClient } from './command.ts'
 import type { GlobalOptions } from './command.ts'
-import { warnIfIncomplete } from './output.ts'
-import { awaitedBy, confirmOptions } from './waiting.ts'
+import { warnIfIncomplete } from './output/output.ts'
+import { awaitedBy, confirmOptions } from './options/waiting.ts'
 
 export interface OperationOptions extends GlobalOptions, FormOptions {
   wait?: string

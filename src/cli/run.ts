@@ -3,7 +3,7 @@ import { CommanderError } from 'commander'
 
 import { HearsayError } from '../errors.ts'
 import { EXIT, exitCodeOf, refusalText } from './exit.ts'
-import { say } from './output.ts'
+import { say } from './output/output.ts'
 import { program } from './program.ts'
 
 /**

@@ -1,8 +1,8 @@
 /** The map, as a program beside its daemon uses it. */
-import { awaitReady } from '../control/await-ready.ts'
-import type { ControlClient } from '../control/client.ts'
-import { refuseUnknownFields } from '../control/json.ts'
-import type { SiblingView, Written } from '../daemon-api.ts'
+import { awaitReady } from '../control/client/await-ready.ts'
+import type { ControlClient } from '../control/client/client.ts'
+import { refuseUnknownFields } from '../control/format/json.ts'
+import type { SiblingView, Written } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { operationOf } from './operations.ts'

@@ -1,6 +1,6 @@
 /** What `batch` takes, and how it is told to the daemon. */
-import { refuseUnknownFields } from '../control/json.ts'
-import type { Operation } from '../daemon-api.ts'
+import { refuseUnknownFields } from '../control/format/json.ts'
+import type { Operation } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
 import { bytesOfKey, bytesOfValue } from './text.ts'
 import type { Value } from './text.ts'

@@ -8,8 +8,8 @@
  */
 import { setTimeout } from 'node:timers/promises'
 
-import type { ControlClient, FollowEvent } from '../control/client.ts'
-import type { SiblingView } from '../daemon-api.ts'
+import type { ControlClient, FollowEvent } from '../control/client/client.ts'
+import type { SiblingView } from '../api/daemon.ts'
 import { bytesOfLatin1, latin1Of } from '../latin1.ts'
 import { lastingRead } from './restarts.ts'
 

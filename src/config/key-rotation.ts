@@ -18,7 +18,7 @@ import { isSeq, parseDocument } from 'yaml'
 import type { Document } from 'yaml'
 
 import { HearsayError } from '../errors.ts'
-import { labelOf } from '../net/admission.ts'
+import { labelOf } from '../net/admission/admission.ts'
 import { writeFileAtomic } from '../store/durable-files.ts'
 import { hex, readKeyFileToChange, SECRET_BYTES } from './key-file.ts'
 import type { NetworkKey } from './key-file.ts'

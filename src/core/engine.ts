@@ -14,9 +14,9 @@
  */
 import { Change } from './map/change.ts'
 import type { CoreEffect, CoreEvent } from './events.ts'
-import { keepingRecords } from './expiry/deleting.ts'
+import { keepingRecords } from './expiry/gc/deleting.ts'
 import { EngineHost } from './host.ts'
-import { renewing } from './kinds/renewing.ts'
+import { renewing } from './data-types/write/renewing.ts'
 import type { Meta } from './map/record-layout.ts'
 import { stateNow } from './map/records.ts'
 import type { Replica } from './map/replica.ts'

@@ -11,10 +11,10 @@ import type {
   Target,
 } from './answers.ts'
 import type { Told } from './map/missed.ts'
-import type { Command } from './kinds/draft.ts'
+import type { Command } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/raw-batch.ts'
-import type { Receipt } from './repair/receipt.ts'
+import type { Receipt } from './anti-entropy/receipt.ts'
 import type { LocalMutation, LocalResult } from './map/writes.ts'
 import type { Refusal } from './map/refusal.ts'
 import type { Delta } from './map/delta.ts'

@@ -2,7 +2,7 @@
  * Local writes: how many may wait, which dots they get, and what is sent when they are durable (R6).
  *
  * `map/writes.ts` writes plain strings, and nothing else. Everything with counters, hashes and sets is a command on a draft
- * (`kinds/draft.ts`). So are the put and the delete of a key that has such things.
+ * (`data-types/write/transaction.ts`). So are the put and the delete of a key that has such things.
  *
  * Rules: docs/protocol.md#the-rules
  */
@@ -10,10 +10,10 @@ import { toBinary, toHex } from './dots/bytes.ts'
 import type { CommandOutcome, CoreEffect, WriteOutcome } from './events.ts'
 import type { Delta } from './map/delta.ts'
 import { invariant } from './invariant.ts'
-import { attempt } from './kinds/attempt.ts'
-import type { Attempt } from './kinds/attempt.ts'
-import type { Command } from './kinds/draft.ts'
-import { needsDraft, writesAsCommand } from './kinds/plain-writes.ts'
+import { attempt } from './data-types/write/attempt.ts'
+import type { Attempt } from './data-types/write/attempt.ts'
+import type { Command } from './data-types/write/transaction.ts'
+import { needsDraft, writesAsCommand } from './data-types/write/plain-writes.ts'
 import type { Change } from './map/change.ts'
 import type { Dot } from './map/item.ts'
 import type { Replica } from './map/replica.ts'

@@ -1,12 +1,12 @@
 /**
  * The links to peers: brings each event and message to the part that handles it. Those are the greeting, the sessions with
- * their schedule (`peers/`), the answers to peers that repair (`repair/answerer.ts`), the questions, the member list, and
+ * their schedule (`peers/`), the answers to peers that repair (`anti-entropy/answerer.ts`), the questions, the member list, and
  * garbage collection.
  *
  * Rules: docs/protocol.md#the-rules
  */
-import { Collector } from './expiry/collector.ts'
-import type { CollectorHost } from './expiry/collector.ts'
+import { Collector } from './expiry/gc/collector.ts'
+import type { CollectorHost } from './expiry/gc/collector.ts'
 import type { RoundHistory } from './map/record-layout.ts'
 import type { FormatSwitch } from './self/format.ts'
 import type { Delta } from './map/delta.ts'
@@ -20,10 +20,10 @@ import { Peer } from './peers/peer.ts'
 import { Schedule } from './peers/schedule.ts'
 import { Sessions } from './peers/sessions.ts'
 import type { SessionsHost } from './peers/sessions.ts'
-import { Questions } from './questions/questions.ts'
-import { Answerer } from './repair/answerer.ts'
-import { Budget } from './repair/budget.ts'
-import { PullScheduler } from './repair/pull-scheduler.ts'
+import { Questions } from './convergence/questions.ts'
+import { Answerer } from './anti-entropy/answerer.ts'
+import { Budget } from './anti-entropy/budget.ts'
+import { PullScheduler } from './anti-entropy/pull-scheduler.ts'
 import { CatchUp } from './peers/catch-up.ts'
 import type { MapIdentity } from './self/map-identity.ts'
 import type { Now } from './now.ts'

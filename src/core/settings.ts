@@ -1,6 +1,6 @@
 import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
-import type { RepairSizes } from './repair/sizes.ts'
+import type { RepairSizes } from './anti-entropy/sizes.ts'
 
 /** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
 export interface CoreSettings {

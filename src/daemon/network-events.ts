@@ -4,7 +4,7 @@ import type { Hash } from '../core/map/item.ts'
 import { HearsayError } from '../errors.ts'
 import type { GossipVerdict, PeerId, Transport, TransportHandlers } from '../net/transport.ts'
 import type { RedisServer } from '../redis/server.ts'
-import type { CoreDriver } from './core-driver.ts'
+import type { CoreDriver } from './engine/core-driver.ts'
 
 export interface NetworkEventsHost {
   driver: CoreDriver

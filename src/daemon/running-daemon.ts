@@ -8,31 +8,31 @@
 import type { Logger } from 'pino'
 import { DRAIN_TIMEOUT_MS } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
-import type { ControlServer } from '../control/server.ts'
+import type { ControlServer } from '../control/server/server.ts'
 import { toBinary, toHex } from '../core/dots/bytes.ts'
-import { keysFrom } from '../core/kinds/user-keys.ts'
+import { keysFrom } from '../core/data-types/cells/user-keys.ts'
 import type { EngineOptions } from '../core/settings.ts'
-import { CoreDriver, stopping } from './core-driver.ts'
-import { drain } from './drain.ts'
+import { CoreDriver, stopping } from './engine/core-driver.ts'
+import { drain } from './data/drain.ts'
 import { nowOfProcess } from './now.ts'
-import type { Cluster } from './cluster.ts'
+import type { Cluster } from './engine/cluster.ts'
 import { everySecond } from './every-second.ts'
-import { awaitFormation, formationOf } from './formation.ts'
-import { greet } from './greet.ts'
-import { Health, storeAilment } from './health.ts'
-import { HourWatch } from './last-hour.ts'
-import type { Facts } from './last-hour.ts'
-import { FleetMembership } from './membership.ts'
-import { search } from './search.ts'
-import { snapshot } from './snapshot.ts'
-import { StoreChecker } from './store-check.ts'
-import type { Metrics } from './metrics.ts'
-import { removalsView } from './removals.ts'
-import { peersOf, receiptView, statusOf, storeState } from './status.ts'
-import { KindsView, Views } from './views.ts'
-import { Waits } from './waits.ts'
-import { Watchers } from './watchers.ts'
-import { writeAll } from './writes.ts'
+import { awaitFormation, formationOf } from './members/formation.ts'
+import { greet } from './members/greet.ts'
+import { Health, storeAilment } from './health/health.ts'
+import { HourWatch } from './health/last-hour.ts'
+import type { Facts } from './health/last-hour.ts'
+import { FleetMembership } from './members/membership.ts'
+import { search } from './members/search.ts'
+import { snapshot } from './engine/snapshot.ts'
+import { StoreChecker } from './engine/store-check.ts'
+import type { Metrics } from './metrics/metrics.ts'
+import { removalsView } from './data/removals.ts'
+import { peersOf, receiptView, statusOf, storeState } from './health/status.ts'
+import { KindsView, Views } from './data/views.ts'
+import { Waits } from './data/waits.ts'
+import { Watchers } from './data/watchers.ts'
+import { writeAll } from './data/writes.ts'
 import type {
   Completeness,
   Daemon,
@@ -52,19 +52,19 @@ import type {
   WatchEvent,
   WriteOptions,
   Written,
-} from '../daemon-api.ts'
+} from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
 import { startHttpSockets } from '../listeners/http-sockets.ts'
 import { startMetricsPort } from '../listeners/metrics-port.ts'
 import type { MetricsPort } from '../listeners/metrics-port.ts'
-import { readAddress } from '../net/address-text.ts'
+import { readAddress } from '../net/address/address-text.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { PeerId } from '../net/transport.ts'
 import { startRedisServer } from '../redis/server.ts'
 import type { RedisServer } from '../redis/server.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { VERSION } from '../version.ts'
-import { memoryLimit } from './memory-watch.ts'
+import { memoryLimit } from './memory/memory-watch.ts'
 import { networkEvents } from './network-events.ts'
 
 export interface DaemonOptions {
@@ -428,7 +428,7 @@ export class RunningDaemon implements Daemon {
 
 /** Loaded when first needed: it would be a tenth of what a start has to load. Its own counters begin then. */
 async function newMetrics(): Promise<Metrics> {
-  const { Metrics: Loaded } = await import('./metrics.ts').catch((cause: unknown) => {
+  const { Metrics: Loaded } = await import('./metrics/metrics.ts').catch((cause: unknown) => {
     const message =
       'the files of the program were replaced since this daemon was started: restart it'
     throw new HearsayError('PROGRAM_REPLACED', message, { cause })

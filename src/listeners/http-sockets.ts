@@ -1,9 +1,9 @@
 /** The control socket, and the extra sockets that speak HTTP. */
 import type { DaemonConfig } from '../config/config.ts'
-import { startControlServer } from '../control/server.ts'
-import type { ControlServer } from '../control/server.ts'
-import type { Daemon } from '../daemon-api.ts'
-import type { Log } from '../net/log.ts'
+import { startControlServer } from '../control/server/server.ts'
+import type { ControlServer } from '../control/server/server.ts'
+import type { Daemon } from '../api/daemon.ts'
+import type { Log } from '../log.ts'
 import { VERSION } from '../version.ts'
 import { extraSocketsOf } from './extra-sockets.ts'
 

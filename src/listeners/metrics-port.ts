@@ -4,8 +4,8 @@
  */
 import { createServer } from 'node:http'
 import type { IncomingMessage } from 'node:http'
-import type { Daemon } from '../daemon-api.ts'
-import type { Log } from '../net/log.ts'
+import type { Daemon } from '../api/daemon.ts'
+import type { Log } from '../log.ts'
 import { listenOnPort, tcpAddressOf } from './tcp.ts'
 
 const CONNECTIONS_MAX = 256

@@ -2,7 +2,7 @@
 import type { AddressInfo, Server } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import { HearsayError } from '../errors.ts'
-import { readAddress } from '../net/address-text.ts'
+import { readAddress } from '../net/address/address-text.ts'
 
 export interface TcpAddress {
   /** The setting that names it, for messages. */

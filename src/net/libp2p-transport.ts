@@ -4,7 +4,7 @@
  * Each part has its file. `gate.ts` and `admission.ts`: who may connect. `node.ts`: the settings of libp2p. `links.ts`
  * and `link.ts`: the messages between two peers. `frames.ts`: their form on the wire. `gossip.ts`: the topic;
  * `gossip-streams.ts`: its watchdog. `dialler.ts`, `bootstrap.ts`, `neighbourhood.ts`, `address-book.ts`, `peer-exchange.ts` and
- * `discovery.ts`: whom to dial. `tellings.ts`: when peers are told of others. `surplus-links.ts`: which links are given
+ * `discovery/mdns.ts`: whom to dial. `discovery/exchange-schedule.ts`: when peers are told of others. `surplus-links.ts`: which links are given
  * up. `assemble.ts`: how the parts are connected. `link-changes.ts`: what they do together when a link changes.
  * `upkeep.ts`: what they do now and then.
  *
@@ -12,20 +12,20 @@
  * not reach the peer.
  */
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import type { AdmissionSecret, HandshakeListener } from './admission.ts'
-import type { BookEntry } from './address-book.ts'
-import { parseAddress } from './addresses.ts'
+import type { AdmissionSecret, HandshakeListener } from './admission/admission.ts'
+import type { BookEntry } from './address/address-book.ts'
+import { parseAddress } from './address/addresses.ts'
 import { assemble, listen } from './assemble.ts'
-import type { Endpoint } from './bootstrap.ts'
-import { connectFailed, listenFailed } from './connect-errors.ts'
-import { Contacts } from './contacts.ts'
-import type { Failure } from './contacts.ts'
-import { dialLink } from './dial-link.ts'
+import type { Endpoint } from './dial/bootstrap.ts'
+import { connectFailed, listenFailed } from './dial/connect-errors.ts'
+import { Contacts } from './dial/dial-failures.ts'
+import type { Failure } from './dial/dial-failures.ts'
+import { dialLink } from './dial/dial-link.ts'
 import type { FleetTransport, Libp2pTransportOptions, Told } from './fleet-transport.ts'
-import { FleetGate } from './gate.ts'
-import { OwnHandshakes } from './own-handshakes.ts'
+import { FleetGate } from './admission/gate.ts'
+import { OwnHandshakes } from './admission/own-handshakes.ts'
 import type { Running, TransportHost } from './running.ts'
-import { startNonce } from './start-nonce.ts'
+import { startNonce } from './admission/start-nonce.ts'
 import { MESSAGE_BYTES_MAX, zeroCounters } from './transport.ts'
 import { TUNING_DEFAULTS } from './tuning.ts'
 import { Upkeep } from './upkeep.ts'

@@ -1,7 +1,7 @@
 /** What the other parts do, and the handlers are told, when a connection or a link changes. */
 import type { Connection, IdentifyResult } from '@libp2p/interface'
-import { addressesOf } from './introductions.ts'
-import type { LinksEvents } from './links.ts'
+import { addressesOf } from './libp2p/identify.ts'
+import type { LinksEvents } from './link/links.ts'
 import type { TransportHost } from './running.ts'
 import type { PeerId, TransportHandlers } from './transport.ts'
 

@@ -1,8 +1,8 @@
 /** Times and limits of the libp2p transport, with the values that a daemon uses. */
-import { FORGET_AFTER_MS } from './address-book.ts'
-import type { DialTuning } from './dialler.ts'
-import type { LinksTuning } from './links.ts'
-import type { NodeTuning } from './node.ts'
+import { FORGET_AFTER_MS } from './address/address-book.ts'
+import type { DialTuning } from './dial/dialler.ts'
+import type { LinksTuning } from './link/links.ts'
+import type { NodeTuning } from './libp2p/node.ts'
 
 export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuning {
   /** Whether peers tell each other with which others they are linked. */

@@ -1,8 +1,8 @@
 /** What a running transport does now and then. */
 import { peerIdFromString } from '@libp2p/peer-id'
-import { sweepPeerStore } from './node.ts'
+import { sweepPeerStore } from './libp2p/node.ts'
 import type { Running, TransportHost } from './running.ts'
-import { giveUpSurplus } from './surplus-links.ts'
+import { giveUpSurplus } from './link/surplus-links.ts'
 
 export class Upkeep {
   readonly #host: TransportHost

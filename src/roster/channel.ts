@@ -2,7 +2,7 @@
 import type { MessageStream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { encode } from 'it-length-prefixed'
-import { patientSignal } from '../net/patience.ts'
+import { patientSignal } from '../net/deadlines.ts'
 import { MESSAGE_BYTES_MAX, MESSAGE_MS } from './limits.ts'
 
 export interface Channel {

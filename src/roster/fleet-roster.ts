@@ -5,11 +5,11 @@ import type { DaemonConfig } from '../config/config.ts'
 import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../config/key-file.ts'
 import { USUAL_PORT } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
-import type { Member } from '../membership-api.ts'
-import { readAddress } from '../net/address-text.ts'
-import { endpointOf, isLoopback } from '../net/addresses.ts'
+import type { Member } from '../api/membership.ts'
+import { readAddress } from '../net/address/address-text.ts'
+import { endpointOf, isLoopback } from '../net/address/addresses.ts'
 import type { FleetTransport, MemberView } from '../net/fleet-transport.ts'
-import type { Log } from '../net/log.ts'
+import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import type {
   Initialised,
@@ -21,7 +21,7 @@ import type {
   RosterAdmin,
   RosterSummary,
   RosterView,
-} from '../roster-api.ts'
+} from '../api/roster.ts'
 import { writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import type { RosterState } from './files.ts'

@@ -3,7 +3,7 @@
  * stream exist on it.
  *
  * 1. The new daemon names its ticket by the public id. The inviter says whether it knows it.
- * 2. Noise, with the secret of the ticket as prologue (`net/admission.ts` explains why that is a proof). The ticket names the
+ * 2. Noise, with the secret of the ticket as prologue (`net/admission/admission.ts` explains why that is a proof). The ticket names the
  *    peer id of the inviter, so both sides know who the other is.
  * 3. The inviter sends a refusal, or the key file and the admin public key. Then both run `exchange.ts`.
  */
@@ -15,10 +15,10 @@ import { tcp } from '@libp2p/tcp'
 import { createLibp2p } from 'libp2p'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
-import { failureOf, messagesOf } from '../net/connect-errors.ts'
-import { reach } from '../net/reach.ts'
+import { failureOf, messagesOf } from '../net/dial/connect-errors.ts'
+import { reach } from '../net/dial/reach.ts'
 import type { PeerId } from '../net/transport.ts'
-import { wires } from '../net/wires.ts'
+import { wires } from '../net/libp2p/wires.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
 import { MESSAGE_MS } from './limits.ts'

@@ -1,7 +1,7 @@
 /** Keeps the roster of a running daemon: each change is enforced at once, saved, confirmed by a receipt, and passed on. */
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import type { Log } from '../net/log.ts'
+import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { RosterFiles, RosterState } from './files.ts'
 import type { ReceiptBody } from './records.ts'

@@ -4,7 +4,7 @@
  */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { Connection, ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
-import type { Log } from '../net/log.ts'
+import type { Log } from '../log.ts'
 import type { RosterPort } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'

@@ -2,7 +2,7 @@
  * Dials members of which only the roster knows, at the addresses in their receipts. A daemon that joined with a ticket has no
  * bootstrap address, and its address book forgets peers after a long partition.
  */
-import { isLoopback, isUsable } from '../net/addresses.ts'
+import { isLoopback, isUsable } from '../net/address/addresses.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { Roster } from './roster.ts'

@@ -8,7 +8,7 @@
 import { crc32 } from 'node:zlib'
 import { multiaddr } from '@multiformats/multiaddr'
 import { HearsayError } from '../errors.ts'
-import { isPeerId, parseAddress } from '../net/addresses.ts'
+import { isPeerId, parseAddress } from '../net/address/addresses.ts'
 import type { PeerId } from '../net/transport.ts'
 import { ADDRESSES_MAX } from './limits.ts'
 

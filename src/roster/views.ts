@@ -1,7 +1,7 @@
 /** What a roster says for people: who is a member, invited or removed, and who has not confirmed a removal. */
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
-import type { NamedPeer, Removal, RosterMember, RosterSummary, RosterView } from '../roster-api.ts'
+import type { NamedPeer, Removal, RosterMember, RosterSummary, RosterView } from '../api/roster.ts'
 import type { Roster } from './roster.ts'
 
 /** As many as a status has room for. */

@@ -18,7 +18,7 @@ import { copyFile, mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promi
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import * as z from 'zod'
-import type { BackupManifest } from '../daemon-api.ts'
+import type { BackupManifest } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
 import { accessAdvice, codeOf, isRefused } from './durable-files.ts'
 import { openLevelStore } from './level-store.ts'

@@ -1,7 +1,7 @@
 /** Makes a backup. `backup-dir.ts` has the format. */
 import { readdir, rm } from 'node:fs/promises'
 import path from 'node:path'
-import type { BackupManifest, SnapshotPart } from '../daemon-api.ts'
+import type { BackupManifest, SnapshotPart } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
 import { makeDirectory, syncDirectory, writeFileAtomic } from './durable-files.ts'
 import { openLevelStore } from './level-store.ts'

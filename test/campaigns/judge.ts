@@ -7,8 +7,8 @@
  * T that is not between the question and the answer, and a daemon in S that nobody started. All use the clock of this
  * machine.
  */
-import type { ControlClient } from '../../src/control/client.ts'
-import type { Converged, ConvergedFleet } from '../../src/daemon-api.ts'
+import type { ControlClient } from '../../src/control/client/client.ts'
+import type { Converged, ConvergedFleet } from '../../src/api/daemon.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { hearsay } from '../support/hearsay.ts'
 import type { Ledger } from '../support/ledger.ts'

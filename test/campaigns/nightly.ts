@@ -9,7 +9,7 @@
  */
 import { enterNamespace, loopbackBytes } from '../bench/machine.ts'
 import { quantile } from '../bench/meter.ts'
-import { bytesInWords } from '../../src/cli/words.ts'
+import { bytesInWords } from '../../src/text/quantities.ts'
 import { namesAmong, program, wholeNumber, wholeNumbers } from '../support/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
 import { cut } from './harms/cut.ts'

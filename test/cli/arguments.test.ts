@@ -1,12 +1,12 @@
 /** Bytes, numbers, durations and peers as people type them: what each means, and why one is refused. */
 import assert from 'node:assert/strict'
-import { parseKey } from '../../src/cli/bytes.ts'
-import type { Form } from '../../src/cli/bytes.ts'
+import { parseKey } from '../../src/cli/options/bytes.ts'
+import type { Form } from '../../src/cli/options/bytes.ts'
 import { parseCount } from '../../src/cli/command.ts'
-import { parseDurationFlag } from '../../src/cli/durations.ts'
-import { findPeer } from '../../src/cli/peer-argument.ts'
-import { confirmOptions, readOptions } from '../../src/cli/waiting.ts'
-import type { Member } from '../../src/membership-api.ts'
+import { parseDurationFlag } from '../../src/cli/options/durations.ts'
+import { findPeer } from '../../src/cli/options/peer-argument.ts'
+import { confirmOptions, readOptions } from '../../src/cli/options/waiting.ts'
+import type { Member } from '../../src/api/membership.ts'
 
 function refuses(parse: () => unknown, message: string): void {
   assert.throws(parse, { code: 'BAD_ARGUMENT', message })

@@ -1,7 +1,7 @@
 /** What `hearsay converged` says of each daemon. */
 import assert from 'node:assert/strict'
-import { convergedFleetLines, convergedLines } from '../../src/cli/converged-text.ts'
-import type { Converged, ConvergedFleet, ConvergedSide } from '../../src/daemon-api.ts'
+import { convergedFleetLines, convergedLines } from '../../src/cli/output/converged-text.ts'
+import type { Converged, ConvergedFleet, ConvergedSide } from '../../src/api/daemon.ts'
 
 const nameOf = (peer: string): string => peer
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { formatKey, parseKey } from '../../src/cli/bytes.ts'
-import { escaped, quoted, unquoted } from '../../src/cli/escapes.ts'
+import { formatKey, parseKey } from '../../src/cli/options/bytes.ts'
+import { escaped, quoted, unquoted } from '../../src/cli/output/escapes.ts'
 
 const BACKSLASH_N = 'job\\n'
 

@@ -1,8 +1,8 @@
 /** How the members of a fleet are shown, and named on the command line. */
 import assert from 'node:assert/strict'
-import { memberLines } from '../../src/cli/member-lines.ts'
-import { findPeer } from '../../src/cli/peer-argument.ts'
-import type { Member } from '../../src/membership-api.ts'
+import { memberLines } from '../../src/cli/output/member-lines.ts'
+import { findPeer } from '../../src/cli/options/peer-argument.ts'
+import type { Member } from '../../src/api/membership.ts'
 import { NOW, tagged } from '../support/status-fixture.ts'
 
 const id = (name: string): string => `12D3KooW${'A'.repeat(36)}${name.padStart(8, 'B')}`

@@ -11,7 +11,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { writeOutputFile } from '../../src/cli/output-file.ts'
+import { writeOutputFile } from '../../src/cli/output/output-file.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { expectSignalsReleased, hangUp } from '../support/hang-up.ts'
 import { useWatchedDisk } from '../support/watched-disk.ts'

@@ -1,7 +1,12 @@
 /** The output streams of a command: gathered lines, closed pipes, colours and tables. */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
-import { endQuietlyWhenNobodyReads, LineWriter, styleFor, table } from '../../src/cli/output.ts'
+import {
+  endQuietlyWhenNobodyReads,
+  LineWriter,
+  styleFor,
+  table,
+} from '../../src/cli/output/output.ts'
 import { replacements } from '../support/replacements.ts'
 import type { ReplaceTyped } from '../support/replacements.ts'
 

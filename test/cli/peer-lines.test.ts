@@ -1,8 +1,8 @@
 /** The table of peers in `hearsay status` and `hearsay peers`. */
 import assert from 'node:assert/strict'
 
-import { peerLines, stateOf } from '../../src/cli/peer-lines.ts'
-import type { PeerStatus } from '../../src/daemon-api.ts'
+import { peerLines, stateOf } from '../../src/cli/output/peer-lines.ts'
+import type { PeerStatus } from '../../src/api/daemon.ts'
 import { differingPeer, newPeer, NOW, peer, tagged } from '../support/status-fixture.ts'
 
 const linesOf = (...peers: PeerStatus[]) => peerLines(peers, ({ name = '' }) => name, NOW, tagged)

@@ -1,7 +1,7 @@
 /** The progress bar leaves the terminal as it found it. */
 import assert from 'node:assert/strict'
 import { stripVTControlCharacters } from 'node:util'
-import { Progress } from '../../src/cli/progress.ts'
+import { Progress } from '../../src/cli/output/progress.ts'
 import { expectSignalsReleased, hangUp } from '../support/hang-up.ts'
 
 const HIDE_CURSOR = '\x1b[?25l'

@@ -1,6 +1,6 @@
 /** A command in a hint can be pasted into a shell. */
 import assert from 'node:assert/strict'
-import { typed } from '../../src/cli/shell-words.ts'
+import { typed } from '../../src/cli/output/shell-words.ts'
 import { useReplacements } from '../support/replacements.ts'
 
 describe('the daemon is typed', () => {

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { startHint } from '../../src/cli/start-hint.ts'
+import { startHint } from '../../src/cli/output/start-hint.ts'
 import { findSocket } from '../../src/config/find-socket.ts'
 import { systemSocket } from '../../src/config/config.ts'
 import type { Surroundings } from '../../src/config/config.ts'

@@ -1,6 +1,6 @@
 /** Quantities in words at the edges of their units, and the name that a misspelt one means. */
 import assert from 'node:assert/strict'
-import { bytesInWords, instant, span } from '../../src/cli/words.ts'
+import { bytesInWords, instant, span } from '../../src/text/quantities.ts'
 import { nearest } from '../../src/nearest.ts'
 
 describe('words', () => {

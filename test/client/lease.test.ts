@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 
 import { connect } from '../../src/client/index.ts'
 import type { Client, Lease, LeaseOptions } from '../../src/client/index.ts'
-import { REQUESTS_MAX } from '../../src/control/limits.ts'
+import { REQUESTS_MAX } from '../../src/control/format/limits.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { until } from '../support/waits.ts'
 

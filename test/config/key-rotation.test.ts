@@ -17,7 +17,7 @@ import path from 'node:path'
 
 import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
-import { labelOf } from '../../src/net/admission.ts'
+import { labelOf } from '../../src/net/admission/admission.ts'
 
 describe('rotation of a key file', () => {
   let dir: string

@@ -5,7 +5,7 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { createLibp2pTransport } from '../../src/net/libp2p-transport.ts'
 import type { Libp2pTransportOptions } from '../../src/net/fleet-transport.ts'
-import type { Log } from '../../src/net/log.ts'
+import type { Log } from '../../src/log.ts'
 import { startNoting } from './transport.ts'
 import type { TestPeer, World } from './transport.ts'
 

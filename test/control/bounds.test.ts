@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { connect } from 'node:net'
-import { REQUESTS_MAX } from '../../src/control/limits.ts'
+import { REQUESTS_MAX } from '../../src/control/format/limits.ts'
 import { coded, openControl, until, utf8, type Control, type Raw } from '../support/control.ts'
 
 /** Whether a small put is refused. If it is, the code must be OVERLOADED. */

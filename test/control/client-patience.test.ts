@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
-import type { ControlClient } from '../../src/control/client.ts'
+import type { ControlClient } from '../../src/control/client/client.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { ScriptedSocket } from '../support/scripted-socket.ts'
 import { turnsUntil } from '../support/turns.ts'

@@ -8,7 +8,7 @@ import {
   REQUESTS_MAX,
   SNAPSHOT_PATIENCE_MS,
   VALUE_BYTES_MAX,
-} from '../../src/control/limits.ts'
+} from '../../src/control/format/limits.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { collect, openControl, utf8, type Control } from '../support/control.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'

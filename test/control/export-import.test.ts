@@ -5,7 +5,7 @@ import * as fc from 'fast-check'
 import { Import } from '../../src/cli/import/import-run.ts'
 import { LeftOut } from '../../src/cli/import/file-key.ts'
 import { readKeys } from '../../src/cli/import/read-file.ts'
-import type { Mutation } from '../../src/daemon-api.ts'
+import type { Mutation } from '../../src/api/daemon.ts'
 import { collect, openControl, type Control } from '../support/control.ts'
 
 const bytes = fc.oneof(

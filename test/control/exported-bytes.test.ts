@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import * as fc from 'fast-check'
 
-import { exportedBytes } from '../../src/control/exported-bytes.ts'
+import { exportedBytes } from '../../src/control/client/exported-bytes.ts'
 import { collect, utf8 } from '../support/control.ts'
 
 describe('exported bytes', () => {

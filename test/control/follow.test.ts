@@ -1,10 +1,10 @@
 /** A watch that continues after a restart of its daemon, tested with simulated daemons. */
 import assert from 'node:assert/strict'
 
-import type { Stream } from '../../src/control/client.ts'
-import { follow } from '../../src/control/follow.ts'
-import type { FollowEvent } from '../../src/control/follow.ts'
-import type { WatchEvent } from '../../src/daemon-api.ts'
+import type { Stream } from '../../src/control/client/client.ts'
+import { follow } from '../../src/control/client/follow.ts'
+import type { FollowEvent } from '../../src/control/client/follow.ts'
+import type { WatchEvent } from '../../src/api/daemon.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 

@@ -4,9 +4,9 @@ import {
   completenessHeader,
   completenessOfHeader,
   tokenOfIfMatch,
-} from '../../src/control/headers.ts'
-import { pathOf } from '../../src/control/key-path.ts'
-import { percentDecode, queryBytes, queryOf } from '../../src/control/percent.ts'
+} from '../../src/control/format/headers.ts'
+import { pathOf } from '../../src/control/server/key-path.ts'
+import { percentDecode, queryBytes, queryOf } from '../../src/control/format/percent.ts'
 
 describe('control: headers', () => {
   it('carry each state of completeness', () => {

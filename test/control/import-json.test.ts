@@ -1,8 +1,8 @@
 /** What a line of an import asks for. */
 import assert from 'node:assert/strict'
-import { importedOfObject, isImportable } from '../../src/control/import-json.ts'
-import type { JsonObject } from '../../src/control/json.ts'
-import { remaking } from '../../src/control/remade.ts'
+import { importedOfObject, isImportable } from '../../src/control/format/import-json.ts'
+import type { JsonObject } from '../../src/control/format/json.ts'
+import { remaking } from '../../src/control/format/restore-operations.ts'
 import { utf8 } from '../support/control.ts'
 
 const [key, a, b, none] = [utf8('k'), utf8('a'), utf8('b'), new Uint8Array(0)]

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { HearsayError } from '../../src/errors.ts'
-import type { EntryView, KindMutation, Mutation, SiblingView } from '../../src/daemon-api.ts'
-import * as entryJson from '../../src/control/entry-json.ts'
-import { importedOfObject } from '../../src/control/import-json.ts'
-import { bytesField, parseObject } from '../../src/control/json.ts'
-import { mutationJson, mutationOfJson } from '../../src/control/mutation-json.ts'
-import { LineSplitter } from '../../src/control/lines.ts'
-import { percentDecode, percentEncode, queryBytes } from '../../src/control/percent.ts'
+import type { EntryView, KindMutation, Mutation, SiblingView } from '../../src/api/daemon.ts'
+import * as entryJson from '../../src/control/format/entry-json.ts'
+import { importedOfObject } from '../../src/control/format/import-json.ts'
+import { bytesField, parseObject } from '../../src/control/format/json.ts'
+import { mutationJson, mutationOfJson } from '../../src/control/format/mutation-json.ts'
+import { LineSplitter } from '../../src/control/format/lines.ts'
+import { percentDecode, percentEncode, queryBytes } from '../../src/control/format/percent.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 50 }),

@@ -1,8 +1,8 @@
 /** One key: its values, version token and expiry, and keys of any bytes. */
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
-import { percentEncode } from '../../src/control/percent.ts'
-import type { Completeness, Written } from '../../src/daemon-api.ts'
+import { percentEncode } from '../../src/control/format/percent.ts'
+import type { Completeness, Written } from '../../src/api/daemon.ts'
 import { coded, collect, openControl, utf8, type Control } from '../support/control.ts'
 
 describe('control: keys', () => {

@@ -1,6 +1,6 @@
 /** Lists and exports of many keys. */
 import assert from 'node:assert/strict'
-import { ControlClient } from '../../src/control/client.ts'
+import { ControlClient } from '../../src/control/client/client.ts'
 import { collect, openControl, rawRequest, utf8, type Control } from '../support/control.ts'
 import { daemonWorld } from '../support/control-worlds.ts'
 import { WireClient } from '../support/redis.ts'

@@ -1,8 +1,8 @@
 /** The lines of a batch, and the expiry times in them. */
 import assert from 'node:assert/strict'
-import { checkExpiry } from '../../src/control/json.ts'
-import { LINE_BYTES_MAX } from '../../src/control/limits.ts'
-import { mutationJson, mutationsOfLines } from '../../src/control/mutation-json.ts'
+import { checkExpiry } from '../../src/control/format/json.ts'
+import { LINE_BYTES_MAX } from '../../src/control/format/limits.ts'
+import { mutationJson, mutationsOfLines } from '../../src/control/format/mutation-json.ts'
 import { utf8 } from '../support/control.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 

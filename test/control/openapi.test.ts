@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { request, type IncomingMessage } from 'node:http'
-import { ControlClient } from '../../src/control/client.ts'
-import type { Completeness } from '../../src/daemon-api.ts'
+import { ControlClient } from '../../src/control/client/client.ts'
+import type { Completeness } from '../../src/api/daemon.ts'
 import { rawRequest, until, utf8, type Raw } from '../support/control.ts'
 import {
   WATCH_KEYS_MAX,

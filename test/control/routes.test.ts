@@ -1,6 +1,6 @@
 /** What the routes pass on between a caller and its daemon, and how they explain a wrong request. */
 import assert from 'node:assert/strict'
-import type { Daemon, EntryView } from '../../src/daemon-api.ts'
+import type { Daemon, EntryView } from '../../src/api/daemon.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { collect, openControl, utf8, type Control } from '../support/control.ts'
 import { entry, objectsOf, sibling, STAMP } from '../support/entry-views.ts'

@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { listenOnSocket } from '../../src/control/socket-file.ts'
+import { listenOnSocket } from '../../src/control/server/socket-file.ts'
 import { turnsUntil } from '../support/turns.ts'
 
 const { connect } = net

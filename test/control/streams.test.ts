@@ -1,9 +1,9 @@
 /** Watches and long listings: what is sent, and what a reader costs that stops reading. */
 import assert from 'node:assert/strict'
 import { request, type IncomingMessage } from 'node:http'
-import { ControlClient } from '../../src/control/client.ts'
+import { ControlClient } from '../../src/control/client/client.ts'
 import { HearsayError } from '../../src/errors.ts'
-import type { SnapshotPart, WatchEvent } from '../../src/daemon-api.ts'
+import type { SnapshotPart, WatchEvent } from '../../src/api/daemon.ts'
 import type { Watcher } from '../support/map-daemon.ts'
 import { collect, openControl, until, utf8, type Control } from '../support/control.ts'
 

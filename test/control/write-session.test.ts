@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
-import { InputBudget, stopping } from '../../src/control/context.ts'
+import { InputBudget, stopping } from '../../src/control/server/context.ts'
 import {
   CHUNK_BYTES,
   INPUT_BYTES_RESERVED_MAX,
   LINE_BYTES_MAX,
   WRITE_BYTES_IN_FLIGHT_MAX,
   WRITE_LINES_IN_FLIGHT_MAX,
-} from '../../src/control/limits.ts'
-import { WriteSession } from '../../src/control/write-session.ts'
-import type { Daemon, Operation, Written } from '../../src/daemon-api.ts'
+} from '../../src/control/format/limits.ts'
+import { WriteSession } from '../../src/control/server/write-session.ts'
+import type { Daemon, Operation, Written } from '../../src/api/daemon.ts'
 import { utf8 } from '../support/control.ts'
 import { objectsOf, STAMP } from '../support/entry-views.ts'
 import { MapDaemon } from '../support/map-daemon.ts'

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { OutgoingMessage, request, ServerResponse } from 'node:http'
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import type { Mutation } from '../../src/daemon-api.ts'
+import type { Mutation } from '../../src/api/daemon.ts'
 import { HearsayError } from '../../src/errors.ts'
-import type { WriteAnswer } from '../../src/control/client.ts'
-import { CHUNK_BYTES, WRITE_LINES_IN_FLIGHT_MAX } from '../../src/control/limits.ts'
+import type { WriteAnswer } from '../../src/control/client/client.ts'
+import { CHUNK_BYTES, WRITE_LINES_IN_FLIGHT_MAX } from '../../src/control/format/limits.ts'
 import { collect, openControl, until, utf8, type Control } from '../support/control.ts'
 
 interface AnswerLine {

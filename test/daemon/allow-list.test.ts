@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { AllowList } from '../../src/daemon/allow-list.ts'
+import { AllowList } from '../../src/daemon/members/allow-list.ts'
 
 const [A, B, C] = [
   '12D3KooWEcBVjvWAGVs8oRmpyPh3rWiVssLuPnSp3FdPjLKxdzyR',

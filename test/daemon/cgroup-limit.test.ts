@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { cgroupLimit } from '../../src/daemon/cgroup-limit.ts'
+import { cgroupLimit } from '../../src/daemon/memory/cgroup-limit.ts'
 
 describe('the memory limit of control groups', () => {
   let root: string

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { toHex } from '../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../src/core/map/item.ts'
 import type { Item } from '../../src/core/map/item.ts'
-import { ConflictFile } from '../../src/daemon/conflict-file.ts'
+import { ConflictFile } from '../../src/daemon/engine/conflict-file.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { binary, hash } from '../support/fleet.ts'
 

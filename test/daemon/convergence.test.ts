@@ -1,8 +1,8 @@
 /** What `converged` answers about the daemons that were not asked. */
 import assert from 'node:assert/strict'
 import type { Convergence, FleetConvergence } from '../../src/core/answers.ts'
-import { convergedFleetView, convergedView } from '../../src/daemon/convergence.ts'
-import type { KnownPeer } from '../../src/membership-api.ts'
+import { convergedFleetView, convergedView } from '../../src/daemon/data/convergence.ts'
+import type { KnownPeer } from '../../src/api/membership.ts'
 
 const known = (peer: string, linked: boolean): KnownPeer => ({
   peer,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { liveNetwork } from '../support/sim-transport.ts'
 import { REFUSED_RETRY_MS } from '../../src/core/peers/greeting.ts'
-import type { CoreDriver } from '../../src/daemon/core-driver.ts'
+import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import type { HearsayError } from '../../src/errors.ts'
 import { until } from '../support/control.ts'
 import { within } from '../support/daemons.ts'

@@ -1,7 +1,7 @@
 /** What an operator is told when a new connection ends before the greeting. */
 import assert from 'node:assert/strict'
-import { greet } from '../../src/daemon/greet.ts'
-import type { Failure } from '../../src/net/contacts.ts'
+import { greet } from '../../src/daemon/members/greet.ts'
+import type { Failure } from '../../src/net/dial/dial-failures.ts'
 import { Drivers } from '../support/driver.ts'
 
 describe('a greeting that fails', () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 
-const MODULE = new URL('../../src/daemon/heap-limit.js', import.meta.url).href
+const MODULE = new URL('../../src/daemon/memory/heap-limit.js', import.meta.url).href
 
 /** In MiB: what is computed, and the default that Node itself reports for a worker thread. */
 function limits(flags: string[], NODE_OPTIONS = ''): [computed: number, byDefault: number] {

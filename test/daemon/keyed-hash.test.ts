@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { clusterOf } from '../../src/daemon/cluster.ts'
+import { clusterOf } from '../../src/daemon/engine/cluster.ts'
 
 describe("a cluster's hash of items", () => {
   const key = new Uint8Array(32).map((_, i) => 7 * i)

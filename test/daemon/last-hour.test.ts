@@ -1,8 +1,8 @@
 /** What a daemon keeps of the last hour: a sample every ten seconds, and since when the fleet has been settled. */
 import assert from 'node:assert/strict'
-import { HourWatch } from '../../src/daemon/last-hour.ts'
-import type { Facts } from '../../src/daemon/last-hour.ts'
-import type { Member, PeerStatus } from '../../src/daemon-api.ts'
+import { HourWatch } from '../../src/daemon/health/last-hour.ts'
+import type { Facts } from '../../src/daemon/health/last-hour.ts'
+import type { Member, PeerStatus } from '../../src/api/daemon.ts'
 
 const START = 1_800_000_000_000
 const peer: PeerStatus = {

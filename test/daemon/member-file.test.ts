@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { readMembers, writeMembers } from '../../src/daemon/member-file.ts'
-import type { Remembered } from '../../src/daemon/member-file.ts'
+import { readMembers, writeMembers } from '../../src/daemon/members/member-file.ts'
+import type { Remembered } from '../../src/daemon/members/member-file.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 
 const MEMBERS: Remembered[] = [

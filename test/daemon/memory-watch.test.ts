@@ -1,8 +1,8 @@
 /** How large the map may become, and when garbage is collected. The memory is simulated. */
 import assert from 'node:assert/strict'
 import type { MemoryBounds } from '../../src/core/map/memory-bound.ts'
-import { LoadGuard, MemoryWatch } from '../../src/daemon/memory-watch.ts'
-import type { Collection, ProcessMemory } from '../../src/daemon/process-memory.ts'
+import { LoadGuard, MemoryWatch } from '../../src/daemon/memory/memory-watch.ts'
+import type { Collection, ProcessMemory } from '../../src/daemon/memory/process-memory.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
 class Memory implements ProcessMemory {

@@ -4,13 +4,18 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { parse } from 'yaml'
-import { FLEET_GAUGES, MEMBER_GAUGES } from '../../src/daemon/member-metrics.ts'
-import { forTextfile } from '../../src/cli/textfile.ts'
-import { COUNTERS, describedSources, GAUGES, PEER_GAUGES } from '../../src/daemon/metric-list.ts'
-import { Metrics } from '../../src/daemon/metrics.ts'
-import { REDIS_METRICS } from '../../src/daemon/redis-metrics.ts'
+import { FLEET_GAUGES, MEMBER_GAUGES } from '../../src/daemon/metrics/member-metrics.ts'
+import { forTextfile } from '../../src/cli/output/textfile.ts'
+import {
+  COUNTERS,
+  describedSources,
+  GAUGES,
+  PEER_GAUGES,
+} from '../../src/daemon/metrics/metric-list.ts'
+import { Metrics } from '../../src/daemon/metrics/metrics.ts'
+import { REDIS_METRICS } from '../../src/daemon/metrics/redis-metrics.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
-import type { Member } from '../../src/membership-api.ts'
+import type { Member } from '../../src/api/membership.ts'
 import { peer, status } from '../support/status-fixture.ts'
 import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
 
@@ -56,11 +61,11 @@ describe('metrics', () => {
     const transport = Object.keys(zeroCounters()).filter(
       (name) => !described.has(`transport.${name}`),
     )
-    assert.deepEqual(transport, [], 'without an entry in src/daemon/metric-list.ts')
+    assert.deepEqual(transport, [], 'without an entry in src/daemon/metrics/metric-list.ts')
     const counted = countedNames()
     assert.ok(counted.includes('commits'), 'the search finds what is counted')
     const core = counted.filter((name) => !described.has(`counters.${name}`))
-    assert.deepEqual(core, [], 'without an entry in src/daemon/metric-list.ts')
+    assert.deepEqual(core, [], 'without an entry in src/daemon/metrics/metric-list.ts')
   })
 
   it('follows the conventions: a sentence of help, base units, _total only for counters', () => {

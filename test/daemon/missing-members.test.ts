@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { defaultConfig } from '../../src/config/config.ts'
-import type { Daemon, Member } from '../../src/daemon-api.ts'
+import type { Daemon, Member } from '../../src/api/daemon.ts'
 import { until } from '../support/daemons.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 

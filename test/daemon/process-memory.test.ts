@@ -5,8 +5,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import { totalmem } from 'node:os'
 import { mock } from 'node:test'
 import v8 from 'node:v8'
-import { processMemory } from '../../src/daemon/process-memory.ts'
-import type { Collection } from '../../src/daemon/process-memory.ts'
+import { processMemory } from '../../src/daemon/memory/process-memory.ts'
+import type { Collection } from '../../src/daemon/memory/process-memory.ts'
 import { until } from '../support/control.ts'
 
 const MiB = 1024 * 1024

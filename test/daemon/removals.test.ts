@@ -1,9 +1,9 @@
 /** How an operator sees the removals that are held back. */
 import assert from 'node:assert/strict'
 import { fromBinary } from '../../src/core/dots/bytes.ts'
-import { cellName } from '../../src/core/kinds/cells.ts'
+import { cellName } from '../../src/core/data-types/cells/cells.ts'
 import type { EngineView } from '../../src/core/view.ts'
-import { removalsView } from '../../src/daemon/removals.ts'
+import { removalsView } from '../../src/daemon/data/removals.ts'
 
 describe('the list of removals that are held back', () => {
   it('has a hash once for all its fields, with the time by the wall clock', () => {

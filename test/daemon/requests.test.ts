@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { Answer } from '../../src/core/asking.ts'
 import type { CommandOutcome, CoreEvent } from '../../src/core/events.ts'
-import { Requests } from '../../src/daemon/requests.ts'
+import { Requests } from '../../src/daemon/engine/requests.ts'
 import { HearsayError } from '../../src/errors.ts'
-import { Again, Unfinished } from '../../src/core/kinds/draft.ts'
+import { Again, Unfinished } from '../../src/core/data-types/write/transaction.ts'
 import { Seeded } from '../support/seeded.ts'
 
 type Asked = Extract<CoreEvent, { type: 'command' }>

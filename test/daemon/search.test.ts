@@ -1,6 +1,6 @@
 /** A daemon that begins waits until it has tried each address that it knows. */
 import assert from 'node:assert/strict'
-import { search } from '../../src/daemon/search.ts'
+import { search } from '../../src/daemon/members/search.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
 describe('the search for other daemons at the start', () => {

@@ -1,8 +1,8 @@
 /** A copy of the store for a backup is whole, or ends with an error. */
 import assert from 'node:assert/strict'
 import { ITEM } from '../../src/core/map/record-layout.ts'
-import { snapshot } from '../../src/daemon/snapshot.ts'
-import type { Origin } from '../../src/daemon/snapshot.ts'
+import { snapshot } from '../../src/daemon/engine/snapshot.ts'
+import type { Origin } from '../../src/daemon/engine/snapshot.ts'
 import { collect } from '../support/control.ts'
 import { dataWith } from '../support/driver.ts'
 import { hash } from '../support/fleet.ts'

@@ -1,8 +1,8 @@
 /** How a check of the store runs: its report, its speed, its second attempts and its end. The store is in memory. */
 import assert from 'node:assert/strict'
 import { ITEM } from '../../src/core/map/record-layout.ts'
-import { StoreChecker } from '../../src/daemon/store-check.ts'
-import type { StoreCheckHost } from '../../src/daemon/store-check.ts'
+import { StoreChecker } from '../../src/daemon/engine/store-check.ts'
+import type { StoreCheckHost } from '../../src/daemon/engine/store-check.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { dataWith } from '../support/driver.ts'

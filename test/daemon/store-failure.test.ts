@@ -1,8 +1,8 @@
 /** A daemon whose store failed once and was opened again, and a peer that knew it before. */
 import assert from 'node:assert/strict'
-import { keysFrom } from '../../src/core/kinds/user-keys.ts'
-import { REOPEN_MIN_MS } from '../../src/daemon/core-driver.ts'
-import type { CoreDriver } from '../../src/daemon/core-driver.ts'
+import { keysFrom } from '../../src/core/data-types/cells/user-keys.ts'
+import { REOPEN_MIN_MS } from '../../src/daemon/engine/core-driver.ts'
+import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { liveNetwork } from '../support/sim-transport.ts'
 import type { Transport } from '../../src/net/transport.ts'

@@ -1,7 +1,7 @@
 /** Batches reach the store one after the other, and how long it takes for one is known. */
 import assert from 'node:assert/strict'
 import type { RawBatch } from '../../src/core/map/raw-batch.ts'
-import { StoreWriter } from '../../src/daemon/store-writer.ts'
+import { StoreWriter } from '../../src/daemon/engine/store-writer.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'

@@ -1,7 +1,7 @@
 /** Version tokens: what they name, and that nothing else is accepted as a token. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { decodeToken, encodeToken, readToken } from '../../src/daemon/token.ts'
+import { decodeToken, encodeToken, readToken } from '../../src/daemon/data/token.ts'
 
 const dot = (letter: string, counter: number) => ({ actor: letter.repeat(16), counter })
 const OBSERVED = [dot('a', 1), dot('b', 300), dot('c', 2 ** 40)]

@@ -5,9 +5,9 @@ import { getEventListeners } from 'node:events'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import type { Told } from '../../src/core/map/missed.ts'
 import { boundAt } from '../../src/core/map/replica.ts'
-import { Watchers } from '../../src/daemon/watchers.ts'
-import type { WatchEvent } from '../../src/daemon-api.ts'
-import { DATABASES } from '../../src/core/kinds/user-keys.ts'
+import { Watchers } from '../../src/daemon/data/watchers.ts'
+import type { WatchEvent } from '../../src/api/daemon.ts'
+import { DATABASES } from '../../src/core/data-types/cells/user-keys.ts'
 import { soon } from '../support/turns.ts'
 
 /** A map in which commit number N leads to state N. Its log begins with `logFrom`. */

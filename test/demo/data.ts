@@ -1,7 +1,7 @@
 /** The data set: the records of `mime-db`, a key for each media type. */
 import { createRequire } from 'node:module'
 
-import type { Mutation } from '../../src/daemon-api.ts'
+import type { Mutation } from '../../src/api/daemon.ts'
 import { bytes } from '../support/daemons.ts'
 
 export type Record = readonly [key: string, value: string]

@@ -1,5 +1,5 @@
 /** Act 6: keys are deleted while a daemon that has them is down. */
-import { count } from '../../src/cli/words.ts'
+import { count } from '../../src/text/quantities.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { contents } from '../support/daemons.ts'
 import { claim, differs } from './claims.ts'

@@ -1,5 +1,5 @@
 /** Act 5: the daemon that takes a load is killed in the middle of it. */
-import { count, span } from '../../src/cli/words.ts'
+import { count, span } from '../../src/text/quantities.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { contents } from '../support/daemons.ts'
 import { claim, differs } from './claims.ts'

@@ -1,5 +1,5 @@
 /** Act 2: a data set is loaded on one daemon and arrives on the others. */
-import { count, span } from '../../src/cli/words.ts'
+import { count, span } from '../../src/text/quantities.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { watchArrivals } from './arrivals.ts'
 import { claim, differs } from './claims.ts'

@@ -1,5 +1,5 @@
 /** What repair has done for a daemon since its start, as it reports itself. */
-import { bytesInWords, count, span } from '../../src/cli/words.ts'
+import { bytesInWords, count, span } from '../../src/text/quantities.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { until } from '../support/daemons.ts'
 import { claim } from './claims.ts'

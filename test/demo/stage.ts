@@ -8,7 +8,7 @@ import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { promisify } from 'node:util'
 
-import { span } from '../../src/cli/words.ts'
+import { span } from '../../src/text/quantities.ts'
 import { contents, converged, Fleet, PROJECT_ROOT } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { differs } from './claims.ts'

@@ -1,6 +1,6 @@
 /** Writing many mutations to one daemon, with what it acknowledged. */
 import { HearsayError } from '../../src/errors.ts'
-import type { Mutation } from '../../src/daemon-api.ts'
+import type { Mutation } from '../../src/api/daemon.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 
 /**

@@ -15,17 +15,17 @@ const LEFT_OUT = new Set([
   'wire/messages.js',
   'events.js',
   'settings.js',
-  'repair/sizes.js',
+  'anti-entropy/sizes.js',
   'work.js',
   'invariant.js',
   'self/completeness.js',
-  'questions/converge.js',
-  'questions/write-confirmations.js',
-  'questions/fleet-wave.js',
-  'questions/freshness.js',
+  'convergence/converge.js',
+  'convergence/write-confirmations.js',
+  'convergence/fleet-wave.js',
+  'convergence/freshness.js',
   'dots/packed-heads.js',
   'peers/proofs.js',
-  'questions/questions.js',
+  'convergence/questions.js',
 ])
 /** A limit or a wait. A difference of one changes nothing that can be promised. */
 const CONSTANT = /^(?:export )?const [A-Z][A-Z0-9_]* = /

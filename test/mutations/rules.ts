@@ -35,14 +35,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R2',
     what: 'what the opening does not name is taken to be as it is now, not as it was when the pull began',
-    file: 'repair/pull-ask.js',
+    file: 'anti-entropy/pull-ask.js',
     find: `this.#told = context.snapshot();`,
     replace: `this.#told = context;`,
   },
   {
     name: 'R3',
     what: 'the context grows by what a pull opens with, before its ranges have come',
-    file: 'repair/pull-step.js',
+    file: 'anti-entropy/pull-step.js',
     find: `        host.missing(new Map(this.#missing), !pull.moreBuckets);`,
     replace: `        host.missing(new Map(this.#missing), !pull.moreBuckets);
         this.#talk.commit(0, (change) => {
@@ -54,37 +54,39 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R3 missing',
     what: 'a range is taken whole although an item of it did not come',
-    file: 'repair/pull-step.js',
+    file: 'anti-entropy/pull-step.js',
     find: `missing.get(actor) ?? intervals.EMPTY`,
     replace: `intervals.EMPTY`,
   },
   {
     name: 'R4',
     what: 'a dot that the answerer does not hold is removed, whether or not it has seen it',
-    file: 'repair/resolve.js',
+    file: 'anti-entropy/resolve.js',
     find: `                this.#wanted++;
                 continue;`,
     replace: `                this.#wanted++;`,
-    also: [{ file: 'repair/resolve-step.js', find: ` && this.#view.hadSeen(dot)`, replace: `` }],
+    also: [
+      { file: 'anti-entropy/resolve-step.js', find: ` && this.#view.hadSeen(dot)`, replace: `` },
+    ],
   },
   {
     name: 'R4 asker',
     what: 'what the list lacks is removed, whether or not the answerer has seen it',
-    file: 'repair/pull-step.js',
+    file: 'anti-entropy/pull-step.js',
     find: `(dot) => pull.covers(dot)`,
     replace: `() => true`,
   },
   {
     name: 'R5',
     what: 'siblings go although their successor has not come',
-    file: 'repair/apply-key-state.js',
+    file: 'anti-entropy/apply-key-state.js',
     find: `if (applied.missing.length > 0 || state.key === '')`,
     replace: `if (state.key === '')`,
   },
   {
     name: 'R5 pull',
     what: 'a pull says that a dot is dead whose successor came after it began',
-    file: 'repair/answerer.js',
+    file: 'anti-entropy/answerer.js',
     find: `this.#removed?.add(items);`,
     replace: `void items;`,
     from: 5_024_490,
@@ -110,7 +112,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R5 asks',
     what: 'a pull removes what nothing shows to be removed but a context',
-    file: 'repair/pull-step.js',
+    file: 'anti-entropy/pull-step.js',
     find: `mayGo: () => 'ask',`,
     replace: `mayGo: (items, vouched) => this.#talk.host.mayGo(items, vouched),`,
     from: 735_980,
@@ -118,7 +120,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R5 shown',
     what: 'a key is emptied on the word of a peer that catches up, and shows what is removed here',
-    file: 'repair/apply-key-state.js',
+    file: 'anti-entropy/apply-key-state.js',
     find: `applied.toAsk = empties && `,
     replace: `applied.toAsk = false && `,
     from: 788_020,
@@ -241,7 +243,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R12 purges',
     what: 'what a peer has purged counts as removed where the clock is slow',
-    file: 'repair/apply-key-state.js',
+    file: 'anti-entropy/apply-key-state.js',
     find: `judge.hasExpired(own) ? applied.leftToExpire : bare`,
     replace: `bare`,
     from: 12_041_250,
@@ -258,14 +260,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R13 hearsay',
     what: 'a peer that has only heard of removals bears witness of them',
-    file: 'repair/apply-key-state.js',
+    file: 'anti-entropy/apply-key-state.js',
     find: `for (const dot of state.hearsay)`,
     replace: `for (const dot of [])`,
   },
   {
     name: 'R13 siblings',
     what: 'one of several values of a key goes on the word of anybody',
-    file: 'repair/apply-key-state.js',
+    file: 'anti-entropy/apply-key-state.js',
     find: `    if (bare.length === 0)`,
     replace: `    if (bare.length < change.siblings(state.key).length) {
         for (const item of bare)
@@ -277,7 +279,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R13 shown',
     what: 'a value goes beside any other of its key, not only beside a later one',
-    file: 'kinds/replaced.js',
+    file: 'data-types/write/replaced.js',
     find: `one.field === own.field && compareStamps(one, own) > 0`,
     replace: `one.field === own.field`,
   },
@@ -291,7 +293,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R14',
     what: 'each replica keeps the content of a dot that it saw first',
-    file: 'repair/apply-key-state.js',
+    file: 'anti-entropy/apply-key-state.js',
     find: `hashPrefix(own) >= hashPrefix(item)`,
     replace: `hashPrefix(own) !== ''`,
   },
@@ -305,7 +307,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R15 since',
     what: 'what a peer claims since the two compared is believed',
-    file: 'repair/resolve-step.js',
+    file: 'anti-entropy/resolve-step.js',
     find: ` && this.#view.hadSeen(dot)`,
     replace: ``,
     from: 609_635,
@@ -313,7 +315,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R15 word',
     what: 'what a peer says is removed is believed although it claims more than is',
-    file: 'repair/peer-view.js',
+    file: 'anti-entropy/peer-view.js',
     find: `this.#doubted ? 'ask' : `,
     replace: ``,
     from: 792_570,
@@ -330,12 +332,12 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R16 behind',
     what: 'a message with an item in it that does not decode is refused as a whole',
-    file: 'repair/key-state.js',
+    file: 'anti-entropy/key-state.js',
     find: `return wire.items.length > 0 ? refusedWhole(held, wire.items.length) : undefined;`,
     replace: `return undefined;`,
     also: [
       {
-        file: 'repair/lone-items.js',
+        file: 'anti-entropy/lone-items.js',
         find: `return envelopes.map(`,
         replace: `if (envelopes.some((bytes, index) => !decodeChecked(bytes, checks, index, hash)))
         return undefined;
@@ -347,14 +349,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R16 pulls',
     what: 'of the pulls of a session only the last tells what the peer has seen',
     from: 16_800,
-    file: 'repair/peer-view.js',
+    file: 'anti-entropy/peer-view.js',
     find: `this.#pulls.some((pull) => pull.covers(dot))`,
     replace: `this.#pulls.at(-1).covers(dot)`,
   },
   {
     name: 'repair resends',
     what: 'a pull brings all that the answerer has of an actor, whatever the asker has said',
-    file: 'repair/pull-answer.js',
+    file: 'anti-entropy/pull-answer.js',
     find: `const due = intervals.subtract(missing, intervalsIn(recent, actor));`,
     replace: `const due = mine;`,
   },

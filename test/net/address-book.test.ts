@@ -11,7 +11,7 @@ import {
   FORGET_AFTER_MS,
   MET_ADDRESSES_MAX,
   TOLD_ADDRESSES_MAX,
-} from '../../src/net/address-book.ts'
+} from '../../src/net/address/address-book.ts'
 import { notingLog, until } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'

@@ -1,7 +1,7 @@
 /** Addresses as people write them. */
 import assert from 'node:assert/strict'
-import { readAddress } from '../../src/net/address-text.ts'
-import { isPrivate } from '../../src/net/addresses.ts'
+import { readAddress } from '../../src/net/address/address-text.ts'
+import { isPrivate } from '../../src/net/address/addresses.ts'
 
 const PEER = '12D3KooWHWTKgEDFfMNbMmjg9aGt7cq99qUtnniT8Ru5e5VbjM3j'
 

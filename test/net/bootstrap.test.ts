@@ -1,7 +1,7 @@
 /** What a bootstrap name stands for, and when it is resolved again. */
 import assert from 'node:assert/strict'
 import { isIP } from 'node:net'
-import { Bootstrap } from '../../src/net/bootstrap.ts'
+import { Bootstrap } from '../../src/net/dial/bootstrap.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import { peerId } from './peer-ids.ts'
 import { useTimeAndChance } from './time-and-chance.ts'

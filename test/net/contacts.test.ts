@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import { Contacts } from '../../src/net/contacts.ts'
+import { Contacts } from '../../src/net/dial/dial-failures.ts'
 import { peerId } from './peer-ids.ts'
 
 const ADDRESS = '/ip4/10.0.0.5/tcp/4001'

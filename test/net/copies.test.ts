@@ -1,9 +1,9 @@
 /** Two processes with one peer id: which of them is linked, and which is told to end. */
 import assert from 'node:assert/strict'
 import { decodeLink } from '../../src/core/wire/link.ts'
-import { LINK_PROTOCOL } from '../../src/net/link.ts'
-import { OwnHandshakes } from '../../src/net/own-handshakes.ts'
-import { startNonce } from '../../src/net/start-nonce.ts'
+import { LINK_PROTOCOL } from '../../src/net/link/link.ts'
+import { OwnHandshakes } from '../../src/net/admission/own-handshakes.ts'
+import { startNonce } from '../../src/net/admission/start-nonce.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'

@@ -1,9 +1,9 @@
 /** The exact moments at which the dial loop dials, and the addresses that it uses. */
 import assert from 'node:assert/strict'
-import { AddressBook } from '../../src/net/address-book.ts'
-import { Dialler } from '../../src/net/dialler.ts'
-import type { DialTuning } from '../../src/net/dialler.ts'
-import { ringNeighbours } from '../../src/net/neighbourhood.ts'
+import { AddressBook } from '../../src/net/address/address-book.ts'
+import { Dialler } from '../../src/net/dial/dialler.ts'
+import type { DialTuning } from '../../src/net/dial/dialler.ts'
+import { ringNeighbours } from '../../src/net/discovery/neighbourhood.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'

@@ -1,9 +1,9 @@
 /** The search of the local network: what is sent on which network, and which answers are used. */
 import assert from 'node:assert/strict'
-import { discovery } from '../../src/net/discovery.ts'
-import type { Discovery } from '../../src/net/discovery.ts'
-import { Multicast } from '../../src/net/multicast.ts'
-import type { Node } from '../../src/net/node.ts'
+import { discovery } from '../../src/net/discovery/mdns.ts'
+import type { Discovery } from '../../src/net/discovery/mdns.ts'
+import { Multicast } from '../../src/net/discovery/multicast.ts'
+import type { Node } from '../../src/net/libp2p/node.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { HearsayError } from '../../src/errors.ts'
-import { FrameAssembler, PIECE_BYTES, splitFrames } from '../../src/net/frames.ts'
-import type { Message } from '../../src/net/frames.ts'
-import { CONTROL_RESERVE_BYTES, SendQueue } from '../../src/net/send-queue.ts'
+import { FrameAssembler, PIECE_BYTES, splitFrames } from '../../src/net/link/frames.ts'
+import type { Message } from '../../src/net/link/frames.ts'
+import { CONTROL_RESERVE_BYTES, SendQueue } from '../../src/net/link/send-queue.ts'
 import { MESSAGE_BYTES_MAX, SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.ts'
 import { pattern } from '../contract/transport.ts'
 

@@ -1,7 +1,7 @@
 /** How much a neighbour is sent that asks for payloads which it has missed, and when only a new connection helps. */
 import assert from 'node:assert/strict'
-import { Gossip } from '../../src/net/gossip.ts'
-import type { GossipService } from '../../src/net/gossip.ts'
+import { Gossip } from '../../src/net/gossip/gossip.ts'
+import type { GossipService } from '../../src/net/gossip/gossip.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 
 const MIB = 1024 * 1024

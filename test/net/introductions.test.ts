@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import type { IdentifyResult } from '@libp2p/interface'
-import { addressesOf, askEveryone } from '../../src/net/introductions.ts'
+import { addressesOf, askEveryone } from '../../src/net/libp2p/identify.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { HOUR_MS } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'

@@ -1,6 +1,6 @@
 /** When a silent connection is pinged, and when it is closed. */
 import assert from 'node:assert/strict'
-import { KeepAlive, ping, PING_PROTOCOL } from '../../src/net/keep-alive.ts'
+import { KeepAlive, ping, PING_PROTOCOL } from '../../src/net/failure-detection/keep-alive.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { follow, turns } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'

@@ -1,8 +1,8 @@
 /** One link: when it is up, what it counts, and the reason that it gives for each end. */
 import assert from 'node:assert/strict'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { encodeFrame, PIECE_BYTES } from '../../src/net/frames.ts'
-import { Link, LINK_PROTOCOL } from '../../src/net/link.ts'
+import { encodeFrame, PIECE_BYTES } from '../../src/net/link/frames.ts'
+import { Link, LINK_PROTOCOL } from '../../src/net/link/link.ts'
 import { SEND_QUEUE_BYTES_MAX, zeroCounters } from '../../src/net/transport.ts'
 import type { TransportCounters } from '../../src/net/transport.ts'
 import { useTimeAndChance } from './time-and-chance.ts'

@@ -1,8 +1,8 @@
 /** Which connection carries the link to a peer, and what happens when a link is lost. */
 import assert from 'node:assert/strict'
-import { encodeFrame } from '../../src/net/frames.ts'
-import { PING_PROTOCOL } from '../../src/net/keep-alive.ts'
-import { LINK_PROTOCOL } from '../../src/net/link.ts'
+import { encodeFrame } from '../../src/net/link/frames.ts'
+import { PING_PROTOCOL } from '../../src/net/failure-detection/keep-alive.ts'
+import { LINK_PROTOCOL } from '../../src/net/link/link.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { HOUR_MS } from '../support/stopped-time.ts'
 import { follow, turns, stateOf } from '../support/turns.ts'

@@ -9,8 +9,8 @@ import type {
 } from '@libp2p/interface'
 import { yamux } from '@libp2p/yamux'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { FrameAssembler, splitFrames } from '../../src/net/frames.ts'
-import { PING_PROTOCOL } from '../../src/net/keep-alive.ts'
+import { FrameAssembler, splitFrames } from '../../src/net/link/frames.ts'
+import { PING_PROTOCOL } from '../../src/net/failure-detection/keep-alive.ts'
 
 const nothing = (): void => undefined
 /** A logger of libp2p that says nothing. */

@@ -1,7 +1,7 @@
 /** The links of a daemon with the peer `b`, over connections in memory. */
 import assert from 'node:assert/strict'
-import { LINK_PROTOCOL } from '../../src/net/link.ts'
-import { Links } from '../../src/net/links.ts'
+import { LINK_PROTOCOL } from '../../src/net/link/link.ts'
+import { Links } from '../../src/net/link/links.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'

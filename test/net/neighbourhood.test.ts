@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { ringNeighbours, shuffled, surplus, toDial } from '../../src/net/neighbourhood.ts'
+import { ringNeighbours, shuffled, surplus, toDial } from '../../src/net/discovery/neighbourhood.ts'
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { Seeded } from '../support/seeded.ts'
 

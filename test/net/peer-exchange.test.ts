@@ -5,9 +5,13 @@ import type { Connection, Stream } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { decode, encode } from 'it-length-prefixed'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { AddressBook, TOLD_ADDRESSES_MAX } from '../../src/net/address-book.ts'
-import { decodeTelling, PeerExchange, PEERS_PROTOCOL } from '../../src/net/peer-exchange.ts'
-import type { ExchangeDeps } from '../../src/net/peer-exchange.ts'
+import { AddressBook, TOLD_ADDRESSES_MAX } from '../../src/net/address/address-book.ts'
+import {
+  decodeTelling,
+  PeerExchange,
+  PEERS_PROTOCOL,
+} from '../../src/net/discovery/peer-exchange.ts'
+import type { ExchangeDeps } from '../../src/net/discovery/peer-exchange.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { follow, stateOf } from '../support/turns.ts'

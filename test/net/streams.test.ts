@@ -1,7 +1,7 @@
 /** When reading and writing a stream waits, pauses the peer, and ends. */
 import assert from 'node:assert/strict'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { read, send } from '../../src/net/streams.ts'
+import { read, send } from '../../src/net/libp2p/streams.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { follow, turns, stateOf } from '../support/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import type { BackupManifest } from '../../src/daemon-api.ts'
+import type { BackupManifest } from '../../src/api/daemon.ts'
 import type { Forecast } from '../../src/cli/restore/forecast.ts'
 import { Home } from '../support/cli.ts'
 import { bytes, contents, converged, until, useFleet } from '../support/daemons.ts'

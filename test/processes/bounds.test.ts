@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import path from 'node:path'
-import type { Mutation } from '../../src/daemon-api.ts'
+import type { Mutation } from '../../src/api/daemon.ts'
 import { bytes, converged, PROJECT_ROOT, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 

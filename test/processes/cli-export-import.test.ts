@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 
-import type { Written } from '../../src/daemon-api.ts'
+import type { Written } from '../../src/api/daemon.ts'
 import type { EntryJson } from '../support/cli.ts'
 import { Home, RunningDaemon, parseLines } from '../support/cli.ts'
 

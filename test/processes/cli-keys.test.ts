@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 
-import type { Written } from '../../src/daemon-api.ts'
+import type { Written } from '../../src/api/daemon.ts'
 import type { EntryJson } from '../support/cli.ts'
 import { homeWithDaemon, parseLines, until } from '../support/cli.ts'
 

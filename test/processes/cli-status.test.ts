@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 
-import type { PeerStatus, RepairReceipt, Status } from '../../src/daemon-api.ts'
+import type { PeerStatus, RepairReceipt, Status } from '../../src/api/daemon.ts'
 import { Home, RunningDaemon, homeWithDaemon, until } from '../support/cli.ts'
 import { deadAddress } from '../support/free-port.ts'
 

@@ -1,6 +1,6 @@
 /** `hearsay converged` with real daemons: under load, and while one of them is stopped. */
 import assert from 'node:assert/strict'
-import type { Converged } from '../../src/daemon-api.ts'
+import type { Converged } from '../../src/api/daemon.ts'
 import { bytes, contents, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { hearsay } from '../support/hearsay.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { existsSync, statSync, writeFileSync } from 'node:fs'
 
-import type { Status } from '../../src/daemon-api.ts'
+import type { Status } from '../../src/api/daemon.ts'
 import { Home, RunningDaemon } from '../support/cli.ts'
 
 describe('hearsayd', function () {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
-import type { Operation, Written } from '../../src/daemon-api.ts'
+import type { Operation, Written } from '../../src/api/daemon.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { bytes, converged, until, useFleet } from '../support/daemons.ts'
 import { hearsay } from '../support/hearsay.ts'

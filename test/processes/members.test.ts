@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import type { Member } from '../../src/membership-api.ts'
+import type { Member } from '../../src/api/membership.ts'
 import { Home } from '../support/cli.ts'
 import { bytes, linked, until, useFleet, WAIT_MS } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'

@@ -3,7 +3,7 @@
  * survives, even after restarts.
  */
 import assert from 'node:assert/strict'
-import type { Mutation } from '../../src/daemon-api.ts'
+import type { Mutation } from '../../src/api/daemon.ts'
 import { bytes, converged, until, useFleet } from '../support/daemons.ts'
 import type { DaemonOptions, TestDaemon } from '../support/daemons.ts'
 import { hearsay } from '../support/hearsay.ts'

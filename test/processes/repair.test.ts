@@ -1,6 +1,6 @@
 /** What repair does alone. Gossip is off in every test here, so nothing else can have delivered the data. */
 import assert from 'node:assert/strict'
-import type { RepairReceipt } from '../../src/daemon-api.ts'
+import type { RepairReceipt } from '../../src/api/daemon.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { bytes, contents, converged, until, useFleet } from '../support/daemons.ts'
 import { Ledger } from '../support/ledger.ts'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createReadStream, statSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 
-import type { Mutation } from '../../src/daemon-api.ts'
+import type { Mutation } from '../../src/api/daemon.ts'
 import { Home } from '../support/cli.ts'
 import { converged, linked, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'

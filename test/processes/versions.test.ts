@@ -1,7 +1,7 @@
 /** Today's build and a build of the next version, in one fleet. */
 import assert from 'node:assert/strict'
 import path from 'node:path'
-import type { SiblingView } from '../../src/daemon-api.ts'
+import type { SiblingView } from '../../src/api/daemon.ts'
 import { bytes, converged, linked, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { buildNextVersion } from '../support/next-version.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { bytes, until, useFleet } from '../support/daemons.ts'
 import { hearsay } from '../support/hearsay.ts'
-import type { Written } from '../../src/daemon-api.ts'
+import type { Written } from '../../src/api/daemon.ts'
 
 describe('waiting for other daemons, with processes', function () {
   this.timeout(120_000)

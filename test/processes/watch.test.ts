@@ -4,7 +4,7 @@ import { cpSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 
-import type { FollowEvent } from '../../src/control/client.ts'
+import type { FollowEvent } from '../../src/control/client/client.ts'
 import { Home } from '../support/cli.ts'
 import { bytes, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'

@@ -1,7 +1,7 @@
 /** Answers leave in the order of their commands. */
 import assert from 'node:assert/strict'
-import { Answers } from '../../src/redis/answers.ts'
-import { Output, shaped } from '../../src/redis/reply.ts'
+import { Answers } from '../../src/redis/connection/answers.ts'
+import { Output, shaped } from '../../src/redis/resp/reply.ts'
 
 describe('answers to a Redis client', () => {
   it('are sent as soon as all before them are ready', () => {

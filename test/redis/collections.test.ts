@@ -1,6 +1,6 @@
 /** The commands for hashes and sets. */
 import assert from 'node:assert/strict'
-import { chosenOf } from '../../src/redis/collections.ts'
+import { chosenOf } from '../../src/redis/commands/collections.ts'
 import { describeAsInRedis, dialogues, WRONG_TYPE } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 

@@ -1,8 +1,8 @@
 /** Each command once, with its answer. What Redis itself has is compared with redis-server in `comparison.test.ts`, too. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import type { Fleet } from '../../src/redis/commands.ts'
-import { COMMANDS } from '../../src/redis/table.ts'
+import type { Fleet } from '../../src/redis/commands/command.ts'
+import { COMMANDS } from '../../src/redis/commands/table.ts'
 import { until } from '../support/control.ts'
 import { RedisWorld, shown } from '../support/redis.ts'
 import { peer, status } from '../support/status-fixture.ts'

@@ -1,8 +1,8 @@
 /** The commands that ask about other daemons: HEARSAY.* and WAIT. */
 import assert from 'node:assert/strict'
 import type { Question } from '../../src/core/asking.ts'
-import { cellName } from '../../src/core/kinds/cells.ts'
-import type { Fleet } from '../../src/redis/commands.ts'
+import { cellName } from '../../src/core/data-types/cells/cells.ts'
+import type { Fleet } from '../../src/redis/commands/command.ts'
 import { dialogues, WRONG_TYPE } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'

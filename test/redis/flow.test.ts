@@ -1,6 +1,6 @@
 /** How fast a connection reads and answers, what it holds meanwhile, and how it ends. */
 import assert from 'node:assert/strict'
-import type { Door } from '../../src/redis/door.ts'
+import type { Door } from '../../src/redis/server-state.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'
 

@@ -1,6 +1,6 @@
 /** The patterns of KEYS, SCAN and PSUBSCRIBE. */
 import assert from 'node:assert/strict'
-import { globOf } from '../../src/redis/glob.ts'
+import { globOf } from '../../src/redis/resp/glob.ts'
 
 const CASES: [pattern: string, matches: string[], others: string[]][] = [
   ['ab', ['ab'], ['', 'a', 'b', 'abc', 'xab']],

@@ -1,6 +1,6 @@
 /** The commands for keys of any kind. */
 import assert from 'node:assert/strict'
-import { Cursors } from '../../src/redis/cursors.ts'
+import { Cursors } from '../../src/redis/db/cursors.ts'
 import { describeAsInRedis, dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 

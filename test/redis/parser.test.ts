@@ -1,7 +1,7 @@
 /** Commands are read from bytes, however they are cut, and within bounds. */
 import assert from 'node:assert/strict'
-import { ProtocolFault, RequestParser, STRANGER_LIMITS } from '../../src/redis/parser.ts'
-import type { RequestLimits } from '../../src/redis/parser.ts'
+import { ProtocolFault, RequestParser, STRANGER_LIMITS } from '../../src/redis/resp/parser.ts'
+import type { RequestLimits } from '../../src/redis/resp/parser.ts'
 import { encodeCommand } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
 

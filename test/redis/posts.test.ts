@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
 import { Post } from '../../src/core/wire/messages.ts'
-import { Posts } from '../../src/redis/posts.ts'
+import { Posts } from '../../src/redis/pubsub/messages.ts'
 import { GOSSIP_BYTES_MAX } from '../../src/net/transport.ts'
 import type { RedisServer } from '../../src/redis/server.ts'
 import { until } from '../support/control.ts'

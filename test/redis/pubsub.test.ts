@@ -1,6 +1,6 @@
 /** Channels and patterns, as their subscribers see them. */
 import assert from 'node:assert/strict'
-import type { Door } from '../../src/redis/door.ts'
+import type { Door } from '../../src/redis/server-state.ts'
 import { dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 

@@ -1,7 +1,7 @@
 /** The bytes of each kind of reply, for old and for new clients. */
 import assert from 'node:assert/strict'
-import { Failure, OK, Output, shaped, spoken } from '../../src/redis/reply.ts'
-import type { Protocol, Reply } from '../../src/redis/reply.ts'
+import { Failure, OK, Output, shaped, spoken } from '../../src/redis/resp/reply.ts'
+import type { Protocol, Reply } from '../../src/redis/resp/reply.ts'
 import { Seeded } from '../support/seeded.ts'
 
 function written(reply: Reply, protocol: Protocol): string {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
 import type { Question } from '../../src/core/asking.ts'
-import type { CoreDriver } from '../../src/daemon/core-driver.ts'
-import { Saved } from '../../src/redis/saved.ts'
+import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
+import { Saved } from '../../src/redis/connection/replica-acks.ts'
 import { stoppedClock } from '../support/redis-memory.ts'
 
 /** More than are asked for each by itself. */

@@ -1,7 +1,7 @@
 /** What commands answer and change, in cases that cannot be compared with redis-server. */
 import assert from 'node:assert/strict'
 import { HearsayError } from '../../src/errors.ts'
-import type { Fleet } from '../../src/redis/commands.ts'
+import type { Fleet } from '../../src/redis/commands/command.ts'
 import { RedisWorld, shown } from '../support/redis.ts'
 import type { WireReply } from '../support/redis.ts'
 

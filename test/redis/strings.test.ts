@@ -1,6 +1,6 @@
 /** The commands for strings and counters. */
 import assert from 'node:assert/strict'
-import { overwritten } from '../../src/redis/strings.ts'
+import { overwritten } from '../../src/redis/commands/strings.ts'
 import { describeAsInRedis, NO_INTEGER, WRONG_TYPE } from '../support/redis-dialogues.ts'
 
 describeAsInRedis('strings', {

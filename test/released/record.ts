@@ -11,7 +11,7 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 
-import type { ControlClient } from '../../src/control/client.ts'
+import type { ControlClient } from '../../src/control/client/client.ts'
 import { program } from '../support/program.ts'
 import { Fleet, PROJECT_ROOT, bytes } from '../support/daemons.ts'
 import { surfaceOf } from './surface.ts'

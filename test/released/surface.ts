@@ -7,7 +7,7 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 
-import type { ControlClient } from '../../src/control/client.ts'
+import type { ControlClient } from '../../src/control/client/client.ts'
 
 const run = promisify(execFile)
 

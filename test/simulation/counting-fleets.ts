@@ -5,10 +5,15 @@
  * The fleet agrees at the end of each round, and the next one begins with a reset. So this has seen exactly what was counted until then,
  * and the counter is the sum of what was acknowledged since, with or without writes that were not answered.
  */
-import { cellName } from '../../src/core/kinds/cells.ts'
-import type { Command } from '../../src/core/kinds/draft.ts'
-import { readCell } from '../../src/core/kinds/reading.ts'
-import { addMember, increment, removeCell, removeKey } from '../../src/core/kinds/writing.ts'
+import { cellName } from '../../src/core/data-types/cells/cells.ts'
+import type { Command } from '../../src/core/data-types/write/transaction.ts'
+import { readCell } from '../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  increment,
+  removeCell,
+  removeKey,
+} from '../../src/core/data-types/write/writing.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { binary, Fleet } from '../support/fleet.ts'
 import { stateOf } from '../support/fleet-text.ts'

@@ -1,5 +1,5 @@
 /** Draws the kind of a world, its faults and how strong they are, and its settings. */
-import { SIZES } from '../../src/core/repair/sizes.ts'
+import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
 import { CALM, SETTINGS } from '../support/fleet.ts'
 import type { Faults } from '../support/fleet.ts'

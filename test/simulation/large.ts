@@ -3,7 +3,7 @@
  *
  *     npm run simulate -- --large 100,1000,10000
  *
- * The nodes are linked as daemons link themselves (`src/net/neighbourhood.ts`): two on either side of the ring, and others at
+ * The nodes are linked as daemons link themselves (`src/net/discovery/neighbourhood.ts`): two on either side of the ring, and others at
  * random until each has as many as a daemon wants. At most 100 of them write, 1,000 keys in all. Then the half of the ring is cut off, each half
  * writes another 100 keys, and an hour later the links come back.
  *

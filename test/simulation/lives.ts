@@ -5,10 +5,10 @@
  * enough. What a side holds without an end, because it persisted the key or began it anew after an end, must be there
  * when the fleet agrees, and hours later, whatever the other side did.
  */
-import { cellName } from '../../src/core/kinds/cells.ts'
-import type { Draft } from '../../src/core/kinds/draft.ts'
-import { entriesOf, kindOf, readCellOf, viewOf } from '../../src/core/kinds/reading.ts'
-import { isOver, lifeOf } from '../../src/core/kinds/format1/life.ts'
+import { cellName } from '../../src/core/data-types/cells/cells.ts'
+import type { Draft } from '../../src/core/data-types/write/transaction.ts'
+import { entriesOf, kindOf, readCellOf, viewOf } from '../../src/core/data-types/read/reading.ts'
+import { isOver, lifeOf } from '../../src/core/data-types/format1/expiry.ts'
 import {
   addMember,
   increment,
@@ -16,7 +16,7 @@ import {
   removeKey,
   setField,
   setLife,
-} from '../../src/core/kinds/writing.ts'
+} from '../../src/core/data-types/write/writing.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { binary, Fleet } from '../support/fleet.ts'
 import { stateOf } from '../support/fleet-text.ts'

@@ -3,7 +3,7 @@
  * step can be removed without changing the others: if a step needs more than its own fields, that comes from a random
  * stream with its number.
  */
-import type { RepairSizes } from '../../src/core/repair/sizes.ts'
+import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
 import type { Faults } from '../support/fleet.ts'
 import type { Corruption } from '../support/faulty-peer.ts'

@@ -2,7 +2,7 @@
  * Makes a failing scenario as small as possible. It removes steps, and switches off permanent faults, as long as the same
  * property fails. So the reader sees only what is necessary.
  */
-import { SIZES } from '../../src/core/repair/sizes.ts'
+import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import { CheckFailure } from '../support/checks/check-failure.ts'
 import { CALM, SETTINGS } from '../support/fleet.ts'
 import { Run } from './run.ts'

@@ -1,5 +1,5 @@
 /** What a daemon sends for a backup, made without a daemon. */
-import type { BackupManifest, SnapshotPart } from '../../src/daemon-api.ts'
+import type { BackupManifest, SnapshotPart } from '../../src/api/daemon.ts'
 import { RecordsChecksum } from '../../src/store/backup-dir.ts'
 import type { StoreRecord } from '../../src/store/store.ts'
 

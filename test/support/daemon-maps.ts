@@ -1,6 +1,6 @@
 /** What real daemons hold, compared. */
-import { ControlClient } from '../../src/control/client.ts'
-import type { Status } from '../../src/daemon-api.ts'
+import { ControlClient } from '../../src/control/client/client.ts'
+import type { Status } from '../../src/api/daemon.ts'
 import { TestDaemon } from './test-daemon.ts'
 import { until } from './waits.ts'
 

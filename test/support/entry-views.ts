@@ -1,5 +1,5 @@
 /** Keys and values as a daemon shows them, for tests of what passes them on. */
-import type { EntryView, SiblingView } from '../../src/daemon-api.ts'
+import type { EntryView, SiblingView } from '../../src/api/daemon.ts'
 import { NOW } from './status-fixture.ts'
 
 export const ACTOR = 'a'.repeat(32)

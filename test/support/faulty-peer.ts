@@ -9,7 +9,7 @@
  * A *poisoned* item is one that no other build can read. It is garbage of the same length in everything that anybody sends.
  */
 import { decodeItem } from '../../src/core/map/item.ts'
-import { joinEnvelopes, splitEnvelopes } from '../../src/core/repair/lone-items.ts'
+import { joinEnvelopes, splitEnvelopes } from '../../src/core/anti-entropy/lone-items.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import { decodeLink, encodeLink } from '../../src/core/wire/link.ts'
 import type { LinkMessage } from '../../src/core/wire/link.ts'

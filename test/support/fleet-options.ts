@@ -1,6 +1,6 @@
 /** What a simulated fleet is like: its settings, its faults, and who watches it. */
 import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
-import type { RepairSizes } from '../../src/core/repair/sizes.ts'
+import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import type { GossipFaults } from './sim-gossip.ts'
 import type { LinkFaults, Span } from './sim-network.ts'

@@ -7,10 +7,10 @@
  * happened or not.
  */
 import assert from 'node:assert/strict'
-import type { ControlClient } from '../../src/control/client.ts'
+import type { ControlClient } from '../../src/control/client/client.ts'
 import { toBinary } from '../../src/core/dots/bytes.ts'
-import { encodeToken } from '../../src/daemon/token.ts'
-import type { Mutation, Written } from '../../src/daemon-api.ts'
+import { encodeToken } from '../../src/daemon/data/token.ts'
+import type { Mutation, Written } from '../../src/api/daemon.ts'
 import { bytes, contents } from './daemons.ts'
 
 const VIOLATIONS_SHOWN = 10

@@ -26,7 +26,7 @@ import type {
   WatchEvent,
   WriteOptions,
   Written,
-} from '../../src/daemon-api.ts'
+} from '../../src/api/daemon.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import { MapMembership } from './map-membership.ts'

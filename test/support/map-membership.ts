@@ -8,7 +8,7 @@ import type {
   Member,
   Membership,
   NetworkKeyView,
-} from '../../src/membership-api.ts'
+} from '../../src/api/membership.ts'
 
 export class MapMembership implements Membership {
   readonly #linked: () => string[]

@@ -1,7 +1,7 @@
 /** The replica in its simplest form: a set of dots and a map of items, without an index. */
 import type { Dot, Item } from '../../src/core/map/item.ts'
 import { compareDots, winnerFirst } from '../../src/core/map/item.ts'
-import type { KeyState } from '../../src/core/repair/key-state.ts'
+import type { KeyState } from '../../src/core/anti-entropy/key-state.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../src/core/map/writes.ts'

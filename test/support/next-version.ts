@@ -56,12 +56,12 @@ const PATCHES: Patch[] = [
     const envelope = Uint8Array.from([...Envelope.encode(fields), ${UNKNOWN_FIELD}]);`,
   },
   {
-    file: 'core/kinds/shown.js',
+    file: 'core/data-types/read/shown.js',
     find: "item.kind === KIND_REGISTER && item.field === ''",
     put: "(item.kind === KIND_REGISTER && item.field === '') || item.kind === 7",
   },
   {
-    file: 'net/peer-exchange.js',
+    file: 'net/discovery/peer-exchange.js',
     find: 'links: neighbours.length,',
     put: 'links: neighbours.length, later: { known: false },',
   },

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { ControlClient } from '../../src/control/client.ts'
+import { ControlClient } from '../../src/control/client/client.ts'
 import { VERSION } from '../../src/version.ts'
 import { turnsUntil } from './turns.ts'
 

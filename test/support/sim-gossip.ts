@@ -1,5 +1,5 @@
 /**
- * Gossip in a simulated fleet, as gossipsub does it with the settings of `src/net/gossip.ts`:
+ * Gossip in a simulated fleet, as gossipsub does it with the settings of `src/net/gossip/gossip.ts`:
  *
  * - A publisher sends to every linked subscriber (flood publish). A receiver hands the payload to the core, and passes it
  *   on to its mesh, without the one it came from, only when the core says that it may be news to a neighbour (the

@@ -8,7 +8,7 @@
  * dialled again. Everything random about a direction comes from its own stream.
  */
 import type { CoreEvent } from '../../src/core/events.ts'
-import { CONTROL_RESERVE_BYTES } from '../../src/net/send-queue.ts'
+import { CONTROL_RESERVE_BYTES } from '../../src/net/link/send-queue.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.ts'
 import type { Lane } from '../../src/net/transport.ts'
 import { Seeded } from './seeded.ts'

@@ -1,6 +1,6 @@
 /** A daemon that is well, as its status tells. */
-import type { Style } from '../../src/cli/output.ts'
-import type { PeerStatus, Status } from '../../src/daemon-api.ts'
+import type { Style } from '../../src/cli/output/output.ts'
+import type { PeerStatus, Status } from '../../src/api/daemon.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 
 export const NOW = Date.UTC(2026, 0, 2, 3, 0, 0)

@@ -7,8 +7,8 @@ import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { ControlClient } from '../../src/control/client.ts'
-import type { DigestView, PeerStatus } from '../../src/daemon-api.ts'
+import { ControlClient } from '../../src/control/client/client.ts'
+import type { DigestView, PeerStatus } from '../../src/api/daemon.ts'
 import { until, WAIT_MS, within } from './waits.ts'
 
 /** Where package.json, bin and node_modules are: this file is compiled to dist/test/support. */

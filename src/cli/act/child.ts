@@ -5,7 +5,7 @@ import { constants } from 'node:os'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 
-import { printable } from '../bytes.ts'
+import { printable } from '../options/bytes.ts'
 
 /** These ask a process to exit. */
 const STOPS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']

@@ -1,11 +1,11 @@
 /** Reads only from a daemon that has the whole map, and waits for one that is syncing or restarting. */
 import { setTimeout } from 'node:timers/promises'
 
-import type { ControlClient } from '../../control/client.ts'
-import { isOutage } from '../../control/follow.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
-import { say, warnIfIncomplete } from '../output.ts'
-import { span } from '../words.ts'
+import { say, warnIfIncomplete } from '../output/output.ts'
+import { span } from '../../text/quantities.ts'
 import { refuseSyncing, View } from './view.ts'
 
 const POLL_MS = 200

@@ -1,9 +1,9 @@
 /** `hearsay watch --exec`: runs a command with the keys of a prefix as JSON, and again when they differ. */
 import { createHash } from 'node:crypto'
 
-import type { ControlClient } from '../../control/client.ts'
-import { bytesField } from '../../control/json.ts'
-import { say } from '../output.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import { bytesField } from '../../control/format/json.ts'
+import { say } from '../output/output.ts'
 import { exitLike, runStep } from './child.ts'
 import { react } from './react.ts'
 import type { Timing } from './react.ts'

@@ -5,9 +5,9 @@ import { ForTag, Liquid, LiquidError, toValue } from 'liquidjs'
 
 import { textOf } from '../../client/text.ts'
 import { reasonOf } from '../../config/yaml-file.ts'
-import { isOutage } from '../../control/follow.ts'
+import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
-import { formatKey } from '../bytes.ts'
+import { formatKey } from '../options/bytes.ts'
 import type { Item, View } from './view.ts'
 
 const RENDER_MS_MAX = 60_000

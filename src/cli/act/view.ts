@@ -1,9 +1,9 @@
 /** One reading of parts of the map. It remembers what was read, so it can tell a change from the renewal of a TTL. */
-import type { ControlClient, Stream } from '../../control/client.ts'
-import type { Completeness, SiblingView, WatchEvent } from '../../daemon-api.ts'
+import type { ControlClient, Stream } from '../../control/client/client.ts'
+import type { Completeness, SiblingView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
-import { bytesInWords } from '../words.ts'
+import { bytesInWords } from '../../text/quantities.ts'
 
 /** All of it is held in memory. */
 const VIEW_BYTES_MAX = 256 * 1024 * 1024

@@ -1,13 +1,13 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
-import type { AllowChange, AllowView } from '../../membership-api.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import type { AllowChange, AllowView } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
-import { printJson, printLine, say } from '../output.ts'
-import { fleetNames, peerNamed } from '../peer-argument.ts'
-import { count } from '../words.ts'
+import { printJson, printLine, say } from '../output/output.ts'
+import { fleetNames, peerNamed } from '../options/peer-argument.ts'
+import { count } from '../../text/quantities.ts'
 
 interface AddOptions extends GlobalOptions {
   linked?: true

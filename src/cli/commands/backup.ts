@@ -2,13 +2,13 @@ import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
-import type { BackupManifest } from '../../daemon-api.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import type { BackupManifest } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, say, warnIfIncomplete } from '../output.ts'
-import { count } from '../words.ts'
+import { printJson, say, warnIfIncomplete } from '../output/output.ts'
+import { count } from '../../text/quantities.ts'
 
 type Options = GlobalOptions & { withIdentity?: boolean }
 

@@ -2,14 +2,14 @@ import { readFile } from 'node:fs/promises'
 import { Command } from 'commander'
 
 import { reasonOf } from '../../config/yaml-file.ts'
-import { LINE_BYTES_MAX } from '../../control/limits.ts'
-import { mutationsOfLines } from '../../control/mutation-json.ts'
+import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
+import { mutationsOfLines } from '../../control/format/mutation-json.ts'
 import { HearsayError } from '../../errors.ts'
 import { withExamples } from '../command.ts'
 import { withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, say, tell, warnOfClock } from '../output.ts'
-import { count } from '../words.ts'
+import { printJson, say, tell, warnOfClock } from '../output/output.ts'
+import { count } from '../../text/quantities.ts'
 
 export function batchCommand(): Command {
   const command = new Command('batch')

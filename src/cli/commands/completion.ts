@@ -6,7 +6,7 @@ import { fishCompletion } from '../completion/fish.ts'
 import { wordsOf } from '../completion/model.ts'
 import type { CommandWords } from '../completion/model.ts'
 import { zshCompletion } from '../completion/zsh.ts'
-import { print } from '../output.ts'
+import { print } from '../output/output.ts'
 
 const SHELLS: Record<string, (program: CommandWords) => string> = {
   bash: bashCompletion,

@@ -2,8 +2,8 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output.ts'
-import { fleetNames } from '../peer-argument.ts'
+import { printJson, printLine } from '../output/output.ts'
+import { fleetNames } from '../options/peer-argument.ts'
 
 export function connectCommand(): Command {
   const command = new Command('connect')

@@ -1,17 +1,17 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
-import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../control/limits.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../control/format/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import { askUntil } from '../../control/patient-question.ts'
+import { askUntil } from '../../control/client/ask-until.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { convergedFleetLines, convergedLines } from '../converged-text.ts'
-import { parseDurationFlag } from '../durations.ts'
-import { printJson, printLine, tell } from '../output.ts'
-import { patiently } from '../patience.ts'
-import { fleetNames } from '../peer-argument.ts'
-import { span } from '../words.ts'
+import { convergedFleetLines, convergedLines } from '../output/converged-text.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { printJson, printLine, tell } from '../output/output.ts'
+import { patiently } from '../output/slow-notice.ts'
+import { fleetNames } from '../options/peer-argument.ts'
+import { span } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions {
   fleet?: true

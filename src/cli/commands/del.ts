@@ -1,17 +1,17 @@
 import { Command, Option } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
-import { bytesField } from '../../control/json.ts'
-import type { Written } from '../../daemon-api.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import { bytesField } from '../../control/format/json.ts'
+import type { Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { awaitedBy, confirmOptions } from '../waiting.ts'
-import { formatKey, formOf, parseKey, withFormOptions } from '../bytes.ts'
-import type { FormOptions } from '../bytes.ts'
+import { awaitedBy, confirmOptions } from '../options/waiting.ts'
+import { formatKey, formOf, parseKey, withFormOptions } from '../options/bytes.ts'
+import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { LineWriter, printJson, say, tell, warnIfIncomplete } from '../output.ts'
-import { namingFlag, parseToken } from '../tokens.ts'
-import { count } from '../words.ts'
+import { LineWriter, printJson, say, tell, warnIfIncomplete } from '../output/output.ts'
+import { namingFlag, parseToken } from '../options/tokens.ts'
+import { count } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions {
   prefix?: string

@@ -1,14 +1,14 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
-import type { Status } from '../../daemon-api.ts'
-import { formatKey } from '../bytes.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import type { Status } from '../../api/daemon.ts'
+import { formatKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import type { Finding, Surroundings } from '../health/doctor.ts'
 import { EXIT } from '../exit.ts'
-import { printJson, printLine, styleFor } from '../output.ts'
-import { count } from '../words.ts'
+import { printJson, printLine, styleFor } from '../output/output.ts'
+import { count } from '../../text/quantities.ts'
 
 export function doctorCommand(): Command {
   const command = new Command('doctor')

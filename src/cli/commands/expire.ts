@@ -1,12 +1,12 @@
 import { Command } from 'commander'
 
-import { formatKey, formOf, parseKey } from '../bytes.ts'
+import { formatKey, formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
-import { parseDurationFlag } from '../durations.ts'
+import { parseDurationFlag } from '../options/durations.ts'
 import { needFound, withOperationOptions, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell, warnOfClock } from '../output.ts'
-import { span } from '../words.ts'
+import { printJson, tell, warnOfClock } from '../output/output.ts'
+import { span } from '../../text/quantities.ts'
 
 export function expireCommand(): Command {
   const command = new Command('expire')

@@ -1,15 +1,15 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
-import { KEY_BYTES_MAX } from '../../control/limits.ts'
-import { parseKey } from '../bytes.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import { KEY_BYTES_MAX } from '../../control/format/limits.ts'
+import { parseKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, say, warnIfIncomplete } from '../output.ts'
-import { writeOutputFile } from '../output-file.ts'
-import type { Write } from '../output-file.ts'
-import { Progress } from '../progress.ts'
-import { count } from '../words.ts'
+import { print, say, warnIfIncomplete } from '../output/output.ts'
+import { writeOutputFile } from '../output/output-file.ts'
+import type { Write } from '../output/output-file.ts'
+import { Progress } from '../output/progress.ts'
+import { count } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions {
   prefix?: string

@@ -1,16 +1,16 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
+import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import type { Initialised, Removed } from '../../roster-api.ts'
+import type { Initialised, Removed } from '../../api/roster.ts'
 import { CONFIRM_MS, TICKET_TTL_MS } from '../../roster/limits.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../durations.ts'
-import { printJson, printLine, say, styleFor, table, tell } from '../output.ts'
-import { memberState, namesOf, ticketState } from '../roster-text.ts'
-import { quote, typed } from '../shell-words.ts'
-import { count, span } from '../words.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { printJson, printLine, say, styleFor, table, tell } from '../output/output.ts'
+import { memberState, namesOf, ticketState } from '../../text/roster.ts'
+import { quote, typed } from '../output/shell-words.ts'
+import { count, span } from '../../text/quantities.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')

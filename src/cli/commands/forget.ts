@@ -1,14 +1,14 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
+import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import type { Member } from '../../membership-api.ts'
+import type { Member } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../durations.ts'
-import { memberNames } from '../member-lines.ts'
-import { printJson, printLine, say } from '../output.ts'
-import { peerNamed } from '../peer-argument.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { memberNames } from '../output/member-lines.ts'
+import { printJson, printLine, say } from '../output/output.ts'
+import { peerNamed } from '../options/peer-argument.ts'
 
 interface Options extends GlobalOptions {
   away?: string

@@ -1,11 +1,11 @@
 import { Command } from 'commander'
 
-import { formatKey, formOf, parseKey } from '../bytes.ts'
+import { formatKey, formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { needFound, withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output.ts'
-import { count } from '../words.ts'
+import { printJson, tell } from '../output/output.ts'
+import { count } from '../../text/quantities.ts'
 
 export function hdelCommand(): Command {
   const command = new Command('hdel')

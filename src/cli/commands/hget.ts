@@ -1,13 +1,13 @@
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { formOf, parseKey, withFormOptions } from '../bytes.ts'
-import type { FormOptions } from '../bytes.ts'
+import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
+import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { fieldJson } from '../../control/parts.ts'
-import { printLine, say, warnIfIncomplete } from '../output.ts'
-import { printValue } from '../printed-value.ts'
+import { fieldJson } from '../../control/format/parts.ts'
+import { printLine, say, warnIfIncomplete } from '../output/output.ts'
+import { printValue } from '../output/printed-value.ts'
 
 type Options = GlobalOptions & FormOptions
 

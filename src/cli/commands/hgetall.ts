@@ -1,9 +1,9 @@
 import { Command } from 'commander'
 
-import { PIPED_VALUES, withFormOptions } from '../bytes.ts'
+import { PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
-import { printParts } from '../printed-parts.ts'
-import type { PartsOptions } from '../printed-parts.ts'
+import { printParts } from '../output/printed-parts.ts'
+import type { PartsOptions } from '../output/printed-parts.ts'
 
 export function hgetallCommand(): Command {
   const command = new Command('hgetall')

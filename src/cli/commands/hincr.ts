@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 
-import { formOf, parseKey } from '../bytes.ts'
+import { formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { parseNumber, withOperationOptions, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, printLine } from '../output.ts'
+import { printJson, printLine } from '../output/output.ts'
 
 export function hincrCommand(): Command {
   const command = new Command('hincr')

@@ -1,12 +1,12 @@
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { formatKey, formOf, parseBytes, parseKey } from '../bytes.ts'
+import { formatKey, formOf, parseBytes, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output.ts'
-import { count } from '../words.ts'
+import { printJson, tell } from '../output/output.ts'
+import { count } from '../../text/quantities.ts'
 
 export function hsetCommand(): Command {
   const command = new Command('hset')

@@ -1,8 +1,8 @@
 import { Command, Option } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
+import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import { formatKey, parseKey } from '../bytes.ts'
+import { formatKey, parseKey } from '../options/bytes.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import type { ReadOptions } from '../import/file-key.ts'
@@ -11,9 +11,9 @@ import type { ServerFlags } from '../import/redis/server-address.ts'
 import { checkSizes } from '../import/sizes.ts'
 import type { Source } from '../import/source.ts'
 import { whenInterrupted } from '../interrupt.ts'
-import { LineWriter, printJson, say } from '../output.ts'
-import { Progress } from '../progress.ts'
-import { count } from '../words.ts'
+import { LineWriter, printJson, say } from '../output/output.ts'
+import { Progress } from '../output/progress.ts'
+import { count } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, ServerFlags, Omit<ReadOptions, 'prefix' | 'onChecked'> {
   dryRun?: boolean

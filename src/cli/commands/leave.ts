@@ -1,12 +1,12 @@
 import { Command } from 'commander'
 
-import type { Drained } from '../../daemon-api.ts'
+import type { Drained } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output.ts'
-import { namesOf } from '../peer-argument.ts'
-import { count } from '../words.ts'
+import { printJson, printLine } from '../output/output.ts'
+import { namesOf } from '../options/peer-argument.ts'
+import { count } from '../../text/quantities.ts'
 
 export function leaveCommand(): Command {
   const command = new Command('leave')

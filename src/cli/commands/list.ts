@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 
-import { bytesField } from '../../control/json.ts'
+import { bytesField } from '../../control/format/json.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
-import { DATABASE_COUNT, prefixOf } from '../../core/kinds/databases.ts'
-import type { ListedKey } from '../../control/client.ts'
+import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
+import type { ListedKey } from '../../control/client/client.ts'
 import {
   formatKey,
   formatValue,
@@ -12,13 +12,13 @@ import {
   parseKey,
   PIPED_VALUES,
   withFormOptions,
-} from '../bytes.ts'
-import type { Form, FormOptions } from '../bytes.ts'
+} from '../options/bytes.ts'
+import type { Form, FormOptions } from '../options/bytes.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { LineWriter, styleFor, tell, warnIfIncomplete } from '../output.ts'
-import { valueText } from '../printed-value.ts'
-import { bytesInWords } from '../words.ts'
+import { LineWriter, styleFor, tell, warnIfIncomplete } from '../output/output.ts'
+import { valueText } from '../output/printed-value.ts'
+import { bytesInWords } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions {
   values?: boolean

@@ -2,9 +2,9 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { memberLines } from '../member-lines.ts'
-import { printJson, printLine, styleFor } from '../output.ts'
-import { rosterLines } from '../roster-text.ts'
+import { memberLines } from '../output/member-lines.ts'
+import { printJson, printLine, styleFor } from '../output/output.ts'
+import { rosterLines } from '../../text/roster.ts'
 
 export function membersCommand(): Command {
   const command = new Command('members')

@@ -2,8 +2,8 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print } from '../output.ts'
-import { forTextfile } from '../textfile.ts'
+import { print } from '../output/output.ts'
+import { forTextfile } from '../output/textfile.ts'
 
 export function metricsCommand(): Command {
   const command = new Command('metrics')

@@ -2,14 +2,14 @@ import { fchmodSync, fstatSync } from 'node:fs'
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import type { HungUp, NetworkKeyView } from '../../membership-api.ts'
+import type { HungUp, NetworkKeyView } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { isMissing } from '../member-lines.ts'
-import { print, printJson, printLine, say, tell } from '../output.ts'
-import { fleetNames, namesOf } from '../peer-argument.ts'
-import type { NameOfPeer } from '../peer-argument.ts'
-import { count } from '../words.ts'
+import { isMissing } from '../output/member-lines.ts'
+import { print, printJson, printLine, say, tell } from '../output/output.ts'
+import { fleetNames, namesOf } from '../options/peer-argument.ts'
+import type { NameOfPeer } from '../options/peer-argument.ts'
+import { count } from '../../text/quantities.ts'
 
 export function networkKeyCommand(): Command {
   const command = new Command('network-key')

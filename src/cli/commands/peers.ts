@@ -2,10 +2,10 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { namesAmong } from '../names.ts'
-import { printJson, printLine, say, styleFor, table } from '../output.ts'
-import { peerLines } from '../peer-lines.ts'
-import { span } from '../words.ts'
+import { namesAmong } from '../output/names.ts'
+import { printJson, printLine, say, styleFor, table } from '../output/output.ts'
+import { peerLines } from '../output/peer-lines.ts'
+import { span } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions {
   known?: true

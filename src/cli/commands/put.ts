@@ -1,18 +1,18 @@
 import { existsSync } from 'node:fs'
 import { Command } from 'commander'
 
-import { VALUE_BYTES_MAX } from '../../control/limits.ts'
-import { EXPIRY } from '../../control/schemas.ts'
+import { VALUE_BYTES_MAX } from '../../control/format/limits.ts'
+import { EXPIRY } from '../../control/schemas/schemas.ts'
 import { HearsayError } from '../../errors.ts'
-import { awaitedBy, confirmOptions } from '../waiting.ts'
-import { formatKey, formOf, parseBytes, parseKey, withFormOptions } from '../bytes.ts'
-import type { Form, FormOptions } from '../bytes.ts'
+import { awaitedBy, confirmOptions } from '../options/waiting.ts'
+import { formatKey, formOf, parseBytes, parseKey, withFormOptions } from '../options/bytes.ts'
+import type { Form, FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../durations.ts'
-import { printJson, say, tell, warnOfClock } from '../output.ts'
-import { namingFlag, parseToken } from '../tokens.ts'
-import { bytesInWords, count, span } from '../words.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { printJson, say, tell, warnOfClock } from '../output/output.ts'
+import { namingFlag, parseToken } from '../options/tokens.ts'
+import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions {
   ttl?: string

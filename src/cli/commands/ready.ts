@@ -1,11 +1,11 @@
 import { Command } from 'commander'
 
-import { awaitReady } from '../../control/await-ready.ts'
-import { notReady } from '../../control/client-http.ts'
+import { awaitReady } from '../../control/client/await-ready.ts'
+import { notReady } from '../../control/client/http.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../durations.ts'
-import { printJson, printLine } from '../output.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { printJson, printLine } from '../output/output.ts'
 
 interface Options extends GlobalOptions {
   wait?: string | true

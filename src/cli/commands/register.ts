@@ -5,17 +5,24 @@ import { LEASE_TTL_MS, LeaseKeeper } from '../../client/lease.ts'
 import type { LeaseStatus } from '../../client/lease.ts'
 import { surroundings } from '../../config/config.ts'
 import { findSocket } from '../../config/find-socket.ts'
-import { ControlClient } from '../../control/client.ts'
-import { checkSocketPath } from '../../control/socket-file.ts'
+import { ControlClient } from '../../control/client/client.ts'
+import { checkSocketPath } from '../../control/server/socket-file.ts'
 import { splitAtDashes } from '../act/arguments.ts'
 import { exitLike, runChild } from '../act/child.ts'
-import { formatKey, formOf, parseBytes, parseKey, printable, withFormOptions } from '../bytes.ts'
-import type { FormOptions } from '../bytes.ts'
+import {
+  formatKey,
+  formOf,
+  parseBytes,
+  parseKey,
+  printable,
+  withFormOptions,
+} from '../options/bytes.ts'
+import type { FormOptions } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../durations.ts'
-import { say, warnOfClock } from '../output.ts'
-import { span } from '../words.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { say, warnOfClock } from '../output/output.ts'
+import { span } from '../../text/quantities.ts'
 
 type Options = GlobalOptions & FormOptions & { ttl: string; check?: string }
 

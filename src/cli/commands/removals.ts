@@ -1,13 +1,13 @@
 import { Argument, Command } from 'commander'
 
-import type { HeldRemovals, RemovalDecision } from '../../daemon-api.ts'
-import { formatKey, formOf, withFormOptions } from '../bytes.ts'
-import type { FormOptions } from '../bytes.ts'
+import type { HeldRemovals, RemovalDecision } from '../../api/daemon.ts'
+import { formatKey, formOf, withFormOptions } from '../options/bytes.ts'
+import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, table } from '../output.ts'
-import { fleetNames } from '../peer-argument.ts'
-import { count, span } from '../words.ts'
+import { printJson, printLine, table } from '../output/output.ts'
+import { fleetNames } from '../options/peer-argument.ts'
+import { count, span } from '../../text/quantities.ts'
 
 /** How many keys a person sees; --json has more. */
 const KEYS_SHOWN = 20

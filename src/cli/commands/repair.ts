@@ -1,13 +1,13 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client.ts'
-import type { RepairReceipt } from '../../daemon-api.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import type { RepairReceipt } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output.ts'
-import { fleetNames, peerNamed } from '../peer-argument.ts'
-import { bytesInWords, count, span } from '../words.ts'
+import { printJson, printLine } from '../output/output.ts'
+import { fleetNames, peerNamed } from '../options/peer-argument.ts'
+import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 export function repairCommand(): Command {
   const command = new Command('repair')

@@ -2,12 +2,12 @@ import path from 'node:path'
 import { Command, Option } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { formOf, parseKey, withFormOptions } from '../bytes.ts'
-import type { FormOptions } from '../bytes.ts'
+import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
+import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, say, warnIfIncomplete } from '../output.ts'
-import { count } from '../words.ts'
+import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
+import { count } from '../../text/quantities.ts'
 import type { Forecast } from '../restore/forecast.ts'
 
 interface Options extends GlobalOptions, FormOptions {

@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 
-import { formatKey, formOf, parseKey } from '../bytes.ts'
+import { formatKey, formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output.ts'
+import { printJson, tell } from '../output/output.ts'
 
 export function saddCommand(): Command {
   const command = new Command('sadd')

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printJson, styleFor } from '../output.ts'
+import { print, printJson, styleFor } from '../output/output.ts'
 import { statusText } from '../health/status-text.ts'
 
 export function statusCommand(): Command {

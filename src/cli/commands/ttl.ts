@@ -1,12 +1,12 @@
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { formOf, parseKey, withFormOptions } from '../bytes.ts'
-import type { FormOptions } from '../bytes.ts'
+import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
+import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, warnIfIncomplete } from '../output.ts'
-import { span } from '../words.ts'
+import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
+import { span } from '../../text/quantities.ts'
 
 type Options = GlobalOptions & FormOptions
 

@@ -1,11 +1,11 @@
 import { Command } from 'commander'
 
-import type { StoreCheck } from '../../daemon-api.ts'
+import type { StoreCheck } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine } from '../output.ts'
-import { bytesInWords, count, span } from '../words.ts'
+import { printJson, printLine } from '../output/output.ts'
+import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 export function verifyCommand(): Command {
   const command = new Command('verify')

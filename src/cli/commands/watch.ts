@@ -1,17 +1,17 @@
 import { Command, Option } from 'commander'
 
 import { parseDuration } from '../../config/units.ts'
-import type { FollowEvent } from '../../control/client.ts'
-import { changeJsonPieces } from '../../control/entry-json.ts'
+import type { FollowEvent } from '../../control/client/client.ts'
+import { changeJsonPieces } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
 import { debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
 import { execOnChange } from '../act/exec.ts'
-import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../bytes.ts'
-import type { Form, FormOptions } from '../bytes.ts'
+import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
+import type { Form, FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printLine, say, styleFor, warnIfIncomplete } from '../output.ts'
-import { valueText } from '../printed-value.ts'
+import { print, printLine, say, styleFor, warnIfIncomplete } from '../output/output.ts'
+import { valueText } from '../output/printed-value.ts'
 
 type Options = GlobalOptions &
   FormOptions & { after?: string; timeout: string; exec?: boolean; debounce: string }

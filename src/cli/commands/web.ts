@@ -6,7 +6,7 @@ import { findSocket } from '../../config/find-socket.ts'
 import { surroundings } from '../../config/config.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, say } from '../output.ts'
+import { printJson, printLine, say } from '../output/output.ts'
 
 interface Options extends GlobalOptions {
   open?: boolean

@@ -1,5 +1,5 @@
 /** One thing that `status` and `doctor` look at. */
-import type { Status } from '../../daemon-api.ts'
+import type { Status } from '../../api/daemon.ts'
 
 export interface Check {
   name: string

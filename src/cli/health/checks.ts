@@ -5,7 +5,7 @@
  * `hearsay status` shows the problems, `hearsay doctor` every check.
  */
 import type { Check } from './check.ts'
-import type { Status } from '../../daemon-api.ts'
+import type { Status } from '../../api/daemon.ts'
 import { expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { rosterCheck } from './roster-check.ts'

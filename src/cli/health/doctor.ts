@@ -4,11 +4,11 @@
  */
 import { connect } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
-import type { PeerStatus, Status } from '../../daemon-api.ts'
+import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { VERSION } from '../../version.ts'
 import { checksFor } from './checks.ts'
 import { lockConflicts, refusedCommands } from './redis-findings.ts'
-import { count } from '../words.ts'
+import { count } from '../../text/quantities.ts'
 
 export interface Finding {
   check: string

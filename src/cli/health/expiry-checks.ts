@@ -1,7 +1,7 @@
 /** Checks of the format, and of expired data that waits for absent members. */
-import type { Status } from '../../daemon-api.ts'
-import { printable } from '../bytes.ts'
-import { bytesInWords, count } from '../words.ts'
+import type { Status } from '../../api/daemon.ts'
+import { printable } from '../options/bytes.ts'
+import { bytesInWords, count } from '../../text/quantities.ts'
 import type { Check } from './check.ts'
 
 const NAMED_MAX = 5

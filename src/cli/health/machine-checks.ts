@@ -1,8 +1,8 @@
 /** Checks of what the machine gives to the daemon: clock, processor and memory. */
 import type { Check } from './check.ts'
-import type { EventLoop, Status } from '../../daemon-api.ts'
-import { clockIsOff } from '../peer-lines.ts'
-import { bytesInWords, count, span } from '../words.ts'
+import type { EventLoop, Status } from '../../api/daemon.ts'
+import { clockIsOff } from '../output/peer-lines.ts'
+import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 const MiB = 1024 * 1024
 

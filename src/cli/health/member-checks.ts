@@ -1,11 +1,11 @@
 /** Checks of the members: is a daemon missing, and do two daemons refuse each other? */
-import type { PeerStatus, Status } from '../../daemon-api.ts'
-import type { Member } from '../../membership-api.ts'
-import { printable } from '../bytes.ts'
+import type { PeerStatus, Status } from '../../api/daemon.ts'
+import type { Member } from '../../api/membership.ts'
+import { printable } from '../options/bytes.ts'
 import type { Check } from './check.ts'
-import { awayFor, memberNames } from '../member-lines.ts'
-import { missingOf } from '../names.ts'
-import { count } from '../words.ts'
+import { awayFor, memberNames } from '../output/member-lines.ts'
+import { missingOf } from '../output/names.ts'
+import { count } from '../../text/quantities.ts'
 
 /** Most restarts of a daemon or its machine take less time. */
 const AWAY_LONG_MS = 3 * 60_000

@@ -1,11 +1,11 @@
 /** Checks of the exchange with peers: do their changes arrive, and can this daemon believe them? */
 import type { Check } from './check.ts'
-import type { Formation, PeerStatus, Status } from '../../daemon-api.ts'
-import { printable } from '../bytes.ts'
+import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
+import { printable } from '../options/bytes.ts'
 import { otherKey } from './member-checks.ts'
-import { namesIn } from '../names.ts'
-import { isSilent } from '../peer-lines.ts'
-import { count, instant, span } from '../words.ts'
+import { namesIn } from '../output/names.ts'
+import { isSilent } from '../output/peer-lines.ts'
+import { count, instant, span } from '../../text/quantities.ts'
 
 const MINUTE_MS = 60_000
 const NOBODY = 'no peer is connected'

@@ -1,6 +1,6 @@
 /** What `doctor` says about Redis clients. Never a problem: the daemon is healthy, and only its clients can tell whether it matters. */
-import type { RedisStatus } from '../../daemon-api.ts'
-import { count } from '../words.ts'
+import type { RedisStatus } from '../../api/daemon.ts'
+import { count } from '../../text/quantities.ts'
 
 const COMMANDS_SHOWN_MAX = 8
 

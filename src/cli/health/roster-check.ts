@@ -1,6 +1,6 @@
 /** The check of the roster: can a removed machine still connect somewhere? Only for a status that has a roster. */
-import { namesOf, rosterFacts } from '../roster-text.ts'
-import { count } from '../words.ts'
+import { namesOf, rosterFacts } from '../../text/roster.ts'
+import { count } from '../../text/quantities.ts'
 import type { Check } from './check.ts'
 
 /** As long as a member may be away before it is a problem. */

@@ -2,14 +2,14 @@
  * `hearsay status`: first the verdict, then the problems and what to do, then the facts. A pure function of the status, so
  * that every sentence can be tested.
  */
-import type { Completeness, PeerStatus, Status } from '../../daemon-api.ts'
+import type { Completeness, PeerStatus, Status } from '../../api/daemon.ts'
 import { lookAt } from './checks.ts'
 import { formatWords, garbageWords } from './expiry-checks.ts'
-import { missingCount, namesIn } from '../names.ts'
-import { table } from '../output.ts'
-import type { Style } from '../output.ts'
-import { peerLines } from '../peer-lines.ts'
-import { bytesInWords, count, instant, number, span } from '../words.ts'
+import { missingCount, namesIn } from '../output/names.ts'
+import { table } from '../output/output.ts'
+import type { Style } from '../output/output.ts'
+import { peerLines } from '../output/peer-lines.ts'
+import { bytesInWords, count, instant, number, span } from '../../text/quantities.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${span(status.upMs ?? now - status.startedAt)}`

@@ -1,6 +1,6 @@
 /** Checks of the store and its disk. */
 import type { Check } from './check.ts'
-import { bytesInWords, count, instant, span } from '../words.ts'
+import { bytesInWords, count, instant, span } from '../../text/quantities.ts'
 
 export const store: Check = {
   name: 'store',

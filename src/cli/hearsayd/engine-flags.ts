@@ -22,8 +22,8 @@
  */
 import { availableParallelism } from 'node:os'
 import { setFlagsFromString } from 'node:v8'
-import { cgroupLimit } from '../../daemon/cgroup-limit.ts'
-import { memorySeenByNode } from '../../daemon/heap-limit.ts'
+import { cgroupLimit } from '../../daemon/memory/cgroup-limit.ts'
+import { memorySeenByNode } from '../../daemon/memory/heap-limit.ts'
 
 /** How far the heap may grow beyond the live objects before a full collection. Each collection visits all live objects. */
 const HEAP_GROWING_PERCENT = 50

@@ -15,7 +15,7 @@ import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Writable } from 'node:stream'
 
-import type { Log } from '../../net/log.ts'
+import type { Log } from '../../log.ts'
 
 /**
  * Reads a status and a state, one line each, sends both to systemd, and prints the exit code. It ends when its input ends.

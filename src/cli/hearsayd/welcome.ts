@@ -3,10 +3,10 @@ import path from 'node:path'
 
 import type { DaemonConfig } from '../../config/config.ts'
 import { surroundings } from '../../config/config.ts'
-import type { Status } from '../../daemon-api.ts'
-import { isLoopback } from '../../net/addresses.ts'
-import { styleFor, table } from '../output.ts'
-import { quote, typed } from '../shell-words.ts'
+import type { Status } from '../../api/daemon.ts'
+import { isLoopback } from '../../net/address/addresses.ts'
+import { styleFor, table } from '../output/output.ts'
+import { quote, typed } from '../output/shell-words.ts'
 import { findSocket } from '../../config/find-socket.ts'
 
 /** Every address of the machine; the system chooses the port. */

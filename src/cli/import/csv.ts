@@ -6,8 +6,8 @@
  */
 import { CsvError, parse } from 'csv-parse/sync'
 
-import { remaking } from '../../control/remade.ts'
-import { count } from '../words.ts'
+import { remaking } from '../../control/format/restore-operations.ts'
+import { count } from '../../text/quantities.ts'
 import { BadLine, badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
 

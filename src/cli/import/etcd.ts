@@ -2,7 +2,7 @@
  * etcd: the output of `etcdctl get --prefix "" --write-out=json`, {"header":…,"kvs":[…],"count":N}, or its `kvs` one by
  * one. Keys and values are base64; empty values are absent. In an answer of the HTTP gateway, numbers are strings.
  */
-import type { JsonObject } from '../../control/json.ts'
+import type { JsonObject } from '../../control/format/json.ts'
 import { BadLine, badFile } from './file-key.ts'
 import type { FileKey, FileKeys, JsonForm, LeftOut } from './file-key.ts'
 import { base64Field, onlyFields } from './json-fields.ts'

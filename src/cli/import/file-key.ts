@@ -1,7 +1,7 @@
 /** What every reader of a file returns: keys, each with its line, and a list of what the file has and hearsay cannot import. */
-import { bytesOfText } from '../../control/json.ts'
-import type { ImportedKey } from '../../control/import-json.ts'
-import type { JsonObject } from '../../control/json.ts'
+import { bytesOfText } from '../../control/format/json.ts'
+import type { ImportedKey } from '../../control/format/import-json.ts'
+import type { JsonObject } from '../../control/format/json.ts'
 import { HearsayError } from '../../errors.ts'
 
 export interface FileKey {

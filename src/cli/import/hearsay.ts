@@ -1,5 +1,5 @@
 /** JSON that hearsay writes: lines of `export`, and of `list`, `get` and `watch` with --json. Also plain {"key":K,"value":V}. */
-import { importedOfObject, isImportable } from '../../control/import-json.ts'
+import { importedOfObject, isImportable } from '../../control/format/import-json.ts'
 import type { JsonForm } from './file-key.ts'
 
 export const hearsay: JsonForm = {

@@ -11,15 +11,15 @@
  * a bad line are always answered and counted. After a refused line some more may have been sent already: they are written,
  * so they are counted too.
  */
-import type { ControlClient } from '../../control/client.ts'
-import type { ImportedKey } from '../../control/import-json.ts'
-import type { Operation } from '../../daemon-api.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import type { ImportedKey } from '../../control/format/import-json.ts'
+import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { formatKey } from '../bytes.ts'
+import { formatKey } from '../options/bytes.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
-import { warnOfClock } from '../output.ts'
-import { count } from '../words.ts'
+import { warnOfClock } from '../output/output.ts'
+import { count } from '../../text/quantities.ts'
 
 /** A mutation that was sent: its line, its key, and whether it is the last of that key. */
 interface Sent {

@@ -1,7 +1,7 @@
 /** A JSON document in any layout: a list, a series of objects, an answer of etcd, or one object of settings. */
-import { bytesOfText, parseJson } from '../../control/json.ts'
-import type { ImportedKey } from '../../control/import-json.ts'
-import type { JsonObject } from '../../control/json.ts'
+import { bytesOfText, parseJson } from '../../control/format/json.ts'
+import type { ImportedKey } from '../../control/format/import-json.ts'
+import type { JsonObject } from '../../control/format/json.ts'
 import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'
 import { consul } from './consul.ts'

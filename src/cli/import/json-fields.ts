@@ -1,6 +1,6 @@
 /** Fields in the JSON of other programs. Error messages name the field, but never show its value. */
-import { bytesOfBase64, bytesOfText, refuseUnknownFields } from '../../control/json.ts'
-import type { JsonObject } from '../../control/json.ts'
+import { bytesOfBase64, bytesOfText, refuseUnknownFields } from '../../control/format/json.ts'
+import type { JsonObject } from '../../control/format/json.ts'
 
 export function onlyFields(object: JsonObject, known: readonly string[]): void {
   refuseUnknownFields(object, new Set(known))

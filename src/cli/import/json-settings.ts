@@ -1,7 +1,7 @@
 /** One JSON object of settings. `JSON.parse` would round 12345678901234567890 and drop the zero of 1.50. */
 import { visit } from 'jsonc-parser'
 
-import { parseJson } from '../../control/json.ts'
+import { parseJson } from '../../control/format/json.ts'
 import { badFile, onLine } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
 import { DEPTH_MAX, keysOfSettings, stringSetting, tooDeep } from './settings.ts'

@@ -4,8 +4,8 @@
  */
 import { isUtf8 } from 'node:buffer'
 
-import { parseJson } from '../../control/json.ts'
-import type { ImportedKey, ImportedValue } from '../../control/import-json.ts'
+import { parseJson } from '../../control/format/json.ts'
+import type { ImportedKey, ImportedValue } from '../../control/format/import-json.ts'
 import { badFile } from './file-key.ts'
 import type { JsonForm, LeftOut } from './file-key.ts'
 import { readWith } from './json-document.ts'

@@ -6,10 +6,10 @@
  */
 import { isUtf8 } from 'node:buffer'
 
-import { parseJson } from '../../control/json.ts'
-import { LINE_BYTES_MAX } from '../../control/limits.ts'
-import { LineSplitter } from '../../control/lines.ts'
-import type { Line } from '../../control/lines.ts'
+import { parseJson } from '../../control/format/json.ts'
+import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
+import { LineSplitter } from '../../control/format/lines.ts'
+import type { Line } from '../../control/format/lines.ts'
 import type { HearsayError } from '../../errors.ts'
 import { consul } from './consul.ts'
 import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'

@@ -1,7 +1,7 @@
 /** The sizes that every daemon refuses. Found before the first write, they leave no file and no hash half imported. */
-import type { ImportedKey } from '../../control/import-json.ts'
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../control/limits.ts'
-import { cellName } from '../../core/kinds/cells.ts'
+import type { ImportedKey } from '../../control/format/import-json.ts'
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../control/format/limits.ts'
+import { cellName } from '../../core/data-types/cells/cells.ts'
 import { latin1Of } from '../../latin1.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'

@@ -3,18 +3,18 @@
  * snapshot of the daemon, both in the order of dots. If the daemon has seen the dot of a value and does not have the value,
  * the value was removed.
  */
-import type { ControlClient } from '../../control/client.ts'
+import type { ControlClient } from '../../control/client/client.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import * as intervals from '../../core/dots/intervals.ts'
 import type { Intervals } from '../../core/dots/intervals.ts'
-import { isRecordName, keyOfCell } from '../../core/kinds/cells.ts'
+import { isRecordName, keyOfCell } from '../../core/data-types/cells/cells.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
 import { contentOf } from '../../core/map/record-layout.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Backup } from '../../store/backup-dir.ts'
 import type { StoreRecord } from '../../store/store.ts'
-import { formatKey } from '../bytes.ts'
+import { formatKey } from '../options/bytes.ts'
 import { withBackup } from './with-backup.ts'
 
 /** What would happen to the values of a backup if it was restored into the fleet. */

@@ -6,13 +6,13 @@
  */
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
-import type { BackupManifest } from '../../daemon-api.ts'
+import type { BackupManifest } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Backup } from '../../store/backup-dir.ts'
 import { openDataDirectory } from '../../store/data-dir.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { whenInterrupted } from '../interrupt.ts'
-import { say } from '../output.ts'
+import { say } from '../output/output.ts'
 import { withBackup } from './with-backup.ts'
 
 const IDENTITY_FILE = 'identity.key'

@@ -3,13 +3,13 @@
  * right, and the list of peers at its end. It begins with the peers that need attention most. 80 columns and 24 rows are
  * enough.
  */
-import type { PeerStatus, Status } from '../../daemon-api.ts'
+import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { lookAt } from '../health/checks.ts'
-import { missingCount, namesIn } from '../names.ts'
-import { table } from '../output.ts'
-import type { Style } from '../output.ts'
-import { clockIsOff, clockOf, isSilent } from '../peer-lines.ts'
-import { bytesInWords, count, number, span } from '../words.ts'
+import { missingCount, namesIn } from '../output/names.ts'
+import { table } from '../output/output.ts'
+import type { Style } from '../output/output.ts'
+import { clockIsOff, clockOf, isSilent } from '../output/peer-lines.ts'
+import { bytesInWords, count, number, span } from '../../text/quantities.ts'
 
 export interface Look {
   status: Status

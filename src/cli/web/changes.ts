@@ -1,8 +1,8 @@
 /** The changes under a prefix, for the page: only which keys, and a few times a second, however much is written. */
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ControlClient, FollowEvent } from '../../control/client.ts'
-import { percentEncode } from '../../control/percent.ts'
-import type { Changes } from './answers.ts'
+import type { ControlClient, FollowEvent } from '../../control/client/client.ts'
+import { percentEncode } from '../../control/format/percent.ts'
+import type { Changes } from '../../api/web-ui.ts'
 
 const EVERY_MS = 250
 const KEYS_MAX = 200

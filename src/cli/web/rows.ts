@@ -4,14 +4,14 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { textOf } from '../../client/text.ts'
-import type { ControlClient } from '../../control/client.ts'
-import type { ListedKey } from '../../control/entry-json.ts'
-import { KEY_BYTES_MAX } from '../../control/limits.ts'
-import { percentEncode } from '../../control/percent.ts'
-import { formatKey } from '../bytes.ts'
-import { escaped } from '../escapes.ts'
-import type { Row, Rows } from './answers.ts'
-import { folderEnds } from './folders.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import type { ListedKey } from '../../control/format/entry-json.ts'
+import { KEY_BYTES_MAX } from '../../control/format/limits.ts'
+import { percentEncode } from '../../control/format/percent.ts'
+import { formatKey } from '../options/bytes.ts'
+import { escaped } from '../output/escapes.ts'
+import type { Row, Rows } from '../../api/web-ui.ts'
+import { folderEnds } from '../../text/folders.ts'
 
 const ROWS_MAX = 200
 /** After a folder, the next row may be a folder, too: then most of a long listing would be skipped. */

@@ -4,15 +4,15 @@
  * A single write may be a large one, such as deleting a key with a million members. That takes several commits.
  */
 import type { FastifyInstance } from 'fastify'
-import { confirm, WAIT } from '../confirm.ts'
-import type { WaitQuery } from '../confirm.ts'
-import type { ControlContext } from '../context.ts'
-import { NDJSON } from '../headers.ts'
-import { reserveBody } from '../reserved-body.ts'
-import { LINE_BYTES_MAX } from '../limits.ts'
-import { mutationsOfLines } from '../mutation-json.ts'
-import { COMPLETENESS_HEADERS, ERRORS } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
+import { confirm, WAIT } from '../server/confirm.ts'
+import type { WaitQuery } from '../server/confirm.ts'
+import type { ControlContext } from '../server/context.ts'
+import { NDJSON } from '../format/headers.ts'
+import { reserveBody } from '../server/reserved-body.ts'
+import { LINE_BYTES_MAX } from '../format/limits.ts'
+import { mutationsOfLines } from '../format/mutation-json.ts'
+import { COMPLETENESS_HEADERS, ERRORS } from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
 
 export function batchRoute(app: FastifyInstance, context: ControlContext): void {
   const { daemon } = context

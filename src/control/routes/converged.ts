@@ -1,9 +1,9 @@
 /** Whether everything that was written before the question has reached all daemons. */
 import type { FastifyInstance } from 'fastify'
-import type { ControlContext } from '../context.ts'
-import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS, WAIT_MS_MAX } from '../limits.ts'
-import { ERRORS } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
+import type { ControlContext } from '../server/context.ts'
+import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS, WAIT_MS_MAX } from '../format/limits.ts'
+import { ERRORS } from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
 
 const querystring = {
   type: 'object',

@@ -8,18 +8,25 @@
  * or until the data here is known to be recent enough.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import type { Completeness, Daemon, EntryView, SiblingView } from '../../daemon-api.ts'
+import type { Completeness, Daemon, EntryView, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import type { ControlContext } from '../context.ts'
-import * as header from '../headers.ts'
-import { entryJsonPieces } from '../entry-json.ts'
-import { KEY_ROUTE, keyOf } from '../key-path.ts'
-import { WAIT_TIMEOUT_MS } from '../limits.ts'
-import { partLines } from '../parts.ts'
-import type { PartsOf } from '../parts.ts'
-import { queryBytes } from '../percent.ts'
-import { COMPLETENESS_HEADERS, ERRORS, ETAG, KEY_PARAMS, KINDS, TIMEOUT } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
+import type { ControlContext } from '../server/context.ts'
+import * as header from '../format/headers.ts'
+import { entryJsonPieces } from '../format/entry-json.ts'
+import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
+import { WAIT_TIMEOUT_MS } from '../format/limits.ts'
+import { partLines } from '../format/parts.ts'
+import type { PartsOf } from '../format/parts.ts'
+import { queryBytes } from '../format/percent.ts'
+import {
+  COMPLETENESS_HEADERS,
+  ERRORS,
+  ETAG,
+  KEY_PARAMS,
+  KINDS,
+  TIMEOUT,
+} from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
 import { sendNdjson } from './streams.ts'
 
 const WINNER_HEADERS = {

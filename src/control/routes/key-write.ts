@@ -9,18 +9,18 @@
  * TOO_FEW_PEERS, with the ETag of the write: it is saved here, and stays.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { WriteOptions, Written } from '../../daemon-api.ts'
+import type { WriteOptions, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { confirm, WAIT } from '../confirm.ts'
-import type { WaitQuery } from '../confirm.ts'
-import type { ControlContext } from '../context.ts'
-import { checkExpiry } from '../json.ts'
-import * as header from '../headers.ts'
-import { reserveBody } from '../reserved-body.ts'
-import { KEY_ROUTE, keyOf } from '../key-path.ts'
-import { VALUE_BYTES_MAX } from '../limits.ts'
-import { COMPLETENESS_HEADERS, ERRORS, ETAG, EXPIRY, KEY_PARAMS } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
+import { confirm, WAIT } from '../server/confirm.ts'
+import type { WaitQuery } from '../server/confirm.ts'
+import type { ControlContext } from '../server/context.ts'
+import { checkExpiry } from '../format/json.ts'
+import * as header from '../format/headers.ts'
+import { reserveBody } from '../server/reserved-body.ts'
+import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
+import { VALUE_BYTES_MAX } from '../format/limits.ts'
+import { COMPLETENESS_HEADERS, ERRORS, ETAG, EXPIRY, KEY_PARAMS } from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
 
 const IF_MATCH = {
   type: 'object',

@@ -1,10 +1,10 @@
 /** The members of the fleet: the address book, the allow list, the network key. */
 import type { FastifyInstance } from 'fastify'
-import type { AllowChange } from '../../membership-api.ts'
-import type { ControlContext } from '../context.ts'
-import { reserveBody } from '../reserved-body.ts'
-import { ERRORS } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
+import type { AllowChange } from '../../api/membership.ts'
+import type { ControlContext } from '../server/context.ts'
+import { reserveBody } from '../server/reserved-body.ts'
+import { ERRORS } from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
 import { rosterRoutes } from './roster.ts'
 
 /** Longer than any peer id, characters. */

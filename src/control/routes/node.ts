@@ -1,11 +1,11 @@
 /** What a daemon reports about itself, and what it can do with its peers. */
 import type { FastifyInstance } from 'fastify'
-import type { Identity } from '../../daemon-api.ts'
-import { readAddress } from '../../net/address-text.ts'
-import type { ControlContext } from '../context.ts'
-import { COMPLETENESS_HEADER, completenessHeader } from '../headers.ts'
-import { COMPLETENESS_HEADERS, ERRORS } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
+import type { Identity } from '../../api/daemon.ts'
+import { readAddress } from '../../net/address/address-text.ts'
+import type { ControlContext } from '../server/context.ts'
+import { COMPLETENESS_HEADER, completenessHeader } from '../format/headers.ts'
+import { COMPLETENESS_HEADERS, ERRORS } from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
 
 /** Longer than any multiaddr with the longest DNS name and a peer id, characters. */
 const ADDRESS_LENGTH_MAX = 1024

@@ -4,11 +4,11 @@
  * Rules: docs/protocol.md#the-rules
  */
 import type { FastifyInstance } from 'fastify'
-import type { RemovalDecision } from '../../daemon-api.ts'
-import type { ControlContext } from '../context.ts'
-import { bytesField } from '../json.ts'
-import { ERRORS } from '../schemas.ts'
-import { choice, ref } from '../schema-objects.ts'
+import type { RemovalDecision } from '../../api/daemon.ts'
+import type { ControlContext } from '../server/context.ts'
+import { bytesField } from '../format/json.ts'
+import { ERRORS } from '../schemas/schemas.ts'
+import { choice, ref } from '../schemas/schema-objects.ts'
 
 export function removalRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
   app.get(

@@ -1,11 +1,11 @@
 /** The roster: who may connect. */
 import type { FastifyInstance } from 'fastify'
 import { HearsayError } from '../../errors.ts'
-import type { InviteRequest, RemoveRequest, RosterAdmin } from '../../roster-api.ts'
+import type { InviteRequest, RemoveRequest, RosterAdmin } from '../../api/roster.ts'
 import { CONFIRM_MS } from '../../roster/limits.ts'
-import type { ControlContext } from '../context.ts'
-import { count, flag, listOf, ms, object, optional, ref, text } from '../schema-objects.ts'
-import { ERRORS } from '../schemas.ts'
+import type { ControlContext } from '../server/context.ts'
+import { count, flag, listOf, ms, object, optional, ref, text } from '../schemas/schema-objects.ts'
+import { ERRORS } from '../schemas/schemas.ts'
 
 const BODY_BYTES_MAX = 4096
 

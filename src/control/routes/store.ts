@@ -1,11 +1,11 @@
 /** Operations on the whole store. */
 import type { FastifyInstance } from 'fastify'
-import type { ControlContext } from '../context.ts'
-import { NDJSON } from '../headers.ts'
-import { failureLine } from '../http-errors.ts'
-import { snapshotLines } from '../snapshot-json.ts'
-import { ERRORS } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
+import type { ControlContext } from '../server/context.ts'
+import { NDJSON } from '../format/headers.ts'
+import { failureLine } from '../format/http-errors.ts'
+import { snapshotLines } from '../format/snapshot-json.ts'
+import { ERRORS } from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
 import { sendNdjson } from './streams.ts'
 
 /** Calls `giveUp` when the reader has stopped reading. */

@@ -11,14 +11,19 @@
  * - When the daemon stops, lines in progress are still answered, and {"error":{"code":"STOPPING",…}} is the last line.
  */
 import type { FastifyInstance } from 'fastify'
-import { WAIT } from '../confirm.ts'
-import type { WaitQuery } from '../confirm.ts'
-import type { ControlContext } from '../context.ts'
-import { COMPLETENESS_HEADER, NDJSON, VERSION_HEADER, completenessHeader } from '../headers.ts'
-import { refuseWithoutEffect } from '../ignored-parameters.ts'
-import { COMPLETENESS_HEADERS, ERRORS } from '../schemas.ts'
-import { ref } from '../schema-objects.ts'
-import { WriteSession } from '../write-session.ts'
+import { WAIT } from '../server/confirm.ts'
+import type { WaitQuery } from '../server/confirm.ts'
+import type { ControlContext } from '../server/context.ts'
+import {
+  COMPLETENESS_HEADER,
+  NDJSON,
+  VERSION_HEADER,
+  completenessHeader,
+} from '../format/headers.ts'
+import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
+import { COMPLETENESS_HEADERS, ERRORS } from '../schemas/schemas.ts'
+import { ref } from '../schemas/schema-objects.ts'
+import { WriteSession } from '../server/write-session.ts'
 
 export const WRITE_ROUTE = '/v1/write'
 

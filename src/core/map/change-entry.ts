@@ -8,7 +8,7 @@ import { gather } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../dots/intervals.ts'
-import { isRecordName } from '../kinds/cells.ts'
+import { isRecordName } from '../data-types/cells/cells.ts'
 import type { Item } from './item.ts'
 import type { Dots, Renewal } from './renewals.ts'
 

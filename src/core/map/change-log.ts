@@ -9,7 +9,7 @@
  * Changes that a commit added are written as dots. If the item of a dot is still held, it names its key. Any other was
  * removed by a later commit, which has its own entry. Only keys that lost values and got none are written by name.
  *
- * A commit can write cells again that read as before (`kinds/renewed.ts`). Only a watcher that does not know the contents yet is told
+ * A commit can write cells again that read as before (`data-types/write/renewed.ts`). Only a watcher that does not know the contents yet is told
  * of these. So the entry has their old dots, too: an earlier entry that names one of them leads to the cells of the later one.
  *
  * In the store the entries are a ring of records. They look like hearsay of actors that begin with zeros, because version

@@ -11,10 +11,16 @@ import type { ActorId } from '../dots/bytes.ts'
 import { GrowingDots } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
-import { CellNames, cellPrefix, cellsOf, isOfKinds, isRecordName } from '../kinds/cells.ts'
-import type { Letter } from '../kinds/cells.ts'
-import { CountChanges } from '../kinds/generation.ts'
-import { renewedIn } from '../kinds/renewed.ts'
+import {
+  CellNames,
+  cellPrefix,
+  cellsOf,
+  isOfKinds,
+  isRecordName,
+} from '../data-types/cells/cells.ts'
+import type { Letter } from '../data-types/cells/cells.ts'
+import { CountChanges } from '../expiry/generation.ts'
+import { renewedIn } from '../data-types/write/renewed.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { KIND_REGISTER, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
@@ -65,7 +71,7 @@ export class Change {
     return !this.#touched && added.size === 0 && removed.size === 0 && this.#seen.size === 0
   }
 
-  /** Whether anything in the map is more than a plain string (`kinds/cells.ts`). */
+  /** Whether anything in the map is more than a plain string (`data-types/cells/cells.ts`). */
   get hasKinds(): boolean {
     return this.#hasKinds || this.replica.hasKinds
   }

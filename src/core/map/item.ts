@@ -33,10 +33,10 @@ const MS_MAX = 2 ** 48 - 1
 const TICK_MAX = 2 ** 16 - 1
 
 export const KIND_REGISTER = 1
-/** A part of a counter: what runs of daemons have counted, or what a reset leaves (`kinds/tallies.ts`). */
+/** A part of a counter: what runs of daemons have counted, or what a reset leaves (`data-types/counter/shards.ts`). */
 export const KIND_PART = 2
 
-/** An expiry record: the deadline of a generation (`kinds/generation.ts`). */
+/** An expiry record: the deadline of a generation (`expiry/generation.ts`). */
 export const KIND_RECORD = 3
 
 /** Format 1 keeps a TTL in the values. Format 2 gives it to a generation of the key. */
@@ -127,7 +127,7 @@ export class Item implements Dot, Stamp {
     return this.#kind < 0 ? -1 - this.#kind : this.#kind
   }
 
-  /** Whether it tells what was counted, or reset (`kinds/tallies.ts`). */
+  /** Whether it tells what was counted, or reset (`data-types/counter/shards.ts`). */
   get hasTallies(): boolean {
     return this.#kind < 0
   }

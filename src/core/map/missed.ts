@@ -1,5 +1,5 @@
 /** What a watcher has missed while it was away or too slow. */
-import type { KeyEnds } from '../kinds/key-ends.ts'
+import type { KeyEnds } from '../expiry/key-deadlines.ts'
 import { expirySince } from './purge.ts'
 import { boundAt, compareBounds } from './replica.ts'
 import type { Bound, Replica } from './replica.ts'

@@ -28,7 +28,7 @@ const TOLD_MAX = 10_000
 interface PurgeHost {
   mono(): number
   submit(work: Work): void
-  /** Whether the item must stay for now, because it hides others (`kinds/tidier.ts`). */
+  /** Whether the item must stay for now, because it hides others (`data-types/compaction/compactor.ts`). */
   keeps(item: Item): boolean
   changed(keys: Set<string>): void
 }

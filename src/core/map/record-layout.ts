@@ -48,7 +48,7 @@ export const MAP_BYTES = 16
 /** Format, count, two sums of four lanes, completeness, clock, loss. Format 2 adds five. */
 const META_NUMBERS = [undefined, 13, 18]
 
-/** What a daemon remembers of the rounds of garbage collection (`expiry/collector.ts`). */
+/** What a daemon remembers of the rounds of garbage collection (`expiry/gc/collector.ts`). */
 export interface RoundHistory {
   /** It has had a peer, and has not seen all other members leave. */
   hadFleet: boolean

@@ -1,5 +1,5 @@
 /**
- * Cells that were written again and read as before (`kinds/renewed.ts`), by the dots that they had until then. One `EXPIRE`
+ * Cells that were written again and read as before (`data-types/write/renewed.ts`), by the dots that they had until then. One `EXPIRE`
  * for each session makes thousands of renewals, so a watcher that was away must not compare each change with all of them.
  */
 import type { ActorId } from '../dots/bytes.ts'

@@ -15,10 +15,10 @@ import { ChangeLog } from './change-log.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
-import { isOfKinds, isRecordName } from '../kinds/cells.ts'
-import { Census } from '../kinds/census.ts'
-import { GenerationIndex } from '../kinds/generation-index.ts'
-import { isTrace } from '../kinds/trace.ts'
+import { isOfKinds, isRecordName } from '../data-types/cells/cells.ts'
+import { Census } from '../data-types/cells/cell-counts.ts'
+import { GenerationIndex } from '../expiry/generation-index.ts'
+import { isTrace } from '../data-types/counter/item-counts.ts'
 import { compareDots, compareStamps, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { MemoryBound } from './memory-bound.ts'
@@ -139,7 +139,7 @@ export class Replica {
     return this.#ofFormat2 > 0
   }
 
-  /** Whether anything in it is more than a plain string (`kinds/cells.ts`). */
+  /** Whether anything in it is more than a plain string (`data-types/cells/cells.ts`). */
   get hasKinds(): boolean {
     return this.#ofKinds > 0
   }

@@ -13,7 +13,7 @@ import { toHex } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { Change } from './change.ts'
 import { invariant } from '../invariant.ts'
-import { parseCell } from '../kinds/cells.ts'
+import { parseCell } from '../data-types/cells/cells.ts'
 import {
   compareDots,
   ITEM_BYTES,

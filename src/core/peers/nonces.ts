@@ -5,7 +5,7 @@
  * A daemon that restarts has a new nonce, and never uses an old one again. So if an old nonce is seen again after another
  * one, both processes ran at the same time, and one of them must end. All peers must choose the same one, in whatever order
  * they meet them, and so must the transport, which compares the same nonces. Otherwise both would end. So it is the one
- * with the greater nonce. A nonce begins with the time of the start (`net/start-nonce.ts`), so this is the process that was
+ * with the greater nonce. A nonce begins with the time of the start (`net/admission/start-nonce.ts`), so this is the process that was
  * started later.
  */
 import { toBinary } from '../dots/bytes.ts'

@@ -2,14 +2,14 @@
  * Proofs that this replica has everything that a peer has: who waits for one, and the results of the sessions with the
  * peer.
  *
- * A proof is a session that began after it was asked for (`repair/session.ts`). All who ask during a session share the next
+ * A proof is a session that began after it was asked for (`anti-entropy/session.ts`). All who ask during a session share the next
  * one. If a session never compared anything, because the peer was busy or did not answer, another one follows. Nobody waits
  * longer than the time that they gave.
  */
 import type { ProofOutcome } from '../answers.ts'
 import type { Peer, ProofRequest } from './peer.ts'
-import type { Receipt } from '../repair/receipt.ts'
-import type { RepairSession } from '../repair/session.ts'
+import type { Receipt } from '../anti-entropy/receipt.ts'
+import type { RepairSession } from '../anti-entropy/session.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 

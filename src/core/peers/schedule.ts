@@ -4,7 +4,7 @@
  * shows; and soon after a comparison that differed, so that `status` is soon right again. One exchange serves both sides.
  */
 import type { Context } from '../dots/context.ts'
-import type { Receipt } from '../repair/receipt.ts'
+import type { Receipt } from '../anti-entropy/receipt.ts'
 import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
 import { GapWatch } from './gaps.ts'

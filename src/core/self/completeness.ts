@@ -10,7 +10,7 @@
  * each known address once. It withdraws the claim when a peer has something that is missing here, until that has arrived.
  * The claim ends when a complete peer confirms it.
  *
- * Identical daemons have no first one. Each of them may claim when all have met (`daemon/formation.ts`), and only once.
+ * Identical daemons have no first one. Each of them may claim when all have met (`daemon/members/formation.ts`), and only once.
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'

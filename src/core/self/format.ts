@@ -10,8 +10,8 @@
  * Rules: docs/expiry.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
-import { revertingToFormat1 } from '../kinds/format1/converting.ts'
-import type { Command } from '../kinds/draft.ts'
+import { revertingToFormat1 } from '../data-types/format1/converting.ts'
+import type { Command } from '../data-types/write/transaction.ts'
 import type { Format } from '../map/item.ts'
 import type { Meta } from '../map/record-layout.ts'
 import type { Replica } from '../map/replica.ts'

@@ -29,7 +29,7 @@
  * | stopping       | both     | the sender drains, or has drained (`drain.ts`)                             |
  * | memberDigest   | both     | after hello: hashes of the member list (`member-gossip.ts`)                |
  * | memberUpdates  | both     | records of members that differ, or have changed                            |
- * | roundAsk       | both     | take part in a round of garbage collection (`expiry/round.ts`)             |
+ * | roundAsk       | both     | take part in a round of garbage collection (`expiry/gc/round.ts`)             |
  * | roundReport    | both     | those that took part, and their clocks                                     |
  * | roundFence     | both     | the participants, who set a fence                                          |
  * | roundHistory   | both     | the latest quorum, and when one last collected without some members        |

@@ -1,9 +1,9 @@
 /** EVAL and SCRIPT. `evaluation.ts` runs a script. */
-import type { Arguments } from '../arguments.ts'
-import { talk } from '../commands.ts'
-import type { Caller, Commands, ScriptCommand } from '../commands.ts'
-import { Failure, OK } from '../reply.ts'
-import type { Reply } from '../reply.ts'
+import type { Arguments } from '../commands/arguments.ts'
+import { talk } from '../commands/command.ts'
+import type { Caller, Commands, ScriptCommand } from '../commands/command.ts'
+import { Failure, OK } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
 
 function script(given: ScriptCommand['given'], { isReadOnly = false } = {}): ScriptCommand {
   return { does: 'script', arity: -3, keys: [0, 0, 0], given, isReadOnly }

@@ -1,7 +1,7 @@
 /** Replies of commands for Lua, and values of Lua as replies, by the rules of Redis. */
 import { latin1Of } from '../../latin1.ts'
-import { Failure, Scalar, shaped, Status } from '../reply.ts'
-import type { Protocol, Reply } from '../reply.ts'
+import { Failure, Scalar, shaped, Status } from '../resp/reply.ts'
+import type { Protocol, Reply } from '../resp/reply.ts'
 import type { CallReply, Tokens } from './channel.ts'
 
 /** `protocol` is that of the script (`redis.setresp`), not of its client. */

@@ -1,8 +1,8 @@
 /** The scripts that a daemon knows, and their engine. As in Redis, they are neither stored nor replicated. */
 import { createHash } from 'node:crypto'
 import { latin1Of } from '../../latin1.ts'
-import { Refusal } from '../refusals.ts'
-import { Failure } from '../reply.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+import { Failure } from '../resp/reply.ts'
 import type { Tokens } from './channel.ts'
 import { Lua, Stopped } from './lua.ts'
 import type { Budget, LuaHost } from './lua.ts'

@@ -1,5 +1,5 @@
 /** hearsay: daemons with the default settings. */
-import type { Mutation, Status } from '../../../src/daemon-api.ts'
+import type { Mutation, Status } from '../../../src/api/daemon.ts'
 import { Fleet } from '../../support/daemons.ts'
 import type { Settings, TestDaemon } from '../../support/daemons.ts'
 import { profileSettings } from '../../support/default-settings.ts'

@@ -2,7 +2,7 @@
  * W13: what counters, hashes and sets cost beside plain puts. Each kind has a daemon of its own, which takes as many writes as the
  * others, on one connection with 64 in flight. The bytes on the disk show what one more write of it needs.
  */
-import type { Operation } from '../../../src/daemon-api.ts'
+import type { Operation } from '../../../src/api/daemon.ts'
 import { bytes } from '../../support/daemons.ts'
 import type { Workload } from '../bench-run.ts'
 import { diskBytes } from '../machine.ts'

@@ -8,9 +8,9 @@
  * - A write without an answer may have happened or not.
  */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import { readToken } from '../../../src/daemon/token.ts'
-import { dotView } from '../../../src/daemon/views.ts'
-import type { DotView, Operation, Written } from '../../../src/daemon-api.ts'
+import { readToken } from '../../../src/daemon/data/token.ts'
+import { dotView } from '../../../src/daemon/data/views.ts'
+import type { DotView, Operation, Written } from '../../../src/api/daemon.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
 

@@ -1,6 +1,6 @@
 /** What clients write to counters, hashes and sets, and whether a daemon shows what they were told. */
 import assert from 'node:assert/strict'
-import type { Operation } from '../../../src/daemon-api.ts'
+import type { Operation } from '../../../src/api/daemon.ts'
 import { bytes } from '../../support/daemons.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
 import type { Seeded } from '../../support/seeded.ts'

@@ -9,7 +9,7 @@
  * expired there: they are there, with what both sides had, and without an end, because what was written anew has none.
  */
 import assert from 'node:assert/strict'
-import type { Operation } from '../../../src/daemon-api.ts'
+import type { Operation } from '../../../src/api/daemon.ts'
 import { bytes, until } from '../../support/daemons.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
 import type { Seeded } from '../../support/seeded.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import type { Finding } from '../../../src/cli/health/doctor.ts'
-import type { Status } from '../../../src/daemon-api.ts'
+import type { Status } from '../../../src/api/daemon.ts'
 import { useCannedDaemon } from '../../support/canned-daemon.ts'
 import { status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'

@@ -1,6 +1,6 @@
 /** How `get` and the other commands that read one key show it. */
 import assert from 'node:assert/strict'
-import type { SiblingView } from '../../../src/daemon-api.ts'
+import type { SiblingView } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../support/control.ts'
 import { ACTOR, entry, sibling } from '../../support/entry-views.ts'
 import { lines, promptAtMap, said, SYNCING } from '../../support/prompt.ts'

@@ -1,7 +1,7 @@
 /** What `list` selects, and how it shows keys to people and to programs. */
 import assert from 'node:assert/strict'
-import { prefixOf } from '../../../src/core/kinds/databases.ts'
-import type { EntryView } from '../../../src/daemon-api.ts'
+import { prefixOf } from '../../../src/core/data-types/cells/databases.ts'
+import type { EntryView } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../support/control.ts'
 import { entry, sibling } from '../../support/entry-views.ts'
 import { lines, promptAtMap, said } from '../../support/prompt.ts'

@@ -4,7 +4,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 
 import { formatNetworkKey, newNetworkKey, readKeyFile } from '../../../src/config/key-file.ts'
-import { labelOf } from '../../../src/net/admission.ts'
+import { labelOf } from '../../../src/net/admission/admission.ts'
 import { useCannedDaemon } from '../../support/canned-daemon.ts'
 import { PretendedProcess } from '../../support/pretended-process.ts'
 import { useReplacements } from '../../support/replacements.ts'

@@ -1,6 +1,6 @@
 /** The commands that check and repair the data of a daemon: their reports and exit codes. */
 import assert from 'node:assert/strict'
-import type { RepairReceipt, StoreCheck } from '../../../src/daemon-api.ts'
+import type { RepairReceipt, StoreCheck } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../support/control.ts'
 import { lines, promptAtMap, said } from '../../support/prompt.ts'
 import { HOUR_MS, NOW, status } from '../../support/status-fixture.ts'

@@ -1,6 +1,6 @@
 /** What `watch` prints for changes, and what it says about itself. */
 import assert from 'node:assert/strict'
-import type { WatchEvent } from '../../../src/daemon-api.ts'
+import type { WatchEvent } from '../../../src/api/daemon.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { utf8 } from '../../support/control.ts'
 import { entry, sibling } from '../../support/entry-views.ts'

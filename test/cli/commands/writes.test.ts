@@ -1,9 +1,9 @@
 /** What the commands that write do to the map of a real daemon, and what they tell people. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { clockDoubtWords } from '../../../src/control/clock-doubt.ts'
-import { LINE_BYTES_MAX, VALUE_BYTES_MAX } from '../../../src/control/limits.ts'
-import type { Written } from '../../../src/daemon-api.ts'
+import { clockDoubtWords } from '../../../src/control/format/clock-doubt.ts'
+import { LINE_BYTES_MAX, VALUE_BYTES_MAX } from '../../../src/control/format/limits.ts'
+import type { Written } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../support/control.ts'
 import { lines, promptAtDaemon, said, SYNCING } from '../../support/prompt.ts'
 import { HOUR_MS } from '../../support/status-fixture.ts'

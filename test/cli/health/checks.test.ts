@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import { CHECKS, lookAt } from '../../../src/cli/health/checks.ts'
-import type { Member, PeerStatus, Status } from '../../../src/daemon-api.ts'
+import type { Member, PeerStatus, Status } from '../../../src/api/daemon.ts'
 import { differingPeer, NOW, peer, status } from '../../support/status-fixture.ts'
 
 const MINUTE_MS = 60_000

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import net from 'node:net'
 
 import { reachAll } from '../../../src/cli/health/doctor.ts'
-import type { PeerStatus } from '../../../src/daemon-api.ts'
+import type { PeerStatus } from '../../../src/api/daemon.ts'
 import { useReplacements } from '../../support/replacements.ts'
 import { peer, status } from '../../support/status-fixture.ts'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 
 import { statusText } from '../../../src/cli/health/status-text.ts'
-import { bytesInWords, span } from '../../../src/cli/words.ts'
-import type { PeerStatus, Status } from '../../../src/daemon-api.ts'
-import type { Member } from '../../../src/membership-api.ts'
+import { bytesInWords, span } from '../../../src/text/quantities.ts'
+import type { PeerStatus, Status } from '../../../src/api/daemon.ts'
+import type { Member } from '../../../src/api/membership.ts'
 import { differingPeer, HOUR_MS, newPeer, NOW, peer, status } from '../../support/status-fixture.ts'
 
 const plain = (changes: Partial<Status> = {}) =>

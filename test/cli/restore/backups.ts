@@ -2,8 +2,8 @@
 import { encodeIntervals } from '../../../src/core/dots/intervals.ts'
 import { KIND_REGISTER, makeItem } from '../../../src/core/map/item.ts'
 import { actorKey, CONTEXT, itemKey, itemValue, MAP } from '../../../src/core/map/record-layout.ts'
-import { clusterOf } from '../../../src/daemon/cluster.ts'
-import type { BackupManifest, SnapshotPart } from '../../../src/daemon-api.ts'
+import { clusterOf } from '../../../src/daemon/engine/cluster.ts'
+import type { BackupManifest, SnapshotPart } from '../../../src/api/daemon.ts'
 import type { StoreRecord } from '../../../src/store/store.ts'
 import { manifestOf, sent } from '../../store/snapshots.ts'
 

@@ -1,6 +1,6 @@
 /** What `hearsay restore --dry-run` says about the values of a backup. */
 import assert from 'node:assert/strict'
-import { cellName } from '../../../src/core/kinds/cells.ts'
+import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import FakeTimers from '@sinonjs/fake-timers'
 import { HearsayError } from '../../../src/errors.ts'
-import { coreKey } from '../../../src/redis/databases.ts'
+import { coreKey } from '../../../src/redis/db/databases.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { until, utf8 } from '../../support/control.ts'
 import { daemonWorld } from '../../support/control-worlds.ts'

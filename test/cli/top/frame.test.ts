@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 
 import { frame } from '../../../src/cli/top/frame.ts'
 import type { Look } from '../../../src/cli/top/frame.ts'
-import { emptyReceipt } from '../../../src/core/repair/receipt.ts'
-import type { PeerStatus, Status } from '../../../src/daemon-api.ts'
+import { emptyReceipt } from '../../../src/core/anti-entropy/receipt.ts'
+import type { PeerStatus, Status } from '../../../src/api/daemon.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
 import { differingPeer, newPeer, NOW, peer, status, tagged } from '../../support/status-fixture.ts'
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 
-import type { Changes } from '../../../src/cli/web/answers.ts'
+import type { Changes } from '../../../src/api/web-ui.ts'
 import { changesOf } from '../../../src/cli/web/changes.ts'
-import type { ControlClient, FollowOptions } from '../../../src/control/client.ts'
+import type { ControlClient, FollowOptions } from '../../../src/control/client/client.ts'
 import { useStoppedTime } from '../../support/stopped-time.ts'
 
 describe('the changes for the page', () => {

@@ -1,10 +1,10 @@
 /** The folders of `hearsay web`: the pages together have each folder and each key exactly once, in order. */
 import assert from 'node:assert/strict'
 import { matchingRows, rowsOf } from '../../../src/cli/web/rows.ts'
-import type { Row } from '../../../src/cli/web/answers.ts'
-import type { ListOptions } from '../../../src/control/client.ts'
-import type { ListedKey } from '../../../src/control/entry-json.ts'
-import { percentDecode, percentEncode } from '../../../src/control/percent.ts'
+import type { Row } from '../../../src/api/web-ui.ts'
+import type { ListOptions } from '../../../src/control/client/client.ts'
+import type { ListedKey } from '../../../src/control/format/entry-json.ts'
+import { percentDecode, percentEncode } from '../../../src/control/format/percent.ts'
 import { Seeded } from '../../support/seeded.ts'
 
 /** Lists keys as a daemon does. */

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers'
 
 import { startWeb } from '../../../src/cli/web/server.ts'
 import type { Web } from '../../../src/cli/web/server.ts'
-import { LINE_BYTES_MAX } from '../../../src/control/limits.ts'
+import { LINE_BYTES_MAX } from '../../../src/control/format/limits.ts'
 import { useCannedDaemon } from '../../support/canned-daemon.ts'
 import { useReplacements } from '../../support/replacements.ts'
 import { status } from '../../support/status-fixture.ts'

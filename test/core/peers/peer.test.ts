@@ -4,8 +4,8 @@ import { createHash } from 'node:crypto'
 
 import { Context } from '../../../src/core/dots/context.ts'
 import { LASTING_MS, Peer } from '../../../src/core/peers/peer.ts'
-import type { Answerer } from '../../../src/core/repair/answerer.ts'
-import type { Comparison, Digest } from '../../../src/core/repair/digest.ts'
+import type { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
+import type { Comparison, Digest } from '../../../src/core/anti-entropy/digest.ts'
 
 const INTERVAL_MS = 5_000
 const NOW = { wall: 1_000_000, mono: 0 }

@@ -1,6 +1,6 @@
 /** Clients that count, add, remove, reset and expire, at any daemon. */
-import { RefusedWrite } from '../../../src/core/kinds/draft.ts'
-import { writesAsCommand } from '../../../src/core/kinds/plain-writes.ts'
+import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
+import { writesAsCommand } from '../../../src/core/data-types/write/plain-writes.ts'
 import {
   addMember,
   increment,
@@ -9,7 +9,7 @@ import {
   setField,
   setLife,
   setString,
-} from '../../../src/core/kinds/writing.ts'
+} from '../../../src/core/data-types/write/writing.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
 import type { Seeded } from '../../support/seeded.ts'
 import type { Account } from './account.ts'

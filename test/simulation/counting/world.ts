@@ -1,8 +1,13 @@
 /** Daemons that are cut, restarted and put back to older disks, while clients write and time passes. */
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { entriesOf, viewOf } from '../../../src/core/kinds/reading.ts'
-import { addMember, increment, removeCell, setLife } from '../../../src/core/kinds/writing.ts'
-import { MEMORY_MS } from '../../../src/core/kinds/tallies.ts'
+import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  increment,
+  removeCell,
+  setLife,
+} from '../../../src/core/data-types/write/writing.ts'
+import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { applyDelta } from '../../../src/core/map/delta.ts'
 import { CheckFailure } from '../../support/checks/check-failure.ts'

@@ -1,6 +1,6 @@
 /** A watcher of every key on each node. It reads a key when it is told of a change, and so must always know what reads show. */
 import type { CoreEffect } from '../../../src/core/events.ts'
-import { keyOfCell } from '../../../src/core/kinds/cells.ts'
+import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { check } from '../../support/checks/check-failure.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import type { RedisFleet } from './redis-fleet.ts'

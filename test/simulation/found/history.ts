@@ -2,8 +2,8 @@
  * Histories that the simulator found, as data, reduced to the necessary steps. They stay the same when the drawing of
  * worlds changes. The number is the seed.
  */
-import { SIZES } from '../../../src/core/repair/sizes.ts'
-import type { RepairSizes } from '../../../src/core/repair/sizes.ts'
+import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import type { RepairSizes } from '../../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
 import { CALM, SETTINGS } from '../../support/fleet.ts'
 import type { Faults } from '../../support/fleet.ts'

@@ -2,12 +2,12 @@
  * Redis commands in a file: in the protocol (RESP), as in an append-only file or a file for `redis-cli --pipe`, or as people
  * type them.
  */
-import { LINE_BYTES_MAX } from '../../../control/limits.ts'
-import { LineSplitter } from '../../../control/lines.ts'
+import { LINE_BYTES_MAX } from '../../../control/format/limits.ts'
+import { LineSplitter } from '../../../control/format/lines.ts'
 import { latin1Of } from '../../../latin1.ts'
-import { splitInline } from '../../../redis/inline.ts'
-import { ProtocolFault, RequestParser } from '../../../redis/parser.ts'
-import { Failure } from '../../../redis/reply.ts'
+import { splitInline } from '../../../redis/resp/inline.ts'
+import { ProtocolFault, RequestParser } from '../../../redis/resp/parser.ts'
+import { Failure } from '../../../redis/resp/reply.ts'
 import { BadLine } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
 import { isRedisWrite, stepOf } from './steps.ts'

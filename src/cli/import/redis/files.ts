@@ -6,7 +6,7 @@ import path from 'node:path'
 
 import { reasonOf } from '../../../config/yaml-file.ts'
 import { HearsayError } from '../../../errors.ts'
-import { splitInline } from '../../../redis/inline.ts'
+import { splitInline } from '../../../redis/resp/inline.ts'
 import { badFile } from '../file-key.ts'
 import type { FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
 import type { Chunks } from '../text.ts'

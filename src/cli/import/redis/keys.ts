@@ -1,8 +1,8 @@
 /** A key of Redis, whichever way it was read, and the part of it that hearsay can hold. */
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../control/limits.ts'
-import { remaking } from '../../../control/remade.ts'
-import { cellName, isCell } from '../../../core/kinds/cells.ts'
-import { DATABASE_COUNT, prefixOf } from '../../../core/kinds/databases.ts'
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
+import { remaking } from '../../../control/format/restore-operations.ts'
+import { cellName, isCell } from '../../../core/data-types/cells/cells.ts'
+import { DATABASE_COUNT, prefixOf } from '../../../core/data-types/cells/databases.ts'
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
 import type { FileKey, LeftOut } from '../file-key.ts'
 

@@ -4,19 +4,19 @@
  * Its clock stays at 0, so nothing expires, as while Redis loads a file. A key was alive when the next command ran, which may
  * have renewed it. Where a key did expire, Redis has written a DEL.
  */
-import { VALUE_BYTES_MAX } from '../../../control/limits.ts'
-import { attempt } from '../../../core/kinds/attempt.ts'
-import { bytesOf, kindOf } from '../../../core/kinds/reading.ts'
+import { VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
+import { attempt } from '../../../core/data-types/write/attempt.ts'
+import { bytesOf, kindOf } from '../../../core/data-types/read/reading.ts'
 import { Change } from '../../../core/map/change.ts'
 import type { Refusal } from '../../../core/map/refusal.ts'
 import { Replica } from '../../../core/map/replica.ts'
 import { bytesOfLatin1 } from '../../../latin1.ts'
-import { Arguments } from '../../../redis/arguments.ts'
-import { entriesAt } from '../../../redis/collections.ts'
-import type { ReadCommand, WriteCommand } from '../../../redis/commands.ts'
-import { lookAt } from '../../../redis/look.ts'
-import type { Reply } from '../../../redis/reply.ts'
-import { bytesAt, endOf } from '../../../redis/values.ts'
+import { Arguments } from '../../../redis/commands/arguments.ts'
+import { entriesAt } from '../../../redis/commands/collections.ts'
+import type { ReadCommand, WriteCommand } from '../../../redis/commands/command.ts'
+import { lookAt } from '../../../redis/db/read-view.ts'
+import type { Reply } from '../../../redis/resp/reply.ts'
+import { bytesAt, endOf } from '../../../redis/db/values.ts'
 import type { Entry, RedisKey } from './keys.ts'
 
 /** Hashes are for anti-entropy, and this map has no peers. */

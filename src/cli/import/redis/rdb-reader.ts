@@ -4,7 +4,7 @@
  */
 import { readSync } from 'node:fs'
 
-import { VALUE_BYTES_MAX } from '../../../control/limits.ts'
+import { VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
 import type { HearsayError } from '../../../errors.ts'
 import { badFile } from '../file-key.ts'
 import { Malformed, unpackLzf } from './rdb-encodings.ts'

@@ -8,10 +8,10 @@
  * and so is every key whose value depends on it. A mark stays until the key is deleted or overwritten.
  */
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
-import type { ReadCommand, WriteCommand } from '../../../redis/commands.ts'
-import { failureOf } from '../../../redis/failures.ts'
-import { Failure } from '../../../redis/reply.ts'
-import { COMMANDS } from '../../../redis/table.ts'
+import type { ReadCommand, WriteCommand } from '../../../redis/commands/command.ts'
+import { failureOf } from '../../../redis/connection/failures.ts'
+import { Failure } from '../../../redis/resp/reply.ts'
+import { COMMANDS } from '../../../redis/commands/table.ts'
 import { TOO_LARGE } from './keys.ts'
 import type { Entry, RedisKey, Skipped } from './keys.ts'
 import { MemoryMap } from './memory-map.ts'

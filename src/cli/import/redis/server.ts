@@ -5,9 +5,9 @@
  */
 import { Redis } from 'ioredis'
 
-import { VALUE_BYTES_MAX } from '../../../control/limits.ts'
+import { VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
 import { HearsayError } from '../../../errors.ts'
-import { say } from '../../output.ts'
+import { say } from '../../output/output.ts'
 import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
 import { ARRAY, Converter, FIELD_TTL, LIST, MODULE_VALUE, SORTED_SET } from './keys.ts'
 import { STREAM, stringValue, TOO_LARGE } from './keys.ts'

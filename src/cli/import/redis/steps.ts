@@ -3,11 +3,11 @@
  * rest only the keys that they write are known, and these keys are left out.
  */
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
-import { Arguments, SYNTAX, wrongNumber } from '../../../redis/arguments.ts'
-import { copyOptions } from '../../../redis/copying.ts'
-import { Failure } from '../../../redis/reply.ts'
-import type { Reply } from '../../../redis/reply.ts'
-import { COMMANDS, commandOf } from '../../../redis/table.ts'
+import { Arguments, SYNTAX, wrongNumber } from '../../../redis/commands/arguments.ts'
+import { copyOptions } from '../../../redis/commands/copying.ts'
+import { Failure } from '../../../redis/resp/reply.ts'
+import type { Reply } from '../../../redis/resp/reply.ts'
+import { COMMANDS, commandOf } from '../../../redis/commands/table.ts'
 import { ARRAY, FIELD_TTL, HYPERLOGLOG, LIST, MODULE_VALUE } from './keys.ts'
 import { skipped, SORTED_SET, STREAM } from './keys.ts'
 import type { Skipped } from './keys.ts'

@@ -1,0 +1,264 @@
+/**
+ * What a running daemon offers to the control server and to programs that embed hearsay.
+ *
+ * Keys and values are bytes. Times are wall-clock milliseconds since 1970 unless a name says otherwise. Every promise
+ * rejects with a `HearsayError`, or with a `TypeError` for an argument of the wrong type.
+ *
+ * Rules: docs/protocol.md#the-rules
+ */
+import type { Completeness } from '../core/self/completeness.ts'
+import type { KindMutation, KindWritten } from './data-types.ts'
+import type { Membership } from './membership.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { LastHour, PeerStatus, RepairReceipt, Status, StoreCheck } from './status.ts'
+import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from './waits.ts'
+
+export type { Completeness } from '../core/self/completeness.ts'
+export type * from './data-types.ts'
+export type * from './membership.ts'
+export type * from './roster.ts'
+export type * from './status.ts'
+export type * from './waits.ts'
+
+/** The name of one change. */
+export interface DotView {
+  /** 32 hexadecimal digits. */
+  actor: string
+  counter: number
+}
+
+/** One of the concurrent values of a key, as a reader sees it. */
+export interface SiblingView {
+  dot: DotView
+  /**
+   * `register`: a string. `counter`: `value` has its decimal digits. `hash`, `set`: the whole key, with an empty value; its time and
+   * writer are those of its first field or member. `unknown`: this version does not know the kind of the value. The value is kept and
+   * passed on unchanged.
+   */
+  kind: 'register' | 'counter' | 'hash' | 'set' | 'unknown'
+  value: Uint8Array
+  /** How many fields a hash has, or members a set. */
+  size?: number
+  /** The writer's timestamp: milliseconds, and the tick within that millisecond. It is for people; it does not order events. */
+  time: { ms: number; tick: number }
+  expiresAt?: number
+  /** Peer id of the writer if this daemon knows it, otherwise 16 hexadecimal digits of its hash. */
+  writer: string
+}
+
+/** A key with its visible siblings, the winner first. There is at least one. */
+export interface EntryView {
+  key: Uint8Array
+  siblings: SiblingView[]
+  /** Names exactly these siblings, and the hidden, expired ones, as seen. Give it to `put` or `delete`. Opaque, safe in URLs. */
+  token: string
+}
+
+export interface WriteOptions {
+  /** Absolute expiry. */
+  expiresAt?: number
+  /** Replace only the values that this token names, not all that the daemon has now. Throws BAD_TOKEN. */
+  token?: string
+}
+
+export type Mutation =
+  | {
+      op: 'put'
+      key: Uint8Array
+      value: Uint8Array
+      expiresAt?: number
+      token?: string
+      /** For a key that is written back as it was: `limits.siblings` does not apply. */
+      anySiblings?: boolean
+    }
+  | { op: 'delete'; key: Uint8Array; token?: string }
+
+/** Whatever can be written. */
+export type Operation = Mutation | KindMutation
+
+export interface Written extends KindWritten {
+  /** Absent if a delete found nothing to remove: then nothing was written. */
+  dot?: DotView
+  /** Token of the key right after this write. */
+  token: string
+  /** How many values this write replaced. */
+  superseded: number
+  /** Peers that have saved the write; only if the client asked to wait for peers. */
+  durableOn?: PeerId[]
+  /**
+   * Why the clock of this machine may be wrong, for people. Only after a put with an expiry. On other machines the value
+   * may then expire at another time, or may have expired already.
+   */
+  clockDoubt?: string
+}
+
+/** A change of one key, as the state after it. `entry` is absent if the key has no visible value any more. */
+export interface WatchEvent {
+  /** Empty in a notice, and only there. */
+  key: Uint8Array
+  entry?: EntryView
+  /** From here a later watch goes on (`after`). Absent while the whole map is told, and from daemons of 0.1.0. */
+  cursor?: string
+  /**
+   * Only in a watch with `after`; it is no change of a key. `anew`: the daemon does not know the cursor, so it now tells every
+   * key that is there. `caught-up`: everything up to `cursor` has been told.
+   */
+  notice?: 'anew' | 'caught-up'
+}
+
+/** The description of a backup. Identifiers and hashes are hexadecimal digits. */
+export interface BackupManifest {
+  /** The format of the store. */
+  format: 1 | 2
+  /** Wall clock, milliseconds, when the copy was begun. The backup shows that moment. */
+  at: number
+  /** Version of hearsay. */
+  version: string
+  /** The daemon that was backed up. */
+  name: string
+  peerId: PeerId
+  cluster: string
+  map: string
+  completeness: Completeness
+  /** Records of the store; some of them are values. */
+  records: number
+  items: number
+  dots: number
+  actors: number
+  /** Hash of the context. */
+  context: string
+  /** Hash of all values, expired ones included. */
+  fingerprint: string
+  /** SHA-256 over all records. */
+  checksum: string
+}
+
+/** Records of a consistent copy of the store, unchanged. The manifest comes last. */
+export type SnapshotPart =
+  { records: { key: Uint8Array; value: Uint8Array }[] } | { manifest: BackupManifest }
+
+export interface HeldRemovals {
+  /** Number of all keys that are held back. */
+  held: number
+  /** Those that have been held for longest, at most a thousand. */
+  keys: {
+    key: Uint8Array
+    /** The first peer that reported the removal. */
+    peer: PeerId
+    /** Wall-clock milliseconds. */
+    since: number
+    siblings: number
+  }[]
+}
+
+export type RemovalDecision = 'approve' | 'refuse'
+
+/** A field of a hash, or a member of a set. */
+export interface PartView {
+  name: Uint8Array
+  /** Of a field its concurrent values, the one that is shown first. A member has none. */
+  siblings: SiblingView[]
+}
+
+export interface PartsOptions {
+  /** Only fields or members after this one. */
+  after?: Uint8Array
+  limit: number
+}
+
+export interface Kinds {
+  /** The fields of a hash in byte order, at most `limit` of them. */
+  fields(key: Uint8Array, options: PartsOptions): PartView[]
+  members(key: Uint8Array, options: PartsOptions): PartView[]
+  field(key: Uint8Array, field: Uint8Array): PartView | undefined
+  /** Whether a set has the member. */
+  has(key: Uint8Array, member: Uint8Array): boolean
+}
+
+export interface ScanOptions {
+  prefix?: Uint8Array
+  /** Only keys after this one. */
+  after?: Uint8Array
+  limit: number
+}
+
+export interface Daemon {
+  readonly peerId: PeerId
+  /** Who belongs to the fleet. */
+  readonly membership: Membership
+  /** Operations that wait for other daemons, and questions about what they have. */
+  readonly waits: {
+    /** Whether everything that was written before this call is on every connected peer. */
+    converged(options: WaitOptions): Promise<Converged>
+    /** The same for all daemons that can be reached, also through others. */
+    convergedFleet(options: WaitOptions): Promise<ConvergedFleet>
+    /**
+     * The peers that have saved a write of this daemon. Resolves when there are `peers` of them, or when the time is over.
+     * The write stays here in either case.
+     */
+    confirm(
+      key: Uint8Array,
+      written: Written,
+      options: WaitOptions & { peers: number },
+    ): Promise<PeerId[]>
+    /** Resolves when the write that another daemon's token names can be read here. Throws BAD_TOKEN, NOT_HERE_YET. */
+    arrival(key: Uint8Array, token: string, options: WaitOptions): Promise<void>
+    /**
+     * Resolves when this daemon has everything that every known peer had `staleMs` before this call, or later. Throws
+     * TOO_STALE.
+     */
+    freshen(options: WaitOptions & { staleMs: number }): Promise<Freshness>
+  }
+  /**
+   * One atomic step on the local map, in the order of the calls: all of it or nothing. Resolves when it is on disk.
+   *
+   * A write whose token names values that have not arrived waits up to two seconds for them. Writes of other keys pass it,
+   * unless they are given the same object as `stream`.
+   */
+  write(operations: readonly Operation[], stream?: object): Promise<Written[]>
+  put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written>
+  delete(key: Uint8Array, options?: { token?: string }): Promise<Written>
+  get(key: Uint8Array): EntryView | undefined
+  /** What is in hashes and sets. */
+  readonly kinds: Kinds
+  /** Visible keys in byte order, at most `limit` of them. */
+  scan(options: ScanOptions): EntryView[]
+  /**
+   * Changes of keys under `prefix` from now on, until `signal` aborts. If a key changes again before the reader takes the
+   * change, the reader gets only the latest state. A reader that is too far behind ends with WATCH_OVERFLOW, and must read
+   * the keys again.
+   *
+   * `after` is a cursor of this daemon, also from before a restart: the reader first gets every key that has changed since, as
+   * it is now. If the daemon does not know the cursor, or it is empty, the reader gets every key of the map. The word `now`
+   * in its place means: from now on, with notices. Such a watch does not end with WATCH_OVERFLOW.
+   */
+  watch(prefix: Uint8Array, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent>
+  completeness(): Completeness
+  status(): Promise<Status>
+  peers(): PeerStatus[]
+  lastHour(): LastHour
+  /** Why the daemon cannot do its work, for a supervisor that may restart it; undefined while all is well. */
+  ailment(): string | undefined
+  /** From now on Redis clients need the password that is in `redis.passwordFile`, if that is set. Throws BAD_CONFIG. */
+  reloadRedisPassword(): void
+  connect(address: string): Promise<PeerId>
+  /** Runs one repair now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */
+  repair(peer?: PeerId): Promise<RepairReceipt[]>
+  /** Large removals that are held back because nothing proves them (R13). */
+  removals(): HeldRemovals
+  /** Removes the keys, or writes their values again. Returns the number of keys. */
+  decideRemovals(decision: RemovalDecision): number
+  /** Reads and checks the whole store. A damaged store is written again from memory. */
+  verify(): Promise<StoreCheck>
+  /** A consistent copy of the store, checked while it is made. Throws STORE_DAMAGED instead of ending. */
+  snapshot(): AsyncIterable<SnapshotPart>
+  /** Prometheus text exposition. */
+  metrics(): Promise<string>
+  /** Refuses new writes, waits until a peer has stored the last ones (`drainTimeout`), disconnects, and closes the store. */
+  stop(): Promise<void>
+  /**
+   * Drains like `stop`, and tells the fleet not to expect this daemon any more. Resolves with the result of the drain. The
+   * daemon then stops; `stop` waits for that.
+   */
+  leave(): Promise<Drained>
+}

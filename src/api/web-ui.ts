@@ -1,0 +1,59 @@
+/** What the page's server answers beside what it passes on from the daemon. The page has the same types. */
+import type { SiblingView } from './daemon.ts'
+
+/** What the token of a link is exchanged for. */
+export interface Session {
+  token: string
+}
+
+export interface Access {
+  readOnly: boolean
+}
+
+/** A line of the list of keys: a key, or a folder of all keys that begin alike. */
+export type Row = FolderRow | KeyRow
+
+export interface FolderRow {
+  /** Percent-encoded bytes: what all its keys begin with. */
+  folder: string
+  /** As people see it, without the part that the whole list has in common. */
+  name: string
+}
+
+export interface KeyRow {
+  /** Percent-encoded bytes. */
+  key: string
+  name: string
+  kind: SiblingView['kind']
+  /** Fields or members. */
+  size?: number
+  siblings: number
+  /** The beginning of the value, on one line. */
+  preview: string
+  bytes: number
+  /** Wall clock of the writer. */
+  time: number
+  expiresAt?: number
+}
+
+export interface Rows {
+  rows: Row[]
+  /** Percent-encoded bytes: the next rows come after this key. Absent at the end. */
+  next?: string
+}
+
+/** What has changed within a moment. */
+export interface Changes {
+  /** Percent-encoded. */
+  keys: string[]
+  /** There were more than these. */
+  more?: true
+  /** `waiting`: the daemon has ended, and the server tries to reach it. `back`: it is there again. */
+  notice?: 'waiting' | 'back'
+}
+
+export interface Finding {
+  check: string
+  level: 'ok' | 'note' | 'problem'
+  text: string
+}

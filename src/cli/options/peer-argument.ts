@@ -1,0 +1,56 @@
+/** A daemon as a person gives it on the command line: its name, its peer id, or the end of its peer id. */
+import type { ControlClient } from '../../control/client/client.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Member } from '../../api/membership.ts'
+import type { PeerId } from '../../net/transport.ts'
+import { memberNames } from '../output/member-lines.ts'
+
+const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{40,}$/
+/** A shorter text is always taken as a name, not as the end of a peer id. */
+const ID_END_MIN = 6
+
+/** Throws UNKNOWN_PEER, or BAD_ARGUMENT if several daemons have the name. */
+export async function peerNamed(client: ControlClient, text: string): Promise<PeerId> {
+  return PEER_ID.test(text) ? text : findPeer(await client.members(), text)
+}
+
+export function findPeer(members: readonly Member[], text: string): PeerId {
+  const nameOf = memberNames(members)
+  const found = members.flatMap((member) => {
+    const { peer, name } = member
+    return peer !== undefined && (name === text || nameOf(member) === text || isEndOf(peer, text))
+      ? [{ peer, member }]
+      : []
+  })
+  const [first, ...others] = found
+  if (first === undefined) {
+    const message = `no daemon is known by the name ${JSON.stringify(text)}: "hearsay members" lists all`
+    throw new HearsayError('UNKNOWN_PEER', message)
+  }
+  if (others.length === 0) return first.peer
+  const each = found.map(({ peer, member }) => `${peer} (${member.state})`).join(', ')
+  const message = `${found.length} daemons have the name ${JSON.stringify(text)}; use the peer id: ${each}`
+  throw new HearsayError('BAD_ARGUMENT', message)
+}
+
+/**
+ * Names for daemons that are given by peer id alone; the peer id if the name is unknown. A daemon of version 0.1.0 does not
+ * list its members.
+ */
+export async function fleetNames(client: ControlClient): Promise<NameOfPeer> {
+  return namesOf(await client.members().catch(() => []))
+}
+
+export type NameOfPeer = (peer: PeerId) => string
+
+export function namesOf(members: readonly Member[]): NameOfPeer {
+  const nameOf = memberNames(members)
+  const named = members.filter(({ name }) => name !== undefined)
+  const names = new Map(named.map((member) => [member.peer, nameOf(member)]))
+  return (peer) => names.get(peer) ?? peer
+}
+
+function isEndOf(peer: PeerId, text: string): boolean {
+  const end = text.replace(/^…/, '')
+  return end.length >= ID_END_MIN && peer.endsWith(end)
+}

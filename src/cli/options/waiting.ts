@@ -1,0 +1,64 @@
+/** The options of commands that wait for other daemons. */
+import type { ConfirmOptions, GetOptions } from '../../control/client/client.ts'
+import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../control/format/limits.ts'
+import { HearsayError } from '../../errors.ts'
+import { parseCount } from '../command.ts'
+import { parseDurationFlag } from './durations.ts'
+import { parseToken } from './tokens.ts'
+
+export function confirmOptions(options: { wait?: string; timeout?: string }): ConfirmOptions {
+  const { wait, timeout } = options
+  if (wait === undefined) {
+    if (timeout === undefined) return {}
+    throw new HearsayError('BAD_ARGUMENT', '--timeout: works only with --wait')
+  }
+  const peers = parseCount(wait, '--wait')
+  if (peers > PEERS_WAITED_FOR_MAX) {
+    const message = `--wait: at most ${PEERS_WAITED_FOR_MAX} peers, found ${wait}`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  return { wait: peers, ...timeoutOption(timeout) }
+}
+
+/** What these options let a command wait for, as people are told after a second. */
+export function awaitedBy(options: {
+  wait?: string
+  after?: string
+  maxStaleness?: string
+}): string | undefined {
+  const { wait, after, maxStaleness } = options
+  if (wait !== undefined)
+    return `${wait === '1' ? 'another daemon' : `${wait} other daemons`} to save it`
+  if (after !== undefined) return 'the write of that token to arrive here'
+  return maxStaleness === undefined ? undefined : 'other daemons, to know how old the data here is'
+}
+
+export function readOptions(options: {
+  after?: string
+  maxStaleness?: string
+  timeout?: string
+}): GetOptions {
+  const { after, maxStaleness, timeout } = options
+  const staleMs = maxStaleness === undefined ? undefined : parseStaleness(maxStaleness)
+  if (after === undefined && staleMs === undefined && timeout !== undefined) {
+    const message = '--timeout: works only with --after or --max-staleness'
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  return {
+    ...(after === undefined ? {} : { after: parseToken('--after', after) }),
+    ...(staleMs === undefined ? {} : { staleMs }),
+    ...timeoutOption(timeout),
+  }
+}
+
+function timeoutOption(text: string | undefined): { timeoutMs?: number } {
+  if (text === undefined) return {}
+  return {
+    timeoutMs: parseDurationFlag('--timeout', text, { like: '500ms or 30s', most: WAIT_MS_MAX }),
+  }
+}
+
+function parseStaleness(text: string): number {
+  const plain = { name: 'milliseconds', ms: 1 }
+  return parseDurationFlag('--max-staleness', text, { like: '2s', plain })
+}

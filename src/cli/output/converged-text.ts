@@ -1,0 +1,95 @@
+/** The answer to "has the fleet converged?", for people. */
+import type { Converged, ConvergedFleet, ConvergedPeer, ConvergedSide } from '../../api/daemon.ts'
+import { printable } from '../options/bytes.ts'
+import { count, span } from '../../text/quantities.ts'
+
+const REASONS: Record<NonNullable<Converged['reason']>, string> = {
+  alone: 'no peer is connected, although some are configured or known',
+  'linked-meanwhile': 'a peer connected in the meantime: ask again',
+  loss: 'the store of this daemon was damaged, and its peers have not sent everything back yet: see "hearsay status"',
+  'store-failed': 'the store of this daemon has failed: see "hearsay status"',
+  busy: 'the daemon is answering too many of these questions: ask again',
+}
+
+const STANDINGS: Record<string, string> = {
+  behind: 'changes are still arriving',
+  'held-removals': 'removals are held back, see "hearsay removals"',
+  unsettled: 'different values were found, and one comparison could not repair them',
+  late: 'no comparison finished in time',
+  'link-lost': 'the connection was lost',
+  'linked-meanwhile': 'a peer connected in the meantime',
+  'no-answer': 'no answer',
+  'not-asked': 'not asked',
+  loss: 'its store was damaged, and its peers have not sent everything back yet',
+  'store-failed': 'its store has failed',
+  busy: 'it is answering too many of these questions',
+}
+
+/** The name of a daemon, by its peer id. */
+type NameOf = (peer: string) => string
+
+export function convergedLines(answer: Converged, nameOf: NameOf): string[] {
+  const { converged, asOf, peers, unlinked, reason } = answer
+  const moment = new Date(asOf).toISOString()
+  const lines: string[] = []
+  if (converged && peers.length === 0) {
+    lines.push(`yes: no other daemon is known (as of ${moment})`)
+  } else if (converged) {
+    const all = `this daemon and ${count(peers.length, 'connected peer')}`
+    lines.push(`yes: everything written before ${moment} is on ${all}`)
+  } else {
+    lines.push(`no, as of ${moment}`)
+    if (reason !== undefined) lines.push(`  ${REASONS[reason]}`)
+    for (const peer of peers) lines.push(...peerLines(peer, nameOf).map((line) => `  ${line}`))
+  }
+  if (unlinked.length > 0) {
+    lines.push(`not checked: not connected: ${unlinked.map(nameOf).join(', ')}`)
+  }
+  return lines
+}
+
+export function convergedFleetLines(answer: ConvergedFleet, nameOf: NameOf): string[] {
+  const { converged, asOf, laggards, unreached, reason } = answer
+  const moment = new Date(asOf).toISOString()
+  const lines: string[] = []
+  if (converged && answer.count === 1) {
+    lines.push(`yes: no other daemon is known (as of ${moment})`)
+  } else if (converged) {
+    const all = `all ${count(answer.count, 'daemon')} that can be reached`
+    lines.push(`yes: everything written before ${moment} is on ${all}`)
+  } else {
+    lines.push(`no, as of ${moment}; ${count(answer.count, 'daemon')} answered`)
+    if (reason !== undefined) lines.push(`  ${REASONS[reason]}`)
+    for (const { peer, name, why, ...lag } of laggards) {
+      // A daemon that is not known here gives its own name in the answer.
+      const who =
+        nameOf(peer) === peer && name !== '' ? `${printable(name)} (${peer})` : nameOf(peer)
+      lines.push(`  ${who}: ${inWords({ standing: why, ...lag })}`)
+    }
+  }
+  if (unreached.length > 0) {
+    lines.push(`not checked: not reached: ${unreached.map(nameOf).join(', ')}`)
+  }
+  return lines
+}
+
+function peerLines({ peer, here, there }: ConvergedPeer, nameOf: NameOf): string[] {
+  const who = nameOf(peer)
+  if (here.standing === there.standing && here.standing !== 'behind') {
+    return [`${who}: ${here.standing === 'has-all' ? 'has all' : inWords(here)}`]
+  }
+  const lines: string[] = []
+  if (here.standing !== 'has-all') lines.push(`${who}: missing here: ${inWords(here)}`)
+  if (there.standing !== 'has-all' && there.standing !== 'not-asked') {
+    lines.push(`${who}: missing there: ${inWords(there)}`)
+  }
+  return lines.length > 0 ? lines : [`${who}: has all`]
+}
+
+function inWords({ standing, lacking = 0, missingMs }: ConvergedSide): string {
+  const why = STANDINGS[standing] ?? standing
+  if (lacking === 0) return why
+  const age = missingMs === undefined ? '' : `, the first one missing for ${span(missingMs)}`
+  const lag = `${count(lacking, 'change')}${age}`
+  return standing === 'behind' ? lag : `${why}; ${lag}`
+}

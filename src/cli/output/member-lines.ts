@@ -1,0 +1,80 @@
+/** The members of the fleet as aligned lines: missing ones first, with the reason. */
+import type { Member } from '../../api/membership.ts'
+import { printable } from '../options/bytes.ts'
+import { namesAmong } from './names.ts'
+import { table } from './output.ts'
+import type { Style } from './output.ts'
+import { count, number, placeOf, span } from '../../text/quantities.ts'
+
+export function memberLines(members: readonly Member[], now: number, style: Style): string[] {
+  const nameOf = memberNames(members)
+  const header = ['NAME', 'STATE', 'BEHIND', 'VERSION', 'ADDRESS']
+  const rows = members.map((member) => [
+    nameOf(member),
+    stateOf(member, nameOf, members, now),
+    member.behind === undefined ? '?' : number(member.behind),
+    versionOf(member),
+    placeOf(member.addresses[0] ?? '?'),
+  ])
+  const [first = '', ...lines] = table([header, ...rows])
+  const coloured = lines.map((line, i) => (isMissing(members[i]!) ? style('yellow', line) : line))
+  return [style('dim', first), ...coloured, '', ...totals(members), ...reasons(members, nameOf)]
+}
+
+/** A connected daemon has said which version it is, unless it is the first one. */
+function versionOf({ release, state }: Member): string {
+  return printable(release ?? (state === 'linked' ? '0.1.0' : '?'))
+}
+
+export type MemberName = (member: Member) => string
+
+/** Names of members. A member of which only the address is known is called by its address. */
+export function memberNames(members: readonly Member[]): MemberName {
+  const nameOf = namesAmong(members)
+  return (member) => nameOf(member) ?? member.addresses[0] ?? '?'
+}
+
+export function isMissing({ state }: Member): boolean {
+  return state === 'away' || state === 'refused' || state === 'unreached'
+}
+
+/** For how long it has been away, in words; empty if that is not known. */
+export function awayFor({ lastSeen }: Member, now: number): string {
+  return lastSeen === undefined ? '' : ` for ${span(now - lastSeen)}`
+}
+
+const STATES: Record<Member['state'], string> = {
+  self: 'this daemon',
+  linked: 'connected',
+  known: 'known, but not connected',
+  away: 'away',
+  refused: 'refused',
+  unreached: 'never reached',
+  replaced: 'replaced',
+}
+
+function stateOf(
+  member: Member,
+  nameOf: MemberName,
+  members: readonly Member[],
+  now: number,
+): string {
+  const { state, cause, replacedBy } = member
+  if (state === 'away') return `away${awayFor(member, now)}`
+  if (state === 'refused' && cause === 'network-key') return 'other network key'
+  const successor = members.find(({ peer }) => peer !== undefined && peer === replacedBy)
+  return successor === undefined ? STATES[state] : `replaced by ${nameOf(successor)}`
+}
+
+function totals(members: readonly Member[]): string[] {
+  const present = members.filter(({ state }) => state !== 'replaced')
+  const missing = present.filter(isMissing).length
+  const all = count(present.length, 'daemon')
+  return [missing === 0 ? `${all}, none is missing` : `${all}, ${missing} missing`]
+}
+
+function reasons(members: readonly Member[], nameOf: MemberName): string[] {
+  return members.flatMap((member) =>
+    member.reason === undefined ? [] : [`  ${nameOf(member)}: ${printable(member.reason)}`],
+  )
+}

@@ -1,0 +1,52 @@
+/**
+ * Names of daemons in text for people. If two daemons have the same name, some characters of the peer id follow. They are
+ * from its end, because all peer ids begin alike.
+ */
+import type { Member, Status } from '../../api/daemon.ts'
+import type { PeerId } from '../../net/transport.ts'
+import { printable } from '../options/bytes.ts'
+
+/** A daemon as an answer describes it. Its name is absent or empty while it is unknown. */
+interface Named {
+  peer: PeerId
+  name?: string
+}
+
+export type NameOf = (peer: Named) => string
+
+const ID_CHARACTERS = 8
+
+/** Names for all daemons in `all`, which may contain one more than once. A daemon without a peer id gets none. */
+export function namesAmong(
+  all: Iterable<Partial<Named>>,
+): NameOf & ((peer: Partial<Named>) => string | undefined) {
+  const owners = new Map<string, Set<PeerId>>()
+  for (const { peer, name = '' } of all) {
+    if (peer === undefined) continue
+    owners.set(name, (owners.get(name) ?? new Set()).add(peer))
+  }
+  function nameOf(peer: Named): string
+  function nameOf(peer: Partial<Named>): string | undefined
+  function nameOf({ peer, name = '' }: Partial<Named>): string | undefined {
+    if (peer === undefined) return undefined
+    const id = `…${peer.slice(-ID_CHARACTERS)}`
+    if (name === '') return id
+    return (owners.get(name)?.size ?? 0) > 1 ? `${printable(name)} ${id}` : printable(name)
+  }
+  return nameOf
+}
+
+/** Names for all daemons in a status. */
+export function namesIn(status: Status): NameOf {
+  const { name, peerId, peers } = status
+  return namesAmong([{ peer: peerId, name }, ...peers, ...missingOf(status)])
+}
+
+export function missingCount({ members }: Status): number {
+  return members?.missing ?? 0
+}
+
+/** The missing members. A daemon of an older version does not report them. */
+export function missingOf({ members }: Status): Member[] {
+  return members?.named ?? []
+}

@@ -1,0 +1,102 @@
+/**
+ * A file that a command writes, at the path that the user gave.
+ *
+ * A regular file appears at its path only when it is complete and on the disk, and by default only its owner can read it. Links are
+ * followed. A pipe or a device at the path is written to, because a new file would replace it.
+ */
+import { randomBytes } from 'node:crypto'
+import { rmSync } from 'node:fs'
+import type { Stats } from 'node:fs'
+import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
+import path from 'node:path'
+
+import { reasonOf } from '../../config/yaml-file.ts'
+import { HearsayError } from '../../errors.ts'
+import { syncDirectory } from '../../store/durable-files.ts'
+import { whenInterrupted } from '../interrupt.ts'
+
+export type Write = (bytes: string | Uint8Array) => Promise<void>
+
+/**
+ * Returns what `fill` returns. Throws BAD_REQUEST when the file cannot be written.
+ *
+ * `forOthers`: other programs read the file. It keeps its mode and owner, and a new one follows the umask.
+ */
+export async function writeOutputFile<T>(
+  file: string,
+  fill: (write: Write) => Promise<T>,
+  { forOthers = false } = {},
+): Promise<T> {
+  try {
+    const { target, regular } = await find(file)
+    return await (regular ? writeWhole(target, fill, forOthers) : writeInto(target, fill))
+  } catch (error) {
+    if (error instanceof HearsayError) throw error
+    throw new HearsayError('BAD_REQUEST', `${file}: ${reasonOf(error)}`, { cause: error })
+  }
+}
+
+async function find(file: string): Promise<{ target: string; regular: boolean }> {
+  try {
+    const found = await stat(file)
+    if (found.isDirectory()) throw new HearsayError('BAD_REQUEST', `${file}: is a directory`)
+    if (!found.isFile()) return { target: file, regular: false }
+    return { target: await realpath(file), regular: true }
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    const link = await readlink(file).catch(() => undefined)
+    if (link === undefined) return { target: file, regular: true }
+    // The link leads to a file that does not exist yet. The path is not normalised, because the directory may be a link,
+    // too.
+    return find(path.isAbsolute(link) ? link : `${path.dirname(file)}/${link}`)
+  }
+}
+
+async function writeWhole<T>(
+  target: string,
+  fill: (write: Write) => Promise<T>,
+  forOthers: boolean,
+): Promise<T> {
+  // Hidden from a reader that includes `DIRECTORY/*`, and not shared with a second writer.
+  const hidden = `${path.dirname(target)}/.hearsay-${randomBytes(6).toString('hex')}.part`
+  const part = forOthers ? hidden : `${target}.part`
+  const old = forOthers ? await stat(target).catch(() => undefined) : undefined
+  // A leftover would keep its own mode, and may be a link.
+  await rm(part, { force: true })
+  const handle = await open(part, 'wx', forOthers && old === undefined ? 0o666 : 0o600)
+  const forget = whenInterrupted(() => rmSync(part, { force: true }))
+  try {
+    if (old !== undefined) await inherit(handle, old)
+    const result = await fill((bytes) => handle.appendFile(bytes))
+    await handle.sync()
+    await rename(part, target)
+    // The file is whole. Not every directory can be read, and not every file system can do this.
+    await syncDirectory(path.dirname(target)).catch(() => undefined)
+    return result
+  } catch (error) {
+    await rm(part, { force: true })
+    throw error
+  } finally {
+    forget()
+    await handle.close()
+  }
+}
+
+async function inherit(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
+  // Only root may give a file away. Others may still keep its group, if they are in it.
+  await handle
+    .chown(uid, gid)
+    .catch(() => handle.chown(-1, gid))
+    .catch(() => undefined)
+  await handle.chmod(mode & 0o777)
+}
+
+async function writeInto<T>(target: string, fill: (write: Write) => Promise<T>): Promise<T> {
+  const handle = await open(target, 'w')
+  try {
+    return await fill((bytes) => handle.appendFile(bytes))
+  } finally {
+    await handle.close()
+  }
+}

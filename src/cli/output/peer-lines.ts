@@ -1,0 +1,82 @@
+/** Peers as aligned lines: the name, whether it agrees, which changes are missing here, and how good the connection is. */
+import type { PeerStatus } from '../../api/daemon.ts'
+import type { NameOf } from './names.ts'
+import { table } from './output.ts'
+import type { Style } from './output.ts'
+import { count, placeOf, span } from '../../text/quantities.ts'
+
+/** Clocks that differ by more than this are shown: half of the default of expiry.skew. */
+const CLOCK_OFFSET_SHOWN_MS = 30_000
+
+/** A peer answers within milliseconds, a busy one within a second. A longer silence is shown. */
+const SILENCE_SHOWN_MS = 2_000
+
+export function peerLines(
+  peers: readonly PeerStatus[],
+  nameOf: NameOf,
+  now: number,
+  style: Style,
+): string[] {
+  if (peers.length === 0) return []
+  const header = ['PEER', 'STATE', 'COMPARED', 'CLOCK', 'LINK', 'ADDRESS']
+  const [first = '', ...lines] = table([
+    header,
+    ...peers.map((peer) => [nameOf(peer), ...row(peer, now)]),
+  ])
+  const coloured = lines.map((line, i) => {
+    const peer = peers[i]
+    if (peer === undefined) return line
+    const state = stateOf(peer)
+    return line.replace(state, style(colourOf(peer), state))
+  })
+  return [style('dim', first), ...coloured]
+}
+
+function row(peer: PeerStatus, now: number): string[] {
+  return [
+    stateOf(peer),
+    peer.lastDigest === undefined ? 'not yet' : `${span(now - peer.lastDigest.at)} ago`,
+    clockOf(peer.clockOffsetMs),
+    linkOf(peer, now),
+    placeOf(peer.address),
+  ]
+}
+
+/** Whether the peer was asked and does not answer: it is stopped or overloaded, or the network loses the messages. */
+export function isSilent(peer: PeerStatus): boolean {
+  return (peer.unansweredMs ?? 0) >= SILENCE_SHOWN_MS
+}
+
+export function stateOf(peer: PeerStatus): string {
+  if (isSilent(peer)) return `no answer for ${span(peer.unansweredMs ?? 0)}`
+  const behind = peer.dotsBehind ?? 0
+  if (peer.repairing) return behind > 0 ? `repairing, ${lacking(behind)}` : 'repairing'
+  if (peer.lastDigest === undefined) return 'not compared'
+  if (peer.lastDigest.agreed) return peer.complete === false ? 'agrees, syncing itself' : 'agrees'
+  if (behind > 0) return `differs, ${lacking(behind)}`
+  // Both may have received the missing changes by now. The next comparison comes soon and will tell.
+  return peer.dotsBehind === 0 ? 'differed, we lack nothing' : 'differs'
+}
+
+function lacking(dots: number): string {
+  return `we lack ${count(dots, 'change')}`
+}
+
+function colourOf(peer: PeerStatus): 'green' | 'yellow' {
+  return peer.lastDigest?.agreed === true && !peer.repairing && !isSilent(peer) ? 'green' : 'yellow'
+}
+
+export function clockIsOff(offsetMs: number | undefined): boolean {
+  return Math.abs(offsetMs ?? 0) >= CLOCK_OFFSET_SHOWN_MS
+}
+
+export function clockOf(offsetMs: number | undefined): string {
+  if (offsetMs === undefined) return '?'
+  if (!clockIsOff(offsetMs)) return 'same'
+  return `${span(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`
+}
+
+function linkOf(peer: PeerStatus, now: number): string {
+  const since = `${peer.direction === 'inbound' ? 'from it' : 'to it'}, ${span(peer.linkedMs ?? now - peer.connectedAt)}`
+  return peer.gossip ? since : `${since}, no gossip`
+}

@@ -1,0 +1,31 @@
+/** Prints one value: its exact bytes for programs, readable text on a terminal. */
+import type { SiblingView } from '../../api/daemon.ts'
+import { formatValue, isPlainText } from '../options/bytes.ts'
+import type { Form } from '../options/bytes.ts'
+import { print, printLine, say } from './output.ts'
+import { count } from '../../text/quantities.ts'
+
+export async function printValue(value: Uint8Array, form: Form): Promise<void> {
+  if (form !== 'text') return printLine(formatValue(value, form))
+  if (!process.stdout.isTTY) return print(value)
+  if (value.length === 0) return say('the value is empty')
+  if (isPlainText(value)) {
+    await print(value)
+    // So that the next prompt begins on a new line.
+    if (value.at(-1) !== 10) await print('\n')
+    return
+  }
+  say('the value is not plain text, so it is shown escaped; a file or pipe gets its bytes')
+  await printLine(formatValue(value, form))
+}
+
+/** On one line. For a hash or a set, it shows the size. */
+export function valueText(
+  { kind, size = 0, value }: Pick<SiblingView, 'kind' | 'size' | 'value'>,
+  form: Form,
+): string {
+  if (kind === 'hash') return `(hash, ${count(size, 'field')})`
+  if (kind === 'set') return `(set, ${count(size, 'member')})`
+  if (kind === 'unknown') return '(this version does not know its kind)'
+  return formatValue(value, form)
+}

@@ -1,0 +1,37 @@
+/** A progress bar on standard error when that is a terminal, nothing otherwise. */
+import { SingleBar } from 'cli-progress'
+
+import { whenInterrupted } from '../interrupt.ts'
+import { number } from '../../text/quantities.ts'
+
+export class Progress {
+  readonly #bar: SingleBar | undefined
+  #forget: (() => void) | undefined
+
+  /** Without a `total`, it shows only how much is done. */
+  constructor(what: string, total: number | undefined) {
+    if (!process.stderr.isTTY) return
+    const measured = total !== undefined && total > 0
+    this.#bar = new SingleBar({
+      format: measured ? `${what} [{bar}] {percentage}%  {keys} keys` : `${what}  {keys} keys`,
+      barCompleteChar: '=',
+      barIncompleteChar: ' ',
+      hideCursor: true,
+      clearOnComplete: true,
+      stopOnComplete: false,
+    })
+    // Set before the bar hides the cursor. The option "gracefulExit" of the library would remove only the bar, and the
+    // command would continue unseen.
+    this.#forget = whenInterrupted(() => this.#bar?.stop())
+    this.#bar.start(measured ? total : 0, 0, { keys: '0' })
+  }
+
+  at(done: number, keys: number): void {
+    this.#bar?.update(done, { keys: number(keys) })
+  }
+
+  stop(): void {
+    this.#forget?.()
+    this.#bar?.stop()
+  }
+}

@@ -1,0 +1,35 @@
+/** While a command gets no answer, it says after a second what it is waiting for. */
+import type { ControlClient } from '../../control/client/client.ts'
+
+const SILENCE_MS = 1000
+
+export async function patiently<T>(answer: Promise<T>, whenSilent: () => void): Promise<T> {
+  const timer = setTimeout(whenSilent, SILENCE_MS)
+  try {
+    return await answer
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+/** The same client, but every wait for an answer is reported like this, once. For a stream this is the wait for its beginning. */
+export function patientClient(client: ControlClient, whenSilent: () => void): ControlClient {
+  let isSaid = false
+  const sayOnce = (): void => {
+    if (!isSaid) whenSilent()
+    isSaid = true
+  }
+  const patient = <T extends object>(asked: T): T =>
+    new Proxy(asked, {
+      get(target, name) {
+        const member: unknown = Reflect.get(target, name)
+        if (member === client.kinds) return patient(client.kinds)
+        if (typeof member !== 'function') return member
+        return (...args: unknown[]): unknown => {
+          const answer: unknown = member.apply(target, args)
+          return answer instanceof Promise ? patiently(answer, sayOnce) : answer
+        }
+      },
+    })
+  return patient(client)
+}

@@ -1,0 +1,80 @@
+/**
+ * What to type if no daemon answers on a socket: the command that starts the daemon of that socket again, with its map. A
+ * command that begins a new map is proposed only if no map is found, and says so, because an empty map looks like a lost
+ * one.
+ */
+import { existsSync, readdirSync } from 'node:fs'
+import path from 'node:path'
+
+import { defaultConfig, defaultDataDir, defaultSocket, systemSocket } from '../../config/config.ts'
+import type { DaemonConfig, Surroundings } from '../../config/config.ts'
+import { resolveConfig } from '../../config/resolve.ts'
+import { quote } from './shell-words.ts'
+
+/** Where the systemd unit in config/ keeps the map of the machine. */
+const SYSTEM_DATA = '/var/lib/hearsay'
+
+/** If a directory has very many others next to it, only this many are checked. */
+const NEIGHBOURS_MAX = 1000
+
+/** @param hearsayd how to type the program here */
+export function startHint(named: string, at: Surroundings, hearsayd: string): string {
+  // Only a directory has this entry.
+  const isDirectory = existsSync(`${named}/.`)
+  const socket = isDirectory ? path.join(named, 'hearsay.sock') : named
+  if (isDirectory && existsSync(socket)) return `The socket in it is ${socket}`
+  const systemctl = 'systemctl start hearsayd'
+  const linux = at.platform === 'linux'
+  if (linux && socket === systemSocket(at)) {
+    return `Start it with: ${systemctl}${at.root ? ` (without systemd: ${hearsayd})` : ''}`
+  }
+  const dir = path.dirname(socket)
+  const own = settingsOf(at)
+  // If a socket is not in the directory of a map, only the settings here can tell to which map it belongs.
+  const isApart = defaultSocket(at, own.data) !== own.socket.path
+  const isOwn = own.socket.path === socket && !(isApart && own.data === defaultDataDir(at))
+  const key = own.networkKey === undefined ? ' (with --network-key FILE, if it had one)' : ''
+  if (isOwn && (hasMap(own.data) || !hasMap(dir))) {
+    if (hasMap(own.data)) return `Start it with: ${hearsayd}${key}`
+    if (linux && existsSync(SYSTEM_DATA)) return `Start it with: ${systemctl}`
+    return `Start one, with a new map in ${own.data}: ${hearsayd}`
+  }
+  if (hasMap(dir)) {
+    const isUsual = settingsOf(at, dir).socket.path === socket
+    const rest = isUsual ? '' : ` --socket ${quote(socket)}`
+    return `Start it with: ${hearsayd} --data ${quote(dir)}${rest}${key}`
+  }
+  if (defaultSocket(at, dir) !== socket) {
+    return `Start it with: ${hearsayd} --data DIR --socket ${quote(socket)}, where DIR is the directory of its map`
+  }
+  const near = [own.data, ...neighboursOf(dir)].filter(hasMap)
+  if (near.length === 0) return `Start one, with a new map: ${hearsayd} --data ${quote(dir)}`
+  const sockets = new Set(near.map((data) => `--socket ${quote(defaultSocket(at, data))}`))
+  return `There is no map in ${dir}. Did you mean ${[...sockets].join(' or ')}?`
+}
+
+/** The settings of a daemon that is started here. */
+function settingsOf(at: Surroundings, data?: string): DaemonConfig {
+  const flags = data === undefined ? [] : [{ path: ['data'], value: data, by: '--data' }]
+  try {
+    return resolveConfig({ at, flags })
+  } catch {
+    // The daemon itself says what is wrong with its settings.
+    return defaultConfig(data, at)
+  }
+}
+
+/** Recognised by the file that a daemon writes first. */
+function hasMap(dir: string): boolean {
+  return existsSync(path.join(dir, 'format'))
+}
+
+function neighboursOf(dir: string): string[] {
+  const parent = path.dirname(dir)
+  try {
+    const names = readdirSync(parent).slice(0, NEIGHBOURS_MAX)
+    return names.map((name) => path.join(parent, name))
+  } catch {
+    return []
+  }
+}

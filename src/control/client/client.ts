@@ -1,0 +1,279 @@
+/**
+ * Talks to a daemon over its control socket. The command line uses it, and any program on the machine of a daemon can.
+ *
+ * Every method rejects with a `HearsayError`. Its code is the daemon's own if the daemon refused; NO_DAEMON if nothing
+ * answers at the socket; DAEMON_FAILED if the answer is not from hearsay, or the connection broke; TIMEOUT if no answer
+ * came in time.
+ *
+ * Each stream has its own connection. Other requests share a few, which stay open for a moment. No request waits for
+ * another one, and there is nothing to close: an idle connection does not keep the process running. For many writes, use
+ * `write`.
+ *
+ * Streams (`list`, `export`, `watch`, `write`) are read as fast as the caller reads. Leaving a `for await` early ends the
+ * request.
+ */
+import type {
+  Completeness,
+  EntryView,
+  Operation,
+  SiblingView,
+  WatchEvent,
+  WriteOptions,
+  Written,
+} from '../../api/daemon.ts'
+import { DaemonClient } from './daemon-client.ts'
+import { answerText } from './http.ts'
+import type { Answer } from './http.ts'
+import { KindsClient } from './data-types-client.ts'
+import { completenessOf, parseAnswer, Requests } from './requests.ts'
+import type { Call, ClientOptions } from './requests.ts'
+import { clientWrites } from './streaming-writes.ts'
+import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
+import { entryOfJson, listedOfJson } from '../format/entry-json.ts'
+import type { ListedKey } from '../format/entry-json.ts'
+import { exportedBytes } from './exported-bytes.ts'
+import { follow } from './follow.ts'
+import type { FollowEvent, FollowOptions } from './follow.ts'
+import type { Found } from './found.ts'
+import * as header from '../format/headers.ts'
+import { parseObject } from '../format/json.ts'
+import { mutationJson } from '../format/mutation-json.ts'
+import { percentEncode, queryOf } from '../format/percent.ts'
+import { KINDS } from '../schemas/schemas.ts'
+import type { Stream } from './stream.ts'
+
+export type { Stream } from './stream.ts'
+export type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
+export type { FollowEvent, FollowOptions } from './follow.ts'
+export type { Found } from './found.ts'
+export type { ListedKey } from '../format/entry-json.ts'
+
+export interface ListOptions {
+  prefix?: Uint8Array
+  /** Only keys after this one. */
+  after?: Uint8Array
+  /** All if absent. */
+  limit?: number
+  values?: boolean
+}
+
+export interface ConfirmOptions {
+  /** Answer when this many peers have it on their disks. Throws TOO_FEW_PEERS; the write is done all the same. */
+  wait?: number
+  /** How long to wait for other daemons. */
+  timeoutMs?: number
+}
+
+export interface GetOptions {
+  /** Wait until the write that returned this token has arrived, whichever daemon took it. Throws NOT_HERE_YET. */
+  after?: string
+  /** Answer only if the data is at most this many milliseconds old. Throws TOO_STALE. */
+  staleMs?: number
+  /** How long to wait for other daemons. */
+  timeoutMs?: number
+}
+
+export interface PutOptions extends WriteOptions, ConfirmOptions {
+  /** Time to live in milliseconds, from now on the daemon's clock. Not together with `expiresAt`. */
+  ttlMs?: number
+}
+
+export class ControlClient extends DaemonClient {
+  readonly #requests: Requests
+  /** The contents of hashes and sets, and the kind of a key. */
+  readonly kinds: KindsClient
+
+  constructor(options: ClientOptions) {
+    const requests = new Requests(options)
+    super(requests)
+    this.#requests = requests
+    this.kinds = new KindsClient({
+      get: (key, query, method = 'GET') =>
+        this.#get({ method, path: keyPath(key) + queryOf(query) }),
+      stream: (key, query, decode) => {
+        const path = keyPath(key) + queryOf(query)
+        return this.#requests.stream({ method: 'GET', path }, (text) => decode(parseObject(text)))
+      },
+    })
+  }
+
+  /** The key's winner as raw bytes. */
+  async get(key: Uint8Array, options: GetOptions = {}): Promise<Found> {
+    return this.#get(this.#keyCall(key, options))
+  }
+
+  async #get(call: Call): Promise<Found> {
+    const answer = await this.#requests.open({ ...call, accept: [404] })
+    const body = await answerText(answer)
+    const completeness = completenessOf(answer)
+    if (answer.status === 404) {
+      const message = call.method === 'HEAD' ? 'the key is not there' : messageOf(body)
+      return { found: false, completeness, message }
+    }
+    const size = answer.header(header.SIZE_HEADER)
+    const expiresAt = answer.header(header.EXPIRES_HEADER)
+    return {
+      found: true,
+      completeness,
+      value: body,
+      ...stampOf(answer),
+      token: header.tokenOfIfMatch(answer.header('etag')).token ?? '',
+      siblingCount: Number(answer.header(header.SIBLINGS_HEADER)),
+      ...(size === undefined ? {} : { size: Number(size) }),
+      ...(expiresAt === undefined ? {} : { expiresAt: Number(expiresAt) }),
+    }
+  }
+
+  /** The key with all its siblings. `entry` is absent if nothing of the key is visible. */
+  async getAll(
+    key: Uint8Array,
+    options: GetOptions = {},
+  ): Promise<{ completeness: Completeness; entry?: EntryView; message?: string }> {
+    const answer = await this.#requests.open({
+      ...this.#keyCall(key, options, true),
+      accept: [404],
+    })
+    const body = await answerText(answer)
+    const completeness = completenessOf(answer)
+    if (answer.status === 404) return { completeness, message: messageOf(body) }
+    const { entry } = entryOfJson(parseObject(body.toString('utf8')))
+    return entry === undefined ? { completeness } : { completeness, entry }
+  }
+
+  async put(key: Uint8Array, value: Uint8Array, options: PutOptions = {}): Promise<Written> {
+    const { wait, timeoutMs: timeout } = options
+    const expiry = { ttl: options.ttlMs, 'expires-at': options.expiresAt }
+    const path = keyPath(key) + queryOf({ ...expiry, wait, timeout })
+    const timeoutMs = this.#requests.waitMs(options)
+    const headers = { 'content-type': header.BYTES, ...ifMatch(options.token) }
+    const call: Call = { method: 'PUT', path, headers, body: value, timeoutMs }
+    return (await this.#requests.json(call)) as unknown as Written
+  }
+
+  /** The answer has no `dot` if there was nothing to remove. */
+  async delete(
+    key: Uint8Array,
+    options: { token?: string } & ConfirmOptions = {},
+  ): Promise<Written> {
+    const headers = ifMatch(options.token)
+    const { wait, timeoutMs: timeout } = options
+    return (await this.#requests.json({
+      method: 'DELETE',
+      path: keyPath(key) + queryOf({ wait, timeout }),
+      headers,
+      timeoutMs: this.#requests.waitMs(options),
+    })) as unknown as Written
+  }
+
+  /** Several writes as one: all of them are done, or none. */
+  async batch(operations: readonly Operation[], options: ConfirmOptions = {}): Promise<Written[]> {
+    const { wait, timeoutMs: timeout } = options
+    const path = `/v1/batch${queryOf({ wait, timeout })}`
+    const body = operations.map((operation) => `${mutationJson(operation)}\n`).join('')
+    const headers = { 'content-type': header.NDJSON }
+    const call: Call = {
+      method: 'POST',
+      path,
+      headers,
+      body,
+      timeoutMs: this.#requests.waitMs(options),
+    }
+    const answer = await this.#requests.text(call)
+    const lines = answer.toString('utf8').trimEnd().split('\n')
+    return lines.map((line) => parseObject(line).written as Written)
+  }
+
+  /** Visible keys in the order of their bytes. */
+  async list(options: ListOptions = {}): Promise<Stream<ListedKey>> {
+    const { prefix, after, limit, values } = options
+    const path = `/v1/keys${queryOf({ prefix, after, limit, values })}`
+    return this.#requests.stream({ method: 'GET', path }, listedOfJson)
+  }
+
+  /** Every key with all its siblings, as lines of JSON without line feeds, ready to be written to a file. */
+  async export(): Promise<Stream<string>> {
+    return this.#requests.stream({ method: 'GET', path: '/v1/export' }, (text) => text)
+  }
+
+  /** The same as the bytes of the file: also keys whose line is longer than a string can be. */
+  async exportBytes(): Promise<Stream<Uint8Array>> {
+    const answer = await this.#requests.open({ method: 'GET', path: '/v1/export', stream: true })
+    return {
+      completeness: completenessOf(answer),
+      [Symbol.asyncIterator]: () => exportedBytes(answer.message),
+    }
+  }
+
+  /**
+   * Changes from the moment this resolves until `signal` aborts or the loop is left. Ends with WATCH_OVERFLOW if the reader
+   * is too far behind, and with STOPPING when the daemon stops.
+   *
+   * `after`: as in `Daemon.watch`. Daemons of version 0.1.0 refuse it with BAD_REQUEST.
+   */
+  async watch(
+    prefix: Uint8Array,
+    options: { signal?: AbortSignal; after?: string } = {},
+  ): Promise<Stream<WatchEvent>> {
+    const { signal, after } = options
+    const path = `/v1/watch${queryOf({ prefix, after })}`
+    return this.#requests.stream(
+      { method: 'GET', path, ...(signal === undefined ? {} : { signal }) },
+      (text) => entryOfJson(parseObject(text)),
+    )
+  }
+
+  /**
+   * Like `watch`, but it continues after a restart of the daemon and misses no change: see `follow.ts`. The first event
+   * says that the watch has begun.
+   */
+  follow(prefix: Uint8Array, options: FollowOptions = {}): Promise<Stream<FollowEvent>> {
+    return follow((after, signal) => this.watch(prefix, { signal, ...after }), options)
+  }
+
+  /**
+   * Sends mutations as they come, and answers each after its commit, in order. Many can be in progress at once. A refused
+   * mutation gets an answer with `error`, and the stream continues. It rejects only if the stream itself breaks; mutations
+   * without an answer may then be written or not.
+   *
+   * Mutations are taken from the iterable while the answers are read: a caller that stops reading also stops writing.
+   */
+  write(
+    mutations: AsyncIterable<Operation> | Iterable<Operation>,
+    options: WritesOptions = {},
+  ): AsyncIterable<WriteAnswer> {
+    const timeoutMs =
+      options.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(options)
+    return clientWrites(this.#requests.socketPath, timeoutMs, mutations, options)
+  }
+
+  #keyCall(key: Uint8Array, options: GetOptions, all = false): Call {
+    const { after, staleMs, timeoutMs: timeout } = options
+    const query = { all, after, 'max-staleness': staleMs, timeout }
+    const path = keyPath(key) + queryOf(query)
+    return { method: 'GET', path, timeoutMs: this.#requests.waitMs(options) }
+  }
+}
+
+function messageOf(body: Buffer): string {
+  return String(parseAnswer(body).message)
+}
+
+function keyPath(key: Uint8Array): string {
+  return `/v1/keys/${percentEncode(key)}`
+}
+
+function ifMatch(token: string | undefined): Record<string, string> {
+  return token === undefined ? {} : { 'if-match': header.etag(token) }
+}
+
+/** What the headers of a raw answer say about the winner. */
+function stampOf(answer: Answer): Pick<SiblingView, 'dot' | 'kind' | 'time' | 'writer'> {
+  const [ms, tick] = (answer.header(header.TIME_HEADER) ?? '').split('.')
+  const [actor = '', counter] = (answer.header(header.DOT_HEADER) ?? '').split(':')
+  return {
+    dot: { actor, counter: Number(counter) },
+    kind: KINDS.find((kind) => kind === answer.header(header.KIND_HEADER)) ?? 'unknown',
+    time: { ms: Number(ms), tick: Number(tick) },
+    writer: answer.header(header.WRITER_HEADER) ?? '',
+  }
+}

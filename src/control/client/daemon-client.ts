@@ -1,0 +1,239 @@
+/** What a client asks of a daemon besides its keys: its state, its peers and members, repair, and the store. */
+import type {
+  Converged,
+  ConvergedFleet,
+  Drained,
+  HeldRemovals,
+  Identity,
+  LastHour,
+  PeerStatus,
+  Readiness,
+  RemovalDecision,
+  RepairReceipt,
+  SnapshotPart,
+  Status,
+  StoreCheck,
+} from '../../api/daemon.ts'
+import type {
+  AllowChange,
+  AllowView,
+  HungUp,
+  KnownPeer,
+  Member,
+  NetworkKeyView,
+} from '../../api/membership.ts'
+import type { PeerId } from '../../net/transport.ts'
+import type {
+  Initialised,
+  Invited,
+  InviteRequest,
+  Removed,
+  RemoveRequest,
+  RosterSummary,
+  RosterView,
+} from '../../api/roster.ts'
+import type { Call, Requests } from './requests.ts'
+import { bytesOf } from '../format/json.ts'
+import type { JsonObject } from '../format/json.ts'
+import { CLIENT_NETWORK_TIMEOUT_MS } from '../format/limits.ts'
+import { queryOf } from '../format/percent.ts'
+import { snapshotOfJson } from '../format/snapshot-json.ts'
+
+/** The longest `drainTimeout`. */
+const DRAIN_MS_MAX = 3_600_000
+
+export class DaemonClient {
+  readonly #requests: Requests
+
+  constructor(requests: Requests) {
+    this.#requests = requests
+  }
+
+  async ready(): Promise<Readiness> {
+    return (await this.#requests.json({
+      method: 'GET',
+      path: '/v1/ready',
+      accept: [503],
+    })) as unknown as Readiness
+  }
+
+  async status(): Promise<Status> {
+    return (await this.#requests.json({ method: 'GET', path: '/v1/status' })) as unknown as Status
+  }
+
+  /** Daemons of version 0.2.0 and older do not have it. */
+  async lastHour(): Promise<LastHour> {
+    return (await this.#requests.json({
+      method: 'GET',
+      path: '/v1/last-hour',
+    })) as unknown as LastHour
+  }
+
+  async id(): Promise<Identity> {
+    return (await this.#requests.json({ method: 'GET', path: '/v1/id' })) as unknown as Identity
+  }
+
+  async peers(): Promise<PeerStatus[]> {
+    return (await this.#requests.json({ method: 'GET', path: '/v1/peers' })).peers as PeerStatus[]
+  }
+
+  /** Connects to a multiaddr and waits for the connection. Throws BAD_ADDRESS, CONNECT_FAILED. */
+  async connect(address: string): Promise<PeerId> {
+    const body = JSON.stringify({ address })
+    const timeoutMs = CLIENT_NETWORK_TIMEOUT_MS
+    return (await this.#requests.json({ method: 'POST', path: '/v1/peers', body, timeoutMs }))
+      .peer as PeerId
+  }
+
+  /** The address book. */
+  async knownPeers(): Promise<KnownPeer[]> {
+    return (await this.#requests.json({ method: 'GET', path: '/v1/peers/known' }))
+      .peers as KnownPeer[]
+  }
+
+  /** Every known daemon. Missing ones come first. */
+  async members(): Promise<Member[]> {
+    return (await this.#requests.json({ method: 'GET', path: '/v1/members' })).members as Member[]
+  }
+
+  /** Disconnects a peer and removes it from the address book. `fleet`: every member does. Throws UNKNOWN_PEER. */
+  async forget(peer: PeerId, { fleet = false }: { fleet?: boolean } = {}): Promise<void> {
+    const path = `/v1/peers/${encodeURIComponent(peer)}${fleet ? '?fleet=true' : ''}`
+    await this.#requests.json({ method: 'DELETE', path })
+  }
+
+  /** The daemon drains, tells the fleet that it leaves, answers, and stops. */
+  async leave(): Promise<Drained> {
+    const timeoutMs = this.#requests.timeoutMs + DRAIN_MS_MAX
+    const answer = await this.#requests.json({ method: 'POST', path: '/v1/leave', timeoutMs })
+    return answer as unknown as Drained
+  }
+
+  /** The members, with what needs attention in the roster if there is one. */
+  async membersAndRoster(): Promise<{ members: Member[]; roster?: RosterSummary }> {
+    const answer = await this.#requests.json({ method: 'GET', path: '/v1/members' })
+    return answer as unknown as { members: Member[] }
+  }
+
+  /** Throws NO_ROSTER. */
+  async roster(): Promise<RosterView> {
+    return (await this.#requests.json({
+      method: 'GET',
+      path: '/v1/roster',
+    })) as unknown as RosterView
+  }
+
+  /** Throws ROSTER_EXISTS. */
+  async initRoster(options: { newKey?: boolean } = {}): Promise<Initialised> {
+    const call: Call = { method: 'POST', path: '/v1/roster', body: JSON.stringify(options) }
+    return (await this.#requests.json(call)) as unknown as Initialised
+  }
+
+  /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */
+  async invite(request: InviteRequest): Promise<Invited> {
+    const call: Call = { method: 'POST', path: '/v1/roster/tickets', body: JSON.stringify(request) }
+    return (await this.#requests.json(call)) as unknown as Invited
+  }
+
+  /** Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT. */
+  async removeMember(request: RemoveRequest): Promise<Removed> {
+    const timeoutMs = this.#requests.timeoutMs + (request.timeoutMs ?? 0)
+    const body = JSON.stringify(request)
+    const call: Call = { method: 'POST', path: '/v1/roster/removals', body, timeoutMs }
+    return (await this.#requests.json(call)) as unknown as Removed
+  }
+
+  async allowList(): Promise<AllowView> {
+    return (await this.#requests.json({ method: 'GET', path: '/v1/allow' })) as unknown as AllowView
+  }
+
+  /** Throws BAD_ARGUMENT, ALLOW_LIST_NOT_IN_FORCE. */
+  async changeAllowList(change: AllowChange): Promise<AllowView & HungUp> {
+    const call: Call =
+      'off' in change
+        ? { method: 'DELETE', path: '/v1/allow' }
+        : { method: 'POST', path: '/v1/allow', body: JSON.stringify(change) }
+    return (await this.#requests.json(call)) as unknown as AllowView & HungUp
+  }
+
+  async networkKey(): Promise<NetworkKeyView> {
+    const answer = await this.#requests.json({ method: 'GET', path: '/v1/network-key' })
+    return answer as unknown as NetworkKeyView
+  }
+
+  /** The daemon reads its key file again. Throws BAD_KEY_FILE. */
+  async reloadNetworkKey(): Promise<NetworkKeyView & HungUp> {
+    const answer = await this.#requests.json({ method: 'POST', path: '/v1/network-key/reload' })
+    return answer as unknown as NetworkKeyView & HungUp
+  }
+
+  /** Runs one repair now, with one peer or with every connected peer. Throws UNKNOWN_PEER. */
+  async repair(peer?: PeerId): Promise<RepairReceipt[]> {
+    const body = JSON.stringify(peer === undefined ? {} : { peer })
+    const timeoutMs = CLIENT_NETWORK_TIMEOUT_MS
+    const answer = await this.#requests.json({
+      method: 'POST',
+      path: '/v1/repair',
+      body,
+      timeoutMs,
+    })
+    return answer.receipts as RepairReceipt[]
+  }
+
+  /** Whether every connected peer has all that was written before this call. `timeoutMs`: how long to wait for the peers. */
+  async converged({ timeoutMs }: { timeoutMs: number }): Promise<Converged> {
+    const path = `/v1/converged${queryOf({ timeout: timeoutMs })}`
+    const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
+    return (await this.#requests.json(call)) as unknown as Converged
+  }
+
+  /** The same for every daemon that can be reached, directly or through others. */
+  async convergedFleet({ timeoutMs }: { timeoutMs: number }): Promise<ConvergedFleet> {
+    const path = `/v1/converged/fleet${queryOf({ timeout: timeoutMs })}`
+    const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
+    return (await this.#requests.json(call)) as unknown as ConvergedFleet
+  }
+
+  async removals(): Promise<HeldRemovals> {
+    const answer = await this.#requests.json({ method: 'GET', path: '/v1/removals' })
+    const { held, keys } = answer as unknown as { held: number; keys: JsonObject[] }
+    return {
+      held,
+      keys: keys.map((one) => {
+        const { peer, since, siblings } = one as unknown as HeldRemovals['keys'][number]
+        return { key: bytesOf(one, 'key') ?? new Uint8Array(0), peer, since, siblings }
+      }),
+    }
+  }
+
+  /** The number of keys that were held back. */
+  async decideRemovals(decision: RemovalDecision): Promise<number> {
+    const body = JSON.stringify({ decision })
+    const answer = await this.#requests.json({ method: 'POST', path: '/v1/removals', body })
+    return answer.keys as number
+  }
+
+  /** Reads the whole store and checks it. A damaged store is written again from memory. */
+  async verify(): Promise<StoreCheck> {
+    const timeoutMs = CLIENT_NETWORK_TIMEOUT_MS
+    return (await this.#requests.json({
+      method: 'POST',
+      path: '/v1/verify',
+      timeoutMs,
+    })) as unknown as StoreCheck
+  }
+
+  /** A consistent copy of the store; the manifest comes last. If the store is damaged, it throws STORE_DAMAGED instead. */
+  async snapshot(): Promise<AsyncIterable<SnapshotPart>> {
+    return this.#requests.stream({ method: 'GET', path: '/v1/snapshot' }, snapshotOfJson)
+  }
+
+  /** Metrics in the text format of Prometheus. */
+  async metrics(): Promise<string> {
+    return (await this.#requests.text({ method: 'GET', path: '/v1/metrics' })).toString('utf8')
+  }
+
+  async openapi(): Promise<JsonObject> {
+    return this.#requests.json({ method: 'GET', path: '/v1/openapi.json' })
+  }
+}

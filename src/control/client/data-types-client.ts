@@ -1,0 +1,85 @@
+/** The client's side of counters, hashes and sets. */
+import type { Completeness, PartView, SiblingView } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Found } from './found.ts'
+import type { Stream } from './stream.ts'
+import { fieldOfJson, fieldPartOfJson, memberOfJson } from '../format/parts.ts'
+import type { Field, PartsOf } from '../format/parts.ts'
+import type { JsonObject } from '../format/json.ts'
+
+type Query = Record<string, Uint8Array | boolean | string | undefined>
+
+/** What it needs of `ControlClient`. */
+export interface KeyReader {
+  get(key: Uint8Array, query: Query, method?: 'GET' | 'HEAD'): Promise<Found>
+  stream<T>(key: Uint8Array, query: Query, decode: (object: JsonObject) => T): Promise<Stream<T>>
+}
+
+/** What a key is, without its value. */
+export type About =
+  | { found: false; completeness: Completeness; message: string }
+  | {
+      found: true
+      completeness: Completeness
+      kind: SiblingView['kind']
+      /** Of a hash or a set: how many fields or members it has. */
+      size?: number
+      expiresAt?: number
+    }
+
+/** Streams throw NOT_FOUND where the key is absent, and everything WRONG_KIND where it is of another kind. */
+export class KindsClient {
+  readonly #keys: KeyReader
+
+  constructor(keys: KeyReader) {
+    this.#keys = keys
+  }
+
+  async about(key: Uint8Array): Promise<About> {
+    try {
+      return await this.#keys.get(key, {}, 'HEAD')
+    } catch (error) {
+      if (!(error instanceof HearsayError) || error.code !== 'DAEMON_FAILED') throw error
+      // The answer to HEAD has no body, so a refusal has no reason. With `all` a hash or a set is answered without its parts.
+      return this.#keys.get(key, { all: true })
+    }
+  }
+
+  /** One field of a hash. */
+  field(key: Uint8Array, field: Uint8Array): Promise<Found> {
+    return this.#keys.get(key, { field })
+  }
+
+  /** Every field of a hash with the value that is shown, in byte order. */
+  fields(key: Uint8Array): Promise<Stream<Field>> {
+    return this.#parts(key, 'fields', fieldOfJson)
+  }
+
+  /** Every field with all its concurrent values, also where a value of another kind is shown. */
+  fieldsWithAll(key: Uint8Array): Promise<Stream<PartView>> {
+    return this.#keys.stream(key, { parts: 'fields', all: true }, fieldPartOfJson)
+  }
+
+  /** Every member of a set, in byte order. */
+  members(key: Uint8Array): Promise<Stream<Uint8Array>> {
+    return this.#parts(key, 'members', memberOfJson)
+  }
+
+  /** The same, also where a value of another kind is shown. */
+  membersOfAny(key: Uint8Array): Promise<Stream<Uint8Array>> {
+    return this.#keys.stream(key, { parts: 'members', all: true }, memberOfJson)
+  }
+
+  /** Whether a set has a member. */
+  async has(
+    key: Uint8Array,
+    member: Uint8Array,
+  ): Promise<{ isMember: boolean; completeness: Completeness }> {
+    const { found, completeness } = await this.#keys.get(key, { member })
+    return { isMember: found, completeness }
+  }
+
+  #parts<T>(key: Uint8Array, parts: PartsOf, decode: (object: JsonObject) => T) {
+    return this.#keys.stream(key, { parts }, decode)
+  }
+}

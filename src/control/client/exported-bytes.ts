@@ -1,0 +1,35 @@
+/**
+ * An export as the daemon sends it. A key with all its concurrent values can be longer than the longest string, so its line is
+ * never held; only the last line is looked at, because it may say why the export could not go on.
+ */
+import { errorOfJson, failure } from './http.ts'
+import { parseObject } from '../format/json.ts'
+
+/** Every other line begins with a key, and none has a line feed inside. */
+const FAILURE = Buffer.from('\n{"error":')
+
+/** Throws what the daemon says in the place of the rest. */
+export async function* exportedBytes(chunks: AsyncIterable<unknown>): AsyncGenerator<Buffer> {
+  // Its first byte was given already: a line feed where a line has just ended.
+  let rest = Buffer.from('\n')
+  try {
+    for await (const chunk of chunks) {
+      rest = Buffer.concat([rest, chunk as Buffer])
+      const ready = endOfKeys(rest)
+      if (ready > 1) yield rest.subarray(1, ready)
+      rest = rest.subarray(ready - 1)
+    }
+  } catch (error) {
+    throw failure('', error as Error)
+  }
+  if (rest.indexOf(FAILURE) === 0) throw errorOfJson(parseObject(rest.toString().trim()).error)
+}
+
+/** Where the bytes end that cannot be of a failure. */
+function endOfKeys(rest: Buffer): number {
+  const found = rest.indexOf(FAILURE)
+  if (found !== -1) return found + 1
+  const lineEnd = rest.lastIndexOf('\n')
+  const begun = lineEnd === -1 ? rest : rest.subarray(lineEnd)
+  return FAILURE.indexOf(begun) === 0 ? lineEnd + 1 : rest.length
+}

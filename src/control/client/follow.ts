@@ -1,0 +1,129 @@
+/**
+ * A watch that survives the end of its daemon. When the daemon ends, this client asks again and again until it is back, and
+ * continues after the last change that was read. Leaving the loop or aborting ends it.
+ *
+ * A daemon of version 0.1.0 has no cursors. A watch of one ends with it, unless the next daemon is a later version. That
+ * one then sends every key.
+ */
+import { setTimeout } from 'node:timers/promises'
+import type { WatchEvent } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import type { ErrorCode } from '../../errors.ts'
+import type { Stream } from './stream.ts'
+
+/** How often it tries to reach a daemon that has ended, milliseconds. */
+const RETRY_MS = 200
+
+/** Errors of a daemon that is being restarted. */
+const OUTAGES = new Set<ErrorCode>([
+  'STOPPING',
+  'NO_DAEMON',
+  'DAEMON_FAILED',
+  'TIMEOUT',
+  'OVERLOADED',
+])
+
+export interface FollowOptions {
+  /** A cursor after which to continue; empty to get every key first; `now` if absent. */
+  after?: string
+  /**
+   * For how long to wait for a daemon that has ended, milliseconds; for ever if absent. After that it throws the reason of
+   * the end.
+   */
+  patienceMs?: number
+  signal?: AbortSignal
+}
+
+/** `waiting`: the daemon has ended, and the client tries to reach it. `caught-up` or `anew`: it is back. */
+export type FollowEvent = Omit<WatchEvent, 'notice'> & {
+  notice?: NonNullable<WatchEvent['notice']> | 'waiting'
+}
+
+type Watch = (after: { after?: string }, signal: AbortSignal) => Promise<Stream<WatchEvent>>
+
+export async function follow(watch: Watch, options: FollowOptions): Promise<Stream<FollowEvent>> {
+  const { after = 'now', patienceMs = Infinity, signal: outer } = options
+  const ended = new AbortController()
+  const signal = outer === undefined ? ended.signal : AbortSignal.any([outer, ended.signal])
+  const first = await begin(watch, after, signal)
+  return {
+    completeness: first.completeness,
+    async *[Symbol.asyncIterator]() {
+      let changes: Stream<WatchEvent> | undefined = first
+      // An empty cursor means every key: it is used after a daemon that gives none.
+      let cursor = after === 'now' ? '' : after
+      try {
+        while (!signal.aborted) {
+          let loss: unknown
+          try {
+            for await (const event of changes) {
+              yield event
+              if (event.notice === 'anew') cursor = ''
+              cursor = event.cursor ?? cursor
+            }
+          } catch (error) {
+            loss = error
+          }
+          if (signal.aborted) return
+          loss ??= new HearsayError('DAEMON_FAILED', 'the daemon ended the watch without a reason')
+          if (!isOutage(loss) || patienceMs === 0) throw loss
+          yield { key: new Uint8Array(0), notice: 'waiting' }
+          changes = await again(watch, cursor, signal, { loss, patienceMs })
+        }
+      } catch (error) {
+        // A caller that ended it need not be told that the wait was interrupted.
+        if (!signal.aborted) throw error
+      } finally {
+        ended.abort()
+      }
+    },
+  }
+}
+
+async function begin(
+  watch: Watch,
+  after: string,
+  signal: AbortSignal,
+): Promise<Stream<WatchEvent>> {
+  try {
+    return await watch({ after }, signal)
+  } catch (error) {
+    if (after !== 'now' || !isCode(error, 'BAD_REQUEST')) throw error
+  }
+  const changes = await watch({}, signal)
+  return {
+    completeness: changes.completeness,
+    async *[Symbol.asyncIterator]() {
+      yield { key: new Uint8Array(0), notice: 'caught-up' as const }
+      yield* changes
+    },
+  }
+}
+
+/** Throws the reason of the end if no daemon is back in time, or if the new one has no cursors. */
+async function again(
+  watch: Watch,
+  after: string,
+  signal: AbortSignal,
+  { loss, patienceMs }: { loss: unknown; patienceMs: number },
+): Promise<Stream<WatchEvent>> {
+  const until = performance.now() + patienceMs
+  while (performance.now() < until) {
+    await setTimeout(RETRY_MS, undefined, { signal })
+    try {
+      return await watch({ after }, signal)
+    } catch (error) {
+      if (isCode(error, 'BAD_REQUEST')) break
+      if (!isOutage(error)) throw error
+    }
+  }
+  throw loss
+}
+
+export function isOutage(error: unknown): boolean {
+  return error instanceof HearsayError && OUTAGES.has(error.code)
+}
+
+function isCode(error: unknown, code: ErrorCode): boolean {
+  return error instanceof HearsayError && error.code === code
+}

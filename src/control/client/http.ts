@@ -1,0 +1,265 @@
+/** One request over the control socket. Every way in which it can fail becomes a `HearsayError`. */
+import { statSync } from 'node:fs'
+import type { Stats } from 'node:fs'
+import { request, type Agent, type ClientRequest, type IncomingMessage } from 'node:http'
+import { ERROR_CODES, HearsayError, type ErrorCode } from '../../errors.ts'
+import { COMPLETENESS_HEADER, VERSION_HEADER } from '../format/headers.ts'
+import type { JsonObject } from '../format/json.ts'
+import { ANSWER_BYTES_MAX } from '../format/limits.ts'
+import { LineSplitter, type Line } from '../format/lines.ts'
+import { VERSION } from '../../version.ts'
+import { checkSocketPath } from '../server/socket-file.ts'
+
+export interface Call {
+  method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE'
+  path: string
+  headers?: Record<string, string>
+  body?: string | Uint8Array
+  /** HTTP statuses that are answers here, not errors. */
+  accept?: number[]
+  /** Give up after this time without data. */
+  timeoutMs: number
+  /** Wait only for the beginning of the answer: its lines come when there is something to report. */
+  stream?: boolean
+  /** An answer of a daemon that is syncing throws NOT_READY, whatever its status. */
+  refusesSyncing?: boolean
+  signal?: AbortSignal
+}
+
+export interface Answer {
+  status: number
+  header(name: string): string | undefined
+  message: IncomingMessage
+}
+
+interface Sent {
+  sent: ClientRequest
+  /** Rejects with every failure until the headers have arrived. */
+  answered: Promise<Answer>
+}
+
+/** Uses a connection that `kept` has, and gives it back. If absent, the request has its own connection. */
+export async function openAnswer(socketPath: string, call: Call, kept?: Agent): Promise<Answer> {
+  const first = sendWhole(socketPath, call, kept)
+  try {
+    return await first.answered
+  } catch (error) {
+    if (!cameTooLate(first.sent, call, error)) throw error
+  }
+  return sendWhole(socketPath, call).answered
+}
+
+function sendWhole(socketPath: string, call: Call, kept?: Agent): Sent {
+  const all = send(socketPath, call, kept)
+  all.sent.end(call.body)
+  return all
+}
+
+/**
+ * Whether the daemon had closed the kept connection, so that the request can be sent again. That is safe if the request was
+ * not sent completely, because then nobody has read it, and if it only reads. Nobody knows what became of a write that was
+ * sent.
+ */
+function cameTooLate({ reusedSocket }: ClientRequest, { method }: Call, error: unknown): boolean {
+  const code = ((error as Error).cause as { code?: string } | undefined)?.code
+  return reusedSocket && (code === 'EPIPE' || (code === 'ECONNRESET' && method === 'GET'))
+}
+
+/** Begins a request whose body the caller writes. */
+export function send(socketPath: string, call: Call, kept?: Agent): Sent {
+  checkSocketPath(socketPath)
+  const { method, path, signal } = call
+  const body = call.body === undefined ? {} : { 'content-length': Buffer.byteLength(call.body) }
+  // The client closes the connection, even if it is for one request only. If a daemon refuses a body before its end and
+  // closes the connection while data is unread, the refusal is lost.
+  const headers = { connection: 'keep-alive', ...call.headers, ...body }
+  const sent = request({ socketPath, path, method, headers, agent: kept ?? false })
+  const abort = (): void => void sent.destroy()
+  if (signal?.aborted === true) abort()
+  signal?.addEventListener('abort', abort)
+  sent.once('close', () => signal?.removeEventListener('abort', abort))
+  const { timeoutMs } = call
+  // The reader of an answer that has begun does not get the errors of the request.
+  let awaited: ClientRequest | IncomingMessage = sent
+  sent.once('response', (message) => (awaited = message))
+  sent.setTimeout(timeoutMs, () => awaited.destroy(timedOut(socketPath, timeoutMs)))
+  if (call.stream === true) sent.once('response', () => sent.setTimeout(0))
+  const answered = new Promise<Answer>((resolve, reject) => {
+    // Stays until the request ends: a request body may fail after the answer has begun.
+    sent.on('error', (error) => reject(failure(socketPath, error)))
+    sent.once('response', (message) => resolve(answerOf(socketPath, message, call)))
+  })
+  return { sent, answered }
+}
+
+async function answerOf(
+  socketPath: string,
+  message: IncomingMessage,
+  { accept = [], refusesSyncing = false }: Call,
+): Promise<Answer> {
+  const status = message.statusCode ?? 0
+  const header = (name: string): string | undefined => {
+    const value = message.headers[name]
+    return Array.isArray(value) ? value.join(', ') : value
+  }
+  if (header(VERSION_HEADER) === undefined) {
+    message.destroy()
+    throw new HearsayError(
+      'DAEMON_FAILED',
+      `what answers at ${socketPath} is not a hearsay daemon (HTTP ${status} without ${VERSION_HEADER})`,
+    )
+  }
+  if (refusesSyncing && header(COMPLETENESS_HEADER) === 'syncing') {
+    message.destroy()
+    throw notReady()
+  }
+  const answer = { status, header, message }
+  if (status < 400 || accept.includes(status)) return answer
+  const error = errorOfBody(await answerText(answer), status)
+  throw otherVersion(error, header(VERSION_HEADER)) ?? error
+}
+
+export function notReady(): HearsayError {
+  const message = 'the daemon is still copying the map; "hearsay status" says what it waits for'
+  return new HearsayError('NOT_READY', message)
+}
+
+/** This client asks only what a daemon of its own version understands. */
+function otherVersion(error: HearsayError, running = ''): HearsayError | undefined {
+  if (error.code !== 'BAD_REQUEST' || running === VERSION) return undefined
+  return new HearsayError(
+    error.code,
+    `hearsayd still runs version ${running}, which does not understand this request of hearsay ${VERSION}: restart hearsayd to ` +
+      `run the installed version. It answered: ${error.message}`,
+    { cause: error },
+  )
+}
+
+/** The whole body. */
+export async function answerText(answer: Answer): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let length = 0
+  for await (const chunk of body(answer)) {
+    length += chunk.length
+    if (length > ANSWER_BYTES_MAX) {
+      throw new HearsayError('DAEMON_FAILED', `the answer is longer than ${ANSWER_BYTES_MAX} bytes`)
+    }
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks)
+}
+
+/** The lines of the body without heartbeats. Throws the error that a failure line contains. */
+export async function* lines(answer: Answer): AsyncGenerator<string> {
+  const splitter = new LineSplitter(ANSWER_BYTES_MAX)
+  for await (const chunk of body(answer)) {
+    for (const line of splitter.push(chunk)) {
+      const text = lineText(line)
+      if (text !== '') yield text
+    }
+  }
+  for (const line of splitter.end()) yield lineText(line)
+}
+
+function lineText(line: Line): string {
+  if (line.fault !== undefined) {
+    throw new HearsayError('DAEMON_FAILED', `line ${line.number} of the answer is ${line.fault}`)
+  }
+  // The server begins no other line with this name.
+  if (line.text.startsWith('{"error":'))
+    throw errorOfJson((JSON.parse(line.text) as JsonObject).error)
+  return line.text
+}
+
+/** The chunks of the body. If the connection breaks, it throws DAEMON_FAILED. */
+async function* body(answer: Answer): AsyncGenerator<Buffer> {
+  try {
+    for await (const chunk of answer.message) yield chunk as Buffer
+  } catch (error) {
+    if (error instanceof HearsayError) throw error
+    throw brokenOff(error)
+  } finally {
+    answer.message.destroy()
+  }
+}
+
+function brokenOff(cause: unknown): HearsayError {
+  return new HearsayError(
+    'DAEMON_FAILED',
+    'the daemon closed the connection before the answer was complete; see its log. A write that was not answered may be done or not',
+    { cause },
+  )
+}
+
+function errorOfBody(text: Buffer, status: number): HearsayError {
+  try {
+    return errorOfJson(JSON.parse(text.toString('utf8')))
+  } catch (cause) {
+    return new HearsayError(
+      'DAEMON_FAILED',
+      `the daemon answered HTTP ${status} and gave no reason`,
+      {
+        cause,
+      },
+    )
+  }
+}
+
+/** A later version of the daemon may have codes that this client does not know. */
+export function errorOfJson(value: unknown): HearsayError {
+  const { code, message } = value as { code: ErrorCode; message: string }
+  if (ERROR_CODES.includes(code)) return new HearsayError(code, message)
+  return new HearsayError('DAEMON_FAILED', `${message} (${code})`)
+}
+
+function timedOut(socketPath: string, timeoutMs: number): HearsayError {
+  return new HearsayError(
+    'TIMEOUT',
+    `the daemon at ${socketPath} did not answer within ${timeoutMs / 1000} s; is it stopped or overloaded?`,
+  )
+}
+
+export function failure(socketPath: string, error: Error & { code?: string }): HearsayError {
+  if (error instanceof HearsayError) return error
+  const options = { cause: error }
+  switch (error.code) {
+    case 'ENOENT':
+    case 'ENOTDIR':
+    case 'ECONNREFUSED':
+    case 'ENOTSOCK':
+      return new HearsayError('NO_DAEMON', `no daemon: ${whatIsAt(socketPath)}`, options)
+    case 'EACCES':
+    case 'EPERM':
+      return new HearsayError(
+        'NO_DAEMON',
+        `no access to the socket ${socketPath}: it belongs to another user. Run as that user, or give the daemon a socket group or mode that lets you in`,
+        options,
+      )
+    case undefined:
+    default:
+      return error.code?.startsWith('HPE_') === true
+        ? new HearsayError(
+            'DAEMON_FAILED',
+            `what answers at ${socketPath} does not speak HTTP`,
+            options,
+          )
+        : brokenOff(error)
+  }
+}
+
+/** Undefined if nothing is there, also where the path leads through a file. */
+function statOf(file: string): Stats | undefined {
+  try {
+    return statSync(file)
+  } catch {
+    return undefined
+  }
+}
+
+/** Connecting fails in the same way if nobody listens at the socket and if the file is not a socket. */
+function whatIsAt(socketPath: string): string {
+  const found = statOf(socketPath)
+  if (found === undefined) return `there is no socket ${socketPath}`
+  if (found.isSocket()) return `the daemon of the socket ${socketPath} has ended`
+  return `${socketPath} is ${found.isDirectory() ? 'a directory, ' : ''}not a socket`
+}

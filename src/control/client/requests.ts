@@ -1,0 +1,107 @@
+/** How a client sends a request to the control socket, and reads the answer. */
+import { Agent } from 'node:http'
+import type { Completeness } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { answerText, lines, openAnswer } from './http.ts'
+import type { Answer, Call as HttpCall } from './http.ts'
+import * as header from '../format/headers.ts'
+import { parseObject } from '../format/json.ts'
+import type { JsonObject } from '../format/json.ts'
+import {
+  CLIENT_IDLE_CONNECTIONS_MAX,
+  CLIENT_IDLE_MS,
+  CLIENT_TIMEOUT_MS,
+  WAIT_TIMEOUT_MS,
+} from '../format/limits.ts'
+import type { Stream } from './stream.ts'
+
+export interface ClientOptions {
+  socketPath: string
+  /** How long to wait for answers that need no other machine. */
+  timeoutMs?: number
+  /** Reads of keys throw NOT_READY if the daemon answers them while it is syncing. */
+  refusesSyncing?: boolean
+}
+
+export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
+
+export class Requests {
+  readonly socketPath: string
+  readonly #refusesSyncing: boolean
+  readonly #kept = new Agent({
+    keepAlive: true,
+    maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
+    timeout: CLIENT_IDLE_MS,
+  })
+  /** How long to wait for answers that need no other machine. */
+  readonly timeoutMs: number
+
+  constructor({ socketPath, timeoutMs = CLIENT_TIMEOUT_MS, refusesSyncing }: ClientOptions) {
+    this.#refusesSyncing = refusesSyncing === true
+    this.socketPath = socketPath
+    this.timeoutMs = timeoutMs
+  }
+
+  /** How long the daemon may wait, and some time for its answer. */
+  waitMs({ timeoutMs = WAIT_TIMEOUT_MS }: { timeoutMs?: number }): number {
+    return this.timeoutMs + timeoutMs
+  }
+
+  open(call: Call): Promise<Answer> {
+    const kept = call.stream === true ? undefined : this.#kept
+    const refusesSyncing = this.#refusesSyncing && readsKeys(call)
+    return openAnswer(this.socketPath, { timeoutMs: this.timeoutMs, refusesSyncing, ...call }, kept)
+  }
+
+  async text(call: Call): Promise<Buffer> {
+    return answerText(await this.open(call))
+  }
+
+  async json(call: Call): Promise<JsonObject> {
+    const json = typeof call.body === 'string' ? { 'content-type': 'application/json' } : {}
+    const text = await this.text({ ...call, headers: { ...json, ...call.headers } })
+    return parseAnswer(text)
+  }
+
+  async stream<T>(call: Call, decode: (line: string) => T): Promise<Stream<T>> {
+    const answer = await this.open({ ...call, stream: true }).catch((error: unknown) => {
+      call.signal?.throwIfAborted()
+      throw error
+    })
+    return {
+      completeness: completenessOf(answer),
+      async *[Symbol.asyncIterator]() {
+        try {
+          for await (const line of lines(answer)) yield decode(line)
+        } catch (error) {
+          // The caller ended it, so this is no error.
+          if (call.signal?.aborted !== true) throw error
+        }
+      },
+    }
+  }
+}
+
+function readsKeys({ method, path }: Call): boolean {
+  return (method === 'GET' || method === 'HEAD') && path.startsWith('/v1/keys')
+}
+
+export function parseAnswer(body: Buffer): JsonObject {
+  try {
+    return parseObject(body.toString('utf8'))
+  } catch (cause) {
+    throw new HearsayError('DAEMON_FAILED', "the daemon's answer is not JSON", {
+      cause,
+    })
+  }
+}
+
+export function completenessOf(answer: Answer): Completeness {
+  const text = answer.header(header.COMPLETENESS_HEADER)
+  const completeness = header.completenessOfHeader(text)
+  if (completeness !== undefined) return completeness
+  throw new HearsayError(
+    'DAEMON_FAILED',
+    `the daemon's answer does not say how complete it is (${header.COMPLETENESS_HEADER}: ${text}); are client and daemon of the same version?`,
+  )
+}

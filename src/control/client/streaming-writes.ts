@@ -1,0 +1,119 @@
+/** The client's side of a streaming write: it sends mutations while answers arrive. */
+import type { ClientRequest } from 'node:http'
+import type { Operation, Written } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { errorOfJson, failure, lines, send } from './http.ts'
+import { NDJSON } from '../format/headers.ts'
+import { parseObject } from '../format/json.ts'
+import { CHUNK_BYTES } from '../format/limits.ts'
+import { mutationJson } from '../format/mutation-json.ts'
+import { queryOf } from '../format/percent.ts'
+
+/** The result of one mutation. `line` counts the mutations from 1. */
+export type WriteAnswer = { line: number; written: Written } | { line: number; error: HearsayError }
+
+export interface WritesOptions {
+  /** Writes keys back as they were, with any number of concurrent values: `limits.siblings` does not apply. */
+  anySiblings?: boolean
+  /** Each answer comes when this many peers have the write on their disks, or has the error TOO_FEW_PEERS. */
+  wait?: number
+  /** How long to wait for the peers. */
+  timeoutMs?: number
+}
+
+export async function* clientWrites(
+  socketPath: string,
+  timeoutMs: number,
+  mutations: AsyncIterable<Operation> | Iterable<Operation>,
+  { anySiblings = false, wait, timeoutMs: timeout }: WritesOptions = {},
+): AsyncGenerator<WriteAnswer> {
+  const headers = { 'content-type': NDJSON, 'transfer-encoding': 'chunked' }
+  const { sent, answered } = send(socketPath, {
+    method: 'POST',
+    path: `/v1/write${queryOf({ 'any-siblings': anySiblings, wait, timeout })}`,
+    headers,
+    timeoutMs,
+    stream: true,
+  })
+  // Wait for the headers first: if the whole request is refused, no mutation has been taken yet.
+  sent.flushHeaders()
+  let ours: unknown
+  try {
+    const answer = await answered
+    // If the caller's iterable fails, the request ends. Mutations that were sent may be written or not.
+    const sending = sendAll(sent, mutations).catch((error: unknown) => {
+      ours = error
+      sent.destroy()
+    })
+    for await (const text of lines(answer)) yield answerOfLine(text)
+    await sending
+    if (ours !== undefined) throw ours
+  } catch (error) {
+    throw ours ?? (error instanceof HearsayError ? error : failure(socketPath, error as Error))
+  } finally {
+    sent.destroy()
+  }
+}
+
+function answerOfLine(text: string): WriteAnswer {
+  const object = parseObject(text)
+  const line = object.line as number
+  if (object.error !== undefined) return { line, error: errorOfJson(object.error) }
+  return { line, written: object.written as Written }
+}
+
+/** Lines are collected until the next turn of the event loop, so that many small ones share a chunk and none waits long. */
+class LineSender {
+  readonly #sent: ClientRequest
+  #gathered = ''
+  #timer: NodeJS.Immediate | undefined
+
+  constructor(sent: ClientRequest) {
+    this.#sent = sent
+  }
+
+  /** False if the caller should wait for `drained`. */
+  add(line: string): boolean {
+    this.#gathered += line
+    if (this.#gathered.length >= CHUNK_BYTES) this.#flush()
+    else this.#timer ??= setImmediate(() => this.#flush())
+    return !this.#sent.writableNeedDrain
+  }
+
+  end(): void {
+    this.#flush()
+    this.#sent.end()
+  }
+
+  drained(): Promise<void> {
+    return new Promise((resolve) => {
+      const done = (): void => {
+        this.#sent.off('drain', done)
+        this.#sent.off('close', done)
+        resolve()
+      }
+      this.#sent.on('drain', done)
+      this.#sent.on('close', done)
+    })
+  }
+
+  #flush(): void {
+    clearImmediate(this.#timer)
+    this.#timer = undefined
+    const text = this.#gathered
+    this.#gathered = ''
+    if (text !== '' && !this.#sent.destroyed) this.#sent.write(text)
+  }
+}
+
+async function sendAll(
+  sent: ClientRequest,
+  mutations: AsyncIterable<Operation> | Iterable<Operation>,
+): Promise<void> {
+  const sender = new LineSender(sent)
+  for await (const mutation of mutations) {
+    if (sent.destroyed) return
+    if (!sender.add(`${mutationJson(mutation)}\n`)) await sender.drained()
+  }
+  sender.end()
+}

@@ -1,0 +1,140 @@
+/**
+ * Keys with their values as lines of JSON, in both directions. K, V, T: as in `json.ts`.
+ *
+ *     entry     {"key":K,"token":T,"siblings":[S, …]}   the winner is first; an export has no token
+ *     S         {"value":V,"kind":"register","time":{"ms":1,"tick":0},"dot":{"actor":A,"counter":1},"writer":W,
+ *                "expiresAt":E}; a counter has its digits as value; a hash or a set has an empty value and "size":N
+ *     change    an entry, and "cursor":C; "siblings":[] and no token if nothing of the key is visible any more
+ *     notice    {"key":"","siblings":[],"notice":"caught-up","cursor":C}
+ *     listed    {"key":K,"siblingCount":1,"token":T,"time":…,"dot":…,"writer":W,"expiresAt":E,"value":V}
+ */
+import type { DotView, EntryView, SiblingView, WatchEvent } from '../../api/daemon.ts'
+import type { FollowEvent } from '../client/follow.ts'
+import {
+  bytesField,
+  bytesOf,
+  expiryField,
+  expiryOf,
+  parseObject,
+  required,
+  tokenOf,
+} from './json.ts'
+import type { JsonObject } from './json.ts'
+
+/** One key of a listing: its winner, without the value unless the caller asked for it. */
+export interface ListedKey {
+  key: Uint8Array
+  siblingCount: number
+  token: string
+  dot: DotView
+  time: { ms: number; tick: number }
+  writer: string
+  expiresAt?: number
+  /** Absent for a plain string. */
+  kind?: SiblingView['kind']
+  /** Fields of a hash, members of a set. */
+  size?: number
+  value?: Uint8Array
+}
+
+function kindFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string {
+  return size === undefined ? `"kind":"${kind}"` : `"kind":"${kind}","size":${size}`
+}
+
+function stampFields(sibling: Pick<SiblingView, 'time' | 'dot' | 'writer' | 'expiresAt'>): string {
+  const { time, dot, writer } = sibling
+  return (
+    `"time":{"ms":${time.ms},"tick":${time.tick}},` +
+    `"dot":{"actor":${JSON.stringify(dot.actor)},"counter":${dot.counter}},` +
+    `"writer":${JSON.stringify(writer)}${expiryField(sibling.expiresAt)}`
+  )
+}
+
+export function siblingJson(sibling: SiblingView): string {
+  return `{${bytesField('value', sibling.value)},${aboutFields(sibling)}}`
+}
+
+/** Everything except the value. */
+export function aboutFields(sibling: SiblingView): string {
+  return `${kindFields(sibling)},${stampFields(sibling)}`
+}
+
+/**
+ * An entry in pieces, one for each sibling. Siblings from peers are always accepted, so a whole entry can be longer than
+ * the longest string.
+ */
+export function* entryJsonPieces(
+  entry: { key: Uint8Array; siblings: SiblingView[] },
+  token?: string,
+  moreFields = '',
+): Generator<string> {
+  const opening = token === undefined ? '' : `"token":${JSON.stringify(token)},`
+  let piece = `{${bytesField('key', entry.key)},${opening}"siblings":[`
+  for (const sibling of entry.siblings) {
+    yield piece + siblingJson(sibling)
+    piece = ','
+  }
+  yield `${entry.siblings.length === 0 ? piece : ''}]${moreFields}}`
+}
+
+export function changeJsonPieces(event: FollowEvent): Generator<string> {
+  const { key, entry, cursor, notice } = event
+  const fields = [textField('cursor', cursor), textField('notice', notice)].join('')
+  return entryJsonPieces(entry ?? { key, siblings: [] }, entry?.token, fields)
+}
+
+function textField(name: string, text: string | undefined): string {
+  return text === undefined ? '' : `,"${name}":${JSON.stringify(text)}`
+}
+
+export function listedJson(entry: EntryView, options: { values: boolean }): string {
+  const winner = entry.siblings[0]
+  if (winner === undefined) throw new TypeError('an entry without siblings is no entry')
+  const value = options.values ? `,${bytesField('value', winner.value)}` : ''
+  // A plain string is listed as it always was.
+  const kind = winner.kind === 'register' ? '' : `,${kindFields(winner)}`
+  return (
+    `{${bytesField('key', entry.key)},"siblingCount":${entry.siblings.length},` +
+    `"token":${JSON.stringify(entry.token)},${stampFields(winner)}${kind}${value}}`
+  )
+}
+
+/** The other fields are not checked: a test compares the daemon's answers with its description. */
+export function siblingOf(object: JsonObject): SiblingView {
+  const { kind, size, dot, time, writer } = object as unknown as SiblingView
+  const value = required(object, 'value')
+  const sized = size === undefined ? {} : { size }
+  return { dot, kind, ...sized, value, time, writer, ...expiryOf(object) }
+}
+
+export function entryOfJson(object: JsonObject): WatchEvent {
+  const key = required(object, 'key')
+  const siblings = (object.siblings as JsonObject[]).map(siblingOf)
+  const { cursor, notice } = object as Pick<WatchEvent, 'cursor' | 'notice'>
+  return {
+    key,
+    ...(siblings.length === 0
+      ? {}
+      : { entry: { key, siblings, token: tokenOf(object).token ?? '' } }),
+    ...(cursor === undefined ? {} : { cursor }),
+    ...(notice === undefined ? {} : { notice }),
+  }
+}
+
+export function listedOfJson(text: string): ListedKey {
+  const object = parseObject(text)
+  const { siblingCount, token, dot, time, writer, kind, size } = object as unknown as ListedKey
+  const value = bytesOf(object, 'value')
+  return {
+    key: required(object, 'key'),
+    siblingCount,
+    token,
+    dot,
+    time,
+    writer,
+    ...expiryOf(object),
+    ...(kind === undefined ? {} : { kind }),
+    ...(size === undefined ? {} : { size }),
+    ...(value === undefined ? {} : { value }),
+  }
+}

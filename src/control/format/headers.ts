@@ -1,0 +1,75 @@
+/** Names and values of headers that the server and the client share. */
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Completeness } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+
+/** On every response: the version of this program. A response without it does not come from hearsay. */
+export const VERSION_HEADER = 'hearsay-version'
+/** On every answer about the map. */
+export const COMPLETENESS_HEADER = 'hearsay-completeness'
+/** How many siblings the key has. */
+export const SIBLINGS_HEADER = 'hearsay-siblings'
+/** The winner's timestamp: milliseconds, a dot, and the tick within that millisecond. */
+export const TIME_HEADER = 'hearsay-time'
+/** The winner's dot: actor, a colon, counter. */
+export const DOT_HEADER = 'hearsay-dot'
+export const KIND_HEADER = 'hearsay-kind'
+/** How many fields a hash has, or members a set. */
+export const SIZE_HEADER = 'hearsay-size'
+export const WRITER_HEADER = 'hearsay-writer'
+export const EXPIRES_HEADER = 'hearsay-expires-at'
+
+/** On the answer to a put with an expiry, if the clock of the machine may be wrong: the reason. */
+export const CLOCK_DOUBT_HEADER = 'hearsay-clock-doubt'
+
+export const NDJSON = 'application/x-ndjson'
+export const BYTES = 'application/octet-stream'
+
+const AS_OF = 'complete-as-of='
+
+export function completenessHeader(completeness: Completeness): string {
+  return completeness.state === 'complete-as-of' ? AS_OF + completeness.asOf : completeness.state
+}
+
+/** Undefined for a text that no daemon of this version sends. */
+export function completenessOfHeader(text: string | undefined): Completeness | undefined {
+  if (text === 'complete' || text === 'syncing') return { state: text }
+  if (text?.startsWith(AS_OF) !== true) return undefined
+  const asOf = Number(text.slice(AS_OF.length))
+  return Number.isSafeInteger(asOf) ? { state: 'complete-as-of', asOf } : undefined
+}
+
+export function etag(token: string): string {
+  return `"${token}"`
+}
+
+/** HTTP headers that make a write depend on the current value. */
+const CONDITIONS = ['if-none-match', 'if-unmodified-since'] as const
+
+/** If such a condition was ignored, the write would replace the value that it should protect. Throws BAD_REQUEST. */
+export function refuseConditions(headers: IncomingHttpHeaders): void {
+  const name = CONDITIONS.find((condition) => headers[condition] !== undefined)
+  if (name === undefined) return
+  throw new HearsayError(
+    'BAD_REQUEST',
+    `${name}: ${headers[name]}: a write cannot depend on the current value, because another daemon may write the key at the same ` +
+      'time. Write without this header, and then read the key to see concurrent values',
+  )
+}
+
+/**
+ * The token of an If-Match header, with or without quotes. If-Match means less here than in HTTP: it names the values that
+ * the writer has seen. The write never fails because the key has changed since.
+ */
+export function tokenOfIfMatch(text: string | undefined): { token?: string } {
+  if (text === undefined) return {}
+  const token =
+    text.startsWith('"') && text.endsWith('"') && text.length > 1 ? text.slice(1, -1) : text
+  if (token === '' || /["*,\s]/.test(token) || token.startsWith('W/')) {
+    throw new HearsayError(
+      'BAD_TOKEN',
+      `If-Match must be one version token, taken from an ETag, not ${JSON.stringify(text)}`,
+    )
+  }
+  return { token }
+}

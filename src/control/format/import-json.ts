@@ -1,0 +1,121 @@
+/**
+ * What a line of an import asks for. It is an entry (`entry-json.ts`), of which only the key, the values and the expiry are
+ * used, or {"key":K,"value":V,"expiresAt":E}.
+ */
+import type { Operation, SiblingView } from '../../api/daemon.ts'
+import {
+  askedExpiryOf,
+  bad,
+  fieldValueOf,
+  objectOf,
+  refuseUnknownFields,
+  required,
+} from './json.ts'
+import type { JsonObject } from './json.ts'
+import { remaking } from './restore-operations.ts'
+
+/** Several values are written as siblings. */
+export interface ImportedKey {
+  key: Uint8Array
+  siblings: ImportedValue[]
+  /** The contents of a counter, a hash or a set; empty if the line does not contain them. */
+  operations?: Operation[]
+  /** This line has more of the key of the previous line. */
+  continued?: true
+}
+
+export interface ImportedValue {
+  value: Uint8Array
+  expiresAt?: number
+  /** Written by a later version: this version does not know its value. */
+  unknownKind?: true
+}
+
+const BYTE_FIELDS = ['key', 'keyBase64', 'value', 'valueBase64']
+const STAMP_FIELDS = ['kind', 'size', 'time', 'dot', 'writer', 'expiresAt']
+/** The fields of a mutation, a listed key, and a plain pair. */
+const VALUE_FIELDS = new Set([...BYTE_FIELDS, ...STAMP_FIELDS, 'op', 'token', 'siblingCount'])
+/** The fields of a line of export or watch, and of what `get --json` prints. */
+const ENTRY_FIELDS = new Set([
+  'key',
+  'keyBase64',
+  'siblings',
+  'token',
+  'completeness',
+  'cursor',
+  'notice',
+  'fields',
+  'members',
+  'continued',
+])
+const SIBLING_FIELDS = new Set(['value', 'valueBase64', ...STAMP_FIELDS])
+
+/** Whether it is meant for `importedOfObject`. */
+export function isImportable(object: JsonObject): boolean {
+  return 'siblings' in object || BYTE_FIELDS.some((name) => name in object)
+}
+
+/** `missing`: concurrent values of the key that are not in the object, as in a listing. Throws BAD_REQUEST. */
+export function importedOfObject(object: JsonObject): ImportedKey & { missing: number } {
+  if (!('siblings' in object)) {
+    refuseUnknownFields(object, VALUE_FIELDS)
+    if ((object.op ?? 'put') !== 'put') throw bad('"op" must be "put": import deletes nothing')
+    const key = required(object, 'key')
+    const missing = Math.max(0, Number(object.siblingCount ?? 1) - 1)
+    const siblings = [importedValue(object)]
+    return { key, siblings, missing, ...remadeOf(key, object, object) }
+  }
+  refuseUnknownFields(object, ENTRY_FIELDS)
+  const key = required(object, 'key')
+  const { siblings } = object
+  if (!Array.isArray(siblings) || siblings.length === 0) {
+    throw bad('"siblings" must be a list of at least one value')
+  }
+  const values = siblings.map((sibling) => {
+    const one = objectOf(sibling, 'a sibling')
+    refuseUnknownFields(one, SIBLING_FIELDS)
+    return importedValue(one)
+  })
+  const remade = remadeOf(key, objectOf(siblings[0], 'a sibling'), object)
+  return { key, siblings: values, missing: 0, ...remade }
+}
+
+/** `shown`: the visible value of the key. `entry`: the object with its fields or members. */
+function remadeOf(
+  key: Uint8Array,
+  shown: JsonObject,
+  entry: JsonObject,
+): Pick<ImportedKey, 'operations' | 'continued'> {
+  const kind = shown.kind as SiblingView['kind']
+  const continued = entry.continued === true
+  const value = valueOf(shown)
+  const fields = listOf(entry, 'fields').map(fieldValueOf)
+  const members = listOf(entry, 'members').map((one) => required(one, 'member'))
+  const whole = { kind, value, ...askedExpiryOf(shown), fields, members, continued }
+  const isWhole = kind === 'hash' || kind === 'set'
+  // Only an export has the contents of a hash or a set.
+  const operations = remaking(key, whole) ?? (isWhole ? [] : undefined)
+  if (operations === undefined) return {}
+  return { operations, ...(continued ? { continued } : {}) }
+}
+
+function listOf(object: JsonObject, name: 'fields' | 'members'): JsonObject[] {
+  const list = object[name] ?? []
+  if (!Array.isArray(list)) throw bad(`"${name}" must be a list`)
+  return list.map((one) => objectOf(one, `one of "${name}"`))
+}
+
+const KNOWN_KINDS = new Set<unknown>(['register', 'counter', 'hash', 'set'])
+
+/** An export gives no value to a hash or a set. */
+function valueOf(object: JsonObject): Uint8Array {
+  const isWhole = object.kind === 'hash' || object.kind === 'set'
+  return isWhole ? new Uint8Array(0) : required(object, 'value')
+}
+
+function importedValue(object: JsonObject): ImportedValue {
+  const value = valueOf(object)
+  const isKnown = object.kind === undefined || KNOWN_KINDS.has(object.kind)
+  const unknown = isKnown ? {} : { unknownKind: true as const }
+  return { value, ...askedExpiryOf(object), ...unknown }
+}

@@ -1,0 +1,168 @@
+/**
+ * Bytes in JSON, and the fields that lines of JSON have in common.
+ *
+ * Bytes are written as text, `"key": "abc"`, if they are valid UTF-8 without control characters (except tab, line feed and
+ * carriage return). Otherwise they are written as base64 under another name, `"keyBase64": "/wA="`. So the name always says
+ * which form it is. A reader accepts both forms for any bytes. Control characters are written as base64 because JSON would
+ * need six bytes for each.
+ *
+ * A stream of lines that could not continue ends with {"error":{"code":C,"message":M}}.
+ */
+import { isUtf8 } from 'node:buffer'
+import type { Operation } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { nearest } from '../../nearest.ts'
+import { notJson } from './json-fault.ts'
+import type { TextPlace } from './json-fault.ts'
+
+// Tab, line feed and carriage return are left out: they are text.
+// oxlint-disable-next-line no-control-regex -- control characters are what it looks for
+const CONTROL_CHARACTER = /[\u0000-\u0008\u000b\u000c\u000e-\u001f]/
+const LONE_SURROGATE = /\p{Surrogate}/u
+
+/** The names of fields that contain bytes. */
+export type BytesName = 'key' | 'value' | 'field' | 'member'
+
+/** A field of bytes with its name, as it is written in an object. */
+export function bytesField(name: BytesName, bytes: Uint8Array): string {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  if (isUtf8(buffer)) {
+    const text = buffer.toString('utf8')
+    if (!CONTROL_CHARACTER.test(text)) return `"${name}":${JSON.stringify(text)}`
+  }
+  return `"${name}Base64":"${buffer.toString('base64')}"`
+}
+
+export function expiryField(expiresAt: number | undefined): string {
+  return expiresAt === undefined ? '' : `,"expiresAt":${expiresAt}`
+}
+
+export function bad(message: string): HearsayError {
+  return new HearsayError('BAD_REQUEST', message)
+}
+
+export type JsonObject = Record<string, unknown>
+
+/** Throws BAD_REQUEST without showing the text. */
+export function parseJson(text: string, start?: TextPlace): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (cause) {
+    throw notJson(text, cause, start)
+  }
+}
+
+export function parseObject(text: string): JsonObject {
+  return objectOf(parseJson(text), 'the line')
+}
+
+export function objectOf(value: unknown, what: string): JsonObject {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    throw bad(`${what} is not a JSON object`)
+  }
+  return value as JsonObject
+}
+
+/** The bytes under `name` or `nameBase64`; undefined if neither exists. */
+export function bytesOf(object: JsonObject, name: BytesName): Uint8Array | undefined {
+  const text = object[name]
+  const base64 = object[`${name}Base64`]
+  if (base64 === undefined) return text === undefined ? undefined : bytesOfText(text, name)
+  if (text !== undefined) throw bad(`both "${name}" and "${name}Base64" are given; give one`)
+  return bytesOfBase64(base64, `${name}Base64`)
+}
+
+export function bytesOfText(text: unknown, name: string): Uint8Array {
+  if (typeof text !== 'string') throw bad(`"${name}" must be a string`)
+  // UTF-8 cannot represent half a surrogate pair: encoding it would write other bytes than intended.
+  if (LONE_SURROGATE.test(text))
+    throw bad(`"${name}" holds half a surrogate pair; use "${name}Base64"`)
+  return Buffer.from(text, 'utf8')
+}
+
+export function bytesOfBase64(text: unknown, name: string): Uint8Array {
+  if (typeof text !== 'string') throw bad(`"${name}" must be a string`)
+  const unpadded = text.length - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0)
+  const bytes = Buffer.from(text, 'base64')
+  // Buffer.from skips characters that are not base64. The length shows whether it skipped any.
+  if (unpadded % 4 === 1 || bytes.length !== Math.floor((unpadded * 3) / 4)) {
+    throw bad(`"${name}" is not base64`)
+  }
+  return bytes
+}
+
+export function required(object: JsonObject, name: BytesName): Uint8Array {
+  const bytes = bytesOf(object, name)
+  if (bytes === undefined) throw bad(`"${name}" or "${name}Base64" is missing`)
+  return bytes
+}
+
+export function expiryOf(object: JsonObject): { expiresAt?: number } {
+  const { expiresAt } = object
+  if (expiresAt === undefined) return {}
+  if (!Number.isSafeInteger(expiresAt) || (expiresAt as number) < 0) {
+    throw bad('"expiresAt" must be a whole number of milliseconds since 1970')
+  }
+  return { expiresAt: expiresAt as number }
+}
+
+/** For requests of a caller. An answer of the daemon is not checked. */
+export function askedExpiryOf(object: JsonObject): { expiresAt?: number } {
+  const { expiresAt } = expiryOf(object)
+  // Zero has always meant that there is none.
+  if (expiresAt === undefined || expiresAt === 0) return {}
+  return { expiresAt: checkExpiry(expiresAt, '"expiresAt"') }
+}
+
+export function tokenOf(object: JsonObject): { token?: string } {
+  const { token } = object
+  if (token === undefined) return {}
+  if (typeof token !== 'string') throw bad('"token" must be a string')
+  return { token }
+}
+
+/** Otherwise a misspelt field would be ignored, and a value that should expire would be kept forever. */
+export function refuseUnknownFields(object: JsonObject, known: Set<string>): void {
+  for (const name in object) {
+    if (known.has(name)) continue
+    const span = /^(?:ttl|lease|expir)/i.test(name) && known.has('expiresAt')
+    const meant = nearest(name, known) ?? (span ? 'expiresAt' : undefined)
+    const proposal =
+      meant === undefined
+        ? `; known are ${[...known].join(', ')}`
+        : `; did you mean "${meant}"${meant === 'expiresAt' ? ', milliseconds since 1970' : ''}?`
+    throw bad(`unknown field ${JSON.stringify(name)}${proposal}`)
+  }
+}
+
+/** One field of a hash, as a write and an export have it. */
+export function fieldValueOf(
+  object: JsonObject,
+): Pick<Extract<Operation, { op: 'hset' }>, 'field' | 'value' | 'beside'> {
+  const { beside } = object
+  if (beside !== undefined && typeof beside !== 'boolean') {
+    throw bad('"beside" must be true or false')
+  }
+  const isBeside = beside === true ? { beside } : {}
+  return { field: required(object, 'field'), value: required(object, 'value'), ...isBeside }
+}
+
+/** No data is older. Not checked while the clock itself is earlier, as on a machine that was just switched on. */
+const EARLIEST_MS = Date.UTC(2020, 0)
+
+/**
+ * A time in the past is allowed. A time before the first hearsay is a wrong unit. `name` is the field or parameter as the caller
+ * wrote it. Throws BAD_REQUEST.
+ */
+export function checkExpiry(expiresAt: number, name: string): number {
+  if (expiresAt >= EARLIEST_MS || Date.now() < EARLIEST_MS) return expiresAt
+  const seconds = expiresAt * 1000
+  const meant =
+    seconds >= EARLIEST_MS
+      ? `; if it is in seconds, write ${seconds} (${new Date(seconds).toISOString()})`
+      : ''
+  throw new HearsayError(
+    'BAD_REQUEST',
+    `${name} is ${expiresAt}, in the year ${new Date(expiresAt).getUTCFullYear()}: it must be in milliseconds since 1970${meant}`,
+  )
+}

@@ -1,0 +1,100 @@
+/**
+ * Says what is wrong with a parameter or a field of a request: its name, what is expected there, and what was found. The
+ * framework checks requests against the schemas of the routes, but its messages use the words of the schema.
+ */
+import type { FastifyRequest } from 'fastify'
+import { HearsayError } from '../../errors.ts'
+import { nearest } from '../../nearest.ts'
+import { queryBytes } from '../format/percent.ts'
+
+const FOUND_CHARACTERS_MAX = 60
+
+type Part = 'querystring' | 'params' | 'body'
+
+interface Fault {
+  keyword: string
+  instancePath: string
+  params: Record<string, unknown>
+  message?: string
+}
+
+interface Schema {
+  type?: string
+  minimum?: number
+  maximum?: number
+  const?: boolean
+  enum?: unknown[]
+  properties?: Record<string, Schema>
+}
+
+/** Undefined if the error does not come from a schema. */
+export function badParameter(error: unknown, request: FastifyRequest): HearsayError | undefined {
+  const { validation, validationContext: part } = error as {
+    validation?: Fault[]
+    validationContext: Part
+  }
+  const [fault] = validation ?? []
+  if (fault === undefined) return undefined
+  const schema = request.routeOptions.schema?.[part] as Schema | undefined
+  const known = schema?.properties ?? {}
+  return new HearsayError('BAD_REQUEST', messageOf(fault, known, part, request), { cause: error })
+}
+
+function messageOf(
+  { keyword, instancePath, params, message }: Fault,
+  known: Record<string, Schema>,
+  part: Part,
+  request: FastifyRequest,
+): string {
+  const kind = part === 'body' ? 'field' : 'parameter'
+  if (keyword === 'additionalProperties') {
+    const name = String(params['additionalProperty'])
+    const meant = nearest(name, Object.keys(known))
+    const names = Object.keys(known).join(', ')
+    const rest = meant === undefined ? `known are ${names}` : `did you mean ${meant}?`
+    return `unknown ${kind} ${name}; ${names === '' ? 'none is allowed here' : rest}`
+  }
+  if (keyword === 'required') return `the ${kind} ${String(params['missingProperty'])} is missing`
+  const name = instancePath.split('/')[1] ?? ''
+  const property = known[name]
+  if (property === undefined) {
+    const fields = Object.keys(known).join(', ')
+    return `the body must be a JSON object; its fields are ${fields}`
+  }
+  if (part === 'querystring' && Array.isArray((request.query as Record<string, unknown>)[name])) {
+    return `${name} is given more than once; give it once`
+  }
+  const found = part === 'querystring' ? foundIn(request, name) : fieldOf(request[part], name)
+  return `${name}: expected ${expectedBy(property) ?? message}, found ${found === '' ? 'nothing' : found}`
+}
+
+function expectedBy({
+  type,
+  minimum,
+  maximum,
+  enum: words,
+  const: only,
+}: Schema): string | undefined {
+  if (words !== undefined) return `one of ${words.join(', ')}`
+  if (only !== undefined) return String(only)
+  if (type === 'array') return 'a list of texts that are not empty'
+  if (type === 'boolean') return 'true or false'
+  if (type === 'string') return 'one text'
+  if (type !== 'integer') return undefined
+  const most = maximum === undefined ? '' : ` to ${maximum}`
+  return `a whole number from ${minimum ?? 0}${most}`
+}
+
+function foundIn(request: FastifyRequest, name: string): string {
+  return shortened(Buffer.from(queryBytes(request.originalUrl, name) ?? []).toString('utf8'))
+}
+
+/** A body that is checked against a schema never has a secret. */
+function fieldOf(fields: unknown, name: string): string {
+  const value = (fields as Record<string, unknown>)[name]
+  return shortened(typeof value === 'string' ? value : JSON.stringify(value))
+}
+
+function shortened(text: string): string {
+  return text.length > FOUND_CHARACTERS_MAX ? `${text.slice(0, FOUND_CHARACTERS_MAX)}…` : text
+}

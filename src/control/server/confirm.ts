@@ -1,0 +1,38 @@
+/** Waits until other daemons have saved a write. The routes that write use it. */
+import type { Daemon, Written } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import type { PeerId } from '../../net/transport.ts'
+import { clockDoubtWords } from '../format/clock-doubt.ts'
+import { PEERS_WAITED_FOR_MAX, WAIT_TIMEOUT_MS } from '../format/limits.ts'
+import { TIMEOUT } from '../schemas/schemas.ts'
+
+export interface WaitQuery {
+  wait?: number
+  timeout?: number
+}
+
+export const WAIT = {
+  wait: {
+    type: 'integer',
+    minimum: 1,
+    maximum: PEERS_WAITED_FOR_MAX,
+    description: 'answer when this many peers have saved it',
+  },
+  timeout: TIMEOUT,
+}
+
+/** Undefined if nobody asked for it, or nothing was written. Throws TOO_FEW_PEERS. */
+export async function confirm(
+  daemon: Daemon,
+  key: Uint8Array,
+  written: Written,
+  { wait: peers, timeout: timeoutMs = WAIT_TIMEOUT_MS }: WaitQuery,
+): Promise<PeerId[] | undefined> {
+  if (peers === undefined || written.dot === undefined) return undefined
+  const durableOn = await daemon.waits.confirm(key, written, { peers, timeoutMs })
+  if (durableOn.length >= peers) return durableOn
+  const { clockDoubt } = written
+  const who = durableOn.length === 0 ? '' : ` (${durableOn.join(', ')})`
+  const message = `saved here, but only ${durableOn.length} of ${peers} peers${who} confirmed it within ${timeoutMs} ms; it will still reach the others by itself${clockDoubt === undefined ? '' : `. ${clockDoubtWords(clockDoubt)}`}`
+  throw new HearsayError('TOO_FEW_PEERS', message)
+}

@@ -1,0 +1,63 @@
+/** What the routes share: the daemon, the limit for unfinished input, and the streams that end when the server closes. */
+import type { FastifyReply } from 'fastify'
+import type { Daemon } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { whenOver } from './request-end.ts'
+import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
+
+/** Bytes of bodies and lines that have not arrived completely, for all requests together. */
+export class InputBudget {
+  #reserved = 0
+
+  /**
+   * Reserves bytes. False, and nothing is reserved, if there is no room. A negative number gives bytes back and always
+   * succeeds.
+   */
+  reserve(bytes: number): boolean {
+    if (bytes > 0 && this.#reserved + bytes > INPUT_BYTES_RESERVED_MAX) return false
+    this.#reserved += bytes
+    return true
+  }
+}
+
+export class ControlContext {
+  readonly daemon: Daemon
+  readonly version: string
+  readonly watchHeartbeatMs: number
+  readonly snapshotPatienceMs: number
+  readonly input = new InputBudget()
+  readonly #streams = new Set<AbortController>()
+  closing = false
+
+  constructor(
+    options: Pick<ControlContext, 'daemon' | 'version' | 'watchHeartbeatMs' | 'snapshotPatienceMs'>,
+  ) {
+    this.daemon = options.daemon
+    this.version = options.version
+    this.watchHeartbeatMs = options.watchHeartbeatMs
+    this.snapshotPatienceMs = options.snapshotPatienceMs
+  }
+
+  /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. */
+  streamSignal(reply: FastifyReply): AbortSignal {
+    const controller = new AbortController()
+    this.#streams.add(controller)
+    whenOver(reply, () => {
+      this.#streams.delete(controller)
+      controller.abort()
+    })
+    return controller.signal
+  }
+
+  endStreams(): void {
+    for (const controller of this.#streams) controller.abort(stopping())
+  }
+}
+
+export function stopping(): HearsayError {
+  return new HearsayError('STOPPING', 'the daemon is stopping; ask again when it is up')
+}
+
+export function overloaded(what: string): HearsayError {
+  return new HearsayError('OVERLOADED', `${what}; ask again in a moment`)
+}

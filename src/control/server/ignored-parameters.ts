@@ -1,0 +1,16 @@
+/**
+ * Routes that read no parameters accept any: a probe or a scraper may add its own. A parameter that works on another route is
+ * different: its caller relies on an effect that it would not have. So these are refused.
+ */
+import type { FastifyRequest } from 'fastify'
+import { HearsayError } from '../../errors.ts'
+
+/** @param instead for each parameter that is refused, what has this effect */
+export function refuseWithoutEffect(instead: Record<string, string>) {
+  return (request: FastifyRequest, _reply: unknown, done: (error?: Error) => void): void => {
+    const name = Object.keys(request.query as object).find((one) => Object.hasOwn(instead, one))
+    if (name === undefined) return done()
+    const [path] = request.originalUrl.split('?')
+    done(new HearsayError('BAD_REQUEST', `${path} does not take ${name}: ${instead[name]}`))
+  }
+}

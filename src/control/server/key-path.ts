@@ -1,0 +1,57 @@
+/**
+ * Keys in paths.
+ *
+ * Routers decode paths as UTF-8 and split them at slashes, but a key may be any bytes. So every path below `/v1/keys/` is
+ * changed to the pattern of its route before routing, and the key is read from the original path.
+ */
+import type { IncomingMessage } from 'node:http'
+import type { FastifyRequest } from 'fastify'
+import { HearsayError } from '../../errors.ts'
+import { KEY_BYTES_MAX } from '../format/limits.ts'
+import { percentDecode } from '../format/percent.ts'
+
+const KEYS = '/v1/keys/'
+
+export const KEY_ROUTE = `${KEYS}:key`
+
+/** A server must also accept a whole URL in place of the path (RFC 9112, section 3.2.2). */
+const ORIGIN = /^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i
+
+export function rewriteKeyPath(request: IncomingMessage): string {
+  const target = pathOf(request.url ?? '/')
+  if (keyIn(target) === undefined) return target
+  const query = target.indexOf('?')
+  return query === -1 ? KEY_ROUTE : KEY_ROUTE + target.slice(query)
+}
+
+/** Including its query. */
+export function pathOf(url: string): string {
+  if (url.startsWith('/')) return url
+  const path = url.replace(ORIGIN, '')
+  return path === '' || path.startsWith('?') ? `/${path}` : path
+}
+
+/** Everything after `/v1/keys/`, unchanged; undefined for other paths. The part before may be escaped, too. */
+function keyIn(target: string): string | undefined {
+  if (target.startsWith(KEYS)) return target.slice(KEYS.length)
+  const [, before, key] = /^(\/[^/?]*\/[^/?]*\/)([^]*)$/.exec(target) ?? []
+  if (before?.includes('%') !== true) return undefined
+  const plain = before.replaceAll(/%[0-9a-f]{2}/gi, (byte) =>
+    String.fromCharCode(Number.parseInt(byte.slice(1), 16)),
+  )
+  return plain === KEYS ? key : undefined
+}
+
+/** Throws EMPTY_KEY, KEY_TOO_LARGE, BAD_REQUEST. */
+export function keyOf(request: FastifyRequest): Uint8Array {
+  const [path = ''] = pathOf(request.originalUrl).split('?', 1)
+  const key = percentDecode(keyIn(path) ?? '', 'key')
+  if (key.length === 0) {
+    throw new HearsayError('EMPTY_KEY', 'the key is empty; a key has at least one byte')
+  }
+  if (key.length <= KEY_BYTES_MAX) return key
+  throw new HearsayError(
+    'KEY_TOO_LARGE',
+    `the key is ${key.length} bytes long; at most ${KEY_BYTES_MAX} are allowed`,
+  )
+}

@@ -1,0 +1,73 @@
+/** Answers to input that reaches no route: an unknown path, a wrong method, or something that is not HTTP. */
+import type { ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { HearsayError } from '../../errors.ts'
+import { VERSION_HEADER } from '../format/headers.ts'
+import { errorBody } from '../format/http-errors.ts'
+import { pathOf } from './key-path.ts'
+import { HEADER_BYTES_MAX } from '../format/limits.ts'
+
+function methodsOf(methodsByRoute: Map<string, string[]>, path: string): string[] | undefined {
+  const exact = methodsByRoute.get(path)
+  if (exact !== undefined) return exact
+  const parts = path.split('/')
+  const takes = (route: string): boolean => {
+    const named = route.split('/')
+    return (
+      named.length === parts.length &&
+      named.every((one, at) => (one.startsWith(':') ? parts[at] !== '' : one === parts[at]))
+    )
+  }
+  return [...methodsByRoute].find(([route]) => takes(route))?.[1]
+}
+
+export function notFound(
+  methodsByRoute: Map<string, string[]>,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): void {
+  const [path = ''] = request.url.split('?', 1)
+  const methods = methodsOf(methodsByRoute, path)
+  const [asked = ''] = pathOf(request.originalUrl).split('?', 1)
+  if (methods === undefined) {
+    // As Consul and others have it.
+    const keys = /^\/v1\/(?:kv|key)\//.test(path) ? '; keys are at /v1/keys/KEY' : ''
+    const message = `there is no ${asked}${keys}; GET /v1/openapi.json describes all requests`
+    void reply.code(404).send({ code: 'BAD_REQUEST', message })
+    return
+  }
+  const message = `${asked} does not accept ${request.method}; it accepts ${methods.join(', ')}`
+  void reply.code(405).header('allow', methods.join(', ')).send({ code: 'BAD_REQUEST', message })
+}
+
+/** If the input is not HTTP, there is no request that could be answered, so the answer is written by hand. */
+export function refuseMalformed(
+  version: string,
+  error: Error & { code?: string },
+  socket: Socket,
+): void {
+  if (error.code === 'ECONNRESET' || !socket.writable) {
+    socket.destroy()
+    return
+  }
+  // A response that is being sent cannot be interrupted by another one.
+  const underWay = (socket as Socket & { _httpMessage?: ServerResponse })._httpMessage
+  if (underWay?.headersSent === true) {
+    socket.destroy()
+    return
+  }
+  const [status, message] =
+    error.code === 'HPE_HEADER_OVERFLOW'
+      ? [
+          '431 Request Header Fields Too Large',
+          `request line and headers are larger than ${HEADER_BYTES_MAX} bytes`,
+        ]
+      : ['400 Bad Request', `not HTTP/1.1: ${error.message}`]
+  const body = JSON.stringify(errorBody(new HearsayError('BAD_REQUEST', message)))
+  socket.end(
+    `HTTP/1.1 ${status}\r\n${VERSION_HEADER}: ${version}\r\ncontent-type: application/json; charset=utf-8\r\n` +
+      `content-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,
+    () => socket.destroy(),
+  )
+}

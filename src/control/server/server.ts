@@ -1,0 +1,256 @@
+/**
+ * The control socket: HTTP/1.1 on a unix socket, for applications and operators on the same machine.
+ *
+ * - `routes/` has one file for each group of routes. GET /v1/openapi.json describes them all.
+ * - Every response has Hearsay-Version, and every answer about the map has Hearsay-Completeness.
+ * - Errors are {code, message}. `errors.ts` has the codes, `http-errors.ts` their statuses.
+ * - Everybody who can open the socket may do everything, or on a read-only one what `read-only.ts` lists. The mode and group
+ *   of its file decide who can (`socket-file.ts`).
+ * - No caller can make the daemon keep more in memory than `limits.ts` allows: input is counted before it is kept, and
+ *   output is made only as fast as it is read.
+ */
+import swagger from '@fastify/swagger'
+import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import type { Daemon } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import { ControlContext, overloaded, stopping } from './context.ts'
+import { badParameter } from './bad-parameter.ts'
+import {
+  BYTES,
+  COMPLETENESS_HEADER,
+  VERSION_HEADER,
+  completenessHeader,
+} from '../format/headers.ts'
+import { whenOver } from './request-end.ts'
+import { httpError } from '../format/http-errors.ts'
+import { parseJson as parseJsonText } from '../format/json.ts'
+import { KEY_ROUTE, rewriteKeyPath } from './key-path.ts'
+import {
+  BODY_STALL_MS,
+  CLOSE_GRACE_MS,
+  CONNECTIONS_MAX,
+  CONNECTION_IDLE_MS,
+  HEADER_BYTES_MAX,
+  JSON_BODY_BYTES_MAX,
+  REQUESTS_MAX,
+  SNAPSHOT_PATIENCE_MS,
+  VALUE_BYTES_MAX,
+  WATCH_HEARTBEAT_MS,
+} from '../format/limits.ts'
+import { readOnlyRefusal } from './read-only.ts'
+import { batchRoute } from '../routes/batch.ts'
+import { convergedRoutes } from '../routes/converged.ts'
+import { keyReadRoute } from '../routes/key-read.ts'
+import { keyWriteRoutes } from '../routes/key-write.ts'
+import { membershipRoutes } from '../routes/membership.ts'
+import { removalRoutes } from '../routes/removals.ts'
+import { nodeRoutes } from '../routes/node.ts'
+import { storeRoutes } from '../routes/store.ts'
+import { streamRoutes } from '../routes/streams.ts'
+import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
+import { giveUpWhenStalled } from './stalled-body.ts'
+import { SHARED_SCHEMAS } from '../schemas/schemas.ts'
+import { listenOnSocket } from './socket-file.ts'
+import { notFound, refuseMalformed } from './no-route.ts'
+
+declare module 'fastify' {
+  interface FastifySchema {
+    /** The body of a route that reads raw bytes. Only for the description; nothing is checked against it. */
+    sent?: object
+  }
+}
+
+export interface ControlServerOptions {
+  daemon: Daemon
+  socketPath: string
+  /** Permission bits of the socket file. If absent, 0600. */
+  mode?: number
+  /** Name or number of the socket file's group. */
+  group?: string
+  isReadOnly?: boolean
+  isExtra?: boolean
+  version: string
+  log: Pick<Log, 'info' | 'error'>
+  watchHeartbeatMs?: number
+  bodyStallMs?: number
+  snapshotPatienceMs?: number
+}
+
+export interface ControlServer {
+  /** Ends every stream, answers the requests in progress, and removes the socket file. */
+  close(): Promise<void>
+}
+
+/** Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
+export async function startControlServer(options: ControlServerOptions): Promise<ControlServer> {
+  const { daemon, socketPath, version, log } = options
+  const { watchHeartbeatMs = WATCH_HEARTBEAT_MS, snapshotPatienceMs = SNAPSHOT_PATIENCE_MS } =
+    options
+  const context = new ControlContext({ daemon, version, watchHeartbeatMs, snapshotPatienceMs })
+  const app = createApp(context, options)
+  const { group, mode = 0o600, isExtra = false } = options
+  try {
+    await app.ready()
+    await listenOnSocket(app.server, {
+      socketPath,
+      mode,
+      isExtra,
+      ...(group === undefined ? {} : { group }),
+    })
+  } catch (error) {
+    await app.close()
+    throw error
+  }
+  log.info({ socket: socketPath }, `${options.isReadOnly ? 'read-only' : 'control'} socket open`)
+  return { close: () => close(app, context) }
+}
+
+async function close(app: FastifyInstance, context: ControlContext): Promise<void> {
+  context.closing = true
+  const cut = setTimeout(() => app.server.closeAllConnections(), CLOSE_GRACE_MS)
+  const closed = app.close()
+  context.endStreams()
+  await closed
+  clearTimeout(cut)
+}
+
+function createApp(
+  context: ControlContext,
+  { log, isReadOnly, bodyStallMs = BODY_STALL_MS }: ControlServerOptions,
+): FastifyInstance {
+  const app = fastify({
+    rewriteUrl: rewriteKeyPath,
+    bodyLimit: JSON_BODY_BYTES_MAX,
+    exposeHeadRoutes: false,
+    return503OnClosing: false,
+    keepAliveTimeout: CONNECTION_IDLE_MS,
+    http: { maxHeaderSize: HEADER_BYTES_MAX },
+    // The schemas belong to this program. Checking them would take a tenth of the start.
+    ajv: { customOptions: { removeAdditional: false, validateSchema: false } },
+    frameworkErrors: (error, _request, reply) => {
+      void reply.header(VERSION_HEADER, context.version)
+      sendError(reply, error)
+    },
+    clientErrorHandler: (error, socket) => refuseMalformed(context.version, error, socket),
+  })
+  app.server.maxConnections = CONNECTIONS_MAX
+  app.setSerializerCompiler(() => (data) => JSON.stringify(data))
+  for (const schema of SHARED_SCHEMAS) app.addSchema(schema)
+  app.removeAllContentTypeParsers()
+  // Any content type is accepted: curl says that a body is a form unless it is told otherwise.
+  app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) =>
+    parseJson(String(body), done),
+  )
+  app.addHook('onRequest', admission(app, context))
+  const methodsByRoute = new Map<string, string[]>()
+  app.addHook('onRoute', ({ url, method }) => {
+    methodsByRoute.set(url, [...(methodsByRoute.get(url) ?? []), method].flat())
+  })
+  // Before the body is read: if no route accepts the request, mistakes in the body do not matter.
+  app.addHook('onRequest', (request, reply, done) => {
+    if (request.is404) return notFound(methodsByRoute, request, reply)
+    const refusal = isReadOnly === true ? readOnlyRefusal(request) : undefined
+    if (refusal !== undefined) return done(refusal)
+    // A program may keep its stream of writes open, and write now and then.
+    if (request.routeOptions.url !== WRITE_ROUTE) giveUpWhenStalled(request, reply, bodyStallMs)
+    done()
+  })
+  app.setNotFoundHandler((request, reply) => notFound(methodsByRoute, request, reply))
+  app.setErrorHandler((error, request, reply) => {
+    // Fastify closes the connection after a bad body. If the caller is still sending, Node then drops the answer before it
+    // was read. If the connection stays open, Node skips the rest of the body instead.
+    reply.removeHeader('connection')
+    const { status } = sendError(reply, badParameter(error, request) ?? tooLarge(error, request))
+    if (status >= 500 && !(error instanceof HearsayError))
+      log.error({ err: error }, 'control request failed')
+  })
+  registerRoutes(app, context)
+  return app
+}
+
+function registerRoutes(app: FastifyInstance, context: ControlContext): void {
+  app.register(swagger, {
+    exposeHeadRoutes: true,
+    transform: ({ schema, url }) => {
+      const { sent, ...rest } = schema
+      return { schema: sent === undefined ? rest : { ...rest, body: sent }, url }
+    },
+    openapi: {
+      openapi: '3.1.0',
+      info: {
+        title: 'hearsay control socket',
+        version: context.version,
+        description:
+          'HTTP/1.1 on a unix socket: curl --unix-socket PATH http://localhost/v1/status. ' +
+          'Every response carries Hearsay-Version.',
+      },
+    },
+    refResolver: {
+      buildLocalReference: (json, _base, _fragment, i) =>
+        typeof json.$id === 'string' ? json.$id : `def-${i}`,
+    },
+  })
+  // Routes are registered in their own scopes, after the hook of the description, and with their own body parsers.
+  app.register((scope, _options, done) => {
+    nodeRoutes(scope, context)
+    membershipRoutes(scope, context)
+    removalRoutes(scope, context)
+    convergedRoutes(scope, context)
+    scope.get('/v1/openapi.json', { schema: { hide: true } }, () => Promise.resolve(app.swagger()))
+    done()
+  })
+  const ofMap = [keyReadRoute, keyWriteRoutes, streamRoutes, storeRoutes, writeRoute, batchRoute]
+  for (const routes of ofMap) {
+    app.register((scope, _options, done) => {
+      // The first hook, so that errors have the header as well.
+      scope.addHook('onRequest', (_request, reply, next) => {
+        void reply.header(COMPLETENESS_HEADER, completenessHeader(context.daemon.completeness()))
+        next()
+      })
+      routes(scope, context)
+      done()
+    })
+  }
+}
+
+/** Counts the requests in progress, and closes idle connections while the server closes. */
+function admission(app: FastifyInstance, context: ControlContext) {
+  let underWay = 0
+  return (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void => {
+    void reply.header(VERSION_HEADER, context.version)
+    // Every body is accepted, whatever its content type; the framework would refuse types that it does not know.
+    if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = BYTES
+    underWay += 1
+    whenOver(reply, () => {
+      underWay -= 1
+      if (context.closing) setImmediate(() => app.server.closeIdleConnections())
+    })
+    if (context.closing) done(stopping())
+    else if (underWay > REQUESTS_MAX) done(overloaded(`${REQUESTS_MAX} requests are under way`))
+    else done()
+  }
+}
+
+function parseJson(text: string, done: (error: Error | null, body?: unknown) => void): void {
+  if (text === '') return done(null, null)
+  try {
+    done(null, parseJsonText(text))
+  } catch (error) {
+    done(error as HearsayError)
+  }
+}
+
+function sendError(reply: FastifyReply, error: unknown): { status: number } {
+  const { status, body } = httpError(error)
+  void reply.code(status).type('application/json; charset=utf-8').send(body)
+  return { status }
+}
+
+function tooLarge(error: unknown, request: FastifyRequest): unknown {
+  if ((error as { code?: string }).code !== 'FST_ERR_CTP_BODY_TOO_LARGE') return error
+  if (request.routeOptions.url !== KEY_ROUTE) return error
+  return new HearsayError('VALUE_TOO_LARGE', `the value is larger than ${VALUE_BYTES_MAX} bytes`, {
+    cause: error,
+  })
+}

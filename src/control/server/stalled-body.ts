@@ -1,0 +1,32 @@
+/**
+ * Gives up a request when nothing more of its body arrives. Each request counts as one in progress, so a few hundred
+ * uploads of a client that hangs would keep all others out. A slow upload that still moves may continue.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { HearsayError } from '../../errors.ts'
+import { whenOver } from './request-end.ts'
+import { errorBody } from '../format/http-errors.ts'
+
+export function giveUpWhenStalled(
+  request: FastifyRequest,
+  reply: FastifyReply,
+  stallMs: number,
+): void {
+  const { raw } = request
+  const { 'content-length': length = '0', 'transfer-encoding': encoding } = raw.headers
+  if (encoding === undefined && Number(length) === 0) return
+  let read = raw.socket.bytesRead
+  const timer = setInterval(() => {
+    if (raw.complete) return clearInterval(timer)
+    const before = read
+    read = raw.socket.bytesRead
+    if (read !== before || reply.sent) return
+    const message = `nothing more of the request body arrived for ${stallMs / 1000} s, so the request was given up, and nothing was done`
+    reply.raw.once('finish', () => raw.destroy())
+    void reply
+      .code(408)
+      .header('connection', 'close')
+      .send(errorBody(new HearsayError('BAD_REQUEST', message)))
+  }, stallMs)
+  whenOver(reply, () => clearInterval(timer))
+}

@@ -1,0 +1,239 @@
+/** One streaming write request. `routes/write.ts` says what it promises. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Daemon, Written } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { confirm } from './confirm.ts'
+import type { WaitQuery } from './confirm.ts'
+import { overloaded, type InputBudget } from './context.ts'
+import { errorBody, failureLine } from '../format/http-errors.ts'
+import {
+  CHUNK_BYTES,
+  LINE_BYTES_MAX,
+  WRITE_BYTES_IN_FLIGHT_MAX,
+  WRITE_LINES_IN_FLIGHT_MAX,
+} from '../format/limits.ts'
+import { LineSplitter, type Line } from '../format/lines.ts'
+import { mutationOfJson } from '../format/mutation-json.ts'
+
+/** A line between its write and its answer. They form a list in the order of the lines. */
+interface Slot {
+  number: number
+  bytes: number
+  answer: string | undefined
+  next: Slot | undefined
+}
+
+interface Parts {
+  daemon: Daemon
+  input: InputBudget
+  signal: AbortSignal
+  /** For all lines: `limits.siblings` does not apply. */
+  anySiblings: boolean
+  /** For each line. */
+  waiting: WaitQuery
+  request: IncomingMessage
+  response: ServerResponse
+}
+
+export class WriteSession {
+  readonly #parts: Parts
+  readonly #splitter = new LineSplitter(LINE_BYTES_MAX)
+  /** Lines that were read and wait until fewer are in progress. */
+  #waiting: Line[] = []
+  #waitingFrom = 0
+  #oldest: Slot | undefined
+  #newest: Slot | undefined
+  #linesInFlight = 0
+  #bytesInFlight = 0
+  /** The part of the input budget that the unfinished line uses. */
+  #reserved = 0
+  #answers = ''
+  #flushScheduled = false
+  /** The reader of the answers is behind. */
+  #blocked = false
+  #inputEnded = false
+  #finished = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  start(): void {
+    const { request, response, signal } = this.#parts
+    request.on('data', (chunk: Buffer) => this.#read(chunk))
+    request.once('end', () => {
+      this.#inputEnded = true
+      this.#waiting.push(...this.#splitter.end())
+      this.#pump()
+    })
+    // An aborted request has no `end` event. But its response closes too, and we notice it there.
+    request.on('error', () => {})
+    response.on('drain', () => {
+      this.#blocked = false
+      this.#pump()
+    })
+    signal.addEventListener('abort', () => this.#stopReading())
+    if (signal.aborted) this.#stopReading()
+  }
+
+  #read(chunk: Buffer): void {
+    const lines = this.#splitter.push(chunk)
+    // Pushed one by one: a spread of very many lines would overflow the stack.
+    for (const line of lines) this.#waiting.push(line)
+    this.#reserveUnfinished()
+    this.#pump()
+  }
+
+  /** A small unfinished line is part of the cost of a connection. A large one must reserve memory. */
+  #reserveUnfinished(): void {
+    const carried = this.#splitter.carriedBytes
+    const want = carried > CHUNK_BYTES ? carried : 0
+    if (want === this.#reserved) return
+    if (this.#parts.input.reserve(want - this.#reserved)) {
+      this.#reserved = want
+      return
+    }
+    this.#splitter.drop()
+    this.#release()
+  }
+
+  #release(): void {
+    this.#parts.input.reserve(-this.#reserved)
+    this.#reserved = 0
+  }
+
+  /** Starts as many lines as allowed, and reads on only if no line waits. */
+  #pump(): void {
+    while (this.#waitingFrom < this.#waiting.length && this.#hasRoom()) {
+      const line = this.#waiting[this.#waitingFrom++]
+      if (line !== undefined) this.#begin(line)
+    }
+    if (this.#waitingFrom < this.#waiting.length) {
+      this.#parts.request.pause()
+      return
+    }
+    this.#waiting = []
+    this.#waitingFrom = 0
+    this.#parts.request.resume()
+    if (this.#inputEnded && this.#oldest === undefined) this.#finish()
+  }
+
+  #hasRoom(): boolean {
+    return (
+      !this.#blocked &&
+      this.#linesInFlight < WRITE_LINES_IN_FLIGHT_MAX &&
+      this.#bytesInFlight < WRITE_BYTES_IN_FLIGHT_MAX
+    )
+  }
+
+  #begin(line: Line): void {
+    if (line.fault === undefined && (line.text === '' || line.text === '\r')) return
+    const slot = this.#enqueue(line)
+    if (line.fault !== undefined) return this.#fail(slot, faultOf(line.fault))
+    try {
+      const { daemon, anySiblings, waiting } = this.#parts
+      const mutation = { ...mutationOfJson(line.text), ...(anySiblings ? { anySiblings } : {}) }
+      const writing = daemon.write([mutation], this)
+      const done = waiting.wait === undefined ? writing : this.#confirmed(mutation.key, writing)
+      done.then(
+        ([written]) => this.#settle(slot, answerJson(slot.number, written)),
+        (error: unknown) => this.#fail(slot, error),
+      )
+    } catch (error) {
+      this.#fail(slot, error)
+    }
+  }
+
+  async #confirmed(key: Uint8Array, writing: Promise<Written[]>): Promise<Written[]> {
+    const [written] = await writing
+    const durableOn = await confirm(this.#parts.daemon, key, written!, this.#parts.waiting)
+    return [{ ...written!, ...(durableOn === undefined ? {} : { durableOn }) }]
+  }
+
+  #enqueue(line: Line): Slot {
+    const slot = {
+      number: line.number,
+      bytes: line.text.length,
+      answer: undefined,
+      next: undefined,
+    }
+    if (this.#newest === undefined) this.#oldest = slot
+    else this.#newest.next = slot
+    this.#newest = slot
+    this.#linesInFlight += 1
+    this.#bytesInFlight += slot.bytes
+    return slot
+  }
+
+  #fail(slot: Slot, error: unknown): void {
+    this.#settle(slot, JSON.stringify({ line: slot.number, error: errorBody(error) }))
+  }
+
+  #settle(slot: Slot, answer: string): void {
+    slot.answer = answer
+    while (this.#oldest?.answer !== undefined) {
+      this.#answers += `${this.#oldest.answer}\n`
+      this.#linesInFlight -= 1
+      this.#bytesInFlight -= this.#oldest.bytes
+      this.#oldest = this.#oldest.next
+    }
+    if (this.#oldest === undefined) this.#newest = undefined
+    // One commit settles many lines. Their answers are sent together: when all of them are known, and before anything else.
+    if (this.#flushScheduled) return
+    this.#flushScheduled = true
+    process.nextTick(() => this.#flush())
+  }
+
+  #flush(): void {
+    this.#flushScheduled = false
+    const answers = this.#answers
+    this.#answers = ''
+    if (this.#finished) return
+    if (answers !== '') this.#blocked = !this.#parts.response.write(answers)
+    this.#pump()
+  }
+
+  /** The caller has gone, or the daemon stops. No new line is started; lines in progress are answered. */
+  #stopReading(): void {
+    const { request, response } = this.#parts
+    request.removeAllListeners('data')
+    // Read the rest and ignore it. Otherwise a client that is still sending would never see the end of the answer.
+    request.resume()
+    this.#waiting = []
+    this.#waitingFrom = 0
+    this.#inputEnded = true
+    this.#release()
+    if (response.destroyed) this.#finished = true
+    else if (this.#oldest === undefined) this.#finish()
+  }
+
+  #finish(): void {
+    if (this.#finished) return
+    this.#finished = true
+    const { response, signal } = this.#parts
+    this.#release()
+    response.end(signal.aborted ? this.#answers + failureLine(signal.reason) : this.#answers)
+  }
+}
+
+function answerJson(line: number, written: Written | undefined): string {
+  if (written === undefined) throw new TypeError('a write of one mutation gives one answer')
+  const { dot, token, superseded, clockDoubt, value, added, durableOn } = written
+  const named = dot === undefined ? '' : `"dot":{"actor":"${dot.actor}","counter":${dot.counter}},`
+  const doubt = clockDoubt === undefined ? '' : `,"clockDoubt":${JSON.stringify(clockDoubt)}`
+  const sum = value === undefined ? '' : `,"value":"${value}"`
+  const isNew = added === undefined ? '' : `,"added":${added}`
+  const peers = durableOn === undefined ? '' : `,"durableOn":${JSON.stringify(durableOn)}`
+  return `{"line":${line},"written":{${named}"token":${JSON.stringify(token)},"superseded":${superseded}${sum}${isNew}${doubt}${peers}}}`
+}
+
+function faultOf(fault: NonNullable<Line['fault']>): HearsayError {
+  if (fault === 'dropped') return overloaded('too many large values are arriving at once')
+  if (fault === 'too-long') {
+    return new HearsayError('VALUE_TOO_LARGE', `the line is longer than ${LINE_BYTES_MAX} bytes`)
+  }
+  return new HearsayError(
+    'BAD_REQUEST',
+    'the line is not UTF-8; for bytes that are not text, use keyBase64 and valueBase64',
+  )
+}

@@ -1,0 +1,113 @@
+/**
+ * How many cells each key has. So a key with a million members is counted as one, and its members can be counted without
+ * reading them.
+ *
+ * Invariant: it has exactly the keys that have a held cell with another name than their own. Expiry records do not count.
+ */
+import type { Item } from '../../map/item.ts'
+import { isCell, keyOfCell, parseCell } from './cells.ts'
+
+export interface CellCounts {
+  /** Cells with a held item, by letter. */
+  f: number
+  m: number
+  t: number
+  /** Cells that have a trace beside other items, and may therefore be hidden. */
+  traced: number
+  /** No field or member expires before this moment, wall-clock milliseconds. */
+  endsFrom: number
+  /** A cell that readers have seen last, while others are hidden. It may be gone. */
+  shown?: string
+}
+
+export class Census {
+  readonly #keys = new Map<string, CellCounts>()
+  /** Cells, without those that have the name of a key. */
+  #cells = 0
+  /** Plain names that look like the name of a cell. */
+  #lookalikes = 0
+
+  get keys(): number {
+    return this.#keys.size
+  }
+
+  get cells(): number {
+    return this.#cells
+  }
+
+  get hasLookalikes(): boolean {
+    return this.#lookalikes > 0
+  }
+
+  names(): Iterable<string> {
+    return this.#keys.keys()
+  }
+
+  of(key: string): Readonly<CellCounts> | undefined {
+    return this.#keys.get(key)
+  }
+
+  /**
+   * An item is held from now on. `isFirst`: it is the first one of its cell. Returns the name of the key if this is its
+   * first cell.
+   */
+  add(item: Item, isFirst: boolean): string | undefined {
+    if (!isCell(item.key)) return undefined
+    const cell = parseCell(item.key)
+    if (cell === undefined) {
+      if (isFirst) this.#lookalikes++
+      return undefined
+    }
+    if (cell.letter === 'e') return undefined
+    const known = this.#keys.get(cell.key)
+    const counts = known ?? { f: 0, m: 0, t: 0, traced: 0, endsFrom: Infinity }
+    if (isFirst) {
+      counts[cell.letter]++
+      this.#cells++
+    }
+    if (cell.letter !== 't' && item.expiry !== 0) {
+      counts.endsFrom = Math.min(counts.endsFrom, item.expiry)
+    }
+    if (known !== undefined) return undefined
+    this.#keys.set(cell.key, counts)
+    return cell.key
+  }
+
+  /**
+   * An item is not held any more. `isLast`: it was the last one of its cell. Returns the name of the key if this was its
+   * last cell.
+   */
+  remove(item: Item, isLast: boolean): string | undefined {
+    if (!isCell(item.key)) return undefined
+    const cell = parseCell(item.key)
+    if (cell === undefined) {
+      if (isLast) this.#lookalikes--
+      return undefined
+    }
+    if (!isLast || cell.letter === 'e') return undefined
+    const counts = this.#keys.get(cell.key)!
+    counts[cell.letter]--
+    this.#cells--
+    if (counts.f + counts.m + counts.t > 0) return undefined
+    this.#keys.delete(cell.key)
+    return cell.key
+  }
+
+  /** A cell has a trace beside other items from now on (1), or not any more (-1). */
+  trace(name: string, by: 1 | -1): void {
+    const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
+    if (counts !== undefined) counts.traced += by
+  }
+
+  /** So the next look at the key can begin with this cell. */
+  shows(key: string, name: string): void {
+    const counts = this.#keys.get(key)
+    if (counts !== undefined) counts.shown = name
+  }
+
+  /** The items that expired first may be gone, or have another expiry. */
+  endsFrom(key: string, moment: number): void {
+    const counts = this.#keys.get(key)
+    if (counts !== undefined) counts.endsFrom = moment
+  }
+}

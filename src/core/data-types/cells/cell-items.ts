@@ -1,0 +1,50 @@
+/** The held items of a cell, as commands need them. */
+import { KIND_PART } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import type { Letter } from './cells.ts'
+import type { Draft } from '../write/transaction.ts'
+import { unexpiredIn } from '../../expiry/expiring.ts'
+import { cellsWith } from './map-view.ts'
+import type { MapView } from './map-view.ts'
+import { isVisible } from '../read/reading.ts'
+import { MEMORY_MS, peersOf } from '../counter/shards.ts'
+import { countsOf, isTrace } from '../counter/item-counts.ts'
+
+export const FIELD_LETTERS: readonly Letter[] = ['f', 'm']
+
+/** A clock in doubt may be fast. So a trace counts even if it seems to have expired; otherwise a reset would be forgotten. */
+export function isCurrent(draft: Draft, item: Item): boolean {
+  return isVisible(item, draft.wall) || (draft.clockInDoubt && isTrace(item))
+}
+
+/** The items of a cell that count for a write. */
+export function currentItems(draft: Draft, key: string, name: string): Item[] {
+  return unexpiredIn(draft, key, name, draft.wall).filter((item) => isCurrent(draft, item))
+}
+
+/**
+ * The cells of a key, except those with its TTL, from the place that a command has reached. `isWanted`: only those with such an
+ * item, and those that are being changed.
+ */
+export function* cellsAfter(
+  view: MapView,
+  key: string,
+  last: string | undefined,
+  isWanted: (item: Item) => boolean = () => true,
+): Generator<string> {
+  if (last === undefined) yield key
+  const after = last === key ? undefined : last
+  for (const letter of FIELD_LETTERS) yield* cellsWith(view, { key, letter, after }, isWanted)
+}
+
+/** Whether an item has only lanes of this daemon. */
+export function isPartOf(item: Item, peer: string): boolean {
+  if (item.kind !== KIND_PART) return false
+  const peers = peersOf(countsOf(item))
+  return peers.size === 0 || (peers.size === 1 && peers.has(peer))
+}
+
+/** By the latest time that this daemon knows. With a slow clock, a trace would end at once for all others. */
+export function endOfTrace({ latest }: Draft, items: readonly Item[]): number {
+  return Math.floor(Math.max(latest, ...items.map(({ ms }) => ms))) + MEMORY_MS
+}

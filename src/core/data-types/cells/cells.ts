@@ -1,0 +1,110 @@
+/**
+ * Cells: the keys of the core that one key of a user is made of.
+ *
+ * A string or a counter is the cell with the key's own name. What else a key has stands in cells of their own, each an ordinary key
+ * for the core, with siblings, gossip and repair as any other:
+ *
+ *     00 FF, key, 00, letter, field
+ *
+ * A zero byte in the key is written `00 FF`. So cells sort by key and then by field, and no name is two things.
+ *
+ * | letter | cell | value |
+ * |---|---|---|
+ * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
+ * | `f` | field of a hash | as a string or a counter |
+ * | `m` | member of a set | empty |
+ * | `t` | TTL of format 1 | milliseconds since 1970 as text; 0 for none (`core/data-types/format1/expiry.ts`) |
+ */
+import { GENERATION_BYTES } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+
+const MARK = '\0\xff'
+
+export type Letter = 'e' | 'f' | 'm' | 't'
+
+export interface Cell {
+  key: string
+  letter: Letter
+  field: string
+}
+
+/** Whether a name may be that of a cell. It reads only the first bytes, and calls nothing, because this runs for every item. */
+export function isCell(name: string): boolean {
+  return name.charCodeAt(0) === 0 && name.charCodeAt(1) === 0xff
+}
+
+/** Whether an item belongs to anything else than a plain string. */
+export function isOfKinds({ key, hasTallies }: Item): boolean {
+  return hasTallies || isCell(key)
+}
+
+/** The beginning of the names of all cells of a key, or of those with one letter. */
+export function cellPrefix(key: string, letter = ''): string {
+  const escaped = key.includes('\0') ? key.replaceAll('\0', MARK) : key
+  return `${MARK}${escaped}\0${letter}`
+}
+
+export function cellName(key: string, letter: Letter, field = ''): string {
+  return cellPrefix(key, letter) + field
+}
+
+/** `undefined` for the plain name of a key. */
+export function parseCell(name: string): Cell | undefined {
+  if (!isCell(name)) return undefined
+  let end = name.indexOf('\0', MARK.length)
+  while (end !== -1 && name[end + 1] === '\xff') end = name.indexOf('\0', end + 2)
+  const letter = end === -1 ? '' : name.charAt(end + 1)
+  if (letter !== 'e' && letter !== 'f' && letter !== 'm' && letter !== 't') return undefined
+  const field = name.slice(end + 2)
+  if (letter === 't' && field !== '') return undefined
+  if (letter === 'e' && field.length !== GENERATION_BYTES) return undefined
+  return { key: name.slice(MARK.length, end).replaceAll(MARK, '\0'), letter, field }
+}
+
+/** Whether it is the name of the expiry records of a generation. */
+export function isRecordName(name: string): boolean {
+  return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.letter === 'e'
+}
+
+/** The key that a name of the core belongs to. */
+export function keyOfCell(name: string): string {
+  return parseCell(name)?.key ?? name
+}
+
+/** Names of held cells that begin with `prefix` and come after `after`, in their order. */
+export function* cellsOf(
+  items: { fromKey(key: string): Iterable<Item> },
+  prefix: string,
+  after = '',
+): Generator<string> {
+  let name = ''
+  for (const item of items.fromKey(after >= prefix ? `${after}\0` : prefix)) {
+    if (!item.key.startsWith(prefix)) return
+    if (item.key === name) continue
+    name = item.key
+    yield name
+  }
+}
+
+const NONE: ReadonlySet<string> = new Set()
+
+/** Names of cells, found by the beginning that all cells of one key and letter have. */
+export class CellNames {
+  /** Absent while there is none, as in every write of plain strings. */
+  #names: Map<string, Set<string>> | undefined
+
+  /** Plain names are left out. */
+  add(name: string): void {
+    const cell = isCell(name) ? parseCell(name) : undefined
+    if (cell === undefined) return
+    const prefix = name.slice(0, name.length - cell.field.length)
+    this.#names ??= new Map()
+    const names = this.#names.get(prefix)
+    if (names === undefined) this.#names.set(prefix, new Set([name]))
+    else names.add(name)
+  }
+
+  with(prefix: string): ReadonlySet<string> {
+    return this.#names?.get(prefix) ?? NONE
+  }
+}

@@ -1,0 +1,143 @@
+/** The map as the kinds read it. */
+import type { Format, Item } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { cellPrefix, cellsOf, isCell } from './cells.ts'
+import type { Letter } from './cells.ts'
+import type { CountChange } from '../../expiry/generation.ts'
+
+/** The beginning that all cells of one key and letter have, where they were last found to have nothing to show. */
+export interface Emptiness {
+  f: string | undefined
+  m: string | undefined
+}
+
+/** A view of the map: a replica, a change, or a write that is being prepared. */
+export interface MapView {
+  /** Held items of a cell, the winner first. */
+  siblings(name: string): readonly Item[]
+  /** Names of the key's cells with one letter, after `after`. Some may have no items any more. */
+  cells(key: string, letter: Letter, after?: string): Iterable<string>
+  /** The map without what is not on the disk yet. */
+  readonly committed: Replica
+  /** Names of the key's cells with one letter that may be different from those. */
+  changed(key: string, letter: Letter): readonly ReadonlySet<string>[]
+  /** How the counts of the key's generations differ from the committed ones. */
+  countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
+  /** Whether anything may be more than a plain string. */
+  readonly hasKinds: boolean
+  readonly format: Format
+  /** Only in a view that knows when it changes. */
+  readonly empty?: Emptiness
+}
+
+const NONE: readonly never[] = []
+
+/** Made for each read: a class costs nothing but its field. */
+export class CommittedView implements MapView {
+  readonly committed: Replica
+
+  constructor(replica: Replica) {
+    this.committed = replica
+  }
+
+  get hasKinds(): boolean {
+    return this.committed.hasKinds
+  }
+
+  get format(): Format {
+    return this.committed.format
+  }
+
+  siblings(name: string): readonly Item[] {
+    // A map of plain strings has no cells to search for.
+    return isCell(name) && !this.hasKinds ? NONE : this.committed.siblings(name)
+  }
+
+  cells(key: string, letter: Letter, after?: string): Iterable<string> {
+    return cellsOf(this.committed, cellPrefix(key, letter), after)
+  }
+
+  changed(): readonly never[] {
+    return NONE
+  }
+
+  countChanges(): readonly never[] {
+    return NONE
+  }
+}
+
+export function viewOf(replica: Replica): MapView {
+  return new CommittedView(replica)
+}
+
+/** So many items are skipped for each key that is read: this takes several times as long as to read an expiry. */
+const SKIPPED_MAX = 100
+
+/** The cells of a key with one letter, after the name `after`. */
+interface CellRange {
+  key: string
+  letter: Letter
+  after?: string | undefined
+}
+
+type Wanted = (item: Item) => boolean
+
+/**
+ * Names of the cells with an item that is wanted, and of all that the view has changed. New ones come last, in any order: a write
+ * often needs only the first name, and to sort them for each write of a commit would take quadratic time.
+ */
+export function* cellsWith(view: MapView, range: CellRange, isWanted: Wanted): Generator<string> {
+  yield* committedCells(view, range, isWanted)
+  yield* newCells(view, range)
+}
+
+/** The same names, all in the order of their bytes. */
+export function* cellsInOrder(
+  view: MapView,
+  range: CellRange,
+  isWanted: Wanted,
+): Generator<string> {
+  const added = [...newCells(view, range)].sort()
+  let next = 0
+  for (const name of committedCells(view, range, isWanted)) {
+    while (next < added.length && added[next]! < name) yield added[next++]!
+    yield name
+  }
+  yield* added.slice(next)
+}
+
+/** A key can have a million cells of which few are wanted. So this reads as little as possible of the others. */
+function* committedCells(
+  view: MapView,
+  { key, letter, after = '' }: CellRange,
+  isWanted: Wanted,
+): Generator<string> {
+  const { committed } = view
+  const prefix = cellPrefix(key, letter)
+  const changed = view.changed(key, letter)
+  const isChanged = (name: string): boolean => changed.some((names) => names.has(name))
+  const skippedMax = changed.every(({ size }) => size === 0) ? SKIPPED_MAX : 0
+  let skipped = 0
+  let last = ''
+  for (const item of committed.fromKey(after >= prefix ? `${after}\0` : prefix)) {
+    const isOne = isWanted(item)
+    if (!isOne && skipped++ < skippedMax) continue
+    skipped = 0
+    const name = item.key
+    if (!name.startsWith(prefix)) break
+    if (name === last || (!isOne && !isChanged(name))) continue
+    last = name
+    yield name
+  }
+}
+
+function* newCells(view: MapView, { key, letter, after = '' }: CellRange): Generator<string> {
+  const changed = view.changed(key, letter)
+  for (const [at, names] of changed.entries()) {
+    for (const name of names) {
+      const isNew =
+        name > after && !changed.some((others, before) => before < at && others.has(name))
+      if (isNew && view.committed.siblings(name).length === 0) yield name
+    }
+  }
+}

@@ -1,0 +1,130 @@
+/** The keys of users, in a map in which one key can have a million cells. */
+import type { Replica } from '../../map/replica.ts'
+import { cellPrefix, isCell, parseCell } from './cells.ts'
+import type { Cell } from './cells.ts'
+import { cellGenerations } from '../../expiry/expiring.ts'
+import { entriesOf, hasShown, hidesNoCell, isTrace, viewOf } from '../read/reading.ts'
+
+const CELLS = cellPrefix('').slice(0, 2)
+/** Sorts after every cell. */
+const AFTER_CELLS = '\x01'
+/** The beginning of keys that clients put into another database, and a text that sorts after all of them. */
+export const DATABASES = `${CELLS}\0d`
+const AFTER_DATABASES = `${CELLS}\0e`
+
+/**
+ * Keys with held items in the order of their bytes, from the first one at or after `from`. Keys of other databases only if
+ * `from` is one of them.
+ */
+export function* keysFrom(replica: Replica, from: string): Generator<string, undefined> {
+  const plain = plainNames(replica, from)
+  const withCells = keysWithCells(replica, from)
+  let name = plain.next().value
+  let key = withCells.next().value
+  while (name !== undefined || key !== undefined) {
+    if (key === undefined || (name !== undefined && name < key)) {
+      yield name!
+      name = plain.next().value
+    } else {
+      yield key
+      if (name === key) name = plain.next().value
+      key = withCells.next().value
+    }
+  }
+  return undefined
+}
+
+/** Skips cells. */
+function* plainNames(replica: Replica, from: string): Generator<string, undefined> {
+  const hidden = hiddenFrom(from)
+  let last: string | undefined
+  let start: string | undefined = from
+  while (start !== undefined) {
+    const items = replica.fromKey(start)
+    start = undefined
+    for (const { key } of items) {
+      if (key === last) continue
+      if (isCell(key)) {
+        const cell = parseCell(key)
+        if (cell !== undefined) start = afterCell(replica, cell)
+        else if (hidden !== undefined && key.startsWith(hidden)) start = AFTER_DATABASES
+        if (start !== undefined) break
+      }
+      last = key
+      yield key
+    }
+  }
+  return undefined
+}
+
+function afterCell(replica: Replica, { key, letter }: Cell): string {
+  if (!replica.census.hasLookalikes) return AFTER_CELLS
+  return cellPrefix(key, String.fromCharCode(letter.charCodeAt(0) + 1))
+}
+
+/** Goes from key to key. */
+function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
+  if (replica.census.keys === 0) return undefined
+  const hidden = hiddenFrom(from)
+  let start: string | undefined = beforeCells(from)
+  while (start !== undefined) {
+    const items = replica.fromKey(start)
+    start = undefined
+    for (const { key: name } of items) {
+      if (!name.startsWith(CELLS)) return undefined
+      const cell = parseCell(name)
+      if (cell === undefined) {
+        if (!name.startsWith(DATABASES)) continue
+        start = AFTER_DATABASES
+      } else if (hidden !== undefined && cell.key.startsWith(hidden)) {
+        start = beforeCells(AFTER_DATABASES)
+      } else {
+        yield cell.key
+        start = cellPrefix(cell.key, 'u')
+      }
+      break
+    }
+  }
+  return undefined
+}
+
+function hiddenFrom(from: string): string | undefined {
+  return from.startsWith(DATABASES) ? undefined : DATABASES
+}
+
+/** Before the cells of this key, and after those of all keys before it. */
+function beforeCells(key: string): string {
+  return cellPrefix(key).slice(0, -1)
+}
+
+/**
+ * How many fields of a hash, or members of a set, are shown. They are read only if some may be hidden. A large key is read
+ * after each change of it, by watchers for example.
+ */
+export function sizeOfKey(
+  replica: Replica,
+  key: string,
+  letter: 'f' | 'm',
+  wallMs: number,
+): number {
+  const counts = replica.census.of(key)
+  if (counts === undefined || counts[letter] === 0) return 0
+  if (wallMs >= counts.endsFrom) replica.census.endsFrom(key, firstEnd(replica, key))
+  const view = viewOf(replica)
+  if (!hasShown(view, { key, letter, generations: cellGenerations(view, key) }, wallMs)) return 0
+  if (counts.traced === 0 && hidesNoCell(view, key, wallMs)) return counts[letter]
+  let size = 0
+  for (const _ of entriesOf(view, key, letter, wallMs)) size++
+  return size
+}
+
+/** When the first field or member expires; Infinity if none does. */
+function firstEnd(replica: Replica, key: string): number {
+  let end = Infinity
+  const [prefix, last] = [cellPrefix(key), cellPrefix(key, 't')]
+  for (const item of replica.fromKey(prefix)) {
+    if (!item.key.startsWith(prefix) || item.key === last) break
+    if (item.expiry !== 0 && !isTrace(item)) end = Math.min(end, item.expiry)
+  }
+  return end
+}

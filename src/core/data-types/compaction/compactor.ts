@@ -1,0 +1,245 @@
+/**
+ * When a daemon tidies by itself (`compaction.ts`).
+ *
+ * What a trace says must be in the parts to which it applies before the trace expires, some days later. So everything that
+ * has tallies and expires is checked about every hour, and soon after a start. If another daemon has made the life of a key
+ * longer, the key is checked soon, because its fields and members may expire within seconds. Each wait has a random part, so that not all
+ * daemons write the same at one moment.
+ */
+import { cellName, isCell, keyOfCell, parseCell } from '../cells/cells.ts'
+import type { Command } from '../write/transaction.ts'
+import { Unfinished } from '../write/transaction.ts'
+import { isOver, lifeOf, livesIn, namesOf, withName } from '../format1/expiry.ts'
+import { isTrace, isVisible, kindOf, viewOf } from '../read/reading.ts'
+import { peerOf } from '../counter/shards.ts'
+import { tidyCell } from './compaction.ts'
+import { cellsAfter } from '../cells/cell-items.ts'
+import { endEnd, endLifeOfNothing } from '../format1/expiry-writes.ts'
+import type { Change } from '../../map/change.ts'
+import type { Item } from '../../map/item.ts'
+import { boundAt, boundOf } from '../../map/replica.ts'
+import type { Bound, Replica } from '../../map/replica.ts'
+import type { Now } from '../../now.ts'
+import type { Random } from '../../settings.ts'
+
+const WALK_EVERY_MS = 60 * 60_000
+/** Items in one step of a check, and the pause after it. */
+const WALK_ITEMS = 2_000
+const WALK_PAUSE_MS = 20
+const LIFE_WAIT_MS = 2_000
+const DATE_EVERY_MS = 60_000
+/** For each one that is forgotten, its counter keeps one lane longer. */
+const UNDATED_MAX = 65_536
+
+interface TidierHost {
+  replica: Replica
+  random: Random
+  /** The part of an actor id that names this daemon. */
+  peer: string
+  submit(command: Command<unknown>): void
+}
+
+/** A key that is being checked. */
+interface Checked {
+  key: string
+  /** The cell that the check has reached. */
+  last: string | undefined
+  /** Monotonic time of the next step. */
+  at: number
+}
+
+export class Tidier {
+  readonly #host: TidierHost
+  /** Monotonic time of the next step of a check; undefined while the map has only plain strings. */
+  #walkAt: number | undefined
+  /** The place that the check has reached. */
+  #walked: Bound | undefined
+  /** Keys whose expiry was changed elsewhere, and when to check them, the first ones first. */
+  readonly #lives = new Map<string, number>()
+  #checked: Checked | undefined
+  readonly #swept = new Set<string>()
+  /** Counters in which this daemon has counted before its clock was trusted; undefined once it is. */
+  #undated: Set<string> | undefined = new Set()
+  #dateAt: number
+
+  constructor(host: TidierHost, { mono }: Now) {
+    this.#host = host
+    this.#dateAt = mono
+    // Just before the restart, the life of a key may have become longer.
+    if (host.replica.hasKinds) this.#walkAt = mono + this.#wait(LIFE_WAIT_MS)
+  }
+
+  deadline(): number {
+    const [next = Infinity] = this.#lives.values()
+    const dateAt = this.#undated === undefined || this.#undated.size === 0 ? Infinity : this.#dateAt
+    return Math.min(this.#walkAt ?? Infinity, this.#checked?.at ?? next, dateAt)
+  }
+
+  committed(change: Change, { mono }: Now): void {
+    if (!change.hasKinds) return
+    this.#walkAt ??= mono + this.#wait(WALK_EVERY_MS)
+    for (const { key: name } of change.removed) {
+      if (isCell(name)) this.#checkRest(keyOfCell(name), mono)
+    }
+    for (const item of change.added) {
+      const name = item.key
+      if (this.#isOwn(item)) {
+        if (item.hasTallies) this.#addUndated(name)
+        continue
+      }
+      const cell = isCell(name) ? parseCell(name) : undefined
+      if (cell?.letter === 't') this.#checkSoon(cell.key, mono)
+    }
+  }
+
+  /** A key that is waiting keeps its place, because the others wait behind it. */
+  #checkSoon(key: string, mono: number): void {
+    if (!this.#lives.has(key)) this.#lives.set(key, mono + LIFE_WAIT_MS)
+  }
+
+  /** If nothing but its end is left of a key, this goes, too. */
+  #checkRest(key: string, mono: number): void {
+    const counts = this.#host.replica.census.of(key)
+    if (counts !== undefined && counts.t > 0 && counts.f + counts.m === 0)
+      this.#checkSoon(key, mono)
+  }
+
+  run(now: Now): void {
+    // This is asked with every event.
+    if (now.mono < this.deadline()) return
+    const names = this.#checkLives(now)
+    if (names.length > 0) this.#host.submit(tidyingCells(names))
+    this.#date(now)
+    if (this.#walkAt === undefined || now.mono < this.#walkAt) return
+    const others = this.#walk(now)
+    if (others.length > 0) this.#host.submit(tidyingCells(others))
+    this.#walkAt =
+      now.mono + (this.#walked === undefined ? this.#wait(WALK_EVERY_MS) : WALK_PAUSE_MS)
+  }
+
+  /** Cells that may need tidying, among the next ones of keys whose expiry was changed elsewhere. */
+  #checkLives({ mono, wall }: Now): string[] {
+    const names: string[] = []
+    const view = viewOf(this.#host.replica)
+    let left = WALK_ITEMS
+    for (;;) {
+      const checked = (this.#checked ??= this.#nextLife(mono))
+      if (checked === undefined || checked.at > mono) return names
+      for (const name of cellsAfter(view, checked.key, checked.last)) {
+        if (left-- === 0) {
+          checked.at = mono + WALK_PAUSE_MS
+          return names
+        }
+        const items = view.siblings(name)
+        if (items.some((item) => item.hasTallies || this.#isOwn(item))) names.push(name)
+        checked.last = name
+      }
+      this.#checked = undefined
+      const { key } = checked
+      if (this.#isEmpty(key, wall)) this.#host.submit((draft) => endLifeOfNothing(draft, key))
+    }
+  }
+
+  /** Whether only the end of a key is left: daemons have removed the rest without knowing of each other. */
+  #isEmpty(key: string, wall: number): boolean {
+    const view = viewOf(this.#host.replica)
+    return lifeOf(view, key)?.until === 0 && kindOf(view, key, wall) === undefined
+  }
+
+  #nextLife(mono: number): Checked | undefined {
+    for (const [key, at] of this.#lives) {
+      if (at > mono) break
+      this.#lives.delete(key)
+      return { key, last: undefined, at }
+    }
+    return undefined
+  }
+
+  #addUndated(name: string): void {
+    if (this.#undated !== undefined && this.#undated.size < UNDATED_MAX) this.#undated.add(name)
+  }
+
+  /** What was counted in doubt gets a time as soon as the clock is trusted. */
+  #date({ mono }: Now): void {
+    if (this.#undated === undefined || this.#undated.size === 0 || mono < this.#dateAt) return
+    this.#dateAt = mono + this.#wait(DATE_EVERY_MS)
+    let tidies: Command<void> | undefined
+    this.#host.submit((draft) => {
+      if (tidies === undefined && (draft.clockInDoubt || this.#undated === undefined)) return
+      tidies ??= tidyingCells([...(this.#undated ?? [])])
+      this.#undated = undefined
+      tidies(draft)
+    })
+  }
+
+  #isOwn({ actor }: Item): boolean {
+    return peerOf(actor) === this.#host.peer
+  }
+
+  /** Cells that may need tidying, among the next items in the order of expiry. */
+  #walk({ wall }: Now): string[] {
+    const names = new Set<string>()
+    let left = WALK_ITEMS
+    for (const item of this.#host.replica.fromBound(this.#walked ?? boundAt(1, Math.floor(wall)))) {
+      if (left-- === 0) {
+        this.#walked = boundOf(item)
+        return [...names]
+      }
+      if (item.hasTallies || this.#isEarly(item)) names.add(item.key)
+    }
+    this.#walked = undefined
+    return [...names]
+  }
+
+  /** Whether an item of this daemon expires before its key. */
+  #isEarly(item: Item): boolean {
+    if (!this.#isOwn(item) || parseCell(item.key)?.letter === 't') return false
+    const life = lifeOf(viewOf(this.#host.replica), keyOfCell(item.key))
+    return life !== undefined && (life.until === 0 || item.expiry < life.until)
+  }
+
+  /** Whether the end of a key must stay for now, because it hides cells. It is replaced soon, or they are deleted. */
+  keeps(item: Item, { wall }: Now): boolean {
+    const cell = isCell(item.key) ? parseCell(item.key) : undefined
+    if (cell?.letter !== 't') return false
+    const { key } = cell
+    if (livesIn([item], wall).over.length === 0 && !this.#hasLeft(key, wall)) return false
+    if (!this.#swept.has(key)) {
+      this.#swept.add(key)
+      this.#host.submit((draft) => {
+        endEnd(draft, key, item)
+        this.#swept.delete(key)
+      })
+    }
+    return true
+  }
+
+  /** Whether a key that has expired still has cells whose writers did not know of that. */
+  #hasLeft(key: string, wall: number): boolean {
+    const view = viewOf(this.#host.replica)
+    // Another end, or another life, may have taken its place.
+    if (!isOver(view, key, wall)) return false
+    const { goesOn, over } = livesIn(view.siblings(cellName(key, 't')), wall)
+    const names = namesOf([...goesOn, ...over])
+    const isLeft = (one: Item): boolean =>
+      one.generation === undefined && isVisible(one, wall) && !withName(one, names) && !isTrace(one)
+    for (const name of cellsAfter(view, key, undefined, isLeft)) {
+      if (view.siblings(name).some(isLeft)) return true
+    }
+    return false
+  }
+
+  #wait(ms: number): number {
+    return ms * (0.5 + this.#host.random.float())
+  }
+}
+
+function tidyingCells(names: readonly string[]): Command<void> {
+  let at = 0
+  return (draft) => {
+    for (; at < names.length; at++) {
+      if (draft.isFull) throw new Unfinished()
+      tidyCell(draft, names[at]!)
+    }
+  }
+}

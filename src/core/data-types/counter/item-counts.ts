@@ -1,0 +1,16 @@
+/** What one item tells of a counter. The replica needs this, too, to count its keys. */
+import { KIND_PART } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { isCounted, NO_COUNTS, together } from './shards.ts'
+import { decodeCounts } from './shard-codec.ts'
+import type { Counts } from './shards.ts'
+
+export function countsOf(item: Item): Counts {
+  const { tallies } = item.content()
+  return (tallies && decodeCounts(tallies, item.actor)) ?? NO_COUNTS
+}
+
+/** The item only describes what is gone: the rest of a reset, or of a part without any counts. */
+export function isTrace(item: Item): boolean {
+  return item.kind === KIND_PART && !isCounted(together([countsOf(item)]))
+}

@@ -1,0 +1,67 @@
+/**
+ * The traces that a put or a delete leaves of a counter (K1, E5).
+ *
+ * The trace of what was visible belongs to no generation. It must outlive the new value, and a counter that is reset every
+ * second keeps one trace, not one for each generation. The trace of what has expired matters only if that generation returns, so it
+ * belongs to that generation and is collected with it.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { KIND_PART } from '../../map/item.ts'
+import type { Item, Lifetime } from '../../map/item.ts'
+import { endOfTrace, isCurrent } from '../cells/cell-items.ts'
+import type { Draft } from '../write/transaction.ts'
+import { deadlineOfItem, unexpired } from '../../expiry/expiring.ts'
+import { generationOf } from '../../expiry/generation.ts'
+import { NO_TALLY, together } from './shards.ts'
+import type { Lane, Tally } from './shards.ts'
+import { countsOf, isTrace } from './item-counts.ts'
+
+/**
+ * A run begins a new lane whenever the key has expired. A trace keeps only its latest ones, or it would grow with every reset.
+ * The resets of the earlier ones have long been repeated in the parts (K3).
+ */
+const RUN_LANES_MAX = 8
+
+/** Replaces the counts among some items of a cell by traces. Returns the other items, which the caller replaces or removes. */
+export function leaveTraces(
+  draft: Draft,
+  key: string,
+  name: string,
+  items: readonly Item[],
+): readonly Item[] {
+  if (!items.some(({ hasTallies }) => hasTallies)) return items
+  const isUnexpired = unexpired(draft, key, draft.wall)
+  const shown: Item[] = []
+  const hidden = new Map<string, Item[]>()
+  for (const item of items) {
+    if (!item.hasTallies || !isCurrent(draft, item)) continue
+    const id = generationOf(item)
+    if (isUnexpired(item)) shown.push(item)
+    else if (item.generation !== undefined) hidden.set(id, [...(hidden.get(id) ?? []), item])
+  }
+  writeTrace(draft, name, shown)
+  for (const [generation, some] of hidden) {
+    writeTrace(draft, name, some, { generation, deadline: deadlineOfItem(draft, key, some[0]!) })
+  }
+  const left = draft.siblings(name)
+  return items.filter((item) => left.includes(item) && !isTrace(item))
+}
+
+function writeTrace(draft: Draft, name: string, items: readonly Item[], lifetime?: Lifetime): void {
+  if (items.every(isTrace)) return
+  const minus = latestLanes(together(items.map(countsOf)).plus)
+  const parts = items.filter(({ kind }) => kind === KIND_PART)
+  const trace = { counts: { plus: NO_TALLY, minus }, expiry: endOfTrace(draft, items) }
+  draft.mutate(name, parts, { kind: KIND_PART, ...trace, ...(lifetime && { lifetime }) })
+}
+
+function latestLanes(tally: Tally): Tally {
+  if (tally.size <= RUN_LANES_MAX) return tally
+  const lanes = new Map<string, number>()
+  const isLatest = ([, { actor }]: [string, Lane]): boolean => {
+    lanes.set(actor, (lanes.get(actor) ?? 0) + 1)
+    return lanes.get(actor)! <= RUN_LANES_MAX
+  }
+  return new Map([...tally].sort(([, a], [, b]) => b.at - a.at).filter(isLatest))
+}

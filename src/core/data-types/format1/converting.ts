@@ -1,0 +1,121 @@
+/**
+ * Values from one format to the other.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { cellsAfter } from '../cells/cell-items.ts'
+import { Unfinished } from '../write/transaction.ts'
+import type { Command, Draft } from '../write/transaction.ts'
+import { cellGenerations } from '../../expiry/expiring.ts'
+import { generationOf } from '../../expiry/generation.ts'
+import type { Generation } from '../../expiry/generation-index.ts'
+import { isVisible } from '../read/reading.ts'
+import { renew } from '../write/renewing.ts'
+import { countsOf, isTrace } from '../counter/item-counts.ts'
+import { endLife, livesOf, writeEnd } from './expiry-writes.ts'
+import { isHiddenBy, lifeOf, stateOf } from './expiry.ts'
+
+/** How far a conversion has come that takes several commits. */
+export interface Converting {
+  /** Wall clock at its start. What was visible then is copied, even if its old TTL ends meanwhile. */
+  convertsAt?: number
+  /** The last cell that was copied. */
+  converted?: string
+}
+
+/** No record can extend a TTL of format 1. So the first EXPIRE or PERSIST of such a key copies its values, once (E14). */
+export function convertTimed(
+  draft: Draft,
+  key: string,
+  deadline: number,
+  progress: Converting,
+): void {
+  const wall = (progress.convertsAt ??= draft.wall)
+  const state = stateOf(draft, key, wall)
+  const hasEnd = (lifeOf(draft, key)?.until ?? 0) !== 0
+  const isTimed = (item: Item): boolean =>
+    item.generation === undefined &&
+    (hasEnd || item.expiry !== 0) &&
+    isVisible(item, wall) &&
+    !isHiddenBy(state, item) &&
+    !isTrace(item)
+  if (state.isOver) return
+  const hasCells = cellGenerations(draft, key).some(
+    ({ counts }) => (hasEnd ? counts.old : counts.timed) > 0,
+  )
+  for (const name of hasCells ? cellsAfter(draft, key, progress.converted, isTimed) : [key]) {
+    if (draft.isFull) throw new Unfinished()
+    for (const item of draft.siblings(name).filter(isTimed)) {
+      renew(draft, name, item, {
+        expiry: 0,
+        lifetime: { generation: generationOf(item), deadline },
+      })
+    }
+    progress.converted = name
+  }
+  endLife(draft, key)
+}
+
+/**
+ * Writes everything of format 2 again in format 1 (E13). No peer has seen it, so the new dots race with nothing. What has expired
+ * is deleted. Clients must not write meanwhile.
+ */
+export function revertingToFormat1(): Command<void> {
+  let generations: Generation[] | undefined
+  let at = 0
+  let last: string | undefined
+  return (draft) => {
+    generations ??= [...draft.committed.generations.all()]
+    for (; at < generations.length; at++) {
+      const generation = generations[at]!
+      const { key, deadline, name: records } = generation
+      const isExpired = deadline <= draft.wall
+      const isWanted = (item: Item): boolean =>
+        generation.has(item) && (item.generation !== undefined || deadline !== NEVER)
+      if (draft.isFull) throw new Unfinished()
+      const isString = generation.cells === undefined && !draft.siblings(key).some(isCounting)
+      if (
+        last === undefined &&
+        !isString &&
+        !isExpired &&
+        deadline !== NEVER &&
+        generation.values > 0
+      ) {
+        writeEnd(
+          draft,
+          key,
+          { until: deadline, goesOn: [], over: livesOf(draft, key).over },
+          deadline,
+        )
+      }
+      for (const name of cellsAfter(draft, key, last, isWanted)) {
+        if (last !== undefined && draft.isFull) throw new Unfinished()
+        for (const item of draft.siblings(name).filter(isWanted)) {
+          if (isExpired) draft.mutate(name, [item])
+          else revert(draft, item, deadline)
+        }
+        last = name
+      }
+      draft.mutate(records, draft.siblings(records))
+      last = undefined
+    }
+  }
+}
+
+function isCounting({ hasTallies }: Item): boolean {
+  return hasTallies
+}
+
+function revert(draft: Draft, item: Item, deadline: number): void {
+  const expiry = item.expiry || (deadline === NEVER ? 0 : deadline)
+  const { kind, key: name } = item
+  draft.mutate(name, [item], {
+    kind,
+    value: item.value(),
+    expiry,
+    counts: countsOf(item),
+    after: item,
+  })
+}

@@ -1,0 +1,180 @@
+/**
+ * The TTL of a counter, hash or set in format 1: when the life of the key ends, and which cells are of an earlier one. It never
+ * affects an item of format 2.
+ *
+ * A key that has expired can be written again while its cells have not expired yet. Nobody may remove them then: in a cut,
+ * another daemon may have made the life of the key longer, and the removal would reach it later. They are hidden instead.
+ *
+ * For this, each life has a name: the last four digits of the moment at which its cells expire. The cell with the end of the
+ * key says which lives are over, as far as any of their cells may be left. If concurrent writes have left several of these
+ * cells, a life in which one of them is goes on, and the key expires with the life that ends last.
+ *
+ * The value of such a cell is `until;goes on;over`: when the key expires, and two lists of moments at which cells of a life
+ * expire. Empty parts at the end are left out. Its own expiry is that of the cells, so it is in no list.
+ */
+import type { Item } from '../../map/item.ts'
+import { cellName } from '../cells/cells.ts'
+import type { MapView } from '../cells/map-view.ts'
+import { isTrace } from '../counter/item-counts.ts'
+
+const NAMES = 10_000
+/** With more earlier lives, a key loses them. What several daemons know of them together must fit into a text. */
+export const LIVES_MAX = 64
+/** Peers may send anything. A longer text, or another one, is an end that never comes. */
+const TEXT_BYTES_MAX = 4_096
+const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
+const NONE: ReadonlySet<number> = new Set()
+const WITHOUT_END = { isOver: false, hidden: NONE }
+/** A later one cannot be encoded, whatever name it gets. */
+export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
+
+/** The latest moment at which cells of each life expire, wall-clock milliseconds. */
+export interface Lives {
+  goesOn: readonly number[]
+  over: readonly number[]
+}
+
+export interface End extends Lives {
+  /** When the key expires, wall-clock milliseconds; 0 for never. Absent if no command has said so in this life. */
+  until?: number
+}
+
+/**
+ * When the key expires, and the cell that says so. Of several that did not know of each other, the latest: nobody's fields and
+ * members may end with the end of somebody else. Absent if no command has said anything about the end of this key.
+ */
+export function lifeOf(view: MapView, key: string): { item: Item; until: number } | undefined {
+  return view.hasKinds ? latestIn(view.siblings(cellName(key, 't'))) : undefined
+}
+
+function latestIn(ends: readonly Item[]): { item: Item; until: number } | undefined {
+  let latest: { item: Item; until: number } | undefined
+  for (const item of ends) {
+    const { until } = decodeEnd(item)
+    if (until === undefined) continue
+    if (latest === undefined || (until || Infinity) > (latest.until || Infinity)) {
+      latest = { item, until }
+    }
+  }
+  return latest
+}
+
+export function isOver(view: MapView, key: string, wallMs: number): boolean {
+  return stateOf(view, key, wallMs).isOver
+}
+
+/** Whether the key has expired, and the names of its earlier lives. */
+interface LifeState {
+  isOver: boolean
+  hidden: ReadonlySet<number>
+}
+
+/** Of an item of format 1. A trace stays: what it says is true in every life. */
+export function isHiddenBy({ isOver: hasEnded, hidden }: LifeState, item: Item): boolean {
+  return (hasEnded || withName(item, hidden)) && !isTrace(item)
+}
+
+export function stateOf(view: MapView, key: string, wallMs: number): LifeState {
+  if (!view.hasKinds) return WITHOUT_END
+  const ends = view.siblings(cellName(key, 't'))
+  if (ends.length === 0) return WITHOUT_END
+  const { until = 0 } = latestIn(ends) ?? {}
+  const { over } = livesIn(ends, wallMs)
+  const hidden = over.length === 0 ? NONE : namesOf(over)
+  return { isOver: until !== 0 && until <= wallMs, hidden }
+}
+
+/** The lives of a key that may have cells that have not expired. One goes on while any of the ends says so. */
+export function livesIn(ends: readonly Item[], wallMs: number): Lives {
+  const goesOn: number[] = []
+  const over: number[] = []
+  for (const end of ends.map(decodeEnd)) {
+    const { until = 0 } = end
+    const isPast = until !== 0 && until <= wallMs
+    ;(isPast ? over : goesOn).push(...end.goesOn)
+    over.push(...end.over)
+  }
+  const isLeft = (expiry: number): boolean => expiry > wallMs
+  const names = namesOf(goesOn)
+  return {
+    goesOn: latestOfEach(goesOn.filter(isLeft)),
+    over: latestOfEach(over.filter((one) => isLeft(one) && !names.has(nameOf(one)))),
+  }
+}
+
+/** Until when another daemon may have one of these ends, or one that they replaced; 0 if there was none with an expiry. */
+export function lastMoment(ends: readonly Item[]): number {
+  const moments = ends.flatMap((item) => {
+    const { goesOn, over } = decodeEnd(item)
+    return [item.expiry, ...goesOn, ...over]
+  })
+  return Math.max(0, ...moments)
+}
+
+/** Items of one cell, without those of earlier lives. A trace stays: what it says is true in every life. */
+export function ofThisLife(items: readonly Item[], hidden: ReadonlySet<number>): readonly Item[] {
+  if (hidden.size === 0 || items.length === 0) return items
+  return items.filter((item) => !withName(item, hidden) || isTrace(item))
+}
+
+/** Whether an item belongs to one of these lives. */
+export function withName({ expiry }: Item, names: ReadonlySet<number>): boolean {
+  return isNamed(expiry, names)
+}
+
+export function isNamed(expiry: number, names: ReadonlySet<number>): boolean {
+  return names.size > 0 && expiry !== 0 && names.has(nameOf(expiry))
+}
+
+export function namesOf(expiries: readonly number[]): ReadonlySet<number> {
+  return new Set(expiries.map(nameOf))
+}
+
+function nameOf(expiry: number): number {
+  return expiry % NAMES
+}
+
+/** The first moment from this one on that has the name of the given life, or of none of the others. */
+export function momentFor(
+  earliest: number,
+  life: number | undefined,
+  over: readonly number[],
+): number {
+  if (life !== undefined) return earliest + ((nameOf(life) - nameOf(earliest) + NAMES) % NAMES)
+  const names = namesOf(over)
+  for (let moment = earliest; moment < earliest + NAMES; moment++) {
+    if (!names.has(nameOf(moment))) return moment
+  }
+  return earliest
+}
+
+function latestOfEach(expiries: readonly number[]): number[] {
+  const latest = new Map<number, number>()
+  for (const one of expiries) latest.set(nameOf(one), Math.max(one, latest.get(nameOf(one)) ?? 0))
+  return [...latest.values()]
+}
+
+/** `expiry` is that of the item, with which the cells of the life expire; 0 for never. */
+export function encodeEnd({ until, goesOn, over }: End, expiry: number): Uint8Array {
+  const others = latestOfEach(goesOn).filter(
+    (one) => expiry === 0 || nameOf(one) !== nameOf(expiry),
+  )
+  const end = until === undefined ? '' : Math.floor(until)
+  const text = [end, others.join(), latestOfEach(over).join()].join(';').replace(/;+$/, '')
+  return new TextEncoder().encode(text)
+}
+
+function decodeEnd(item: Item): End {
+  const value = item.value()
+  const text = value.length > TEXT_BYTES_MAX ? null : TEXT.exec(String.fromCharCode(...value))
+  const [, until, goesOn, over] = text ?? ['', '0']
+  const lives = { goesOn: numbersIn(goesOn), over: numbersIn(over) }
+  if (until === undefined) return lives
+  if (item.expiry !== 0) lives.goesOn.push(item.expiry)
+  return { ...lives, until: Number(until) }
+}
+
+function numbersIn(list = ''): number[] {
+  if (list === '') return []
+  return list.split(',').map(Number).filter(Number.isSafeInteger)
+}

@@ -1,0 +1,249 @@
+/**
+ * The value of a key, read from its cells (docs/kinds.md).
+ *
+ * Concurrent writes can leave cells of several kinds for one key. Then the string or counter is shown, otherwise the hash,
+ * otherwise the set. Nothing is dropped.
+ */
+import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { cellName, cellPrefix } from '../cells/cells.ts'
+import { cellGenerations, deadlineOfItem, unexpired, unexpiredIn } from '../../expiry/expiring.ts'
+import type { CellGeneration } from '../../expiry/expiring.ts'
+import { lifeOf, stateOf } from '../format1/expiry.ts'
+import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
+import { cellsInOrder, cellsWith } from '../cells/map-view.ts'
+import type { MapView } from '../cells/map-view.ts'
+import { clamp, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
+import type { Counts } from '../counter/shards.ts'
+import { countsOf, isTrace } from '../counter/item-counts.ts'
+
+export { viewOf } from '../cells/map-view.ts'
+export type { MapView } from '../cells/map-view.ts'
+export { countsOf, isTrace } from '../counter/item-counts.ts'
+
+export type KeyKind = 'string' | 'counter' | 'hash' | 'set'
+
+/** What a string or a field of a hash is. */
+export interface CellValue {
+  /** The register that is shown; absent if there are only increments. */
+  register: Item | undefined
+  /** All visible ones, the winner first. */
+  registers: readonly Item[]
+  counts: Counts
+  /** For a counter. Absent if nothing was counted, or if the register is not a number. */
+  number: bigint | undefined
+}
+
+const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
+
+export function isVisible({ expiry }: Item, wallMs: number): boolean {
+  return expiry === 0 || expiry > wallMs
+}
+
+/** `items`: those that no TTL of the key hides. Absent if nothing of them is visible. */
+export function readCell(items: readonly Item[], wallMs: number): CellValue | undefined {
+  const [only] = items
+  if (only === undefined) return undefined
+  // Nearly every cell is a plain string, and this runs with every read.
+  if (items.length === 1 && only.kind === KIND_REGISTER && !only.hasTallies) {
+    if (!isVisible(only, wallMs)) return undefined
+    return { register: only, registers: items, counts: NO_COUNTS, number: undefined }
+  }
+  const visible = items.filter((item) => isVisible(item, wallMs))
+  const [register] = visible.filter(({ kind }) => kind === KIND_REGISTER)
+  if (visible.every(({ kind }) => kind === KIND_REGISTER) && register === undefined)
+    return undefined
+  const counts = together(visible.map(countsOf))
+  const isCounter = isCounted(counts)
+  if (register === undefined && !isCounter) return undefined
+  const base = register === undefined ? 0n : integerOf(register.value())
+  const number = isCounter && base !== undefined ? base + valueOf(counts) : undefined
+  const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
+  return { register, registers, counts, number }
+}
+
+/** A whole number in the form that Redis accepts: no sign before a positive one, no zeros before it, at most 64 bits. */
+export function integerOf(value: Uint8Array): bigint | undefined {
+  if (value.length > 20) return undefined
+  const text = String.fromCharCode(...value)
+  if (!INTEGER.test(text)) return undefined
+  const number = BigInt(text)
+  return BigInt.asIntN(64, number) === number ? number : undefined
+}
+
+/** What the key shows in one of its cells. `undefined` also if the key has expired. */
+export function readCellOf(
+  view: MapView,
+  key: string,
+  name: string,
+  wallMs: number,
+): CellValue | undefined {
+  return readCell(unexpiredIn(view, key, name, wallMs), wallMs)
+}
+
+/** `undefined` if the key does not exist. */
+export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | undefined {
+  const string = readCellOf(view, key, key, wallMs)
+  if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
+  if (!view.hasKinds) return undefined
+  const generations = cellGenerations(view, key)
+  if (hasShown(view, { key, letter: 'f', generations }, wallMs)) return 'hash'
+  return hasShown(view, { key, letter: 'm', generations }, wallMs) ? 'set' : undefined
+}
+
+/** The generations of which a key shows something, and their deadlines. Only for a key that exists. */
+export function shownGenerations(view: MapView, key: string, wallMs: number): Map<string, number> {
+  const shown = new Map<string, number>()
+  const add = (id: string, deadline: number): void => {
+    shown.set(id, Math.max(deadline, shown.get(id) ?? 0))
+  }
+  const strings = unexpiredIn(view, key, key, wallMs)
+  const string = readCell(strings, wallMs)
+  for (const item of strings) {
+    if (string === undefined || !isVisible(item, wallMs)) continue
+    // A reset may have cancelled all that it counts.
+    const { minus } = string.counts
+    if (item.kind === KIND_PART && !isCounted({ plus: countsOf(item).plus, minus })) continue
+    add(generationOf(item), deadlineOfItem(view, key, item))
+  }
+  for (const { id, deadline, counts } of view.hasKinds ? cellGenerations(view, key) : []) {
+    if (deadline > wallMs && counts.f + counts.m > 0) add(id, deadline)
+    const mayShowOld = counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
+    const old = mayShowOld ? firstOfFormat1(view, key, wallMs) : undefined
+    if (old !== undefined) add(GENERATION_ZERO, deadlineOfItem(view, key, old))
+  }
+  return shown
+}
+
+function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | undefined {
+  if (stateOf(view, key, wallMs).isOver) return undefined
+  const isUnexpired = unexpired(view, key, wallMs)
+  const isWanted = (item: Item): boolean =>
+    item.generation === undefined && isVisible(item, wallMs) && isUnexpired(item) && !isTrace(item)
+  for (const letter of ['f', 'm'] as const) {
+    for (const name of cellsWith(view, { key, letter }, isWanted)) {
+      const item = view.siblings(name).find(isWanted)
+      if (item !== undefined) return item
+    }
+  }
+  return undefined
+}
+
+/** When a key expires, wall-clock milliseconds: the latest deadline that it shows. 0 for never, and if it does not exist. */
+export function expiryOf(view: MapView, key: string, wallMs: number): number {
+  if (view.format === 1) {
+    if (stateOf(view, key, wallMs).isOver) return 0
+    return lifeOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
+  }
+  if (kindOf(view, key, wallMs) === undefined) return 0
+  const latest = Math.max(0, ...shownGenerations(view, key, wallMs).values())
+  return latest === NEVER ? 0 : latest
+}
+
+interface Collection {
+  key: string
+  letter: 'f' | 'm'
+  generations: readonly CellGeneration[]
+}
+
+/**
+ * Whether a hash or a set has anything to show. This is asked for every command, so it reads as few cells as possible: a
+ * hash can have very many that have expired, or only say what was deleted.
+ */
+export function hasShown(view: MapView, collection: Collection, wallMs: number): boolean {
+  const { key, letter, generations } = collection
+  const isLive = ({ deadline, counts }: CellGeneration): boolean =>
+    deadline > wallMs && counts[letter] > 0
+  if (generations.some(isLive)) {
+    // A trace can cancel the counts beside it.
+    if (letter === 'm' || generations.every(({ counts }) => counts.traces === 0)) return true
+  } else {
+    const mayShowOld = ({ deadline, counts }: CellGeneration): boolean =>
+      counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
+    if (!generations.some(mayShowOld) || stateOf(view, key, wallMs).isOver) return false
+  }
+  const prefix = cellPrefix(key, letter)
+  if (view.empty?.[letter] === prefix) return false
+  if (searchShown(view, collection, wallMs)) return true
+  if (view.empty !== undefined) view.empty[letter] = prefix
+  return false
+}
+
+/** Whether no TTL hides a field or member of the key, as far as that is known without reading them. */
+export function hidesNoCell(
+  view: MapView,
+  key: string,
+  wallMs: number,
+  generations: readonly CellGeneration[] = cellGenerations(view, key),
+): boolean {
+  const { isOver, hidden } = stateOf(view, key, wallMs)
+  const endsFrom = view.committed.census.of(key)?.endsFrom ?? 0
+  if (isOver || hidden.size > 0 || wallMs >= endsFrom) return false
+  return generations.every(({ deadline }) => deadline > wallMs)
+}
+
+function searchShown(
+  view: MapView,
+  { key, letter, generations }: Collection,
+  wallMs: number,
+): boolean {
+  const { census } = view.committed
+  const counts = census.of(key)
+  const changed = view.changed(key, letter)
+  const held = counts?.[letter] ?? 0
+  if (counts !== undefined && hidesNoCell(view, key, wallMs, generations)) {
+    const most = changed.reduce((sum, { size }) => sum + size, 0)
+    if (held > most + counts.traced) return true
+  }
+  const isUnexpired = unexpired(view, key, wallMs)
+  const isShown = (name: string): boolean =>
+    readCell(view.siblings(name).filter(isUnexpired), wallMs) !== undefined
+  const shows = (name: string | undefined): boolean => {
+    if (name !== undefined) census.shows(key, name)
+    return name !== undefined
+  }
+  const nextAfter = (after?: string): string | undefined => {
+    const next = entriesOf(view, key, letter, wallMs, after).next().value
+    return next && cellName(key, letter, next.field)
+  }
+  const prefix = cellPrefix(key, letter)
+  if (counts?.shown?.startsWith(prefix) === true) {
+    if (isShown(counts.shown)) return true
+    // A command that removes very many must not come across all of them again for each one.
+    if (shows(nextAfter(counts.shown.slice(prefix.length)))) return true
+  }
+  for (const names of changed) for (const name of names) if (isShown(name)) return shows(name)
+  return held > 0 && shows(nextAfter())
+}
+
+/** The fields of a hash, or the members of a set, after the given one. Those that are not on the disk yet come last, in any order. */
+export const entriesOf = entriesBy(cellsWith)
+
+/** The same, all in the order of their bytes, as a scan needs them. */
+export const entriesInOrder = entriesBy(cellsInOrder)
+
+function entriesBy(cells: typeof cellsWith) {
+  return function* (
+    view: MapView,
+    key: string,
+    letter: 'f' | 'm',
+    wallMs: number,
+    after?: string,
+  ): Generator<{ field: string; value: CellValue }, undefined> {
+    const last = after === undefined ? undefined : cellName(key, letter, after)
+    const start = cellPrefix(key, letter).length
+    const isUnexpired = unexpired(view, key, wallMs)
+    const mayShow = (item: Item): boolean => isVisible(item, wallMs) && isUnexpired(item)
+    for (const name of cells(view, { key, letter, after: last }, mayShow)) {
+      const value = readCell(view.siblings(name).filter(isUnexpired), wallMs)
+      if (value !== undefined) yield { field: name.slice(start), value }
+    }
+    return undefined
+  }
+}
+
+/** The text of a string or a field: the number of a counter, or the bytes of the register that is shown. */
+export function bytesOf({ number, register }: CellValue): Uint8Array {
+  if (number !== undefined) return new TextEncoder().encode(String(clamp(number)))
+  return register?.value() ?? new Uint8Array(0)
+}

@@ -1,0 +1,87 @@
+/**
+ * A key as readers see it: one value for a string or a counter, and one for a whole hash or set.
+ *
+ * Concurrent writes can leave more: other strings, or values of several kinds. All of them are returned, the one that is
+ * shown first.
+ */
+import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { cellName, parseCell } from '../cells/cells.ts'
+import { deadlineOfItem, unexpiredIn } from '../../expiry/expiring.ts'
+import { bytesOf, entriesOf, expiryOf, isVisible, readCell, viewOf } from './reading.ts'
+import type { CellValue } from './reading.ts'
+import { clamp, isCounted, valueOf } from '../counter/shards.ts'
+import { sizeOfKey } from '../cells/user-keys.ts'
+
+export interface Shown {
+  kind: 'register' | 'counter' | 'hash' | 'set' | 'unknown'
+  /** The item whose dot, time and writer are shown. For a hash or a set, this is its first field or member. */
+  item: Item
+  value: Uint8Array
+  /** Wall-clock milliseconds; 0 for none. */
+  expiry: number
+  /** Fields of a hash, members of a set. */
+  size?: number
+}
+
+const NO_BYTES = new Uint8Array(0)
+
+export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] {
+  // A cell's own name is not a key, even if somebody has guessed it.
+  if (replica.hasKinds && parseCell(key) !== undefined) return []
+  const view = viewOf(replica)
+  const held = unexpiredIn(view, key, key, wallMs)
+  const withExpiry = (one: Shown): Shown => {
+    const isValue = one.kind === 'register' || one.kind === 'unknown'
+    const expiry = isValue ? deadlineOfItem(view, key, one.item) : expiryOf(view, key, wallMs)
+    one.expiry = expiry === NEVER ? 0 : expiry
+    return one
+  }
+  const hasCells = replica.hasKinds && replica.census.of(key) !== undefined
+  if (!hasCells && !held.some(({ hasTallies }) => hasTallies)) {
+    return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
+  }
+  const all = shownOfCell(held, wallMs)
+  for (const [letter, kind] of [
+    ['f', 'hash'],
+    ['m', 'set'],
+  ] as const) {
+    const size = sizeOfKey(replica, key, letter, wallMs)
+    const [first] = size === 0 ? [] : entriesOf(view, key, letter, wallMs)
+    const cell = first && unexpiredIn(view, key, cellName(key, letter, first.field), wallMs)
+    const item = cell?.find((one) => isVisible(one, wallMs))
+    if (item !== undefined) all.push({ kind, item, value: NO_BYTES, expiry: 0, size })
+  }
+  return all.map(withExpiry)
+}
+
+/** The value of a string, a counter or one field of a hash, without its expiry. `held`: the items that no TTL of the key hides. */
+export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
+  const visible = held.filter((item) => isVisible(item, wallMs))
+  const unknown = visible.filter((item) => item.kind !== KIND_PART && item.kind !== KIND_REGISTER)
+  const cell = readCell(held, wallMs)
+  if (cell === undefined) return unknown.map(plain)
+  const registers = cell.registers.map(plain)
+  const counter = counterOf(cell, visible)
+  if (counter === undefined) return [...registers, ...unknown.map(plain)]
+  // The number of a counter includes the string with which it began. Another string hides the counts.
+  const rest = cell.number === undefined ? registers : registers.slice(1)
+  const isFirst = cell.number !== undefined
+  return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(plain)]
+}
+
+function counterOf(cell: CellValue, visible: readonly Item[]): Shown | undefined {
+  if (!isCounted(cell.counts)) return undefined
+  const item = visible[0]!
+  const { number } = cell
+  if (number !== undefined) return { kind: 'counter', item, value: bytesOf(cell), expiry: 0 }
+  const value = new TextEncoder().encode(String(clamp(valueOf(cell.counts))))
+  return { kind: 'counter', item, value, expiry: 0 }
+}
+
+function plain(item: Item): Shown {
+  const isRegister = item.kind === KIND_REGISTER && item.field === ''
+  const kind = isRegister ? 'register' : 'unknown'
+  return { kind, item, value: isRegister ? item.value() : NO_BYTES, expiry: 0 }
+}

@@ -1,0 +1,51 @@
+/**
+ * Cells that were written again and read as before: a daemon has tidied them, or the life of their key has changed. Watchers
+ * are not told of them. An item that is written again keeps its contents and its time, apart from the tick.
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import type { Item } from '../../map/item.ts'
+import { isOfKinds, isRecordName } from '../cells/cells.ts'
+import { generationOf } from '../../expiry/generation.ts'
+import { readCell } from '../read/reading.ts'
+import type { CellValue } from '../read/reading.ts'
+
+/** What it needs of a `Change`. */
+interface Changing {
+  readonly hasKinds: boolean
+  readonly wall: number
+  readonly replica: Pick<Changing, 'siblings'>
+  readonly added: ReadonlySet<Item>
+  readonly removed: ReadonlySet<Item>
+  siblings(key: string): readonly Item[]
+}
+
+export function renewedIn(change: Changing): ReadonlySet<string> {
+  const renewed = new Set<string>()
+  if (!change.hasKinds || change.removed.size === 0) return renewed
+  const replaced = new Set<string>()
+  for (const item of change.removed)
+    if (isOfKinds(item) && !isRecordName(item.key)) replaced.add(item.key)
+  for (const { key } of change.added) {
+    if (!replaced.delete(key)) continue
+    const [before, after] = [change.replica.siblings(key), change.siblings(key)]
+    const isAlike = readsAlike(readCell(before, change.wall), readCell(after, change.wall))
+    if (isAlike && isOfOneGeneration([...before, ...after])) renewed.add(key)
+  }
+  return renewed
+}
+
+/** Otherwise some of them may have expired. */
+function isOfOneGeneration(items: readonly Item[]): boolean {
+  const named = items.filter(({ generation }) => generation !== undefined)
+  return new Set(named.map(generationOf)).size <= 1
+}
+
+function readsAlike(a: CellValue | undefined, b: CellValue | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b
+  if (a.number !== b.number || a.registers.length !== b.registers.length) return false
+  return a.registers.every((one, index) => isSame(one, b.registers[index]!))
+}
+
+function isSame(a: Item, b: Item): boolean {
+  return a.ms === b.ms && toBinary(a.value()) === toBinary(b.value())
+}

@@ -1,0 +1,83 @@
+/**
+ * Writes items again: the same contents with a new dot.
+ *
+ * Rules: docs/protocol.md#the-rules
+ */
+import { sameBytes } from '../../dots/bytes.ts'
+import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
+import type { Item, Lifetime } from '../../map/item.ts'
+import { keyOfCell } from '../cells/cells.ts'
+import { Unfinished } from './transaction.ts'
+import type { Command, Draft } from './transaction.ts'
+import { stateOf, withName } from '../format1/expiry.ts'
+import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
+import type { Counts } from '../counter/shards.ts'
+import { countsOf } from '../counter/item-counts.ts'
+
+const NO_BYTES = new Uint8Array(0)
+export const KNOWN_KINDS: ReadonlySet<number> = new Set([KIND_REGISTER, KIND_PART, KIND_RECORD])
+
+/**
+ * The same contents with a new dot, but with their old time. With the current time they would hide concurrent writes.
+ *
+ * Two daemons may do this at the same moment, and then both copies are held. Here they become one again: if each of them were
+ * written again by both daemons, their number would double each time.
+ */
+export function renew(
+  draft: Draft,
+  name: string,
+  item: Item,
+  {
+    expiry = item.expiry,
+    counts = countsOf(item),
+    lifetime = lifetimeOf(draft, item),
+  }: { expiry?: number; counts?: Counts; lifetime?: Lifetime },
+): void {
+  const held = draft.siblings(name)
+  // It has become one with a copy already.
+  if (!held.includes(item)) return
+  const copies = held.length === 1 ? held : copiesOf(draft, item, held)
+  // The latest of them, because they are in this order.
+  const [after = item] = copies
+  const cell = { kind: item.kind, value: item.value(), expiry, counts, after }
+  draft.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
+}
+
+/** What a copy needs to stay in the generation of an item (E1). */
+export function lifetimeOf(draft: Draft, item: Item): Lifetime | undefined {
+  const generation = generationOf(item)
+  const isImplied =
+    item.generation === undefined && (draft.format === 1 || generation === GENERATION_ZERO)
+  return isImplied ? undefined : { generation, deadline: item.deadline() }
+}
+
+/** With the item itself. One of an earlier life is no copy, because it may go on elsewhere. */
+function copiesOf(draft: Draft, item: Item, held: readonly Item[]): Item[] {
+  const { hidden } = stateOf(draft, keyOfCell(item.key), draft.wall)
+  const { value, tallies = NO_BYTES } = item.content()
+  return held.filter((one) => {
+    if (one === item) return true
+    if (one.kind !== item.kind || one.ms !== item.ms) return false
+    if (draft.format > 1 && generationOf(one) !== generationOf(item)) return false
+    if (one.deadline() !== item.deadline() || withName(one, hidden) !== withName(item, hidden))
+      return false
+    const content = one.content()
+    return sameBytes(content.value, value) && sameBytes(content.tallies ?? NO_BYTES, tallies)
+  })
+}
+
+/**
+ * Writes items again with new dots. No peer has seen these, so no peer can have removed them (R13). An item that was
+ * removed for another reason in the meantime stays removed. An item of an unknown kind cannot be written by this version.
+ */
+export function renewing(items: readonly Item[]): Command<void> {
+  let at = 0
+  return (draft) => {
+    for (; at < items.length; at++) {
+      if (draft.isFull) throw new Unfinished()
+      const item = items[at]!
+      const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
+      if (isKnown && draft.siblings(item.key).includes(item)) renew(draft, item.key, item, {})
+    }
+  }
+}

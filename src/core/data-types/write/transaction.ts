@@ -1,0 +1,352 @@
+/**
+ * A write that is being prepared: mutations that see each other, and change nothing until all of them are complete.
+ *
+ * Here a command decides whether a key exists, what it is and what it becomes. It sees everything that was written before,
+ * also what is not on disk yet. A command that is refused in the middle leaves nothing behind.
+ */
+import type { ActorId } from '../../dots/bytes.ts'
+import { SUPERSEDES_MAX } from '../../map/delta.ts'
+import type { Delta } from '../../map/delta.ts'
+import type { Change } from '../../map/change.ts'
+import {
+  KEY_BYTES_MAX,
+  KIND_RECORD,
+  KIND_REGISTER,
+  makeItem,
+  nextStamp,
+  sizeOf,
+  winnerFirst,
+} from '../../map/item.ts'
+import type { Dot, Format, Hash, Item, Lifetime, Stamp } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import type { WriteLimits, Writer } from '../../map/writes.ts'
+import type { Refusal } from '../../map/refusal.ts'
+import { CellNames, cellPrefix, isCell, isRecordName } from '../cells/cells.ts'
+import type { Letter } from '../cells/cells.ts'
+import { CountChanges } from '../../expiry/generation.ts'
+import type { CountChange } from '../../expiry/generation.ts'
+import type { Emptiness, MapView } from '../cells/map-view.ts'
+import { peerOf } from '../counter/shards.ts'
+import { encodeCounts } from '../counter/shard-codec.ts'
+import type { Counts } from '../counter/shards.ts'
+
+/** How many cells of a key one commit changes. Further ones follow in the next commits. */
+export const STEP_MUTATIONS_MAX = 1_000
+/** Largest number of mutations in a write that is done as a whole or not at all. */
+const WRITE_MUTATIONS_MAX = 10_000
+
+/** Refuses the whole write. */
+export class RefusedWrite extends Error {
+  readonly refusal: Refusal
+
+  constructor(code: Refusal['code'], message: string) {
+    super(message)
+    this.refusal = { code, message }
+  }
+}
+
+/** The command needs more than one commit. What it has done so far is written, and it is called again. */
+export class Unfinished extends Error {}
+
+/** Nothing is kept of what the command has done in this commit, and it is called again. */
+export class Again extends Error {}
+
+/** Called again if it throws `Unfinished`, so it must keep its state outside of this function. */
+export type Command<T> = (draft: Draft) => T
+
+export interface DraftHost {
+  change: Change
+  writer: Writer
+  /** Wall clock, milliseconds. */
+  wall: number
+  /** Whether that clock may be wrong. */
+  clockInDoubt: boolean
+  /** The latest wall clock that is known. It differs from the current one if the clock was set back. */
+  latest: number
+  hash: Hash
+  limits: WriteLimits
+  /** Whether it is one of several commands that are written together or not at all. */
+  isWhole: boolean
+}
+
+export interface NewCell {
+  kind?: number
+  value?: Uint8Array
+  expiry?: number
+  /** Absent for an item of format 1. */
+  lifetime?: Lifetime
+  counts?: Counts
+  /** The time of the item that is written again; the current time if absent. */
+  after?: Stamp
+}
+
+interface Step {
+  dot: Dot
+  item: Item | undefined
+  gone: readonly Item[]
+}
+
+const NONE: readonly Item[] = []
+const NO_BYTES = new Uint8Array(0)
+
+export class Draft implements MapView {
+  readonly actor: ActorId
+  /** The part of an actor id that names this daemon. */
+  readonly peer: string
+  readonly wall: number
+  readonly clockInDoubt: boolean
+  readonly latest: number
+  readonly format: Format
+  readonly empty: Emptiness = { f: undefined, m: undefined }
+  readonly #host: DraftHost
+  readonly #steps: Step[] = []
+  /** Cells that are different from those of the change. */
+  readonly #cells = new Map<string, readonly Item[]>()
+  readonly #names = new CellNames()
+  readonly #counts = new CountChanges()
+  #counted: Map<string, number> | undefined
+  #hasKinds = false
+  /** Memory of the new items. */
+  #bytes = 0
+  #head: number
+
+  constructor(host: DraftHost) {
+    this.#host = host
+    this.actor = host.writer.actor
+    this.peer = peerOf(this.actor)
+    this.wall = host.wall
+    this.clockInDoubt = host.clockInDoubt
+    this.latest = host.latest
+    this.format = host.change.format
+    this.#head = host.writer.head
+  }
+
+  siblings(name: string): readonly Item[] {
+    const { change } = this.#host
+    // A map of plain strings has no cells to search for, and every write asks for some.
+    return (
+      this.#cells.get(name) ?? (isCell(name) && !change.hasKinds ? NONE : change.siblings(name))
+    )
+  }
+
+  *cells(key: string, letter: Letter, after = ''): Generator<string> {
+    const { change } = this.#host
+    /** Also cells that an earlier write of the same commit has emptied. */
+    const given = new Set<string>()
+    if (change.hasKinds) {
+      for (const name of change.cells(key, letter, after)) {
+        if (this.#cells.has(name)) given.add(name)
+        yield name
+      }
+    }
+    if (this.#cells.size === 0) return
+    const prefix = cellPrefix(key, letter)
+    for (const name of this.#names.with(prefix)) {
+      if (name > after && !given.has(name) && change.siblings(name).length === 0) yield name
+    }
+  }
+
+  changed(key: string, letter: Letter): readonly ReadonlySet<string>[] {
+    // Not together: this is asked for every member that is added, and one commit can have very many.
+    return [this.#host.change.cellsChanged(key, letter), this.#names.with(cellPrefix(key, letter))]
+  }
+
+  countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[] {
+    return [this.#host.change.counts.of(key), this.#counts.of(key)]
+  }
+
+  /** The map without what is not on the disk yet. `namesChanged` has the cells that may be different. */
+  get committed(): Replica {
+    return this.#host.change.replica
+  }
+
+  *namesChanged(): Generator<string> {
+    const { added, removed } = this.#host.change
+    for (const { key } of added) yield key
+    for (const { key } of removed) if (!isRecordName(key)) yield key
+    yield* this.#cells.keys()
+  }
+
+  /** Whether anything may be more than a plain string. */
+  get hasKinds(): boolean {
+    return this.#hasKinds || this.#host.change.hasKinds
+  }
+
+  /** How many concurrent values a write may leave. */
+  get siblingsMax(): number {
+    return this.#host.limits.siblings
+  }
+
+  /** Counter of the next mutation. */
+  get next(): number {
+    return this.#head + 1
+  }
+
+  get nextDot(): Dot {
+    return { actor: this.actor, counter: this.next }
+  }
+
+  /** Counter of this run's latest increment of the cell, if it is remembered. */
+  countedAt(name: string): number | undefined {
+    return this.#counted?.get(name) ?? this.#host.writer.counted?.get(name)
+  }
+
+  /** The next mutation is an increment of the cell. */
+  count(name: string): void {
+    this.#counted ??= new Map()
+    this.#counted.set(name, this.next)
+  }
+
+  /** Whether a step that may continue in the next commit has done enough for this one. */
+  get isFull(): boolean {
+    return !this.#host.isWhole && this.#steps.length >= STEP_MUTATIONS_MAX
+  }
+
+  /** One mutation: replaces all items of a cell. */
+  replace(name: string, cell: NewCell): void {
+    this.#mutate(name, this.siblings(name), NONE, cell)
+  }
+
+  /** One mutation: replaces some items of a cell by one item or by none. */
+  mutate(name: string, gone: readonly Item[], cell?: NewCell): void {
+    const kept = this.siblings(name).filter((one) => !gone.includes(one))
+    this.#mutate(name, gone, kept, cell)
+  }
+
+  #mutate(name: string, gone: readonly Item[], kept: readonly Item[], cell?: NewCell): void {
+    if (name.length > KEY_BYTES_MAX && !isRecordName(name)) {
+      const message = `the key and the field or member together have ${name.length} bytes, at most ${KEY_BYTES_MAX} are possible`
+      throw new RefusedWrite('KEY_TOO_LARGE', message)
+    }
+    this.#mayShow(name)
+    const item = cell && this.#make(name, gone, cell)
+    if (item !== undefined) this.#add({ dot: item, item, gone: gone.slice(0, SUPERSEDES_MAX) })
+    const rest = item === undefined ? 0 : SUPERSEDES_MAX
+    for (let at = rest; at < gone.length; at += SUPERSEDES_MAX) {
+      const dot = { actor: this.actor, counter: ++this.#head }
+      this.#add({ dot, item: undefined, gone: gone.slice(at, at + SUPERSEDES_MAX) })
+    }
+    if (isCell(name) || item?.hasTallies === true) this.#hasKinds = true
+    if (!this.#cells.has(name)) this.#names.add(name)
+    const all = item === undefined ? kept : [...kept, item]
+    this.#cells.set(name, all.length > 1 ? all.toSorted(winnerFirst) : all)
+  }
+
+  /** A new TTL can show what was hidden, too. */
+  #mayShow(name: string): void {
+    const { empty } = this
+    if (!isCell(name)) return
+    for (const letter of ['f', 'm'] as const) {
+      const prefix = empty[letter]
+      if (prefix === undefined) continue
+      const ofKey = prefix.slice(0, -1)
+      const isTtl = name === `${ofKey}t` || name.startsWith(`${ofKey}e`)
+      if (isTtl || name.startsWith(prefix)) empty[letter] = undefined
+    }
+  }
+
+  /** Refuses a value that is too large. */
+  checkValue({ length }: Uint8Array): void {
+    const { valueBytes } = this.#host.limits
+    if (length <= valueBytes) return
+    const message = `the value has ${length} bytes, at most ${valueBytes} are allowed here (limits.valueBytes)`
+    throw new RefusedWrite('VALUE_TOO_LARGE', message)
+  }
+
+  #make(name: string, gone: readonly Item[], cell: NewCell): Item {
+    const { kind = KIND_REGISTER, value = NO_BYTES, expiry = 0, lifetime, counts, after } = cell
+    const { hash, wall } = this.#host
+    this.checkValue(value)
+    const counter = ++this.#head
+    const { ms, tick } = after === undefined ? nextStamp(wall, gone) : nextStamp(0, [after])
+    const fields = { actor: this.actor, counter, ms, tick, key: name, value, expiry, lifetime }
+    if (counts === undefined || counts.plus.size + counts.minus.size === 0) {
+      return makeItem(kind, fields, hash)
+    }
+    return makeItem(kind, { ...fields, tallies: encodeCounts(counts, this.actor) }, hash)
+  }
+
+  #add(step: Step): void {
+    if (this.#host.isWhole && this.#steps.length >= WRITE_MUTATIONS_MAX) {
+      const message = `a write that is done as a whole changes at most ${WRITE_MUTATIONS_MAX} fields, members and strings: use several writes`
+      throw new RefusedWrite('WRITE_TOO_LARGE', message)
+    }
+    this.#steps.push(step)
+    for (const one of step.gone) this.#counts.count(one, -1)
+    if (step.item === undefined) return
+    this.#counts.count(step.item, 1)
+    // A TTL can be set in a full map: it is a way to free memory.
+    if (step.item.kind !== KIND_RECORD) this.#bytes += sizeOf(step.item)
+  }
+
+  /** For `since`. */
+  mark(): number {
+    return this.#steps.length
+  }
+
+  /** Mutations that were made since a mark, and what they removed. */
+  since(mark: number): { dots: Dot[]; removed: Dot[] } {
+    const steps = this.#steps.slice(mark)
+    return {
+      dots: steps.map(({ dot }) => dotOf(dot)),
+      removed: steps.flatMap(({ gone }) => gone.map(dotOf)),
+    }
+  }
+
+  /** Brings the change to what was drafted, and gives the deltas to broadcast once it is durable. */
+  apply(): { deltas: Delta[]; removed: Dot[] } {
+    const { change, writer } = this.#host
+    this.checkMemory()
+    const deltas: Delta[] = []
+    const removed: Dot[] = []
+    for (const { dot: made, item, gone } of this.#steps) {
+      const dot = dotOf(made)
+      if (item === undefined) change.see(dot.actor, dot.counter)
+      else change.add(item)
+      const supersedes = gone.map(dotOf)
+      for (const one of gone) {
+        if (item === undefined) change.log(dot, one)
+        change.remove(one)
+        change.removedLocally.add(one)
+      }
+      for (const one of supersedes) removed.push(one)
+      const delta: Delta = { dot, supersedes, announcedBytes: 0 }
+      if (item !== undefined) delta.item = item
+      deltas.push(delta)
+    }
+    writer.head = this.#head
+    for (const [name, counter] of this.#counted ?? []) rememberCount(writer, name, counter)
+    return { deltas, removed }
+  }
+
+  /** Refuses the write if it would make the map too large. */
+  checkMemory(): void {
+    const { change } = this.#host
+    const growth = (): number => {
+      let bytes = this.#bytes
+      for (const { gone } of this.#steps) for (const one of gone) bytes -= sizeOf(one)
+      return bytes
+    }
+    const refusal = change.replica.memory.refuse(change, this.#bytes, growth)
+    if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
+  }
+}
+
+/** For how many cells a run remembers its latest increment. If it forgets one, this only costs a lane. */
+const COUNTED_MAX = 65_536
+
+function rememberCount(writer: Writer, name: string, counter: number): void {
+  const counted = (writer.counted ??= new Map())
+  counted.delete(name)
+  counted.set(name, counter)
+  if (counted.size <= COUNTED_MAX) return
+  // Many at once: a Map searches past all its deleted entries to find the oldest.
+  for (const oldest of counted.keys()) {
+    if (counted.size <= COUNTED_MAX - COUNTED_MAX / 16) return
+    counted.delete(oldest)
+  }
+}
+
+function dotOf({ actor, counter }: Dot): Dot {
+  return { actor, counter }
+}

@@ -1,0 +1,102 @@
+/**
+ * Which items a TTL hides (E3), in a map that may have uncommitted writes.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { NEVER } from '../map/item.ts'
+import type { Item } from '../map/item.ts'
+import { isHiddenBy, lifeOf, stateOf } from '../data-types/format1/expiry.ts'
+import {
+  CellCounts,
+  followsGeneration,
+  generationOf,
+  latestDeadline,
+  recordName,
+} from './generation.ts'
+import type { MapView } from '../data-types/cells/map-view.ts'
+
+/** When a generation expires. `written`: the deadline of values that may not be committed yet. */
+function deadlineOf(view: MapView, key: string, id: string, written: () => number): number {
+  const name = recordName(key, id)
+  if (view.changed(key, 'e').some((names) => names.has(name))) {
+    const records = view.siblings(name)
+    if (records.length > 0) return latestDeadline(records)
+  }
+  const known = view.committed.generations.named(name)
+  return known === undefined || known.values + known.records === 0 ? written() : known.deadline
+}
+
+/** When a value of the key is hidden, wall-clock milliseconds. */
+export function deadlineOfItem(view: MapView, key: string, item: Item): number {
+  if (item.generation !== undefined) {
+    return deadlineOf(view, key, generationOf(item), () => item.deadline())
+  }
+  const until = lifeOf(view, key)?.until
+  if (item.expiry !== 0) return (until ?? item.expiry) || NEVER
+  if (view.format === 1 || !view.hasKinds) return until || NEVER
+  return Math.min(
+    until || NEVER,
+    deadlineOf(view, key, generationOf(item), () => NEVER),
+  )
+}
+
+/** Tells the items of a key that its TTL does not hide. Their own expiry, that of format 1 or of a trace, is not asked. */
+export function unexpired(view: MapView, key: string, wallMs: number): (item: Item) => boolean {
+  const old = stateOf(view, key, wallMs)
+  const mayHaveRecords = view.format > 1 && view.hasKinds
+  let lastId: string | undefined
+  let lastIsLive = true
+  return (item) => {
+    if (item.generation === undefined) {
+      if (isHiddenBy(old, item)) return false
+      if (!mayHaveRecords || !followsGeneration(item)) return true
+    }
+    const id = generationOf(item)
+    if (id !== lastId) lastIsLive = deadlineOf(view, key, id, () => item.deadline()) > wallMs
+    lastId = id
+    return lastIsLive
+  }
+}
+
+/** The items of one cell of a key that its TTL does not hide. */
+export function unexpiredIn(
+  view: MapView,
+  key: string,
+  name: string,
+  wallMs: number,
+): readonly Item[] {
+  const items = view.siblings(name)
+  // Most reads are of a map of plain strings.
+  if (items.length === 0 || (!view.hasKinds && items.every(isPlain))) {
+    return items
+  }
+  return items.filter(unexpired(view, key, wallMs))
+}
+
+function isPlain({ generation }: Item): boolean {
+  return generation === undefined
+}
+
+export interface CellGeneration {
+  id: string
+  deadline: number
+  counts: CellCounts
+}
+
+/** The generations that have fields or members of a key. */
+export function cellGenerations(view: MapView, key: string): CellGeneration[] {
+  const all = new Map<string, CellGeneration>()
+  const add = (id: string, counts: CellCounts, deadline: number): void => {
+    let one = all.get(id)
+    if (one === undefined) all.set(id, (one = { id, deadline, counts: new CellCounts() }))
+    one.counts.add(counts)
+    one.deadline = Math.max(one.deadline, deadline)
+  }
+  for (const { id, cells } of view.committed.generations.withCells(key)) add(id, cells!, 0)
+  for (const changes of view.countChanges(key)) {
+    for (const [id, change] of changes ?? []) add(id, change, change.deadline)
+  }
+  const found = [...all.values()].filter(({ counts }) => !counts.isEmpty)
+  for (const one of found) one.deadline = deadlineOf(view, key, one.id, () => one.deadline || NEVER)
+  return found
+}

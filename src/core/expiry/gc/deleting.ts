@@ -1,0 +1,90 @@
+/**
+ * The writes of garbage collection.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { cellsAfter } from '../../data-types/cells/cell-items.ts'
+import { isRecordName, parseCell } from '../../data-types/cells/cells.ts'
+import { Unfinished } from '../../data-types/write/transaction.ts'
+import type { Command, Draft } from '../../data-types/write/transaction.ts'
+import { followsGeneration, generationOf, latestDeadline } from '../generation.ts'
+import type { Generation } from '../generation-index.ts'
+import { writeRecord } from '../../data-types/write/writing.ts'
+import type { Change } from '../../map/change.ts'
+import type { Item } from '../../map/item.ts'
+
+/**
+ * Deletes the values of generations, or their records if they had no values. Records go one round later than values, so they
+ * hide the values until these are gone everywhere. Returns how many items it has deleted.
+ *
+ * `version`: of the index when the round began. A generation that has changed since waits for the next round.
+ */
+export function deleting(generations: readonly Generation[], version: number): Command<number> {
+  let at = 0
+  let count = 0
+  /** Of a generation that takes several commits. */
+  let begun: { last: string; deadline: number } | undefined
+  return (draft) => {
+    for (; at < generations.length; at++, begun = undefined) {
+      const generation = generations[at]!
+      const { key, name, deadline } = generation
+      if (draft.isFull) throw new Unfinished()
+      const isUnchanged =
+        begun === undefined ? generation.changedAt <= version : deadline <= begun.deadline
+      if (!isUnchanged || draft.changed(key, 'e').some((names) => names.has(name))) continue
+      if (generation.values === 0 && begun === undefined) {
+        count += remove(draft, name, draft.siblings(name))
+        continue
+      }
+      const isWanted = (item: Item): boolean => generation.has(item)
+      const names =
+        generation.cells === undefined ? [key] : cellsAfter(draft, key, begun?.last, isWanted)
+      for (const cell of names) {
+        if (begun !== undefined && draft.isFull) throw new Unfinished()
+        count += remove(draft, cell, draft.siblings(cell).filter(isWanted))
+        begun = { last: cell, deadline }
+      }
+    }
+    return count
+  }
+}
+
+/** One dot for each item: a member that was away may then apply as many removals as it has missed (E10). */
+function remove(draft: Draft, name: string, items: readonly Item[]): number {
+  for (const item of items) draft.mutate(name, [item])
+  return items.length
+}
+
+/**
+ * Repair can remove the last record of a generation before its values. They would be back, with the TTL that their writers
+ * knew. So the record is written again in the same commit (E9). Undefined if the change has removed no last record.
+ */
+export function keepingRecords(change: Change): Command<void> | undefined {
+  if (!change.hasKinds) return undefined
+  const lost = new Map<string, Item[]>()
+  for (const item of change.removed) {
+    const { key: name } = item
+    if (!isRecordName(name) || change.siblings(name).length > 0) continue
+    const { key, field } = parseCell(name)!
+    if (hasValues(change, name, key, field)) lost.set(name, [...(lost.get(name) ?? []), item])
+  }
+  if (lost.size === 0) return undefined
+  return (draft) => {
+    for (const [name, records] of lost) {
+      const { key, field: generation } = parseCell(name)!
+      writeRecord(draft, key, { generation, deadline: latestDeadline(records) })
+    }
+  }
+}
+
+function hasValues(change: Change, name: string, key: string, id: string): boolean {
+  if (change.siblings(key).some((item) => followsGeneration(item) && generationOf(item) === id))
+    return true
+  const all = [change.replica.generations.named(name)?.cells, change.counts.of(key)?.get(id)]
+  return (
+    all.reduce(
+      (sum, counts) => sum + (counts ? counts.f + counts.m + counts.old - counts.timed : 0),
+      0,
+    ) > 0
+  )
+}

@@ -1,0 +1,69 @@
+/**
+ * What this daemon has created that absent members cannot know (E7).
+ *
+ * A round sets a fence around its participants. It holds while none of them is linked with anybody else. A generation that one of
+ * them has created since can have reached no other member, so its collection waits for nobody else.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { fromBinary } from '../../dots/bytes.ts'
+import type { Dot } from '../../dots/dot.ts'
+import { MEMBERS_MAX } from '../../members/record.ts'
+import type { Participant } from '../../wire/messages.ts'
+
+const NONE = new Uint8Array(0)
+
+export class Fence {
+  #round: string
+  #members: ReadonlySet<string>
+  /** The latest own dot when it was set. */
+  #last: Dot | undefined
+  #holds = true
+  /** Monotonic time of the latest link with each peer; Infinity while it lasts. */
+  readonly #linkedAt = new Map<string, number>()
+  /** The same for the peers that did not fit. */
+  #othersAt = -Infinity
+
+  /** A daemon starts with a fence around itself. */
+  constructor(self: string, round: string) {
+    this.#round = round
+    this.#members = new Set([self])
+  }
+
+  linked(peer: string): void {
+    this.#linkedAt.delete(peer)
+    this.#linkedAt.set(peer, Infinity)
+    if (!this.#members.has(peer)) this.#holds = false
+  }
+
+  linkLost(peer: string, mono: number): void {
+    this.#linkedAt.set(peer, mono)
+    for (const [old, at] of this.#linkedAt) {
+      if (this.#linkedAt.size <= MEMBERS_MAX) break
+      if (at === Infinity) continue
+      this.#othersAt = Math.max(this.#othersAt, at)
+      this.#linkedAt.delete(old)
+    }
+  }
+
+  /** `since`: when the round reached this daemon. That was before any participant set this fence. */
+  set(round: string, members: readonly string[], since: number, last: Dot | undefined): void {
+    this.#round = round
+    this.#members = new Set(members)
+    this.#last = last
+    const isOutside = ([peer, at]: [string, number]): boolean =>
+      at >= since && !this.#members.has(peer)
+    this.#holds = this.#othersAt < since && ![...this.#linkedAt].some(isOutside)
+  }
+
+  /** `actor`: that of this daemon now. If it is another one than when the fence was set, all its dots are later. */
+  report(actor: string | undefined): Pick<Participant, 'fence' | 'fenceSize' | 'actor' | 'head'> {
+    if (!this.#holds) return { fence: NONE, fenceSize: 0, actor: NONE, head: 0 }
+    return {
+      fence: fromBinary(this.#round),
+      fenceSize: this.#members.size,
+      actor: fromBinary(actor ?? ''),
+      head: this.#last?.actor === actor ? (this.#last?.counter ?? 0) : 0,
+    }
+  }
+}

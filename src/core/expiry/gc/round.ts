@@ -1,0 +1,207 @@
+/**
+ * A round of garbage collection asks the fleet before anything is deleted (E6). It is one echo over a spanning tree of the links:
+ *
+ * 1. Downwards, each daemon gets everything that its parent has. So it cannot extend a TTL that the collector knows to be replaced.
+ * 2. Upwards, each reads its clock, and then its parent gets everything that it has. So the collector knows every extension that a
+ *    participant made before that time.
+ *
+ * A failure only makes a daemon absent, together with those behind it.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import type { ProofOutcome } from '../../answers.ts'
+import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { MEMBERS_MAX } from '../../members/record.ts'
+import type { Now } from '../../now.ts'
+import type { Peer } from '../../peers/peer.ts'
+import type { Proofs } from '../../peers/proofs.ts'
+import type { LinkBodies, LinkType } from '../../wire/link.ts'
+import type { Participant } from '../../wire/messages.ts'
+import { barrier } from '../../work.ts'
+import type { Work } from '../../work.ts'
+
+export const ROUND_ID_BYTES = 8
+const ROUND_MS = 30_000
+/** Parts of a daemon's time: until its children must have reported, and what they are given. */
+const REPORTS_PART = 0.85
+const CHILD_PART = 0.8
+/** Rounds that are remembered, also after their end. */
+const ROUNDS_MAX = 64
+
+export interface RoundsHost {
+  peers: ReadonlyMap<string, Peer>
+  proofs: Proofs
+  now(): Now
+  submit(work: Work): void
+  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
+  /** What this daemon reports of itself now. */
+  self(): Participant
+  /** Whether values of peers are skipped for lack of memory. */
+  leavesOut(): boolean
+  /** Another daemon collects. */
+  asked(): void
+  /** The collector has set a fence in a round that reached this daemon at the monotonic time `since`. */
+  fenced(round: string, members: readonly string[], since: number): void
+}
+
+interface Round {
+  id: string
+  /** Absent at the collector. */
+  parent: Peer | undefined
+  /** Monotonic. */
+  startedAt: number
+  by: number
+  reportsBy: number
+  /** Children that have not reported, and those whose data is on its way. */
+  asked: Set<Peer>
+  proving: number
+  /** Those that take part. */
+  children: Peer[]
+  participants: Participant[]
+  finish(participants: Participant[]): void
+}
+
+export class Rounds {
+  readonly #host: RoundsHost
+  readonly #rounds = new Map<string, Round>()
+  /** Those that wait for reports. */
+  readonly #open = new Set<Round>()
+
+  constructor(host: RoundsHost) {
+    this.#host = host
+  }
+
+  /** `finish` gets the participants, this daemon first; none if the store has failed. */
+  begin(id: string, finish: Round['finish']): void {
+    this.#ask(this.#add(id, undefined, ROUND_MS, finish))
+  }
+
+  knows(id: string): boolean {
+    return this.#rounds.has(id)
+  }
+
+  /** False if it is malformed. */
+  onAsk(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
+    if (wire.round.length !== ROUND_ID_BYTES) return false
+    const id = toBinary(wire.round)
+    const report = (participants: Participant[]): void =>
+      this.#send(peer, 'roundReport', { round: fromBinary(id), participants })
+    if (this.#rounds.has(id)) {
+      report([])
+      return true
+    }
+    const round = this.#add(id, peer, Math.min(wire.withinMs, ROUND_MS), report)
+    this.#host.asked()
+    this.#getItems(peer, round.reportsBy, (hasItems) => {
+      if (hasItems) this.#ask(round)
+      else report([])
+    })
+    return true
+  }
+
+  onReport(peer: Peer, wire: LinkBodies['roundReport']): void {
+    const round = this.#rounds.get(toBinary(wire.round))
+    if (round === undefined || !round.asked.delete(peer)) return
+    if (wire.participants.length > 0) {
+      round.proving++
+      this.#getItems(peer, round.by, (hasItems) => {
+        round.proving--
+        if (hasItems) {
+          round.children.push(peer)
+          round.participants.push(
+            ...wire.participants.slice(0, MEMBERS_MAX - round.participants.length),
+          )
+        }
+        this.#goOn(round)
+      })
+    }
+    this.#goOn(round)
+  }
+
+  /** Tells the participants of a round, down its tree. */
+  fence(id: string, members: string[], from?: Peer): void {
+    const round = this.#rounds.get(id)
+    if (round === undefined || round.parent !== from) return
+    this.#host.fenced(id, members, round.startedAt)
+    for (const child of round.children.splice(0)) {
+      this.#send(child, 'roundFence', { round: fromBinary(id), members })
+    }
+  }
+
+  linkLost(peer: Peer): void {
+    for (const round of this.#open) if (round.asked.delete(peer)) this.#goOn(round)
+  }
+
+  tick(): void {
+    for (const round of this.#open) {
+      if (this.#host.now().mono < round.reportsBy) continue
+      round.asked.clear()
+      this.#goOn(round)
+    }
+  }
+
+  deadline(): number {
+    let deadline = Infinity
+    for (const { asked, reportsBy } of this.#open) {
+      if (asked.size > 0) deadline = Math.min(deadline, reportsBy)
+    }
+    return deadline
+  }
+
+  #getItems(peer: Peer, by: number, done: (hasItems: boolean) => void): void {
+    this.#host.proofs.want(peer, by, (outcome) => done(this.#hasItems(outcome)), {
+      itemsOnly: true,
+    })
+  }
+
+  /** Removals do not matter: a record that is still here only delays. A full daemon takes every record, too (E11). */
+  #hasItems(outcome: ProofOutcome): boolean {
+    if (outcome === 'behind') return this.#host.leavesOut()
+    return outcome !== 'late' && outcome !== 'link-lost'
+  }
+
+  #add(id: string, parent: Peer | undefined, withinMs: number, finish: Round['finish']): Round {
+    const { mono } = this.#host.now()
+    const times = {
+      startedAt: mono,
+      by: mono + withinMs,
+      reportsBy: mono + withinMs * REPORTS_PART,
+    }
+    const round = {
+      id,
+      parent,
+      ...times,
+      asked: new Set<Peer>(),
+      proving: 0,
+      children: [],
+      participants: [],
+      finish,
+    }
+    this.#rounds.set(id, round)
+    const [oldest] = this.#rounds.keys()
+    if (this.#rounds.size > ROUNDS_MAX) this.#rounds.delete(oldest!)
+    return round
+  }
+
+  #ask(round: Round): void {
+    const withinMs = Math.max(0, Math.floor((round.by - this.#host.now().mono) * CHILD_PART))
+    for (const peer of this.#host.peers.values()) {
+      if (peer === round.parent || peer.hello === undefined) continue
+      round.asked.add(peer)
+      this.#send(peer, 'roundAsk', { round: fromBinary(round.id), withinMs })
+    }
+    this.#open.add(round)
+    this.#goOn(round)
+  }
+
+  /** The barrier comes after the clock is read, so a write that had begun by then is committed. */
+  #goOn(round: Round): void {
+    if (round.asked.size > 0 || round.proving > 0 || !this.#open.delete(round)) return
+    const participants = [this.#host.self(), ...round.participants.splice(0)]
+    this.#host.submit(barrier((committed) => round.finish(committed ? participants : [])))
+  }
+
+  #send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void {
+    if (this.#host.peers.get(peer.id) === peer) this.#host.send(peer, type, body)
+  }
+}

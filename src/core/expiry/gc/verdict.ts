@@ -1,0 +1,85 @@
+/**
+ * Which generations a round may delete (E6 to E8).
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import { creatorOf } from '../generation.ts'
+import type { Generation } from '../generation-index.ts'
+import type { CoreSettings } from '../../settings.ts'
+import type { Participant } from '../../wire/messages.ts'
+
+/** For settings of a program that knows no `expiry.hold`. */
+const HOLD_MS = 24 * 60 * 60_000
+/** If garbage that waits for absent members takes this share of what a map may take, it waits only briefly. */
+export const GARBAGE_SHARE = 0.1
+/** A full daemon is helped if a round frees this share. */
+const RELIEF_SHARE = 0.05
+
+export interface Candidate {
+  generation: Generation
+  /** Since when it is garbage, wall-clock milliseconds: its deadline, or the time of its last record if it has no values. */
+  since: number
+}
+
+export interface Attendance {
+  /** Without those whose clocks are far behind. */
+  present: readonly Participant[]
+  isEveryone: boolean
+  /** Whether they may collect without the others. */
+  isQuorum: boolean
+}
+
+/** A clock far behind the median would stop the collection for as long. */
+export function withFairClocks(
+  participants: readonly Participant[],
+  skewMs: number,
+): Participant[] {
+  const distinct = [...new Map(participants.map((one) => [one.peer, one])).values()]
+  const clocks = distinct.map(({ clock }) => clock).sort((a, b) => a - b)
+  const median = clocks[(clocks.length - 1) >> 1] ?? 0
+  return distinct.filter(({ clock }) => clock >= median - skewMs)
+}
+
+/** The last dot before the fence for each actor; undefined unless all participants of one fence are here, and it holds (E7). */
+export function fenceOf(present: readonly Participant[]): Map<string, number> | undefined {
+  const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
+  if (rounds.size !== 1 || present.some(({ fenceSize }) => fenceSize !== present.length))
+    return undefined
+  return new Map(present.map(({ actor, head }) => [toBinary(actor), head]))
+}
+
+/** `forced` are deleted although an absent member may have extended them. */
+export function verdictOn(
+  candidates: readonly Candidate[],
+  { present, isEveryone, isQuorum }: Attendance,
+  { skew, grace, hold = HOLD_MS }: CoreSettings['expiry'],
+): { safe: Generation[]; forced: Generation[] } {
+  const earliest = Math.min(...present.map(({ clock }) => clock))
+  const fence = fenceOf(present)
+  const safe: Generation[] = []
+  const held: Candidate[] = []
+  for (const candidate of candidates) {
+    const { generation, since } = candidate
+    if (generation.values > 0 && since > earliest) continue
+    if (isEveryone || isBehindFence(generation, fence)) safe.push(generation)
+    else held.push(candidate)
+  }
+  if (!isQuorum) return { safe, forced: [] }
+  const capacity = Math.min(...present.map((one) => one.capacity))
+  const isFull = present.some((one) => one.isFull) && bytesOf(safe) < RELIEF_SHARE * capacity
+  const isHeavy = bytesOf(held.map(({ generation }) => generation)) > GARBAGE_SHARE * capacity
+  const waitMs = isFull ? 0 : isHeavy ? Math.min(hold, skew + grace) : hold
+  const due = held.filter(({ since }) => since + waitMs <= earliest)
+  return { safe, forced: due.map(({ generation }) => generation) }
+}
+
+function isBehindFence({ id }: Generation, fence: Map<string, number> | undefined): boolean {
+  if (fence === undefined) return false
+  const { actor, counter } = creatorOf(id)
+  return counter > (fence.get(actor) ?? Infinity)
+}
+
+function bytesOf(generations: readonly Generation[]): number {
+  return generations.reduce((sum, { bytes }) => sum + bytes, 0)
+}

@@ -1,0 +1,273 @@
+/**
+ * The generations of a replica (`generation.ts`), by name and by deadline. So no command, watcher or collector reads the members
+ * of a key to learn when it expires (E3).
+ *
+ * A plain string without a TTL has no entry until something else joins its generation.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { NEVER, sizeOf } from '../map/item.ts'
+import type { Item } from '../map/item.ts'
+import { RangeIndex } from '../map/range-index.ts'
+import type { Cursor } from '../map/range-index.ts'
+import { cellPrefix, keyOfCell, parseCell } from '../data-types/cells/cells.ts'
+import {
+  CellCounts,
+  followsGeneration,
+  generationOf,
+  latestDeadline,
+  recordName,
+} from './generation.ts'
+
+/** What an entry takes in memory, about. */
+const ENTRY_BYTES = 300
+/** The index adds up sizes in 32 bits, so it counts them in this unit. */
+const SIZE_UNIT = 64
+const NONE: readonly Generation[] = []
+
+interface HeldItems {
+  findSiblings(name: string): readonly Item[]
+  fromKey(name: string): Iterable<Item>
+}
+
+/** The fields and members of a generation. */
+class Cells extends CellCounts {
+  /** Of those that follow it: how many, their memory, their latest deadline, and how many have that one. */
+  items = 0
+  bytes = 0
+  latest = 0
+  atLatest = 0
+}
+
+export class Generation {
+  /** The name of the cell with its expiry records. */
+  readonly name: string
+  readonly key: string
+  readonly id: string
+  /** Wall-clock milliseconds. */
+  deadline = NEVER
+  /** How many items it has besides its records. */
+  values = 0
+  records = 0
+  /** Memory of its items and of this entry. */
+  bytes = 0
+  /** `GenerationIndex.version` at its latest change. */
+  changedAt = 0
+  cells: Cells | undefined = undefined
+
+  constructor(name: string, key: string, id: string) {
+    this.name = name
+    this.key = key
+    this.id = id
+  }
+
+  has(item: Item): boolean {
+    return followsGeneration(item) && generationOf(item) === this.id
+  }
+
+  // What the index by deadline adds up.
+
+  get lane0(): number {
+    return this.values + this.records
+  }
+
+  get lane1(): number {
+    return Math.ceil(this.bytes / SIZE_UNIT)
+  }
+
+  get lane2(): number {
+    return 0
+  }
+
+  get lane3(): number {
+    return 0
+  }
+}
+
+export interface Garbage {
+  items: number
+  bytes: number
+}
+
+export class GenerationIndex {
+  /** Grows with each commit that changes a generation. */
+  version = 0
+  readonly #held: HeldItems
+  readonly #byName = new Map<string, Generation>()
+  /** Those with fields or members. */
+  readonly #byKey = new Map<string, Generation[]>()
+  /** Those with values and a deadline. */
+  readonly #byDeadline = new RangeIndex<Generation>({
+    compare: (a, b) =>
+      a.deadline - b.deadline || (a.name === b.name ? 0 : a.name < b.name ? -1 : 1),
+    lanes: true,
+  })
+  /** Those with only records. */
+  readonly #empty = new Set<Generation>()
+  readonly #ofEmpty: Garbage = { items: 0, bytes: 0 }
+  /** Changed since `settle`, and in neither of the two until then. */
+  readonly #changed = new Set<Generation>()
+
+  constructor(held: HeldItems) {
+    this.#held = held
+  }
+
+  get bytes(): number {
+    return this.#byName.size * ENTRY_BYTES
+  }
+
+  /** Whether anything is garbage, or will be. */
+  get expires(): boolean {
+    return this.#byDeadline.size > 0 || this.#empty.size > 0
+  }
+
+  all(): Iterable<Generation> {
+    return this.#byName.values()
+  }
+
+  named(name: string): Generation | undefined {
+    return this.#byName.get(name)
+  }
+
+  /** The one that decides when a value expires, if it has an entry. */
+  of(item: Item): Generation | undefined {
+    if (this.#byName.size === 0 || !followsGeneration(item)) return undefined
+    return this.#byName.get(recordName(keyOfCell(item.key), generationOf(item)))
+  }
+
+  withCells(key: string): readonly Generation[] {
+    return this.#byKey.get(key) ?? NONE
+  }
+
+  /** Those with values and a deadline after this moment, the earliest first. */
+  endingAfter(wall: number): Cursor<Generation> {
+    return this.#byDeadline.from(({ deadline }) => deadline - wall, { inclusive: false })
+  }
+
+  empty(): Iterable<Generation> {
+    return this.#empty
+  }
+
+  /** Generations that have expired, or have only records. */
+  garbage(wall: number): Garbage {
+    const { lanes } = this.#byDeadline.sum(undefined, ({ deadline }) => (deadline > wall ? 1 : -1))
+    const { items, bytes } = this.#ofEmpty
+    return { items: items + lanes[0], bytes: bytes + lanes[1] * SIZE_UNIT }
+  }
+
+  /** An item is held from now on (1), or not any more (-1). Call `settle` before the next read. */
+  count(item: Item, by: 1 | -1): void {
+    const cell = parseCell(item.key)
+    if (cell === undefined) return this.#countString(item)
+    const { key, letter, field } = cell
+    if (letter === 't') return
+    const generation = this.#change(key, letter === 'e' ? field : generationOf(item))
+    if (letter === 'e') generation.records += by
+    else this.#countCell(generation, item, letter, by)
+  }
+
+  /** A key has few items under its own name, so `settle` counts them. */
+  #countString(item: Item): void {
+    const generation =
+      item.generation === undefined ? this.of(item) : this.#change(item.key, generationOf(item))
+    if (generation === undefined) return
+    this.#unlist(generation)
+    share(generation, item)
+  }
+
+  #countCell(generation: Generation, item: Item, letter: 'f' | 'm', by: 1 | -1): void {
+    if (generation.cells === undefined) {
+      this.#byKey.set(generation.key, [...this.withCells(generation.key), generation])
+    }
+    const cells = (generation.cells ??= new Cells())
+    cells.count(item, letter, by)
+    if (!followsGeneration(item)) return
+    share(generation, item)
+    cells.items += by
+    cells.bytes += by * sizeOf(item)
+    const deadline = item.deadline()
+    if (deadline > cells.latest && by > 0) Object.assign(cells, { latest: deadline, atLatest: 1 })
+    else if (deadline === cells.latest) cells.atLatest += by
+  }
+
+  #change(key: string, id: string): Generation {
+    const name = recordName(key, id)
+    let generation = this.#byName.get(name)
+    if (generation === undefined)
+      this.#byName.set(name, (generation = new Generation(name, key, id)))
+    this.#unlist(generation)
+    return generation
+  }
+
+  #unlist(generation: Generation): void {
+    if (this.#changed.has(generation)) return
+    this.#changed.add(generation)
+    if (this.#empty.delete(generation)) this.#addUpEmpty(generation, -1)
+    else if (generation.deadline !== NEVER) this.#byDeadline.delete(generation)
+  }
+
+  #addUpEmpty({ records, bytes }: Generation, by: 1 | -1): void {
+    this.#ofEmpty.items += by * records
+    this.#ofEmpty.bytes += by * bytes
+  }
+
+  /** Brings the deadlines up to date after a commit. */
+  settle(): void {
+    if (this.#changed.size === 0) return
+    this.version++
+    for (const generation of this.#changed) {
+      if (generation.cells?.isEmpty === true) this.#dropCells(generation)
+      this.#measure(generation)
+      const { name, values, records, deadline, cells } = generation
+      if (values > 0) {
+        if (deadline !== NEVER) this.#byDeadline.insert(generation)
+      } else if (records > 0) {
+        this.#empty.add(generation)
+        this.#addUpEmpty(generation, 1)
+      } else if (cells === undefined) this.#byName.delete(name)
+    }
+    this.#changed.clear()
+  }
+
+  #dropCells(generation: Generation): void {
+    const others = this.withCells(generation.key).filter((one) => one !== generation)
+    if (others.length === 0) this.#byKey.delete(generation.key)
+    else this.#byKey.set(generation.key, others)
+    generation.cells = undefined
+  }
+
+  #measure(generation: Generation): void {
+    const { key, name, cells } = generation
+    const strings = this.#held.findSiblings(key).filter((item) => generation.has(item))
+    const records = generation.records === 0 ? [] : this.#held.findSiblings(name)
+    generation.changedAt = this.version
+    generation.values = strings.length + (cells?.items ?? 0)
+    generation.bytes = ENTRY_BYTES + (cells?.bytes ?? 0)
+    for (const item of [...strings, ...records]) generation.bytes += sizeOf(item)
+    if (records.length > 0) generation.deadline = latestDeadline(records)
+    else if (generation.values === 0) generation.deadline = NEVER
+    else generation.deadline = Math.max(latestDeadline(strings), this.#latestOfCells(generation))
+  }
+
+  /** Reads the cells only if there is no record, and all that had the latest deadline are gone. That is rare. */
+  #latestOfCells(generation: Generation): number {
+    const { cells, key } = generation
+    if (cells === undefined || cells.items === 0) return 0
+    if (cells.atLatest > 0) return cells.latest
+    cells.latest = 0
+    for (const prefix of [cellPrefix(key, 'f'), cellPrefix(key, 'm')]) {
+      for (const item of this.#held.fromKey(prefix)) {
+        if (!item.key.startsWith(prefix)) break
+        const deadline = generation.has(item) ? item.deadline() : -1
+        if (deadline > cells.latest) Object.assign(cells, { latest: deadline, atLatest: 1 })
+        else if (deadline === cells.latest) cells.atLatest++
+      }
+    }
+    return cells.latest
+  }
+}
+
+/** All items of a generation share one string. */
+function share({ id }: Generation, item: Item): void {
+  if (item.generation !== undefined) item.generation = id
+}

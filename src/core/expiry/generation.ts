@@ -1,0 +1,121 @@
+/**
+ * A generation is a key from its creation until it is replaced, deleted or expires. A TTL belongs to a generation, so it can
+ * never end a later key of the same name (E1). Its id is the dot of the write that created it.
+ *
+ * Each value names its generation, and the deadline that its writer knew. EXPIRE and PERSIST write an expiry record, which
+ * overrides these deadlines (E2, E3).
+ *
+ * Items of format 1 name no generation (E14). A plain string without a TTL is its own; format 2 writes such strings in the same
+ * way. All others are in generation zero.
+ *
+ * Rules: docs/expiry.md#the-rules
+ */
+import { ACTOR_BYTES } from '../dots/dot.ts'
+import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
+import type { Dot, Item } from '../map/item.ts'
+import { cellName, isOfKinds, parseCell } from '../data-types/cells/cells.ts'
+import { isTrace } from '../data-types/counter/item-counts.ts'
+
+export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)
+
+export function generationOf(item: Item): string {
+  const { generation } = item
+  if (generation !== undefined) return generation === OWN_GENERATION ? idOf(item) : generation
+  const isOwn = item.expiry === 0 && item.kind === KIND_REGISTER && !isOfKinds(item)
+  return isOwn ? idOf(item) : GENERATION_ZERO
+}
+
+/** Whether its generation decides when it expires. The others have a TTL of format 1, or are traces of resets. */
+export function followsGeneration({ generation, expiry }: Item): boolean {
+  return generation !== undefined || expiry === 0
+}
+
+/** The actor, then the counter in 8 bytes, big-endian. */
+function idOf({ actor, counter }: Dot): string {
+  const codes = []
+  for (let i = 0; i < ACTOR_BYTES; i++) codes.push(actor.charCodeAt(i))
+  for (const half of [Math.floor(counter / 2 ** 32), counter]) {
+    codes.push(half >>> 24, (half >>> 16) & 255, (half >>> 8) & 255, half & 255)
+  }
+  return String.fromCharCode(...codes)
+}
+
+export function creatorOf(generation: string): Dot {
+  let counter = 0
+  for (let i = ACTOR_BYTES; i < GENERATION_BYTES; i++) {
+    counter = counter * 256 + generation.charCodeAt(i)
+  }
+  return { actor: generation.slice(0, ACTOR_BYTES), counter }
+}
+
+/** The cell with the expiry records of a generation. */
+export function recordName(key: string, generation: string): string {
+  return cellName(key, 'e', generation)
+}
+
+/** The latest deadline of some items (E3). */
+export function latestDeadline(items: readonly Item[]): number {
+  return items.reduce((latest, item) => Math.max(latest, item.deadline()), 0)
+}
+
+/** Counts the items of one generation in the fields and members of a key, so that nobody has to read them. */
+export class CellCounts {
+  /** Of format 2, without traces. */
+  f = 0
+  m = 0
+  /** Of format 1, without traces; and those of them that have a TTL. */
+  old = 0
+  timed = 0
+  traces = 0
+
+  get isEmpty(): boolean {
+    return this.f === 0 && this.m === 0 && this.old === 0 && this.traces === 0
+  }
+
+  count(item: Item, letter: 'f' | 'm', by: 1 | -1): void {
+    if (isTrace(item)) this.traces += by
+    else if (item.generation !== undefined) this[letter] += by
+    else {
+      this.old += by
+      if (item.expiry !== 0) this.timed += by
+    }
+  }
+
+  add({ f, m, old, timed, traces }: CellCounts): void {
+    this.f += f
+    this.m += m
+    this.old += old
+    this.timed += timed
+    this.traces += traces
+  }
+}
+
+/** What uncommitted writes have changed of the counts of a generation. */
+export class CountChange extends CellCounts {
+  /** The latest among the items that they added. */
+  deadline = 0
+}
+
+export class CountChanges {
+  /** By key, then by generation. Absent while there is none, as in every write of plain strings. */
+  #keys: Map<string, Map<string, CountChange>> | undefined
+
+  of(key: string): ReadonlyMap<string, CountChange> | undefined {
+    return this.#keys?.get(key)
+  }
+
+  count(item: Item, by: 1 | -1): void {
+    const cell = parseCell(item.key)
+    if (cell?.letter !== 'f' && cell?.letter !== 'm') return
+    this.#keys ??= new Map()
+    let changes = this.#keys.get(cell.key)
+    if (changes === undefined) this.#keys.set(cell.key, (changes = new Map()))
+    const generation = generationOf(item)
+    let change = changes.get(generation)
+    if (change === undefined) changes.set(generation, (change = new CountChange()))
+    change.count(item, cell.letter, by)
+    if (by > 0 && followsGeneration(item)) {
+      change.deadline = Math.max(change.deadline, item.deadline())
+    }
+  }
+}

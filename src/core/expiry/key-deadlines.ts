@@ -1,0 +1,113 @@
+/** When keys expire, so that watchers are told at that moment: the deadlines of generations, and the TTLs of format 1. */
+import type { Change } from '../map/change.ts'
+import { RangeIndex } from '../map/range-index.ts'
+import type { Cursor } from '../map/range-index.ts'
+import type { Replica } from '../map/replica.ts'
+import type { Now } from '../now.ts'
+import { isCell, parseCell } from '../data-types/cells/cells.ts'
+import { lifeOf } from '../data-types/format1/expiry.ts'
+import { viewOf } from '../data-types/cells/map-view.ts'
+
+/** How many are reported in one step. */
+const TOLD_MAX = 10_000
+
+const NONE: ReadonlySet<string> = new Set()
+
+interface End {
+  key: string
+  /** Wall-clock milliseconds. */
+  deadline: number
+}
+
+export class KeyEnds {
+  readonly #replica: Replica
+  /** Every key that has a `t` cell with a TTL, also an expired one, until its cells are deleted. */
+  readonly #ends = new Map<string, End>()
+  readonly #inOrder = new RangeIndex<End>({
+    compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
+  })
+  /** Watchers have been told of all keys that expire up to this moment, and of no later ones. Wall-clock milliseconds. */
+  #toldUntil: number
+
+  constructor(replica: Replica, { wall }: Now) {
+    this.#replica = replica
+    this.#toldUntil = Math.floor(wall)
+    for (const key of replica.census.names()) this.#look(key)
+  }
+
+  get toldUntil(): number {
+    return this.#toldUntil
+  }
+
+  /** Monotonic time when the next key expires. */
+  deadline({ wall, mono }: Now): number {
+    if (Math.floor(wall) < this.#toldUntil) return mono
+    const old = this.#ends.size === 0 ? undefined : this.#after(this.#toldUntil).take()
+    const { generations } = this.#replica
+    const next = generations.expires ? generations.endingAfter(this.#toldUntil).take() : undefined
+    const first = Math.min(old?.deadline ?? Infinity, next?.deadline ?? Infinity)
+    return mono + Math.max(first - wall, 0)
+  }
+
+  committed(change: Change): void {
+    if (!change.hasKinds && this.#ends.size === 0) return
+    for (const items of [change.added, change.removed]) {
+      for (const { key: name } of items) {
+        const cell = isCell(name) ? parseCell(name) : undefined
+        if (cell?.letter === 't') this.#look(cell.key)
+      }
+    }
+  }
+
+  /** Keys to tell watchers of since the last call, a limited number at a time. */
+  over({ wall }: Now): ReadonlySet<string> {
+    const now = Math.floor(wall)
+    // This runs with every event, and many happen in one millisecond.
+    if (now === this.#toldUntil) return NONE
+    const { keys, until } = this.between(this.#toldUntil, now)
+    this.#toldUntil = until
+    return keys
+  }
+
+  /**
+   * Keys that expired after `told` and up to `until`. If the clock was set back from `told` to `until`: keys that are visible
+   * again. `until` of the answer says how far it goes. Keys that expire in the same millisecond stay together.
+   */
+  between(told: number, until: number): { keys: Set<string>; until: number } {
+    const keys = new Set<string>()
+    const from = Math.min(told, until)
+    const reached = gather(this.#after(from), keys, told, until)
+    return { keys, until: gather(this.#replica.generations.endingAfter(from), keys, told, reached) }
+  }
+
+  #after(moment: number): Cursor<End> {
+    return this.#inOrder.from(({ deadline }) => deadline - moment, { inclusive: false })
+  }
+
+  #look(key: string): void {
+    const before = this.#ends.get(key)
+    if (before !== undefined) {
+      this.#ends.delete(key)
+      this.#inOrder.delete(before)
+    }
+    const until = lifeOf(viewOf(this.#replica), key)?.until ?? 0
+    if (until === 0) return
+    const end = { key, deadline: until }
+    this.#ends.set(key, end)
+    this.#inOrder.insert(end)
+  }
+}
+
+/** Adds the keys of the ends between two moments. Returns up to which moment these are all. */
+function gather(ends: Iterable<End>, keys: Set<string>, told: number, until: number): number {
+  let last = told
+  let count = 0
+  for (const { key, deadline } of ends) {
+    if (deadline > Math.max(told, until)) break
+    if (told < until && count >= TOLD_MAX && deadline > last) return last
+    keys.add(key)
+    count++
+    last = deadline
+  }
+  return until
+}

@@ -1,0 +1,127 @@
+/** What clients ask for, as one command of the core. */
+import { toBinary } from '../../core/dots/bytes.ts'
+import { addToField } from '../../core/data-types/write/add-sibling.ts'
+import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
+import type { Command, Draft } from '../../core/data-types/write/transaction.ts'
+import { writesAsCommand } from '../../core/data-types/write/plain-writes.ts'
+import {
+  addMember,
+  increment,
+  removeCell,
+  setField,
+  setLife,
+} from '../../core/data-types/write/writing.ts'
+import { refuseBySize } from '../../core/map/writes.ts'
+import type { Dot } from '../../core/map/item.ts'
+import type { LocalMutation, WriteLimits } from '../../core/map/writes.ts'
+import type { KindMutation, KindWritten, Mutation, Operation } from '../../api/daemon.ts'
+
+interface Step extends KindWritten {
+  /** After a put or a delete: the values of the key, which the next write with its token replaces. */
+  held?: readonly Dot[]
+  /** A delete found nothing visible. It may still have removed what had expired. */
+  foundNothing?: boolean
+}
+
+export interface Operated extends Step {
+  dots: Dot[]
+  removed: Dot[]
+}
+
+export function isPlain(operation: Operation): operation is Mutation {
+  return operation.op === 'put' || operation.op === 'delete'
+}
+
+/** About what it takes while it waits for the disk. */
+export function bytesOf(mutation: Operation): number {
+  let bytes = mutation.key.length
+  if ('value' in mutation) bytes += mutation.value?.length ?? 0
+  if ('field' in mutation) bytes += mutation.field.length
+  if ('member' in mutation) bytes += mutation.member.length
+  return bytes
+}
+
+/**
+ * Does the mutations in their order. Where one of several is refused all are, and the refusal names it, counted from 1.
+ *
+ * `local`: a put or a delete as the core takes it.
+ */
+export function operating(
+  mutations: readonly Operation[],
+  limits: WriteLimits,
+  local: (mutation: Mutation) => LocalMutation,
+): Command<Operated[]> {
+  const steps = mutations.map((mutation) =>
+    isPlain(mutation) ? plainStep(local(mutation), limits) : kindStep(mutation, limits),
+  )
+  const done: Operated[] = []
+  return (draft) => {
+    while (done.length < steps.length) {
+      const before = draft.mark()
+      const result = named(done.length + 1, steps.length, () => steps[done.length]!(draft))
+      done.push({ ...result, ...draft.since(before) })
+    }
+    return done
+  }
+}
+
+function named<T>(number: number, count: number, run: () => T): T {
+  try {
+    return run()
+  } catch (error) {
+    if (!(error instanceof RefusedWrite) || count === 1) throw error
+    const { code, message } = error.refusal
+    throw new RefusedWrite(code, `write ${number} of ${count}: ${message}`)
+  }
+}
+
+function plainStep(mutation: LocalMutation, limits: WriteLimits): Command<Step> {
+  const command = writesAsCommand([mutation])
+  return (draft) => {
+    check(mutation, limits)
+    const { held, dot } = command(draft)[0]!
+    return { held, foundNothing: dot === undefined }
+  }
+}
+
+function kindStep(mutation: KindMutation, limits: WriteLimits): Command<Step> {
+  const key = toBinary(mutation.key)
+  // What has been done of it when it goes on in the next commit.
+  const progress = {}
+  return (draft) => {
+    check({ op: 'delete', key }, limits)
+    return operate(draft, key, mutation, progress)
+  }
+}
+
+function check(mutation: LocalMutation, limits: WriteLimits): void {
+  const refusal = refuseBySize(mutation, limits)
+  if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
+}
+
+function operate(draft: Draft, key: string, mutation: KindMutation, progress: object): Step {
+  switch (mutation.op) {
+    case 'incr':
+      return { value: String(increment(draft, key, mutation.by ?? 1n)) }
+    case 'hincr':
+      return { value: String(increment(draft, key, mutation.by ?? 1n, toBinary(mutation.field))) }
+    case 'hset': {
+      const { value, beside = false, anySiblings = false } = mutation
+      const field = toBinary(mutation.field)
+      if (beside) return { added: addToField(draft, key, field, { value, anySiblings }) }
+      return { added: setField(draft, key, field, value) }
+    }
+    case 'sadd':
+      return { added: addMember(draft, key, toBinary(mutation.member)) }
+    case 'hdel':
+      return { foundNothing: !removeCell(draft, key, 'f', toBinary(mutation.field)) }
+    case 'srem':
+      return { foundNothing: !removeCell(draft, key, 'm', toBinary(mutation.member)) }
+    case 'expire':
+      return { foundNothing: !setLife(draft, key, Math.floor(mutation.expiresAt), progress) }
+    case 'persist':
+    default:
+      setLife(draft, key, 0, progress)
+      return {}
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * Removals that are held back: how operators see them and decide about them (R13).
+ *
+ * Rules: docs/protocol.md#the-rules
+ */
+import { fromBinary } from '../../core/dots/bytes.ts'
+import type { CoreStatus } from '../../core/status.ts'
+import type { EngineView } from '../../core/view.ts'
+import { keyOfCell } from '../../core/data-types/cells/cells.ts'
+import type { Doubts } from '../../api/daemon.ts'
+import type { HeldRemovals } from '../../api/daemon.ts'
+
+/** Keys that one answer lists. */
+const KEYS_NAMED_MAX = 1000
+
+export function doubtsView({ removals, actors }: CoreStatus['doubts']): Doubts {
+  return { removalsHeld: removals, actorsDoubted: actors }
+}
+
+/** `mono` and `wall` are the same moment, milliseconds. */
+export function removalsView(view: EngineView, now: { mono: number; wall: number }): HeldRemovals {
+  const keys = new Map<string, HeldRemovals['keys'][number]>()
+  for (const { key: name, peer, since, items } of view.removalsHeld(KEYS_NAMED_MAX)) {
+    const key = keyOfCell(name)
+    const known = keys.get(key)
+    if (known !== undefined) known.siblings += items.length
+    else {
+      const wall = Math.round(now.wall - (now.mono - since))
+      keys.set(key, { key: fromBinary(key), peer, since: wall, siblings: items.length })
+    }
+  }
+  return { held: view.doubts().removals, keys: [...keys.values()] }
+}

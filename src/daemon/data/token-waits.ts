@@ -1,0 +1,66 @@
+/**
+ * A version token from another daemon may name values that have not arrived here. A write replaces only what this daemon
+ * holds, because nothing else proves that a dot belongs to its key. So such a write waits a moment for them. Those that
+ * do not come in time stay as siblings.
+ *
+ * Later writes of the same key, or of the same stream, wait behind it. Other writes do not.
+ */
+import { toBinary } from '../../core/dots/bytes.ts'
+import type { Dot } from '../../core/map/item.ts'
+import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
+import type { Operation } from '../../api/daemon.ts'
+import type { CoreDriver } from '../engine/core-driver.ts'
+import { isPlain } from './operations.ts'
+import { decodeToken } from './token.ts'
+
+/** Long enough to fetch a write that gossip has lost. */
+const TOKEN_WAIT_MS = 2_000
+
+export class TokenWaits {
+  readonly #driver: () => Pick<CoreDriver, 'map' | 'ask'>
+  /** By key or stream: resolves when its latest waiting write has started. */
+  readonly #latest = new Map<string | object, Promise<void>>()
+
+  constructor(driver: () => Pick<CoreDriver, 'map' | 'ask'>) {
+    this.#driver = driver
+  }
+
+  /** Calls `start` at once if there is nothing to wait for. */
+  inTurn<T>(
+    operations: readonly Operation[],
+    stream: object | undefined,
+    start: () => Promise<T>,
+  ): Promise<T> {
+    const dots = this.#missing(operations)
+    if (dots.length === 0 && this.#latest.size === 0) return start()
+    const lanes = [...operations.map(({ key }) => toBinary(key)), ...(stream ? [stream] : [])]
+    const awaited: Promise<unknown>[] = lanes.flatMap((lane) => this.#latest.get(lane) ?? [])
+    if (dots.length > 0) {
+      const target = { dots, gone: [] }
+      awaited.push(this.#driver().ask({ type: 'await', target, withinMs: TOKEN_WAIT_MS }))
+    }
+    if (awaited.length === 0) return start()
+    // If the question fails, the daemon is stopping or its store has failed. The write says so itself.
+    const turn = Promise.allSettled(awaited)
+    const written = turn.then(start)
+    const started: Promise<void> = turn.then(() => {
+      for (const lane of lanes) if (this.#latest.get(lane) === started) this.#latest.delete(lane)
+    })
+    for (const lane of lanes) this.#latest.set(lane, started)
+    return written
+  }
+
+  /** Throws BAD_TOKEN. */
+  #missing(operations: readonly Operation[]): Dot[] {
+    const missing: Dot[] = []
+    for (const operation of operations) {
+      if (!isPlain(operation) || operation.token === undefined) continue
+      const { context } = this.#driver().map
+      for (const dot of decodeToken(toBinary(operation.key), operation.token)) {
+        if (!context.covers(dot.actor, dot.counter)) missing.push(dot)
+      }
+      if (missing.length >= AWAITED_DOTS_MAX) break
+    }
+    return missing
+  }
+}

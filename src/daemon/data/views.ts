@@ -1,0 +1,141 @@
+/** The map for readers: keys with their visible siblings. */
+import { fromBinary, toBinary, toHex } from '../../core/dots/bytes.ts'
+import { cellName } from '../../core/data-types/cells/cells.ts'
+import { unexpiredIn } from '../../core/expiry/expiring.ts'
+import { entriesOf, kindOf, readCellOf, viewOf } from '../../core/data-types/read/reading.ts'
+import { shownOf, shownOfCell } from '../../core/data-types/read/shown.ts'
+import type { Shown } from '../../core/data-types/read/shown.ts'
+import { keysFrom } from '../../core/data-types/cells/user-keys.ts'
+import type { Dot } from '../../core/map/item.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import type {
+  DotView,
+  EntryView,
+  Kinds,
+  PartsOptions,
+  PartView,
+  ScanOptions,
+  SiblingView,
+} from '../../api/daemon.ts'
+import { peerHash } from '../engine/cluster.ts'
+import { encodeToken } from './token.ts'
+
+/** Peers by the part of an actor id that names them. There is room for more than a fleet has; the oldest are forgotten first. */
+const WRITERS_MAX = 4096
+
+export class Views {
+  readonly #peerOfActor = new Map<string, string>()
+
+  /** From now on readers see this peer's id instead of its hash. */
+  knowPeer(peerId: string): void {
+    this.#peerOfActor.set(toBinary(peerHash(peerId)), peerId)
+    for (const oldest of this.#peerOfActor.keys()) {
+      if (this.#peerOfActor.size <= WRITERS_MAX) break
+      this.#peerOfActor.delete(oldest)
+    }
+  }
+
+  get(replica: Replica, key: string, wallMs: number): EntryView | undefined {
+    const shown = shownOf(replica, key, wallMs)
+    if (shown.length === 0) return undefined
+    return {
+      key: fromBinary(key),
+      siblings: shown.map((one) => this.#sibling(one)),
+      token: encodeToken(key, replica.siblings(key)),
+    }
+  }
+
+  /** Visible entries in the byte order of their keys. */
+  *scan(replica: Replica, options: ScanOptions, wallMs: number): Generator<EntryView> {
+    const prefix = toBinary(options.prefix ?? new Uint8Array(0))
+    const after = options.after === undefined ? undefined : toBinary(options.after)
+    // The smallest key above `after` is `after` with a zero byte added.
+    const start = after === undefined || after < prefix ? prefix : `${after}\0`
+    let left = options.limit
+    for (const key of keysFrom(replica, start)) {
+      if (left <= 0 || !key.startsWith(prefix)) return
+      const entry = this.get(replica, key, wallMs)
+      if (entry === undefined) continue
+      left--
+      yield entry
+    }
+  }
+
+  /** The fields of a hash, or the members of a set. */
+  parts(
+    replica: Replica,
+    { key, letter, limit, after }: { key: string; letter: 'f' | 'm' } & PartsOptions,
+    wallMs: number,
+  ): PartView[] {
+    const view = viewOf(replica)
+    const parts: PartView[] = []
+    if (kindOf(view, key, wallMs) === undefined) return parts
+    const last = after === undefined ? undefined : toBinary(after)
+    for (const { field } of entriesOf(view, key, letter, wallMs, last)) {
+      if (parts.length >= limit) break
+      const siblings = letter === 'm' ? [] : this.#fieldSiblings(replica, key, field, wallMs)
+      parts.push({ name: fromBinary(field), siblings })
+    }
+    return parts
+  }
+
+  field(replica: Replica, key: string, field: string, wallMs: number): PartView | undefined {
+    const siblings = this.#fieldSiblings(replica, key, field, wallMs)
+    return siblings.length === 0 ? undefined : { name: fromBinary(field), siblings }
+  }
+
+  has(replica: Replica, key: string, member: string, wallMs: number): boolean {
+    return readCellOf(viewOf(replica), key, cellName(key, 'm', member), wallMs) !== undefined
+  }
+
+  #fieldSiblings(replica: Replica, key: string, field: string, wallMs: number): SiblingView[] {
+    const held = unexpiredIn(viewOf(replica), key, cellName(key, 'f', field), wallMs)
+    return shownOfCell(held, wallMs).map((one) => this.#sibling(one))
+  }
+
+  #sibling({ item, kind, value, expiry, size }: Shown): SiblingView {
+    const peer = item.actor.slice(8)
+    return {
+      dot: dotView(item),
+      kind,
+      value,
+      ...(size === undefined ? {} : { size }),
+      time: { ms: item.ms, tick: item.tick },
+      ...(expiry === 0 ? {} : { expiresAt: expiry }),
+      writer: this.#peerOfActor.get(peer) ?? toHex(peer),
+    }
+  }
+}
+
+export function dotView(dot: Dot): DotView {
+  return { actor: toHex(dot.actor), counter: dot.counter }
+}
+
+/** `Daemon.kinds`. */
+export class KindsView implements Kinds {
+  readonly #views: Views
+  readonly #replica: () => Replica
+
+  constructor(views: Views, replica: () => Replica) {
+    this.#views = views
+    this.#replica = replica
+  }
+
+  fields(key: Uint8Array, options: PartsOptions): PartView[] {
+    const of = { ...options, key: toBinary(key), letter: 'f' as const }
+    return this.#views.parts(this.#replica(), of, Date.now())
+  }
+
+  members(key: Uint8Array, options: PartsOptions): PartView[] {
+    const of = { ...options, key: toBinary(key), letter: 'm' as const }
+    return this.#views.parts(this.#replica(), of, Date.now())
+  }
+
+  field(key: Uint8Array, field: Uint8Array): PartView | undefined {
+    return this.#views.field(this.#replica(), toBinary(key), toBinary(field), Date.now())
+  }
+
+  has(key: Uint8Array, member: Uint8Array): boolean {
+    return this.#views.has(this.#replica(), toBinary(key), toBinary(member), Date.now())
+  }
+}

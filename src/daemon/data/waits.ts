@@ -1,0 +1,181 @@
+/** What clients wait for on other daemons: writes that they save, writes that they made, fresh data, convergence. */
+import type { FleetConvergence, Target } from '../../core/answers.ts'
+import { toBinary } from '../../core/dots/bytes.ts'
+import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
+import type {
+  Converged,
+  ConvergedFleet,
+  DotView,
+  Freshness,
+  WaitOptions,
+  Written,
+} from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Member } from '../../api/membership.ts'
+import type { PeerId } from '../../net/transport.ts'
+import { convergedFleetView, convergedView } from './convergence.ts'
+import type { CoreDriver } from '../engine/core-driver.ts'
+import { ageOf, FleetFreshness } from './fleet-freshness.ts'
+import { isMissing } from '../members/member-states.ts'
+import { nowOfProcess } from '../now.ts'
+import { TokenWaits } from './token-waits.ts'
+import { DOTS_MAX, readToken } from './token.ts'
+
+export interface WaitsHost {
+  driver(): CoreDriver
+  members(): Member[]
+  /** Whether peers are configured. */
+  expectsPeers(): boolean
+}
+
+export class Waits {
+  readonly tokens = new TokenWaits(() => this.#host.driver())
+  readonly #host: WaitsHost
+  /** What writes changed that may have more to wait for than their tokens name. */
+  readonly #changes = new WeakMap<Written, Target>()
+  readonly #fleet: FleetFreshness
+
+  constructor(host: WaitsHost) {
+    this.#host = host
+    this.#fleet = new FleetFreshness(
+      async (withinMs) => (await host.driver().ask({ type: 'fleetConverged', withinMs })).result,
+    )
+  }
+
+  remember(written: Written, target: Target): void {
+    // Nearly all have no more than their tokens name, and each entry costs the garbage collector as much as a write.
+    if (target.dots.length > 1 || target.gone.length > DOTS_MAX) this.#changes.set(written, target)
+  }
+
+  async converged({ timeoutMs }: WaitOptions): Promise<Converged> {
+    const asked = { type: 'converged', withinMs: timeoutMs } as const
+    const { result } = await this.#host.driver().ask(asked)
+    return convergedView(result, this.#others(), this.#host.expectsPeers())
+  }
+
+  async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
+    const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
+    const { result } = await this.#host.driver().ask(asked)
+    return convergedFleetView(result, this.#others(), this.#host.expectsPeers())
+  }
+
+  /** The peers that have saved the write. Resolves when there are enough of them, or when the time is over. */
+  async confirm(
+    key: Uint8Array,
+    written: Written,
+    { peers, timeoutMs }: WaitOptions & { peers: number },
+  ): Promise<PeerId[]> {
+    if (written.dot === undefined) return []
+    const parts = partsOf(this.#changes.get(written) ?? targetOf(key, written.dot, written.token))
+    const until = performance.now() + timeoutMs
+    for (let wanted = peers; ; wanted++) {
+      const withinMs = Math.max(0, Math.ceil(until - performance.now()))
+      const asked = parts.map((target) => this.#confirmedBy(target, wanted, withinMs))
+      const confirmed = await Promise.all(asked)
+      // Each part may have been confirmed by other peers; with one more of them, more have all parts.
+      const [first = [], ...rest] = confirmed
+      const all = first.filter((peer) => rest.every((part) => part.includes(peer)))
+      const isOver = confirmed.some((part) => part.length < wanted)
+      if (all.length >= peers || isOver) return all
+    }
+  }
+
+  async #confirmedBy(target: Target, peers: number, withinMs: number): Promise<PeerId[]> {
+    const asked = { type: 'confirm', target, peers, withinMs } as const
+    return (await this.#host.driver().ask(asked)).peers
+  }
+
+  /** Resolves when everything that the token names is here. Throws BAD_TOKEN, NOT_HERE_YET. */
+  async arrival(key: Uint8Array, token: string, { timeoutMs }: WaitOptions): Promise<void> {
+    const { observed, made, gone } = readToken(toBinary(key), token)
+    const target: Target = { dots: [...made, ...observed], gone }
+    const asked = { type: 'await', target, withinMs: timeoutMs } as const
+    const { missing } = await this.#host.driver().ask(asked)
+    if (missing === 0) return
+    const many = target.dots.length + gone.length
+    const message = `${missing} of the ${many} changes that the token names have not arrived here within ${timeoutMs} ms: "hearsay peers" shows how far this daemon is behind`
+    throw new HearsayError('NOT_HERE_YET', message)
+  }
+
+  /** Resolves when this replica is known to be recent enough. Throws TOO_STALE. */
+  async freshen(options: WaitOptions & { staleMs: number }): Promise<Freshness> {
+    const { staleMs, timeoutMs } = options
+    const asked = nowOfProcess()
+    const { peers } = await this.#host.driver().ask({ type: 'fresh', staleMs, withinMs: timeoutMs })
+    const others = this.#others()
+    const names = new Map(others.map(({ peer, name }) => [peer, name]))
+    const refuse = (reasons: [PeerId, string][], hint = ''): never => {
+      const texts = reasons.map(([peer, why]) => `${called(peer, names.get(peer))} ${why}`)
+      throw new HearsayError('TOO_STALE', tooStale(staleMs, texts) + hint)
+    }
+    const stale = peers.flatMap(({ peer, ageMs }): [PeerId, string][] => {
+      if (ageMs === undefined) return [[peer, 'has not been compared yet']]
+      return ageMs > staleMs ? [[peer, `was last compared ${Math.ceil(ageMs)} ms ago`]] : []
+    })
+    const away = others
+      .filter(isMissing)
+      .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
+    if (away.length > 0) refuse([...stale, ...away], FORGET_HINT)
+    if (stale.length > 0 || (peers.length === 0 && this.#host.expectsPeers())) refuse(stale)
+    const ageMs = Math.max(0, ...peers.map((one) => one.ageMs ?? 0))
+    const near = new Set(peers.map(({ peer }) => peer))
+    const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
+    if (far.length === 0) return { ageMs: Math.ceil(ageMs) }
+    const wave = await this.#fleet.since(asked, options, (one) => unproven(far, one).length === 0)
+    if (wave === undefined) return refuse(far.map((peer) => [peer, 'has not been compared yet']))
+    const open = unproven(far, wave.result)
+    if (open.length > 0) refuse(open)
+    return { ageMs: Math.ceil(Math.max(ageMs, ageOf(wave, asked))) }
+  }
+
+  /** The members that may have writes: not this daemon, and none that was replaced. */
+  #others(): (Member & { peer: PeerId; linked: boolean })[] {
+    return this.#host.members().flatMap((member) => {
+      const { peer, state } = member
+      if (peer === undefined || state === 'self' || state === 'replaced') return []
+      return [{ ...member, peer, linked: state === 'linked' }]
+    })
+  }
+}
+
+/** Why a wave does not show that the writes of these members are here. */
+function unproven(members: readonly PeerId[], result: FleetConvergence): [PeerId, string][] {
+  // Everything behind a laggard is unproven too, but it is the one to look at.
+  if (!result.converged)
+    return result.laggards.map(({ peer, why }) => [peer, `did not confirm (${why})`])
+  // One answer names only so many.
+  if (result.members.length < result.count && result.count > members.length) return []
+  const reached = new Set(result.members)
+  return members.filter((peer) => !reached.has(peer)).map((peer) => [peer, 'is not connected'])
+}
+
+function targetOf(key: Uint8Array, { actor, counter }: DotView, token: string): Target {
+  const { gone } = readToken(toBinary(key), token)
+  return { dots: [{ actor: toBinary(Buffer.from(actor, 'hex')), counter }], gone }
+}
+
+/** None has more dots than one question takes. */
+function partsOf({ dots, gone }: Target): Target[] {
+  const parts: Target[] = []
+  const step = AWAITED_DOTS_MAX / 2
+  for (let at = 0; at < Math.max(dots.length, gone.length); at += step) {
+    parts.push({ dots: dots.slice(at, at + step), gone: gone.slice(at, at + step) })
+  }
+  return parts
+}
+
+function called(peer: PeerId, name: string | undefined): string {
+  return name === undefined ? peer : `${name} (${peer})`
+}
+
+function tooStale(staleMs: number, reasons: readonly string[]): string {
+  const why = reasons.slice(0, REASONS_MAX)
+  if (why.length === 0) why.push('no peer is connected, although some are configured')
+  if (reasons.length > REASONS_MAX) why.push(`and ${reasons.length - REASONS_MAX} more`)
+  return `the data here may be older than ${staleMs} ms: ${why.join('; ')}`
+}
+
+const FORGET_HINT = '; if one of them will not return: "hearsay forget --fleet NAME"'
+
+/** How many peers one error message names. */
+const REASONS_MAX = 5

@@ -1,0 +1,29 @@
+/**
+ * A cursor as programs hold it: what a watcher has been told, in 19 characters. It names a state of the map (8 bytes, see
+ * `core/map/change-log.ts`) and the moment up to which expiries were told (milliseconds, 6 bytes).
+ */
+import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { STATE_BYTES } from '../../core/map/change-entry.ts'
+import type { Told } from '../../core/map/missed.ts'
+import { boundAt, compareBounds } from '../../core/map/replica.ts'
+
+const MS_BYTES = 6
+
+export function encodeCursor({ state, expiredBefore }: Told): string {
+  const bytes = Buffer.alloc(STATE_BYTES + MS_BYTES)
+  bytes.set(fromBinary(state))
+  bytes.writeUIntBE(expiredBefore.ms, STATE_BYTES, MS_BYTES)
+  return bytes.toString('base64url')
+}
+
+/** Undefined for what is no cursor. `now`: what watchers have been told by now. */
+export function decodeCursor(cursor: string, now: Told): Told | undefined {
+  const bytes = Buffer.from(cursor, 'base64url')
+  if (bytes.length !== STATE_BYTES + MS_BYTES) return undefined
+  const state = toBinary(bytes.subarray(0, STATE_BYTES))
+  const ms = bytes.readUIntBE(STATE_BYTES, MS_BYTES)
+  const expiredBefore = boundAt(1, ms)
+  // Of what expires within that millisecond some may have been told: where the clock was set back, all of it is told again.
+  const isSetBack = compareBounds(expiredBefore, now.expiredBefore) >= 0
+  return { state, expiredBefore: isSetBack ? boundAt(1, ms + 1) : expiredBefore }
+}

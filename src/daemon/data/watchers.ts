@@ -1,0 +1,263 @@
+/**
+ * Watchers. A watcher remembers which keys have changed since its reader last read, not the changes. So the memory for a
+ * slow reader is limited by the number of keys, and a key that changed a thousand times is sent once, with its latest
+ * value.
+ *
+ * For each key it also remembers what its reader knew before that key changed. An event's cursor is the one from before the
+ * next waiting key, so it never includes a change that has not been sent.
+ *
+ * A watcher that continues from a cursor first gets what it has missed: from the change log, in steps. When nothing is
+ * missing any more, it gets changes directly. If the log does not know the cursor, the watcher first gets the whole map. If
+ * such a watcher is too slow, it goes back to the log; any other watcher ends with WATCH_OVERFLOW.
+ */
+import { setImmediate } from 'node:timers/promises'
+import { fromBinary } from '../../core/dots/bytes.ts'
+import { keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { DATABASES } from '../../core/data-types/cells/user-keys.ts'
+import type { Missed, Told } from '../../core/map/missed.ts'
+import type { EntryView, WatchEvent } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { decodeCursor, encodeCursor } from './watch-cursor.ts'
+
+/** Instead of a cursor: from now on. */
+const NOW = 'now'
+/** Keys of the whole map that are sent in one step. */
+const STEP_KEYS = 256
+/** After this many changes of other keys, a reader gets a new cursor: far fewer than the change log remembers. */
+const QUIET_CHANGES_MAX = 1024
+
+export interface WatchersHost {
+  /** A key as it is now. */
+  read(key: string): EntryView | undefined
+  /** What watchers know by now. */
+  told(): Told
+  missedSince(told: Told): Missed | undefined
+  /** Keys in their order, from the first one at or after `key`. */
+  keysFrom(key: string): Iterable<string>
+}
+
+class Watcher {
+  readonly prefix: string
+  /** It continues from a cursor, and gets new cursors. */
+  readonly follows: boolean
+  /** Keys to send, each with what the reader knew before it changed; no such knowledge while it gets the whole map. */
+  readonly pending = new Map<string, Told | undefined>()
+  /** Whether it gets changes directly. If not, it knows what `told` says as soon as it has read all pending keys. */
+  isLive = true
+  told: Told | undefined
+  /** For the whole map: where to continue, and what the reader knows at its end. */
+  whole: { from: string; told: Told } | undefined
+  /** Why it must end: the reader cannot get what it has missed. */
+  failure: HearsayError | undefined
+  /** Whether it wants a notice when it has received everything. */
+  owesNotice = false
+  /** The number of the change at which it last received anything. */
+  toldAt = 0
+  wake: (() => void) | undefined
+
+  constructor(prefix: string, follows: boolean) {
+    this.prefix = prefix
+    this.follows = follows
+  }
+}
+
+/** As in a listing, keys of the other databases of Redis clients are only for watchers of their prefix. */
+function isOf({ prefix }: Watcher, key: string): boolean {
+  return key.startsWith(prefix) && (prefix.startsWith(DATABASES) || !key.startsWith(DATABASES))
+}
+
+export class Watchers {
+  readonly #keysMax: number
+  readonly #watchersMax: number
+  readonly #host: WatchersHost
+  readonly #watchers = new Set<Watcher>()
+  /** What a watcher knows that gets changes directly and has no pending keys. */
+  #told: Told | undefined
+  #changes = 0
+  #isClosed = false
+
+  constructor(limits: { watchKeys: number; watchersMax: number }, host: WatchersHost) {
+    this.#keysMax = limits.watchKeys
+    this.#watchersMax = limits.watchersMax
+    this.#host = host
+  }
+
+  get count(): number {
+    return this.#watchers.size
+  }
+
+  /** `told`: what a reader knows after these changes. */
+  changed(keys: Iterable<string>, told: Told): void {
+    if (this.#watchers.size === 0) return
+    const before = this.#told
+    this.#told = told
+    this.#changes++
+    const live = Array.from(this.#watchers).filter(({ isLive }) => isLive)
+    for (const name of keys) {
+      const key = keyOfCell(name)
+      for (const watcher of live) {
+        if (isOf(watcher, key)) this.#note(watcher, key, before)
+      }
+    }
+    for (const watcher of live) {
+      const isQuiet = watcher.follows && this.#changes - watcher.toldAt >= QUIET_CHANGES_MAX
+      if (isQuiet) watcher.owesNotice = true
+      if (watcher.pending.size > 0 || watcher.failure !== undefined || !watcher.isLive || isQuiet) {
+        watcher.wake?.()
+      }
+    }
+  }
+
+  /** The map was read again from the store, which may have more than was sent. */
+  reread(): void {
+    for (const watcher of this.#watchers) {
+      if (watcher.isLive) this.#fallBehind(watcher)
+      watcher.wake?.()
+    }
+  }
+
+  /**
+   * Listens from the moment of the call, not of the first read. `after`: a cursor; the reader first gets what has changed
+   * since.
+   */
+  watch(prefix: string, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent> {
+    if (this.#watchers.size >= this.#watchersMax) {
+      const message = `there are ${this.#watchersMax} watchers already (limits.watchersMax)`
+      throw new HearsayError('OVERLOADED', message)
+    }
+    const watcher = new Watcher(prefix, after !== undefined)
+    this.#told = this.#host.told()
+    watcher.toldAt = this.#changes
+    if (after === NOW) watcher.owesNotice = true
+    else if (after !== undefined) {
+      watcher.isLive = false
+      watcher.told = decodeCursor(after, this.#told)
+    }
+    this.#watchers.add(watcher)
+    const end = (): void => this.#end(watcher)
+    signal.addEventListener('abort', end, { once: true })
+    if (signal.aborted || this.#isClosed) end()
+    return this.#events(watcher, () => signal.removeEventListener('abort', end))
+  }
+
+  /** Ends all watches, also those that begin later. */
+  close(): void {
+    this.#isClosed = true
+    for (const watcher of this.#watchers) this.#end(watcher)
+  }
+
+  async *#events(watcher: Watcher, ended: () => void): AsyncGenerator<WatchEvent> {
+    try {
+      while (this.#watchers.has(watcher)) {
+        if (watcher.failure !== undefined) throw watcher.failure
+        const event = this.#next(watcher)
+        if (event !== undefined) yield event
+        else if (!watcher.isLive) await setImmediate()
+        else if (watcher.pending.size === 0) {
+          await new Promise<void>((resolve) => (watcher.wake = resolve))
+        }
+      }
+    } finally {
+      ended()
+      this.#end(watcher)
+    }
+  }
+
+  /** Undefined if there is none, or none yet. */
+  #next(watcher: Watcher): WatchEvent | undefined {
+    const [key] = watcher.pending.keys()
+    if (key === undefined) return watcher.isLive ? this.#notice(watcher) : this.#catchUp(watcher)
+    const isWhole = watcher.whole !== undefined
+    watcher.pending.delete(key)
+    watcher.toldAt = this.#changes
+    const entry = this.#host.read(key)
+    // Deleted keys are sent after the whole map.
+    if (entry === undefined && isWhole) return undefined
+    return {
+      key: fromBinary(key),
+      ...(entry === undefined ? {} : { entry }),
+      ...this.#cursor(watcher),
+    }
+  }
+
+  #cursor(watcher: Watcher): { cursor?: string } {
+    if (watcher.whole !== undefined) return {}
+    const known = watcher.isLive ? this.#told : watcher.told
+    const told = watcher.pending.size > 0 ? watcher.pending.values().next().value : known
+    return told === undefined ? {} : { cursor: encodeCursor(told) }
+  }
+
+  #notice(watcher: Watcher): WatchEvent | undefined {
+    if (!watcher.owesNotice) return undefined
+    watcher.owesNotice = false
+    watcher.toldAt = this.#changes
+    return { key: new Uint8Array(0), notice: 'caught-up', ...this.#cursor(watcher) }
+  }
+
+  /** One step towards the present. */
+  #catchUp(watcher: Watcher): WatchEvent | undefined {
+    const { whole, told } = watcher
+    if (whole !== undefined) return this.#tellWhole(watcher, whole)
+    const missed = told && this.#host.missedSince(told)
+    if (missed === undefined && !watcher.follows) {
+      watcher.failure = overflow(
+        'the store was written again, and it is not known what has changed since the last change that was read',
+      )
+      return undefined
+    }
+    if (missed === undefined) {
+      watcher.whole = { from: watcher.prefix, told: this.#host.told() }
+      return { key: new Uint8Array(0), notice: 'anew' }
+    }
+    for (const name of missed.keys) {
+      const key = keyOfCell(name)
+      if (isOf(watcher, key)) watcher.pending.set(key, told)
+    }
+    watcher.told = missed.told
+    if (!missed.isAll) return undefined
+    this.#told = this.#host.told()
+    watcher.isLive = true
+    watcher.owesNotice = watcher.follows
+    return this.#next(watcher)
+  }
+
+  #tellWhole(watcher: Watcher, whole: { from: string; told: Told }): undefined {
+    for (const key of this.#host.keysFrom(whole.from)) {
+      if (!isOf(watcher, key)) break
+      watcher.pending.set(key, undefined)
+      // The smallest key after this one.
+      whole.from = `${key}\0`
+      if (watcher.pending.size >= STEP_KEYS) return
+    }
+    if (watcher.pending.size > 0) return
+    watcher.whole = undefined
+    watcher.told = whole.told
+  }
+
+  #note(watcher: Watcher, key: string, before: Told | undefined): void {
+    if (watcher.failure !== undefined || !watcher.isLive) return
+    if (!watcher.pending.has(key)) watcher.pending.set(key, before)
+    if (watcher.pending.size <= this.#keysMax) return
+    if (watcher.follows) return this.#fallBehind(watcher)
+    watcher.failure = overflow(
+      `more than ${this.#keysMax} keys changed before they were read (limits.watchKeys)`,
+    )
+    watcher.pending.clear()
+  }
+
+  /** It continues from the change log, from what its reader knows. */
+  #fallBehind(watcher: Watcher): void {
+    watcher.told = watcher.pending.size > 0 ? watcher.pending.values().next().value : this.#told
+    watcher.isLive = false
+    watcher.pending.clear()
+  }
+
+  #end(watcher: Watcher): void {
+    this.#watchers.delete(watcher)
+    watcher.wake?.()
+  }
+}
+
+function overflow(what: string): HearsayError {
+  return new HearsayError('WATCH_OVERFLOW', `${what}: list the keys again, then watch again`)
+}

@@ -1,0 +1,103 @@
+/**
+ * Takes a store that was begun without a network key into the fleet of a key. This happens once, with the flag --adopt.
+ *
+ * The id of such a store says that it is local, and its items are hashed with a key that is the same everywhere. After the
+ * adoption it has the id of the fleet's map, and every item is hashed again. Dots, contents and context stay, so that
+ * nothing seems new or removed. The new store is written next to the old one and then replaces it as a whole, so a crash
+ * leaves one or the other. The old store is kept under another name until its owner deletes it.
+ *
+ * The values of the local daemon are then merged into the fleet like the writes of any member. Other values of the same
+ * keys stay as siblings, and nothing in the fleet is removed. The daemon starts without knowing what the fleet has: until
+ * now it was complete only for itself.
+ *
+ * An empty map needs no flag. It just gets the id of the fleet's map.
+ */
+import { Loader } from '../../core/map/loader.ts'
+import { Rehash } from '../../core/map/rehash.ts'
+import type { RawBatch } from '../../core/map/raw-batch.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import type { DataDirectory } from '../../store/data-dir.ts'
+import { clusterOf, mapId } from './cluster.ts'
+import type { Cluster } from './cluster.ts'
+
+/** Does nothing if the store is not local. Throws STORE_DAMAGED. */
+export async function adoptStore(data: DataDirectory, cluster: Cluster, log: Log): Promise<void> {
+  const local = clusterOf(undefined)
+  const loader = new Loader(local.hash, false)
+  for await (const records of data.store.load((what) => loader.damaged(what))) loader.add(records)
+  if (loader.map === undefined || Buffer.compare(loader.map, local.map) !== 0) return
+  const damage = loader.check()
+  if (damage.length > 0) throw damaged(data, damage)
+  const { items } = loader.summary()
+  log.info({ items }, 'the store is being taken into the fleet of the network key')
+  await data.replaceStore(rehashed(data, local, cluster), 'store.local')
+  log.info(
+    { items, kept: 'store.local' },
+    'the store now belongs to the fleet of the network key; the old store is kept until you delete it',
+  )
+}
+
+/** Whether the store was local and empty. Then it belongs to this fleet now. */
+export async function adoptEmptyStore(
+  data: DataDirectory,
+  { map, hash }: Pick<Cluster, 'map' | 'hash'>,
+  log: Log,
+): Promise<boolean> {
+  const local = clusterOf(undefined)
+  const loader = new Loader(local.hash, false)
+  for await (const records of data.store.load((what) => loader.damaged(what))) loader.add(records)
+  const isLocal = loader.map !== undefined && Buffer.compare(loader.map, local.map) === 0
+  if (!isLocal || loader.summary().items > 0 || loader.check().length > 0) return false
+  const rehash = new Rehash(local.hash, hash)
+  const deletes: Uint8Array[] = []
+  const records = data.store.load((what) => {
+    throw damaged(data, [what])
+  })
+  for await (const some of records) deletes.push(...rehash.add(some).deletes)
+  await data.store.commit({ puts: rehash.end(map).puts, deletes }, { sync: true })
+  log.info({}, 'the empty store now belongs to the fleet of the network key')
+  return true
+}
+
+/** Before a ticket is used up. Throws STORE_OF_OTHER_CLUSTER. */
+export async function assertStoreFits(
+  data: DataDirectory,
+  clusterId: Uint8Array,
+  adopts: boolean,
+): Promise<void> {
+  const local = clusterOf(undefined)
+  const loader = new Loader(local.hash, false)
+  for await (const records of data.store.load((what) => loader.damaged(what))) loader.add(records)
+  const { map } = loader
+  if (map === undefined || Buffer.compare(map, mapId(clusterId, 'default')) === 0) return
+  const isLocal = Buffer.compare(map, local.map) === 0
+  if (isLocal && (adopts || loader.summary().items === 0)) return
+  throw new HearsayError(
+    'STORE_OF_OTHER_CLUSTER',
+    isLocal
+      ? `the map in ${data.path} was begun without a network key: add --adopt to take it into the fleet of the ticket, or use another data directory`
+      : `the ticket belongs to another fleet than the map in ${data.path}: use another data directory`,
+  )
+}
+
+async function* rehashed(
+  data: DataDirectory,
+  from: Cluster,
+  to: Cluster,
+): AsyncGenerator<RawBatch> {
+  const rehash = new Rehash(from.hash, to.hash)
+  const records = data.store.load((what) => {
+    throw damaged(data, [what])
+  })
+  for await (const some of records) yield rehash.add(some)
+  yield rehash.end(to.map)
+}
+
+function damaged({ path }: DataDirectory, damage: readonly string[]): HearsayError {
+  return new HearsayError(
+    'STORE_DAMAGED',
+    `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and a damaged store cannot be adopted: start the daemon once ` +
+      'without a network key, to keep what is intact, and then again with --adopt',
+  )
+}

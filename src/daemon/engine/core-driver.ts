@@ -1,0 +1,338 @@
+/**
+ * Runs the engine: gives it events with the time, carries out its effects, sets its timer, and opens the store again after
+ * a failed commit.
+ *
+ * Rules: docs/protocol.md#the-rules
+ */
+import type { Answer, Question } from '../../core/asking.ts'
+import type { Engine } from '../../core/engine.ts'
+import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
+import type { Command } from '../../core/data-types/write/transaction.ts'
+import type { Told } from '../../core/map/missed.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
+import type { EngineOptions } from '../../core/settings.ts'
+import type { CoreStatus, PeerState } from '../../core/status.ts'
+import type { EngineView } from '../../core/view.ts'
+import type { MapRoom } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { ConflictFile } from './conflict-file.ts'
+import { loadEngine, rewrite } from './load-engine.ts'
+import type { Loss } from './load-engine.ts'
+import { MemoryWatch } from '../memory/memory-watch.ts'
+import { nowOfProcess } from '../now.ts'
+import { Requests } from './requests.ts'
+import type { Commanded } from './requests.ts'
+import { StoreWriter } from './store-writer.ts'
+import type { Log } from '../../log.ts'
+import type { Transport } from '../../net/transport.ts'
+import type { DataDirectory } from '../../store/data-dir.ts'
+import type { Store } from '../../store/store.ts'
+
+export const REOPEN_MIN_MS = 250
+const REOPEN_MAX_MS = 30_000
+const STORE_REOPENED = 'the store was opened again'
+const REOPENED_MEANWHILE = 'the store was opened again in the meantime: try again'
+/** How often the core is told that clients read. */
+const READ_TOLD_MS = 100
+/** Node's timers take at most 31 bits of milliseconds. */
+const TIMER_MAX_MS = 60_000
+
+export const stopping = (): HearsayError => new HearsayError('STOPPING', 'the daemon is stopping')
+
+export interface CoreDriverHost {
+  data: DataDirectory
+  /** `limits.memory`: see `MemoryWatchHost`. `gossip.enabled`: if false, nothing is published. */
+  options: EngineOptions & {
+    settings: { limits: { memory?: number }; gossip: { enabled?: boolean } }
+  }
+  transport: Transport
+  log: Log
+  changed(keys: Iterable<string>, told: Told): void
+  /** The map was read again from the store, which may have more than what was told. */
+  reread(): void
+  fatal(error: HearsayError): void
+}
+
+export class CoreDriver {
+  readonly #host: CoreDriverHost
+  readonly #requests: Requests
+  readonly #writer: StoreWriter
+  readonly #idle: (() => void)[] = []
+  /** Writes of clients in this turn of the event loop. The core gets them together, so they share a commit. */
+  #writes: CoreEvent[] = []
+  /** For gossip, in the order of the changes. */
+  #payloads: Uint8Array[] = []
+  #engine: Engine
+  #loss: Loss | undefined
+  readonly #conflicts: ConflictFile
+  readonly #memory: MemoryWatch
+  #timer: NodeJS.Timeout | undefined
+  #timerAt = Infinity
+  #readToldAt = -Infinity
+  #stopped = false
+  #reopening: Promise<void> | undefined
+  /** Ends the pause before the store is opened again. */
+  #endPause: () => void = () => undefined
+
+  constructor(host: CoreDriverHost, loaded: { engine: Engine; loss: Loss | undefined }) {
+    this.#host = host
+    this.#conflicts = new ConflictFile(host.data.path, host.log)
+    this.#engine = loaded.engine
+    this.#loss = loaded.loss
+    this.#requests = new Requests({
+      handle: (event) => this.handle(event),
+      write: (event) => {
+        if (this.#stopped) return
+        if (this.#writes.push(event) === 1) setImmediate(() => this.#handleWrites())
+      },
+      refused: (refusal) => this.#refused(refusal),
+    })
+    this.#writer = new StoreWriter({
+      data: host.data,
+      committed: () => this.handle({ type: 'committed' }),
+      failed: (error) => this.#commitFailed(error),
+    })
+    this.#memory = new MemoryWatch({
+      limit: host.options.settings.limits.memory,
+      mapBytes: () => this.#engine.replica.bytes,
+      leavesOut: () => this.#engine.replica.memory.leavesOut,
+      bounds: (bounds) => this.#engine.replica.memory.set(bounds),
+    })
+    this.#arm()
+  }
+
+  /** What can be read of the engine. After a failed commit it is another one. */
+  get view(): EngineView {
+    return this.#engine
+  }
+
+  /** What is shown of the engine, as copies. */
+  status(): CoreStatus {
+    return this.#engine.status(nowOfProcess())
+  }
+
+  /** How many changes this replica has seen. */
+  get dots(): number {
+    return this.#engine.replica.context.dots
+  }
+
+  /** The linked peers by their ids. */
+  peers(): Map<string, PeerState> {
+    return this.#engine.peers(nowOfProcess())
+  }
+
+  /** The latest loss that this run has found. The engine knows whether it has been repaired. */
+  get loss(): Loss | undefined {
+    return this.#loss
+  }
+
+  /** For how long the store has not answered the current commit, milliseconds. */
+  get commitMs(): number | undefined {
+    return this.#writer.commitMs
+  }
+
+  /** How much memory is left for the map. */
+  get room(): MapRoom {
+    return this.#memory.room()
+  }
+
+  /** The current map. After a failed commit it is another one. */
+  get map(): Replica {
+    return this.#engine.replica
+  }
+
+  /** The same for a client that reads: the core serves clients first. */
+  read(): Replica {
+    const mono = performance.now()
+    if (mono >= this.#readToldAt + READ_TOLD_MS) {
+      this.#readToldAt = mono
+      this.handle({ type: 'read' })
+    }
+    return this.map
+  }
+
+  write(mutations: LocalMutation[]): Promise<LocalResult[]> {
+    return this.#requests.write(mutations)
+  }
+
+  /**
+   * One step on counters, hashes and sets (`core/data-types/write/writing.ts`), after all that was written before it; `isWhole`: several that are
+   * done together or not at all. `bytes` is what its keys and values take while it waits.
+   */
+  command<T>(
+    run: Command<T>,
+    options: { bytes?: number; isWhole?: boolean } = {},
+  ): Promise<Commanded<T>> {
+    return this.#requests.command(run, options)
+  }
+
+  ask<Q extends Question>(question: Q): Promise<Answer<Q['type']>> {
+    return this.#requests.ask(question)
+  }
+
+  /** Refuses further writes with STOPPING. Resolves when the earlier ones have their answers. */
+  endWrites(): Promise<void> {
+    return this.#requests.endWrites(stopping())
+  }
+
+  handle(event: CoreEvent): void {
+    if (this.#stopped && event.type !== 'committed' && event.type !== 'commitFailed') return
+    this.#handleAll([...this.#takeWrites(), event])
+  }
+
+  #takeWrites(): CoreEvent[] {
+    const writes = this.#writes
+    if (writes.length > 0) this.#writes = []
+    return writes
+  }
+
+  #handleWrites(): void {
+    const writes = this.#takeWrites()
+    if (writes.length > 0) this.#handleAll(writes)
+  }
+
+  #handleAll(events: readonly CoreEvent[]): void {
+    const effects = this.#engine.handleAll(events, nowOfProcess())
+    for (const effect of effects) this.#carryOut(effect)
+    this.#arm()
+    if (this.#engine.idle) for (const wake of this.#idle.splice(0)) wake()
+  }
+
+  /** Accepts no more events. Resolves when everything in progress is committed and given to the network. */
+  async stop(): Promise<void> {
+    this.#handleWrites()
+    this.#stopped = true
+    clearTimeout(this.#timer)
+    this.#memory.stop()
+    if (!this.#engine.idle) await new Promise<void>((resolve) => this.#idle.push(resolve))
+    // The last attempt comes at once: what a damaged store lost is only in memory.
+    this.#endPause()
+    await this.#reopening
+    this.#payloads.push(...this.#engine.unsent())
+    this.#publish()
+    await this.#conflicts.flushed()
+    await this.#writer.settled
+    this.#requests.end(stopping())
+  }
+
+  #carryOut(effect: CoreEffect): void {
+    const { transport, log } = this.#host
+    switch (effect.type) {
+      case 'commit':
+        return this.#writer.commit(effect.batch, effect.sync, effect.format)
+      case 'send':
+        transport.send(effect.peer, effect.lane, effect.bytes)
+        return undefined
+      case 'publish':
+        return this.#publishSoon(effect.bytes)
+      case 'disconnect':
+        log.warn({ peer: effect.peer, reason: effect.reason }, 'peer disconnected')
+        return transport.disconnect(effect.peer, effect.reason, effect.retryMs)
+      case 'written':
+      case 'commanded':
+        return this.#requests.done(effect)
+      case 'greeted':
+      case 'repaired':
+      case 'convergence':
+      case 'fleetConvergence':
+      case 'confirmed':
+      case 'awaited':
+      case 'freshness':
+      case 'drained':
+        return this.#requests.answered(effect)
+      case 'changed':
+        return this.#host.changed(effect.keys, effect.told)
+      case 'twin':
+        return this.#conflicts.add(effect.peer, effect.kept, effect.lost)
+      case 'fatal':
+        return this.#host.fatal(new HearsayError(effect.code, effect.message))
+      case 'log':
+        if (effect.level === 'error') return log.error(effect.fields, effect.message)
+        return log[effect.level](effect.fields, effect.message)
+    }
+  }
+
+  /** After the answers to the writers: to sign, encrypt and send a message takes longer than a writer should wait. */
+  #publishSoon(bytes: Uint8Array): void {
+    if (this.#payloads.push(bytes) === 1) setImmediate(() => this.#publish())
+  }
+
+  #publish(): void {
+    const payloads = this.#payloads.splice(0)
+    if (this.#host.options.settings.gossip.enabled === false) return
+    for (const bytes of payloads) this.#host.transport.publish(bytes)
+  }
+
+  #refused({ code, message }: Extract<WriteOutcome, { ok: false }>['refusal']): HearsayError {
+    if (code === 'MEMORY_FULL') this.#memory.full()
+    return new HearsayError(code, message)
+  }
+
+  /**
+   * Writes the store again from memory, which has everything that was committed. For a store that was found to be damaged
+   * while it was in use. Returns false, and does nothing, if another store is in use now.
+   */
+  rewriteStore(damaged: Store): Promise<boolean> {
+    return this.#writer.between(async () => {
+      const { data, options } = this.#host
+      const { replica, meta, storeFailed } = this.#engine
+      if (data.store !== damaged || storeFailed !== undefined) return false
+      await rewrite(data, { replica, meta }, options)
+      return true
+    })
+  }
+
+  #commitFailed(error: unknown): void {
+    const message = error instanceof Error ? error.message : String(error)
+    this.#host.log.error({ err: error }, 'the store failed; opening it again')
+    this.handle({ type: 'commitFailed', message })
+    this.#reopening ??= this.#reopen().finally(() => (this.#reopening = undefined))
+  }
+
+  /** Only reading can tell what is on the disk, so the engine starts again from there. */
+  async #reopen(): Promise<void> {
+    const { data, options, log, transport } = this.#host
+    for (let wait = REOPEN_MIN_MS; !this.#stopped; wait = Math.min(wait * 2, REOPEN_MAX_MS)) {
+      await this.#pause(wait)
+      try {
+        await data.reopenStore()
+        // After a failed commit the memory is unchanged: it has all acknowledged writes, and none that may be lost.
+        const { engine, loss } = await loadEngine(data, options, log, this.#engine)
+        this.#requests.failQuestions(new HearsayError('STORE_FAILED', REOPENED_MEANWHILE))
+        this.#engine = engine
+        this.#loss = loss ?? this.#loss
+        this.#host.reread()
+        // Peers have greeted the old engine. To the new one they would send messages that break the protocol.
+        for (const { peer } of transport.neighbours()) transport.disconnect(peer, STORE_REOPENED, 0)
+        log.info({ items: engine.replica.size }, 'the store is open again')
+        return
+      } catch (error) {
+        log.error({ err: error }, 'the store cannot be opened yet')
+      }
+    }
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, ms)
+      this.#endPause = () => {
+        clearTimeout(timer)
+        resolve()
+      }
+    })
+  }
+
+  #arm(): void {
+    if (this.#stopped) return
+    const at = this.#engine.deadline()
+    if (at === this.#timerAt) return
+    clearTimeout(this.#timer)
+    this.#timerAt = at
+    const wait = Math.min(Math.max(Math.ceil(at - performance.now()), 0), TIMER_MAX_MS)
+    this.#timer = setTimeout(() => {
+      this.#timerAt = Infinity
+      this.handle({ type: 'tick' })
+    }, wait)
+  }
+}

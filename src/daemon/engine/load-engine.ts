@@ -1,0 +1,129 @@
+/**
+ * Reads the map from its store at the start, and after a failed commit. What is damaged is written again.
+ *
+ * Rules: docs/protocol.md#the-rules
+ */
+import { toBinary } from '../../core/dots/bytes.ts'
+import { Engine } from '../../core/engine.ts'
+import { Loader } from '../../core/map/loader.ts'
+import type { Meta } from '../../core/map/record-layout.ts'
+import { encodeAll, encodeBirth } from '../../core/map/records.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import { IDENTITY_BYTES } from '../../core/self/map-identity.ts'
+import type { EngineOptions } from '../../core/settings.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import type { DataDirectory } from '../../store/data-dir.ts'
+import { adoptEmptyStore } from './adoption.ts'
+import { clusterOf } from './cluster.ts'
+import { LoadGuard } from '../memory/memory-watch.ts'
+import { nowOfProcess } from '../now.ts'
+
+export const REWRITTEN =
+  'the store is damaged. It is written again from memory, and nothing is lost. The old one is in store.damaged. Check the disk'
+
+const OUTDATED = 'commits that were acknowledged are missing'
+
+/** Records that were lost, as found when the store was read. */
+export interface Loss {
+  /** Wall-clock milliseconds. */
+  at: number
+  /** Values that are known to be lost, as far as that can be known. */
+  items: number | undefined
+  /** What was found, for people. */
+  damage: readonly string[]
+}
+
+/**
+ * Reads the replica from its store. If the store is damaged, everything intact in it is written to a new store (R8). If
+ * `memory` has all acknowledged writes, the new store is written from it instead, and nothing is lost. The same is done if
+ * the store is intact but lacks some of them. Throws STORE_OF_OTHER_CLUSTER, or STORE_DAMAGED if nothing shows to which
+ * fleet the store belongs.
+ */
+export async function loadEngine(
+  data: DataDirectory,
+  options: EngineOptions & { isFirstJoin?: boolean },
+  log: Log,
+  memory?: { replica: Replica; meta: Meta },
+): Promise<{ engine: Engine; loss: Loss | undefined }> {
+  const loader = new Loader(options.hash)
+  const guard = new LoadGuard(data.path)
+  for await (const records of data.store.load((what) => loader.damaged(what))) {
+    loader.add(records)
+    guard.check()
+  }
+  const loaded = loader.finish()
+  const { replica, map } = loaded
+  // Checked first: with the key of another fleet, everything else looks damaged.
+  if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
+    if (await adoptEmptyStore(data, options, log)) return loadEngine(data, options, log, memory)
+    throw ofOtherCluster(data.path, map)
+  }
+  const now = nowOfProcess()
+  const outdated = memory !== undefined && !replica.context.includes(memory.replica.context)
+  if (memory !== undefined && (outdated || loaded.damage.length > 0)) {
+    const damage = outdated ? [...loaded.damage, OUTDATED] : loaded.damage
+    log.error({ code: 'STORE_DAMAGED', damage }, REWRITTEN)
+    await rewrite(data, memory, options)
+    return { engine: new Engine(options, memory.replica, memory.meta, now), loss: undefined }
+  }
+  if (loaded.damage.length === 0) {
+    await data.store.releaseMemory()
+    if (map === undefined) {
+      if (!data.isNew && options.isFirstJoin !== true)
+        log.warn({ code: 'STORE_MISSING' }, missing(data.path))
+      const identity = firstIdentity(options)
+      await data.store.commit(encodeBirth(options.map, options.hash, identity), { sync: true })
+      const meta = identity === undefined ? loaded.meta : { ...loaded.meta, identity }
+      return { engine: new Engine(options, replica, meta, now), loss: undefined }
+    }
+    return { engine: new Engine(options, replica, loaded.meta, now), loss: undefined }
+  }
+  if (loader.strange) throw strange(data.path, loaded.damage)
+  const loss = { at: Math.floor(now.wall), items: loaded.itemsLost, damage: loaded.damage }
+  const { damage, items } = loss
+  log.error(
+    { code: 'STORE_DAMAGED', damage, itemsLost: items, itemsIntact: replica.size },
+    'the store is damaged. Everything intact is now in a new store, and peers send back the rest. The old one is in store.damaged',
+  )
+  const meta = { ...loaded.meta, lossAt: loss.at }
+  await rewrite(data, { replica, meta }, options)
+  return { engine: new Engine(options, replica, meta, now), loss }
+}
+
+/** If the daemon knows a peer, it takes the identity of that peer's map (`map-identity.ts`). */
+function firstIdentity({ keyless, hasPeers, random }: EngineOptions): string | undefined {
+  return keyless === true && !hasPeers ? toBinary(random.bytes(IDENTITY_BYTES)) : undefined
+}
+
+/** Writes a new store with this map; the old one is kept in `store.damaged`. */
+export async function rewrite(
+  data: DataDirectory,
+  { replica, meta }: { replica: Replica; meta: Meta },
+  { map, hash }: EngineOptions,
+): Promise<void> {
+  await data.replaceStore(encodeAll(replica, meta, map, hash), 'store.damaged')
+}
+
+function ofOtherCluster(path: string, map: Uint8Array): HearsayError {
+  const local = Buffer.compare(map, clusterOf(undefined).map) === 0
+  const message = local
+    ? `the map in ${path} was begun without a network key: start once with --adopt to take it into the fleet of this key, ` +
+      'or use another data directory'
+    : `${path} has the map of another fleet than this network key: use the key file with which it was begun, or another data directory`
+  return new HearsayError('STORE_OF_OTHER_CLUSTER', message)
+}
+
+function missing(path: string): string {
+  return (
+    `${path} was in use before, but its store is missing. The map begins empty, and peers send back what they have. ` +
+    'What no peer has is lost, unless you restore a backup'
+  )
+}
+
+function strange(path: string, damage: readonly string[]): HearsayError {
+  return new HearsayError(
+    'STORE_DAMAGED',
+    `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and nothing in it can be read with this network key. Start with the key file with which it was begun. If that is this one, move ${path}/store away: then the daemon copies the map from its peers`,
+  )
+}

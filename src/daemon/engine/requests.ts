@@ -1,0 +1,150 @@
+/** What clients wait for: each write, command and question has a number, with which the core answers it. */
+import type { Answer, Question } from '../../core/asking.ts'
+import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
+import { Again, RefusedWrite, Unfinished } from '../../core/data-types/write/transaction.ts'
+import type { Command } from '../../core/data-types/write/transaction.ts'
+import type { Dot } from '../../core/map/item.ts'
+import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
+import type { HearsayError } from '../../errors.ts'
+
+type Written = Extract<CoreEffect, { type: 'written' }>
+type CommandDone = Extract<CoreEffect, { type: 'commanded' }>
+type WriteDone = Written | CommandDone
+type Refusal = Extract<WriteOutcome, { ok: false }>['refusal']
+
+/** What a command came to; `dots` are those of its mutations, `removed` what these took the place of. */
+export interface Commanded<T> {
+  value: T
+  dots: Dot[]
+  removed: Dot[]
+}
+
+export interface RequestsHost {
+  handle(event: CoreEvent): void
+  /** The same for a write, which may wait for others. */
+  write(event: CoreEvent): void
+  refused(refusal: Refusal): HearsayError
+}
+
+interface Waiting<R> {
+  take(reply: R): void
+  fail(error: unknown): void
+}
+
+export class Requests {
+  readonly #host: RequestsHost
+  readonly #questions = new Map<number, Waiting<Answer>>()
+  #end: HearsayError | undefined
+  #endOfWrites: HearsayError | undefined
+  #allWritten: (() => void) | undefined
+  #nextQuestion = 1
+  /**
+   * By their numbers. A number that is free again is used again. A Map that is filled and emptied with every write would leave
+   * old tables behind: with all that was in them, they stay in memory until the next large collection of garbage.
+   */
+  readonly #writes: (Waiting<WriteDone> | undefined)[] = []
+  readonly #free: number[] = []
+
+  constructor(host: RequestsHost) {
+    this.#host = host
+  }
+
+  write(mutations: LocalMutation[]): Promise<LocalResult[]> {
+    return new Promise((resolve, reject) => {
+      if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
+      const take = ({ outcome }: Written): void => {
+        if (outcome.ok) resolve(outcome.results)
+        else reject(this.#host.refused(outcome.refusal))
+      }
+      const id = this.#waitForWrite({ take, fail: reject })
+      this.#host.write({ type: 'write', id, mutations })
+    })
+  }
+
+  command<T>(
+    run: Command<T>,
+    { bytes = 0, isWhole = false }: { bytes?: number; isWhole?: boolean },
+  ): Promise<Commanded<T>> {
+    return new Promise((resolve, reject) => {
+      if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
+      let mistake: Error | undefined
+      const take = ({ outcome }: CommandDone): void => {
+        // Its value is what `run` has returned.
+        if (outcome.ok) resolve(outcome as Commanded<T>)
+        else reject(mistake ?? this.#host.refused(outcome.refusal))
+      }
+      // Others share the commit. To them a mistake in this command is one more refusal.
+      const refusing: Command<T> = (draft) => {
+        try {
+          return run(draft)
+        } catch (error) {
+          if (isOfDraft(error)) throw error
+          mistake = error instanceof Error ? error : new Error(String(error))
+          throw new RefusedWrite('BAD_ARGUMENT', mistake.message)
+        }
+      }
+      const id = this.#waitForWrite({ take, fail: reject })
+      this.#host.write({ type: 'command', id, run: refusing, bytes, isWhole })
+    })
+  }
+
+  ask<Q extends Question>(question: Q): Promise<Answer<Q['type']>> {
+    const id = this.#nextQuestion++
+    const asked: Question = question
+    return new Promise((resolve, reject) => {
+      if (this.#end !== undefined) return reject(this.#end)
+      this.#questions.set(id, { take: resolve as (reply: Answer) => void, fail: reject })
+      this.#host.handle({ ...asked, id })
+    })
+  }
+
+  #waitForWrite(waiting: Waiting<WriteDone>): number {
+    const id = this.#free.pop() ?? this.#writes.length
+    this.#writes[id] = waiting
+    return id
+  }
+
+  done(reply: WriteDone): void {
+    const waiting = this.#writes[reply.id]
+    if (waiting === undefined) return
+    this.#writes[reply.id] = undefined
+    this.#free.push(reply.id)
+    waiting.take(reply)
+    if (this.#free.length === this.#writes.length) this.#allWritten?.()
+  }
+
+  /** Fails writes that come later. Resolves when the earlier ones have their answers. */
+  async endWrites(error: HearsayError): Promise<void> {
+    this.#endOfWrites = error
+    if (this.#free.length === this.#writes.length) return
+    await new Promise<void>((resolve) => (this.#allWritten = resolve))
+  }
+
+  answered(reply: Answer): void {
+    this.#questions.get(reply.id)?.take(reply)
+    this.#questions.delete(reply.id)
+  }
+
+  /** Fails all requests, also those that come later. */
+  end(error: HearsayError): void {
+    this.#end = error
+    this.#endOfWrites = error
+    this.failQuestions(error)
+    for (const waiting of this.#writes) waiting?.fail(error)
+    this.#writes.fill(undefined)
+  }
+
+  /**
+   * Another core takes over, which was not asked these. Writes stay: the old core has answered all that it had, and the new one
+   * gets the others.
+   */
+  failQuestions(error: HearsayError): void {
+    for (const waiting of this.#questions.values()) waiting.fail(error)
+    this.#questions.clear()
+  }
+}
+
+/** What a command throws to tell the core how to go on. */
+function isOfDraft(error: unknown): boolean {
+  return error instanceof RefusedWrite || error instanceof Unfinished || error instanceof Again
+}

@@ -1,0 +1,110 @@
+/** What a daemon measures about itself besides the map: stalls, lasting differences, memory, the disk. */
+import { statfs } from 'node:fs/promises'
+import { getHeapStatistics } from 'node:v8'
+import type { PeerStatus, Status } from '../../api/daemon.ts'
+import type { Log } from '../../log.ts'
+import type { DataDirectory } from '../../store/data-dir.ts'
+import { LoopWatch } from './loop-watch.ts'
+import { PeerWatch } from './peer-watch.ts'
+
+/** A disk answers within milliseconds, a bad one within a second. After this time it counts as failed. */
+const COMMIT_PATIENCE_MS = 10_000
+/** How long a status waits for the sizes on the disk. */
+const SIZES_PATIENCE_MS = 1_000
+
+type DiskSizes = Pick<Status['store'], 'sizeBytes' | 'freeBytes'>
+
+export interface HealthSources {
+  log: Log
+  /** Number of changes seen. */
+  dots(): number
+}
+
+export class Health {
+  readonly #sources: HealthSources
+  readonly #loop: LoopWatch
+  readonly #peers = new PeerWatch()
+  readonly #beganAt = performance.now()
+  #disk = { sizeBytes: 0, freeBytes: 0 }
+  #reading: Promise<void> | undefined
+
+  constructor(sources: HealthSources) {
+    this.#sources = sources
+    this.#loop = new LoopWatch(sources.log)
+  }
+
+  stop(): void {
+    this.#loop.stop()
+  }
+
+  /** The same peers, with the times since when things have been so. Call this every second or so: shorter problems need not be noticed. */
+  withTimes(peers: PeerStatus[]): PeerStatus[] {
+    const mono = performance.now()
+    this.#peers.look(peers, this.#sources.dots(), mono)
+    return peers.map((peer) => ({ ...peer, ...this.#peers.times(peer, mono) }))
+  }
+
+  /** Since the map last changed, as `withTimes` found it. */
+  get quietMs(): number {
+    return this.#peers.quietMs(performance.now())
+  }
+
+  /**
+   * The size of the store, and the free space beside it. While the disk cannot be read or does not answer, they are as before:
+   * whoever asks then has to learn what else is wrong.
+   */
+  async disk(data: Pick<DataDirectory, 'store' | 'path'>): Promise<DiskSizes> {
+    this.#reading ??= this.#readDisk(data).finally(() => (this.#reading = undefined))
+    const reading = this.#reading
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, SIZES_PATIENCE_MS)
+      void reading.finally(() => {
+        clearTimeout(timer)
+        resolve()
+      })
+    })
+    return this.#disk
+  }
+
+  async #readDisk({ store, path }: Pick<DataDirectory, 'store' | 'path'>): Promise<void> {
+    try {
+      this.#disk = { sizeBytes: await store.sizeBytes(), freeBytes: await freeBytes(path) }
+    } catch {}
+  }
+
+  view(): Pick<Status, 'upMs' | 'quietMs' | 'memory' | 'eventLoop'> {
+    const { count, totalMs, recent, last } = this.#loop.stalls()
+    const { used_heap_size: heapUsedBytes, heap_size_limit: heapLimitBytes } = getHeapStatistics()
+    return {
+      upMs: Math.round(performance.now() - this.#beganAt),
+      quietMs: this.quietMs,
+      memory: { rssBytes: process.memoryUsage.rss(), heapUsedBytes, heapLimitBytes },
+      eventLoop: {
+        stalls: count,
+        stalledMs: totalMs,
+        recent,
+        ...(last === undefined ? {} : { last }),
+      },
+    }
+  }
+
+  /** As counters for metrics. */
+  counters(): Record<string, number> {
+    const { count, totalMs } = this.#loop.stalls()
+    return { eventLoopStalls: count, eventLoopStalledSeconds: totalMs / 1_000 }
+  }
+}
+
+/** Bytes that a normal process may still use on the file system of `dir`. */
+export async function freeBytes(dir: string): Promise<number> {
+  const { bavail, bsize } = await statfs(dir)
+  return bavail * bsize
+}
+
+/** Why the store does not work, in words. */
+export function storeAilment(store: { failing?: string; commitMs?: number }): string | undefined {
+  if (store.failing !== undefined) return `the store has failed: ${store.failing}`
+  const { commitMs = 0 } = store
+  if (commitMs < COMMIT_PATIENCE_MS) return undefined
+  return `the disk has not finished a write for ${Math.round(commitMs / 1_000)} seconds`
+}

@@ -1,0 +1,90 @@
+/**
+ * How the last hour was, for people who look only afterwards: a sample every ten seconds, and since when the fleet has been
+ * settled or not. It is kept in memory, and begins with the daemon.
+ */
+import type { Now } from '../../core/now.ts'
+import type { HourSample, LastHour, Member, Status } from '../../api/daemon.ts'
+import { isMissing } from '../members/member-states.ts'
+
+const SAMPLE_EVERY_MS = 10_000
+const SAMPLES_MAX = 360
+/** A change is everywhere within a second, unless something is wrong. */
+const ARRIVED_MS = 10_000
+
+export interface Facts extends Pick<Status, 'completeness' | 'quietMs' | 'peers'> {
+  members: readonly Member[]
+  /** Since the start: changes that were seen, and values that repair brought or removed. */
+  totals: Pick<HourSample, 'changes' | 'repaired'>
+}
+
+export class HourWatch {
+  /** So long after the last change all daemons have it, and have been compared. */
+  readonly #comparedMs: number
+  readonly #samples: HourSample[] = []
+  #totals: Facts['totals'] | undefined
+  /** The greatest numbers since the latest sample. */
+  #most = NOTHING
+  #sampledAt = 0
+  #settled = false
+  #since: number
+
+  constructor(repairIntervalMs: number, { wall }: Now) {
+    this.#comparedMs = Math.max(ARRIVED_MS, 2 * repairIntervalMs)
+    this.#since = wall
+  }
+
+  view(): LastHour {
+    const samples = [...this.#samples]
+    return { intervalMs: SAMPLE_EVERY_MS, settled: this.#settled, since: this.#since, samples }
+  }
+
+  /** Call this every second or so. */
+  look(facts: Facts, { wall, mono }: Now): void {
+    const settled = isSettled(facts, this.#comparedMs)
+    if (settled !== this.#settled) {
+      this.#settled = settled
+      this.#since = Math.floor(wall)
+    }
+    this.#most = mostOf(this.#most, facts)
+    const { totals } = facts
+    const before = this.#totals
+    if (before !== undefined) {
+      if (mono - this.#sampledAt < SAMPLE_EVERY_MS) return
+      this.#sample(totals, before, Math.floor(wall))
+    }
+    this.#totals = totals
+    this.#sampledAt = mono
+  }
+
+  #sample(totals: Facts['totals'], before: Facts['totals'], at: number): void {
+    this.#samples.push({
+      at,
+      // What a daemon has seen becomes less when its store is read again after a failure.
+      changes: Math.max(0, totals.changes - before.changes),
+      repaired: Math.max(0, totals.repaired - before.repaired),
+      ...this.#most,
+    })
+    if (this.#samples.length > SAMPLES_MAX) this.#samples.shift()
+    this.#most = NOTHING
+  }
+}
+
+const NOTHING = { lackedHere: 0, lackedElsewhere: 0, missing: 0 }
+
+function mostOf(before: typeof NOTHING, { peers, members }: Facts): typeof NOTHING {
+  const present = members.filter(({ state }) => state !== 'replaced')
+  return {
+    lackedHere: Math.max(before.lackedHere, ...peers.map(({ dotsBehind = 0 }) => dotsBehind)),
+    lackedElsewhere: Math.max(before.lackedElsewhere, ...present.map(({ behind = 0 }) => behind)),
+    missing: Math.max(before.missing, present.filter(isMissing).length),
+  }
+}
+
+/** Nobody is missing, and all daemons have the same, or get what is being written within moments. */
+function isSettled({ completeness, quietMs, peers, members }: Facts, comparedMs: number): boolean {
+  if (completeness.state !== 'complete' || members.some(isMissing)) return false
+  return peers.every(({ lastDigest, behindMs = 0 }) => {
+    if (lastDigest?.agreed === true) return true
+    return lastDigest !== undefined && quietMs < comparedMs && behindMs < ARRIVED_MS
+  })
+}

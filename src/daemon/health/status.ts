@@ -1,0 +1,128 @@
+/** The status of a daemon, collected from the engine, the network, the store and its health. */
+import type { DaemonConfig } from '../../config/config.ts'
+import { toBinary, toHex } from '../../core/dots/bytes.ts'
+import type { Receipt } from '../../core/anti-entropy/receipt.ts'
+import type { PeerStatus, RepairReceipt, Status } from '../../api/daemon.ts'
+import type { PeerId, Transport } from '../../net/transport.ts'
+import type { DataDirectory } from '../../store/data-dir.ts'
+import { VERSION } from '../../version.ts'
+import type { CoreDriver } from '../engine/core-driver.ts'
+import type { Health } from './health.ts'
+import type { Cluster } from '../engine/cluster.ts'
+import type { Loss } from '../engine/load-engine.ts'
+import { doubtsView } from '../data/removals.ts'
+import type { StoreChecker } from '../engine/store-check.ts'
+
+export interface StatusSources {
+  config: DaemonConfig
+  cluster: Cluster
+  data: DataDirectory
+  transport: Transport
+  driver: CoreDriver
+  health: Health
+  checker: StoreChecker
+  /** Wall-clock milliseconds. */
+  startedAt: number
+  watchers: number
+}
+
+export async function statusOf(sources: StatusSources): Promise<Status> {
+  const { config, cluster, data, transport, driver, health, checker } = sources
+  // First, so that all the rest is of one moment.
+  const disk = await health.disk(data)
+  const core = driver.status()
+  const { digest } = core
+  const observed = health.view()
+  return {
+    version: VERSION,
+    name: config.name,
+    peerId: transport.self,
+    ...(core.actor === undefined ? {} : { actor: toHex(core.actor) }),
+    startedAt: sources.startedAt,
+    dataDir: data.path,
+    socket: config.socket.path,
+    addresses: transport.addresses(),
+    bootstrap: config.bootstrap,
+    cluster: { id: toHex(toBinary(cluster.id)), local: cluster.local },
+    completeness: core.completeness,
+    keys: core.keys,
+    siblingsMax: config.limits.siblings,
+    itemsExpired: core.itemsExpired,
+    garbage: core.garbage,
+    format: core.format,
+    digest: {
+      context: toHex(digest.contextHash),
+      fingerprint: toHex(digest.fingerprint),
+      dots: digest.dots,
+      items: digest.items,
+    },
+    context: core.context,
+    clock: core.clock,
+    store: {
+      ...disk,
+      ...storeState(driver),
+      ...lossView(driver.loss, core.lossAt),
+      ...(checker.latest === undefined ? {} : { check: checker.latest }),
+      ...(core.rolledBack === undefined ? {} : { rolledBack: core.rolledBack }),
+    },
+    peers: health.withTimes(peersOf(driver, transport)),
+    counters: {
+      ...core.counters,
+      ...health.counters(),
+      ...checker.counters(),
+      watchers: sources.watchers,
+    },
+    doubts: doubtsView(core.doubts),
+    ...observed,
+    memory: { ...observed.memory, ...driver.room },
+    transport: transport.counters(),
+  }
+}
+
+export function storeState({
+  commitMs,
+  view,
+}: CoreDriver): Pick<Status['store'], 'failing' | 'commitMs'> {
+  const { storeFailed } = view
+  return {
+    ...(storeFailed === undefined ? {} : { failing: storeFailed }),
+    ...(commitMs === undefined ? {} : { commitMs }),
+  }
+}
+
+/** Also for a loss that an earlier run found, if it has not been repaired yet. */
+function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['store'], 'loss'> {
+  const at = loss?.at ?? lossAt
+  if (at === 0) return {}
+  const items = loss?.items === undefined ? {} : { items: loss.items }
+  const found = loss === undefined ? {} : { ...items, damage: [...loss.damage] }
+  return { loss: { at, madeUp: lossAt === 0, ...found } }
+}
+
+/** The connected peers, without the times that `health.ts` adds. */
+export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] {
+  const peers = driver.peers()
+  return transport.neighbours().map((neighbour): PeerStatus => {
+    const peer = peers.get(neighbour.peer)
+    if (peer === undefined) return { ...neighbour, repairing: false }
+    const { hello, lastDigest, dotsBehind, clockOffsetMs, unansweredMs, lastReceipt } = peer
+    return {
+      ...neighbour,
+      repairing: peer.repairing,
+      complete: peer.complete,
+      ...(hello === undefined ? {} : { name: hello.name }),
+      ...(lastDigest === undefined ? {} : { lastDigest }),
+      ...(dotsBehind === undefined ? {} : { dotsBehind }),
+      ...(clockOffsetMs === undefined ? {} : { clockOffsetMs }),
+      ...(unansweredMs === undefined ? {} : { unansweredMs }),
+      ...(lastReceipt === undefined
+        ? {}
+        : { lastReceipt: receiptView(neighbour.peer, lastReceipt) }),
+    }
+  })
+}
+
+export function receiptView(peer: PeerId, receipt: Receipt): RepairReceipt {
+  const { outcome } = receipt
+  return { peer, ...receipt, outcome: outcome === 'postponed' ? 'busy' : outcome }
+}

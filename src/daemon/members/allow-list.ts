@@ -1,0 +1,215 @@
+/**
+ * The allow list: which peers may connect to this daemon. They also need a secret of the fleet.
+ *
+ * Without a list every peer with a secret may connect. With a list only the peers on it may. Others are refused at the end
+ * of the handshake, and existing connections with them are closed at once. Gossip that they wrote is ignored and not passed
+ * on, whoever sends it. What a member wrote while it was allowed stays, and repair still copies it: if one daemon had these
+ * dots and another refused them, the two could never agree again. So a peer must be removed on every daemon.
+ *
+ * The list is the setting `allow`, plus the peers that were added and minus those that were removed while the daemon ran.
+ * These changes are in a file in the data directory. They are synced before they take effect, so that a removed peer stays
+ * removed. If the file cannot be read, the daemon does not start: without it, removed peers could connect again. The file
+ * has a checksum, because a peer id with one wrong bit is usually another valid peer id.
+ *
+ * Every daemon has its own list.
+ */
+import { readFile } from 'node:fs/promises'
+import { crc32 } from 'node:zlib'
+import * as z from 'zod'
+
+import type { AllowChange, AllowView } from '../../api/membership.ts'
+import { HearsayError } from '../../errors.ts'
+import { isPeerId } from '../../net/address/addresses.ts'
+import type { PeerId } from '../../net/transport.ts'
+import { accessAdvice, codeOf, isRefused, writeFileAtomic } from '../../store/durable-files.ts'
+
+/** More than any fleet has; about 250 KiB on disk. */
+const PEERS_MAX = 4096
+const FILE_MODE = 0o600
+const VERSION = 1
+
+const peers = z.array(z.string().refine(isPeerId, 'not a peer id')).max(PEERS_MAX)
+const AllowFile = z.strictObject({
+  version: z.literal(VERSION),
+  /** Whether there is a list although the configuration has none. */
+  inForce: z.boolean(),
+  added: peers,
+  removed: peers,
+  /** CRC-32 of the other fields, hexadecimal digits. */
+  checksum: z.string(),
+})
+
+type AllowFileContent = Omit<z.infer<typeof AllowFile>, 'checksum'>
+
+interface Changes {
+  inForce: boolean
+  added: ReadonlySet<PeerId>
+  removed: ReadonlySet<PeerId>
+}
+
+export class AllowList {
+  readonly #file: string
+  readonly #configured: ReadonlySet<PeerId> | undefined
+  #changes: Changes
+  #writing: Promise<unknown> = Promise.resolve()
+
+  private constructor(file: string, configured: readonly PeerId[] | undefined, changes: Changes) {
+    this.#file = file
+    this.#configured = configured === undefined ? undefined : new Set(configured)
+    this.#changes = changes
+  }
+
+  /** `configured` is absent if the configuration has no list. Throws BAD_ALLOW_LIST. */
+  static async open(file: string, configured: readonly PeerId[] | undefined): Promise<AllowList> {
+    return new AllowList(file, configured, await readChanges(file))
+  }
+
+  get inForce(): boolean {
+    return this.#configured !== undefined || this.#changes.inForce
+  }
+
+  allows(peer: PeerId): boolean {
+    return !this.inForce || this.#names(peer)
+  }
+
+  #names(peer: PeerId): boolean {
+    const { added, removed } = this.#changes
+    if (removed.has(peer)) return false
+    return added.has(peer) || this.#configured?.has(peer) === true
+  }
+
+  view(): AllowView {
+    const { added, removed } = this.#changes
+    const configured = [...(this.#configured ?? [])]
+    const named = [...new Set([...configured, ...added])].filter((peer) => this.#names(peer))
+    return {
+      inForce: this.inForce,
+      peers: named.map((peer) => ({
+        peer,
+        from: this.#configured?.has(peer) === true ? 'configuration' : 'command',
+      })),
+      removed: configured.filter((peer) => removed.has(peer)),
+    }
+  }
+
+  /**
+   * Changes are made one after the other. Each is on disk when its promise resolves. Throws BAD_ARGUMENT,
+   * ALLOW_LIST_NOT_IN_FORCE.
+   */
+  change(change: AllowChange, linked: () => readonly PeerId[]): Promise<void> {
+    const done = this.#writing.then(() => this.#change(change, linked()))
+    this.#writing = done.catch(() => undefined)
+    return done
+  }
+
+  async #change(change: AllowChange, linked: readonly PeerId[]): Promise<void> {
+    const changes = 'off' in change ? this.#off() : this.#with(change, linked)
+    if (changes.added.size + changes.removed.size > PEERS_MAX) {
+      throw new HearsayError('BAD_ARGUMENT', `an allow list has at most ${PEERS_MAX} peers`)
+    }
+    const content: AllowFileContent = {
+      version: VERSION,
+      inForce: changes.inForce,
+      added: [...changes.added],
+      removed: [...changes.removed],
+    }
+    const text = { ...content, checksum: checksumOf(content) }
+    try {
+      await writeFileAtomic(this.#file, `${JSON.stringify(text, undefined, 2)}\n`, FILE_MODE)
+    } catch (cause) {
+      const message = `the allow list was not changed, because ${this.#file} cannot be written: ${(cause as Error).message}`
+      throw new HearsayError('STORE_FAILED', message, { cause })
+    }
+    this.#changes = changes
+  }
+
+  #with(change: Exclude<AllowChange, { off: true }>, linked: readonly PeerId[]): Changes {
+    const add = [...(change.add ?? []), ...(change.addLinked === true ? linked : [])]
+    const remove = change.remove ?? []
+    for (const peer of [...add, ...remove]) {
+      if (isPeerId(peer)) continue
+      const message = `${JSON.stringify(peer)} is not a peer id; "hearsay id" on that machine prints it`
+      throw new HearsayError('BAD_ARGUMENT', message)
+    }
+    const added = new Set([...this.#changes.added, ...add])
+    const removed = new Set(this.#changes.removed)
+    for (const peer of add) removed.delete(peer)
+    for (const peer of remove) {
+      added.delete(peer)
+      // Also if the configuration does not name it now: a later one may.
+      removed.add(peer)
+    }
+    if (!this.inForce) this.#mayBegin(added, linked, change)
+    return { inForce: true, added, removed }
+  }
+
+  /** The first entry of a list shuts out all other peers. A person who adds one peer does not want that. */
+  #mayBegin(
+    added: ReadonlySet<PeerId>,
+    linked: readonly PeerId[],
+    change: { add?: PeerId[]; addLinked?: true; force?: true },
+  ): void {
+    if ((change.add ?? []).length === 0 && change.addLinked !== true) {
+      throw new HearsayError(
+        'ALLOW_LIST_NOT_IN_FORCE',
+        'there is no allow list yet, so no peer can be removed. Begin one with all connected peers: "hearsay allow add --linked"',
+      )
+    }
+    const cut = linked.filter((peer) => !added.has(peer))
+    if (cut.length === 0 || change.force === true) return
+    throw new HearsayError(
+      'ALLOW_LIST_NOT_IN_FORCE',
+      `there is no allow list yet. A list with only these peers would disconnect ${cut.join(', ')}. ` +
+        'Use --linked to include all connected peers, or --force to disconnect them',
+    )
+  }
+
+  #off(): Changes {
+    if (this.#configured !== undefined) {
+      throw new HearsayError(
+        'BAD_ARGUMENT',
+        'the configuration has an allow list: remove "allow" from it, and restart the daemon',
+      )
+    }
+    return { inForce: false, added: new Set(), removed: new Set() }
+  }
+}
+
+async function readChanges(file: string): Promise<Changes> {
+  let text: string
+  try {
+    text = await readFile(file, 'utf8')
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') {
+      return { inForce: false, added: new Set(), removed: new Set() }
+    }
+    if (!isRefused(error)) throw badFile(file, error)
+    const message = `the allow list ${file} cannot be read: permission denied. ${accessAdvice()}`
+    throw new HearsayError('BAD_ALLOW_LIST', message, { cause: error })
+  }
+  try {
+    const { checksum, ...content } = AllowFile.parse(JSON.parse(text))
+    if (checksum !== checksumOf(content)) throw new Error('its checksum is wrong')
+    const { inForce, added, removed } = content
+    return { inForce, added: new Set(added), removed: new Set(removed) }
+  } catch (error) {
+    throw badFile(file, error)
+  }
+}
+
+function checksumOf({ version, inForce, added, removed }: AllowFileContent): string {
+  return crc32(JSON.stringify([version, inForce, added, removed])).toString(16)
+}
+
+function badFile(file: string, cause: unknown): HearsayError {
+  const reason =
+    cause instanceof z.ZodError
+      ? cause.issues.map((issue) => `${issue.path.join('.')}: ${issue.message}`)[0]
+      : (cause as Error).message
+  return new HearsayError(
+    'BAD_ALLOW_LIST',
+    `the allow list ${file} cannot be read (${reason}). Without it, removed peers could connect again: ` +
+      'restore it, or delete it and set "allow" in the configuration before the next start',
+    { cause },
+  )
+}

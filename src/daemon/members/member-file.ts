@@ -1,0 +1,95 @@
+/**
+ * The member list over restarts: `members.json` in the data directory. If the file cannot be read, it is moved aside, and
+ * peers send the list again.
+ *
+ * Version 0.2.0 reads `members`, and refuses more than 1,024. So those that it must not list are under `others`: this
+ * daemon, members that are gone or forgotten, and the rest of a longer list.
+ */
+import { readFile, rename } from 'node:fs/promises'
+import * as z from 'zod'
+import type { StoredMember } from '../../core/members/member-list.ts'
+import { MEMBERS_MAX } from '../../core/members/record.ts'
+import type { Log } from '../../log.ts'
+import { codeOf, writeFileAtomic } from '../../store/durable-files.ts'
+
+const FILE_MODE = 0o600
+const LISTED_MAX = 1024
+
+const Remembered = z.object({
+  peer: z.string(),
+  name: z.string().optional(),
+  release: z.string().optional(),
+  record: z
+    .base64()
+    .transform((text) => Buffer.from(text, 'base64'))
+    .optional(),
+  isForgotten: z.boolean().optional(),
+  firstSeen: z.number(),
+  lastSeen: z.number(),
+  dots: z.number().optional(),
+  configuredAt: z.array(z.string()).optional(),
+})
+const MemberFile = z.object({
+  version: z.literal(1),
+  members: z.array(Remembered).max(LISTED_MAX),
+  others: z.array(Remembered).max(MEMBERS_MAX).optional(),
+})
+
+/** What only this daemon knows of a member. */
+export interface Notes {
+  /** How many changes it had seen at the last comparison. */
+  dots?: number | undefined
+  /** The configured addresses at which it answered. */
+  configuredAt?: string[] | undefined
+}
+
+export type Remembered = StoredMember & Notes
+
+export async function readMembers(file: string, log: Log): Promise<Remembered[]> {
+  let text: string
+  try {
+    text = await readFile(file, 'utf8')
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') await moveAside(file, 'unreadable', error, log)
+    return []
+  }
+  try {
+    const { members, others = [] } = MemberFile.parse(JSON.parse(text))
+    return [...members, ...others]
+  } catch (error) {
+    await moveAside(file, 'damaged', error, log)
+    return []
+  }
+}
+
+async function moveAside(
+  file: string,
+  why: 'damaged' | 'unreadable',
+  err: unknown,
+  log: Log,
+): Promise<void> {
+  const aside = `${file}.${why}`
+  log.warn(
+    { file, aside, err },
+    `the list of members is ${why}: it was moved aside, and a new list begins`,
+  )
+  await rename(file, aside).catch(() => undefined)
+}
+
+export async function writeMembers(
+  file: string,
+  { listed, hidden }: Record<'listed' | 'hidden', readonly Remembered[]>,
+  log: Log,
+): Promise<void> {
+  const members = listed.slice(0, LISTED_MAX).map(toJson)
+  const others = [...listed.slice(LISTED_MAX), ...hidden].map(toJson)
+  try {
+    await writeFileAtomic(file, JSON.stringify({ version: 1, members, others }), FILE_MODE)
+  } catch (error) {
+    log.warn({ file, err: error }, 'the list of members was not written')
+  }
+}
+
+function toJson({ record, ...rest }: Remembered): object {
+  return { ...rest, record: record && Buffer.from(record).toString('base64') }
+}

@@ -1,0 +1,252 @@
+/**
+ * How each member is shown: a pure function of the member list and of what this daemon sees itself.
+ *
+ * A member is *missing* if the list has no path to it. But daemons up to 0.2.0 keep no list, and report only their own
+ * neighbours. While one of them runs, another may be out of sight behind it. That one is missing only if there is a sign:
+ * a neighbour has lost it, or it was dialled and did not answer.
+ */
+import type { MemberEntry } from '../../core/members/member-list.ts'
+import type { Now } from '../../core/now.ts'
+import type { Member, MemberSummary } from '../../api/membership.ts'
+import type { BookEntry } from '../../net/address/address-book.ts'
+import { endpointOf, hostOf, isLoopback } from '../../net/address/addresses.ts'
+import type { Failure } from '../../net/dial/dial-failures.ts'
+import type { About } from '../../net/fleet-transport.ts'
+import type { Neighbour, PeerId } from '../../net/transport.ts'
+import type { Notes } from './member-file.ts'
+
+/** A linked daemon that has said hello. */
+export interface LinkedMember extends Neighbour, About {
+  /** How many changes it had seen at the last comparison, and how many of the changes here it lacked. */
+  dots?: number
+  lacks?: number
+}
+
+export interface Knowledge {
+  self: PeerId
+  addresses: string[]
+  now: Now
+  /** Changes seen here. */
+  dots: number
+  /** The member list, with this daemon. */
+  entries: readonly MemberEntry[]
+  notes: ReadonlyMap<PeerId, Notes>
+  linked: ReadonlyMap<PeerId, LinkedMember>
+  /** Daemons that are lost according to those that are linked here. */
+  lost: ReadonlySet<PeerId>
+  failures: readonly Failure[]
+  book: ReadonlyMap<PeerId, BookEntry>
+  allows(peer: PeerId): boolean
+}
+
+/** When a link ends, the list needs a moment to find another path. */
+const REROUTE_MS = 2_000
+
+/** Missing ones first, then by name. */
+export function membersOf(knowledge: Knowledge): Member[] {
+  const { self, linked, book, addresses } = knowledge
+  const entries = new Map(knowledge.entries.map((entry) => [entry.record.peer, entry]))
+  const failures = failuresByPeer(knowledge)
+  const hasBlindSpot = knowledge.entries.some(
+    ({ record, isReachable }) => isReachable && record.isProxy,
+  )
+  const ids = new Set([...linked.keys(), ...entries.keys(), ...book.keys()])
+  const shown = [...ids].filter((peer) => {
+    const entry = entries.get(peer)
+    const isThere = linked.has(peer) || entry === undefined || !isHidden(entry)
+    return peer !== self && isThere && knowledge.allows(peer)
+  })
+  const members: Member[] = [
+    { peer: self, ...aboutOf(entries.get(self)), addresses, state: 'self', behind: 0 },
+    ...shown.map((peer) =>
+      memberOf(peer, knowledge, {
+        entry: entries.get(peer),
+        failure: failures.get(peer),
+        hasBlindSpot,
+      }),
+    ),
+    ...neverMet(knowledge, new Set([...shown, ...goneOf(knowledge)])),
+  ]
+  return withReplaced(members, entries).sort(
+    (a, b) => +isMissing(b) - +isMissing(a) || nameOf(a).localeCompare(nameOf(b)),
+  )
+}
+
+/** It has left or was forgotten, and has not returned. */
+export function isHidden({ record, isReachable, isForgotten }: MemberEntry): boolean {
+  return !isReachable && (isForgotten || (record.isGone && record.replacedBy === undefined))
+}
+
+function goneOf({ entries }: Knowledge): PeerId[] {
+  return entries.flatMap(({ record }) => (record.isGone ? [record.peer] : []))
+}
+
+export function aboutOf(entry: MemberEntry | undefined): About {
+  const { name = '', release } = entry?.record ?? {}
+  return { ...(name === '' ? {} : { name }), ...(release === undefined ? {} : { release }) }
+}
+
+export function isMissing({ state }: Member): boolean {
+  return state === 'away' || state === 'refused' || state === 'unreached'
+}
+
+/** As many as a status has room for. */
+const NAMED_MAX = 100
+
+/** `hasKinds`: the map has counters, hashes or sets. */
+export function summaryOf(members: readonly Member[], hasKinds: boolean): MemberSummary {
+  const missing = members.filter(isMissing)
+  const known = members.filter(({ state }) => state !== 'replaced')
+  const tooOld = hasKinds ? known.filter(isOfFirstRelease).slice(0, NAMED_MAX) : []
+  return {
+    known: known.length,
+    missing: missing.length,
+    named: missing.slice(0, NAMED_MAX),
+    ...(tooOld.length === 0 ? {} : { tooOld }),
+  }
+}
+
+/** Every later one reports its release with its name. */
+function isOfFirstRelease({ name, release }: Member): boolean {
+  return name !== undefined && release === undefined
+}
+
+const nameOf = ({ name, peer, addresses }: Member): string => name ?? peer ?? addresses[0] ?? ''
+
+interface Signs {
+  /** Absent for a peer of which only the address is known. */
+  entry: MemberEntry | undefined
+  failure: Failure | undefined
+  hasBlindSpot: boolean
+}
+
+function memberOf(peer: PeerId, knowledge: Knowledge, signs: Signs): Member {
+  const { notes, linked, book, dots } = knowledge
+  const { entry } = signs
+  const link = linked.get(peer)
+  const { configuredAt, dots: theirDots } = notes.get(peer) ?? {}
+  const member = {
+    peer,
+    ...aboutOf(entry),
+    ...(link?.name === undefined ? {} : { name: link.name }),
+    ...(link?.release === undefined ? {} : { release: link.release }),
+    addresses: book.get(peer)?.addresses ?? [],
+    ...(configuredAt === undefined ? {} : { configuredAt }),
+  }
+  if (link !== undefined) {
+    const addresses = member.addresses.length > 0 ? member.addresses : [link.address]
+    const behind = link.lacks === undefined ? {} : { behind: link.lacks }
+    return { ...member, addresses, state: 'linked', ...behind }
+  }
+  // It gets the changes through others, so the last comparison says nothing.
+  if (entry?.isReachable === true)
+    return { ...member, state: 'known', lastSeen: knowledge.now.wall }
+  const lastSeen = entry?.lastSeen ?? book.get(peer)?.lastSeen
+  return {
+    ...member,
+    ...(lastSeen === undefined ? {} : { lastSeen }),
+    ...(theirDots === undefined ? {} : { behind: Math.max(0, dots - theirDots) }),
+    ...absenceOf(signs, knowledge.lost.has(peer), knowledge.now.mono),
+  }
+}
+
+function absenceOf(
+  { entry, failure, hasBlindSpot }: Signs,
+  isLost: boolean,
+  mono: number,
+): Pick<Member, 'state' | 'reason' | 'cause' | 'replacedBy'> {
+  const replacedBy = entry?.record.replacedBy
+  if (replacedBy !== undefined) return { state: 'replaced', replacedBy }
+  const isRerouted = entry === undefined || mono - entry.unreachableAt >= REROUTE_MS
+  if (failure !== undefined && failure.kind !== 'parted' && failure.mono >= (entry?.seenAt ?? 0)) {
+    const why = { reason: failure.reason, cause: failure.kind }
+    if (failure.kind !== 'unreachable') return { ...why, state: 'refused' }
+    if (isRerouted) return { ...why, state: 'away' }
+  }
+  const mayBeUnseen = entry === undefined || (entry.record.isProxy && hasBlindSpot)
+  return { state: isRerouted && (isLost || !mayBeUnseen) ? 'away' : 'known' }
+}
+
+/** The latest failure of each. A failure at a configured address belongs to the daemon that answered there before. */
+function failuresByPeer({ failures, notes }: Knowledge): Map<PeerId, Failure> {
+  const answered = new Map<string, PeerId>()
+  for (const [peer, { configuredAt = [] }] of notes) {
+    for (const address of configuredAt) answered.set(address, peer)
+  }
+  const byPeer = new Map<PeerId, Failure>()
+  for (const failure of failures) {
+    const peer = failure.peer ?? answered.get(failure.address ?? '')
+    if (peer !== undefined && failure.mono >= (byPeer.get(peer)?.mono ?? 0))
+      byPeer.set(peer, failure)
+  }
+  return byPeer
+}
+
+/** Configured addresses where no daemon was met yet, or only one that was forgotten. */
+function neverMet(
+  { failures, notes, book, linked }: Knowledge,
+  members: ReadonlySet<PeerId>,
+): Member[] {
+  const met = new Set([
+    ...[...notes.values()].flatMap(({ configuredAt = [] }) => configuredAt),
+    ...[...book.values()].flatMap(({ addresses }) => addresses),
+  ])
+  // A daemon that dialled this one did so from any port, and may not be reachable from here.
+  const hosts = new Set(
+    [...linked.values()]
+      .filter(({ address }) => !isLoopback(address))
+      .map(({ address }) => hostOf(address)),
+  )
+  return failures
+    .filter(({ peer = '' }) => !members.has(peer))
+    .flatMap(({ address, ...failure }) => (address === undefined ? [] : [{ address, ...failure }]))
+    .filter(({ address }) => !met.has(endpointOf(address)) && !hosts.has(hostOf(address)))
+    .map(({ address, reason, kind }) => {
+      const cause = kind === 'parted' ? 'unreachable' : kind
+      const state = cause === 'unreachable' ? 'unreached' : 'refused'
+      return { addresses: [address], state, reason, cause }
+    })
+}
+
+/**
+ * A missing daemon whose name a later one has: its disk or its pod was replaced. If a third daemon has had that name in its
+ * lifetime or since, as those of one machine do by default, the successor must have its address, too.
+ */
+function withReplaced(
+  members: readonly Member[],
+  entries: ReadonlyMap<PeerId, MemberEntry>,
+): Member[] {
+  const present = members.filter(
+    ({ state, peer = '' }) => state === 'linked' || entries.get(peer)?.isReachable === true,
+  )
+  return members.map((member) => {
+    const { name, lastSeen, cause: _cause, reason: _reason, ...rest } = member
+    if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
+    const namesakes = present.filter((other) => other.name === name)
+    if (namesakes.length === 0) return member
+    const isShared = namesakes.length > 1 || hadNamesake(member, entries)
+    const successor = namesakes.find(
+      ({ peer = '', addresses }) =>
+        (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
+        (!isShared || addresses.some((one) => member.addresses.includes(endpointOf(one)))),
+    )
+    if (successor?.peer === undefined) return member
+    return { ...rest, name, lastSeen, state: 'replaced', replacedBy: successor.peer }
+  })
+}
+
+/** Whether a daemon that is unreachable now had the name of this member, and was no predecessor of it. */
+function hadNamesake(
+  { peer = '', name }: Member,
+  entries: ReadonlyMap<PeerId, MemberEntry>,
+): boolean {
+  const since = entries.get(peer)?.firstSeen ?? 0
+  return [...entries.values()].some(
+    ({ record, isReachable, lastSeen }) =>
+      record.name === name &&
+      record.peer !== peer &&
+      !isReachable &&
+      record.replacedBy === undefined &&
+      lastSeen > since,
+  )
+}

@@ -1,0 +1,232 @@
+/**
+ * The member list of a running daemon (`core/members/`): stores it, keeps the address book in step with it, and adds what
+ * only this daemon knows. `member-states.ts` decides how each member is shown.
+ */
+import { MemberList } from '../../core/members/member-list.ts'
+import type { MemberEntry, MemberListOptions } from '../../core/members/member-list.ts'
+import type { Member, MemberSummary } from '../../api/membership.ts'
+import type { About, FleetTransport, MemberView } from '../../net/fleet-transport.ts'
+import type { Log } from '../../log.ts'
+import type { PeerId } from '../../net/transport.ts'
+import { readMembers, writeMembers } from './member-file.ts'
+import type { Notes, Remembered } from './member-file.ts'
+import { aboutOf, isHidden, membersOf, summaryOf } from './member-states.ts'
+import type { LinkedMember } from './member-states.ts'
+import { nowOfProcess } from '../now.ts'
+
+/** How often the last signs of life are written, so that they are in the file if the process ends suddenly. */
+const SAVE_EVERY_MS = 3600 * 1000
+
+export interface MembersHost {
+  transport: FleetTransport
+  /** Configured addresses. */
+  bootstrap: readonly string[]
+  allows(peer: PeerId): boolean
+  /** It was removed from the roster. */
+  isRemoved?(peer: PeerId): boolean
+  /** Linked daemons that have said hello. */
+  linked(): LinkedMember[]
+  /** Changes seen here. */
+  dots(): number
+  /** The list has something to tell the peers. */
+  changed(): void
+  last(isLast: boolean): void
+  log: Log
+}
+
+export class Members implements MemberView {
+  readonly list: MemberList
+  readonly #file: string
+  readonly #notes = new Map<PeerId, Notes>()
+  #host: MembersHost | undefined
+  /** A fleet that leaves together needs its addresses to meet again. */
+  #isStopping = false
+  #hasNewNotes = false
+  /** It has seen the other members go in this run. */
+  #isSurvivor = false
+  #hadOthers = false
+  #wasLast = false
+  #saved: { revision: number; at: number }
+  #saving: Promise<void> = Promise.resolve()
+
+  private constructor(file: string, options: MemberListOptions, stored: readonly Remembered[]) {
+    this.#file = file
+    this.list = new MemberList(options, stored, nowOfProcess())
+    for (const { peer, dots, configuredAt } of stored) this.#notes.set(peer, { dots, configuredAt })
+    this.#saved = { revision: -1, at: performance.now() }
+  }
+
+  static async open(file: string, options: MemberListOptions, log: Log): Promise<Members> {
+    return new Members(file, options, await readMembers(file, log))
+  }
+
+  start(host: MembersHost): void {
+    this.#host = host
+    for (const notes of this.#notes.values()) {
+      // The setting may have changed since.
+      notes.configuredAt = notes.configuredAt?.filter((one) => host.bootstrap.includes(one))
+    }
+  }
+
+  /** The drain begins. `leaves`: the fleet is told not to expect this daemon any more. */
+  stopping(leaves: boolean): void {
+    this.#isStopping = true
+    if (leaves) this.list.describe({ isGone: true })
+  }
+
+  /** Call this while the transport still runs. Writes what is not written yet. */
+  async stop(): Promise<void> {
+    const host = this.#host
+    if (host === undefined) return
+    this.all()
+    this.#host = undefined
+    this.#save(host.log)
+    await this.#saving
+  }
+
+  about(peer: PeerId): About {
+    const entry = this.list.get(peer)
+    return entry === undefined ? {} : aboutOf(entry)
+  }
+
+  isReachable(peer: PeerId): boolean {
+    return this.list.get(peer)?.isReachable === true
+  }
+
+  isGone(peer: PeerId): boolean {
+    return this.list.get(peer)?.record.isGone === true
+  }
+
+  /**
+   * Whether it is the whole fleet, and not partitioned from it. After a restart others may have returned, so then the
+   * bootstrap addresses must lead only here.
+   */
+  isLast(): boolean {
+    const transport = this.#host?.transport
+    if (transport === undefined || this.list.hasOthers || transport.neighbours().length > 0)
+      return false
+    const endpoints = transport.bootstrapped()
+    return this.#isSurvivor || (endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn))
+  }
+
+  /** Call this every second or so: it also does the upkeep. */
+  all(): Member[] {
+    const host = this.#host
+    if (host === undefined) return []
+    const { transport } = host
+    const linked = new Map(host.linked().map((member) => [member.peer, member]))
+    this.list.report(transport.toldOf())
+    this.#note(host, linked)
+    this.#retireRemoved(host)
+    this.#noteLast(host)
+    this.#purge(transport, linked)
+    // After the purge: members that only fell silent make no survivor.
+    this.#hadOthers = this.list.hasOthers
+    const members = membersOf({
+      self: transport.self,
+      addresses: transport.addresses(),
+      now: nowOfProcess(),
+      dots: host.dots(),
+      entries: [...this.list.entries()],
+      notes: this.#notes,
+      linked,
+      lost: transport.lostOf(),
+      failures: transport.failures(),
+      book: new Map(transport.known().map((entry) => [entry.peer, entry])),
+      allows: (peer) => host.allows(peer),
+    })
+    // Told to the fleet, so that it stays replaced when its successor is gone, too.
+    for (const { peer = '', replacedBy } of members) {
+      if (replacedBy === undefined || this.isGone(peer)) continue
+      this.list.retire(peer, nowOfProcess(), replacedBy)
+    }
+    if (this.list.isUnsettled) host.changed()
+    const isChanged = this.#hasNewNotes || this.list.revision !== this.#saved.revision
+    if (isChanged || performance.now() - this.#saved.at > SAVE_EVERY_MS) this.#save(host.log)
+    return members
+  }
+
+  summary(hasKinds: boolean): MemberSummary {
+    return summaryOf(this.all(), hasKinds)
+  }
+
+  /** Here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */
+  forget(peer: PeerId, inFleet: boolean): void {
+    if (inFleet) this.list.retire(peer, nowOfProcess())
+    else {
+      this.list.forget(peer, nowOfProcess())
+      this.#notes.delete(peer)
+    }
+    this.#host?.changed()
+  }
+
+  #note({ transport, bootstrap }: MembersHost, linked: ReadonlyMap<PeerId, LinkedMember>): void {
+    for (const [peer, { dots }] of linked) {
+      if (dots !== undefined) this.#notes.set(peer, { ...this.#notes.get(peer), dots })
+    }
+    for (const { configured, peer } of transport.bootstrapped()) {
+      if (peer === undefined || !linked.has(peer) || !bootstrap.includes(configured)) continue
+      const { configuredAt = [], ...notes } = this.#notes.get(peer) ?? {}
+      if (configuredAt.includes(configured)) continue
+      this.#notes.set(peer, { ...notes, configuredAt: [...configuredAt, configured] })
+      this.#hasNewNotes = true
+    }
+  }
+
+  /**
+   * Nothing waits for a removed member. While a daemon that has not heard of the removal still serves it, it would refute
+   * that, so it is retired when no path leads to it.
+   */
+  #retireRemoved(host: MembersHost): void {
+    for (const { record, isReachable } of this.list.entries()) {
+      if (record.isGone || isReachable || host.isRemoved?.(record.peer) !== true) continue
+      this.list.retire(record.peer, nowOfProcess())
+    }
+  }
+
+  #noteLast(host: MembersHost): void {
+    this.#isSurvivor = !this.list.hasOthers && (this.#isSurvivor || this.#hadOthers)
+    const isLast = this.isLast()
+    // Repeated, because a store that is opened again brings a new engine.
+    if (isLast || this.#wasLast) host.last(isLast)
+    this.#wasLast = isLast
+  }
+
+  /** Nobody dials a member that is gone, or has been silent for too long. */
+  #purge(transport: FleetTransport, linked: ReadonlyMap<PeerId, LinkedMember>): void {
+    const old = this.list.expire(nowOfProcess())
+    for (const peer of this.#notes.keys()) {
+      if (this.list.get(peer) === undefined && !linked.has(peer)) this.#notes.delete(peer)
+    }
+    if (this.#isStopping) return
+    const gone = transport.known().flatMap(({ peer }) => (this.isGone(peer) ? [peer] : []))
+    const connected = new Set(transport.neighbours().map(({ peer }) => peer))
+    for (const peer of [...old, ...gone]) {
+      if (!connected.has(peer) && !this.isReachable(peer)) transport.forget(peer)
+    }
+  }
+
+  #save(log: Log): void {
+    this.#hasNewNotes = false
+    this.#saved = { revision: this.list.revision, at: performance.now() }
+    const lists = { listed: [] as Remembered[], hidden: [] as Remembered[] }
+    for (const entry of this.list.entries()) {
+      const isListed = entry !== this.list.self && !isHidden(entry) && !entry.record.isGone
+      lists[isListed ? 'listed' : 'hidden'].push(this.#remembered(entry))
+    }
+    this.#saving = this.#saving.then(() => writeMembers(this.#file, lists, log))
+  }
+
+  #remembered(entry: MemberEntry): Remembered {
+    const { record, isReachable, isForgotten, firstSeen, lastSeen } = entry
+    return {
+      peer: record.peer,
+      ...aboutOf(entry),
+      record: record.bytes,
+      ...(isForgotten ? { isForgotten } : {}),
+      firstSeen,
+      lastSeen: isReachable ? Date.now() : lastSeen,
+      ...this.#notes.get(record.peer),
+    }
+  }
+}

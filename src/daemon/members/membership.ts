@@ -1,0 +1,203 @@
+/** Who belongs to the fleet: the key file, the allow list and the address book of a running daemon. */
+import { readKeyFile } from '../../config/key-file.ts'
+import type { NetworkKey } from '../../config/key-file.ts'
+import type { MemberEntry } from '../../core/members/member-list.ts'
+import type { PeerState } from '../../core/status.ts'
+import { HearsayError } from '../../errors.ts'
+import type {
+  AllowChange,
+  AllowView,
+  HungUp,
+  KnownPeer,
+  Member,
+  Membership,
+  MemberSummary,
+  NetworkKeyView,
+} from '../../api/membership.ts'
+import type { FleetTransport } from '../../net/fleet-transport.ts'
+import type { Log } from '../../log.ts'
+import type { Neighbour, PeerId } from '../../net/transport.ts'
+import type { FleetRoster } from '../../roster/fleet-roster.ts'
+import type { AllowList } from './allow-list.ts'
+import type { CoreDriver } from '../engine/core-driver.ts'
+import { isHidden } from './member-states.ts'
+import type { LinkedMember } from './member-states.ts'
+import type { Members } from './members.ts'
+
+export interface MembershipParts {
+  transport: FleetTransport
+  allow: AllowList
+  roster?: FleetRoster
+  members: Members
+  /** The key that the daemon was started with, and where it lies. */
+  key: { file: string; key: NetworkKey } | undefined
+  log: Log
+}
+
+export class FleetMembership implements Membership {
+  readonly #parts: MembershipParts
+  #changed: () => void = () => undefined
+
+  constructor(parts: MembershipParts) {
+    this.#parts = parts
+  }
+
+  get roster(): FleetRoster | undefined {
+    return this.#parts.roster
+  }
+
+  known(): KnownPeer[] {
+    const linked = new Set(this.#linked())
+    return this.#parts.transport.known().map((entry) => ({
+      ...entry,
+      linked: linked.has(entry.peer),
+    }))
+  }
+
+  /** From now on it is noted who is there; the transport must run until `stop`. */
+  start(bootstrap: readonly string[], driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>): void {
+    const { members, allow, transport, log } = this.#parts
+    this.#changed = () => driver.handle({ type: 'tick' })
+    members.list.describe({ secrets: transport.labels() })
+    members.start({
+      transport,
+      bootstrap,
+      allows: (peer) => allow.allows(peer) && this.roster?.network.admits(peer) !== false,
+      isRemoved: (peer) => this.roster?.network.isRemoved(peer) === true,
+      linked: () => {
+        const peers = driver.peers()
+        return transport.neighbours().flatMap((one) => linkedMember(one, peers.get(one.peer)))
+      },
+      dots: () => driver.dots,
+      changed: this.#changed,
+      last: (isLast) => driver.handle({ type: 'last', isLast }),
+      log,
+    })
+  }
+
+  /** Call it after `start`. */
+  async startRoster(): Promise<void> {
+    const { transport, members } = this.#parts
+    await this.roster?.start({ transport, members })
+  }
+
+  /** The drain begins. `leaves`: the fleet is told not to expect this daemon any more. */
+  stopping(leaves: boolean): void {
+    this.#parts.members.stopping(leaves)
+  }
+
+  /** Whether this daemon is the whole fleet. */
+  isLast(): boolean {
+    this.members()
+    return this.#parts.members.isLast()
+  }
+
+  /** The member list, with this daemon. */
+  entries(): MemberEntry[] {
+    return [...this.#parts.members.list.entries()]
+  }
+
+  async stop(): Promise<void> {
+    await this.roster?.stop()
+    await this.#parts.members.stop()
+  }
+
+  members(): Member[] {
+    return this.#parts.members.all()
+  }
+
+  summary(hasKinds: boolean): MemberSummary {
+    return this.#parts.members.summary(hasKinds)
+  }
+
+  forget(peer: PeerId, { fleet = false }: { fleet?: boolean } = {}): void {
+    const { members, transport, log } = this.#parts
+    if (peer === transport.self) {
+      throw new HearsayError(
+        'UNKNOWN_PEER',
+        'that is this daemon itself; to take it out of the fleet: "hearsay leave"',
+      )
+    }
+    const entry = members.list.get(peer)
+    // What was forgotten here may still be missed elsewhere.
+    const isListed = entry !== undefined && (fleet || !(entry.isForgotten || isHidden(entry)))
+    if (!transport.forget(peer) && !isListed) {
+      throw new HearsayError('UNKNOWN_PEER', `peer ${peer} is not known; \`members\` lists who is`)
+    }
+    members.forget(peer, fleet)
+    log.info({ peer, fleet }, 'member forgotten')
+  }
+
+  allowList(): AllowView {
+    return this.#parts.allow.view()
+  }
+
+  async changeAllowList(change: AllowChange): Promise<AllowView & HungUp> {
+    const { allow, transport, log } = this.#parts
+    await allow.change(change, () => this.#linked())
+    const hungUp = transport.recheckAllowed()
+    const view = allow.view()
+    log.info({ inForce: view.inForce, peers: view.peers.length, hungUp }, 'allow list changed')
+    return { ...view, hungUp }
+  }
+
+  networkKey(): NetworkKeyView {
+    const { transport, members } = this.#parts
+    const others = this.members().flatMap(({ peer = '', state }) => {
+      if (state !== 'known') return []
+      const { record, isReachable = false } = members.list.get(peer) ?? {}
+      return [
+        isReachable && record?.isProxy === false ? { peer, labels: [...record.secrets] } : { peer },
+      ]
+    })
+    return {
+      ...(others.length === 0 ? {} : { others }),
+      labels: transport.labels(),
+      peers: this.#linked().map((peer) => {
+        const labels = transport.labelsOf(peer)
+        return labels === undefined ? { peer } : { peer, labels }
+      }),
+    }
+  }
+
+  reloadNetworkKey(): NetworkKeyView & HungUp {
+    const { key, transport, members, log } = this.#parts
+    if (key === undefined) {
+      const message = 'this daemon was started without a network key, so there is none to reload'
+      throw new HearsayError('BAD_KEY_FILE', message)
+    }
+    const { clusterId, fingerprintKey, secrets } = readKeyFile(key.file)
+    const same =
+      Buffer.compare(clusterId, key.key.clusterId) === 0 &&
+      Buffer.compare(fingerprintKey, key.key.fingerprintKey) === 0
+    if (!same) {
+      throw new HearsayError(
+        'BAD_KEY_FILE',
+        `${key.file} is the key of another fleet than this daemon's, which goes on with the secrets it has: only the list ` +
+          'of secrets may differ from what the daemon was started with',
+      )
+    }
+    const hungUp = transport.admit(secrets)
+    members.list.describe({ secrets: transport.labels() })
+    this.#changed()
+    log.info({ labels: transport.labels(), hungUp }, 'network key reloaded')
+    return { ...this.networkKey(), hungUp }
+  }
+
+  #linked(): PeerId[] {
+    return this.#parts.transport.neighbours().map(({ peer }) => peer)
+  }
+}
+
+/** One that has said hello; others may be refused yet. */
+function linkedMember(neighbour: Neighbour, peer: PeerState | undefined): LinkedMember[] {
+  if (peer?.hello === undefined) return []
+  const { dots, dotsBehind = 0, lastDigest } = peer
+  const { name, release } = peer.hello
+  const member = { ...neighbour, name, ...(release === undefined ? {} : { release }) }
+  if (dots === undefined) return [member]
+  // What is here and not there is the difference in numbers, and what is there and not here.
+  const missing = dots.behind + dotsBehind
+  const lacks = lastDigest?.agreed === true ? 0 : Math.max(0, missing)
+  return [{ ...member, dots: dots.seen, lacks }]
+}

@@ -1,0 +1,277 @@
+/**
+ * The address book: peers that this daemon has met, with their addresses, kept in a file over restarts. The file also has
+ * the ports of this daemon, so that others find it again.
+ *
+ * The file is a cache. It is written now and then, always as a whole. Without it a daemon only needs its bootstrap peers. A
+ * damaged file is moved aside.
+ */
+import { randomBytes } from 'node:crypto'
+import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import * as z from 'zod'
+import type { Log } from '../../log.ts'
+import type { PeerId } from '../transport.ts'
+
+/** More than most fleets have. The members of a larger fleet are found through any of these. At most about 1 MiB on disk. */
+export const BOOK_PEERS_MAX = 1024
+/** A machine with many containers has many networks, and perhaps only one of its addresses can be reached. */
+export const BOOK_ADDRESSES_PER_PEER_MAX = 32
+/** How many of these are kept because they have worked. They are never replaced by others. */
+export const MET_ADDRESSES_MAX = 4
+/**
+ * Version 0.1.0 accepts at most this many addresses of a peer, in its file and from other peers. If there are more, it
+ * refuses everything.
+ */
+export const TOLD_ADDRESSES_MAX = 8
+/** More than any daemon listens on. */
+const PORTS_MAX = 16
+/** A peer that was not seen for this long is forgotten, unless the book is told another time. */
+export const FORGET_AFTER_MS = 14 * 24 * 3600 * 1000
+/** How often a lasting connection is noted, so that it is in the file if the process ends suddenly. */
+const SEEN_EVERY_MS = 3600 * 1000
+/** How long changes are collected before they are written. */
+const SAVE_DELAY_MS = 2_000
+
+const BookFile = z.object({
+  version: z.literal(1),
+  peers: z.array(
+    z.object({
+      peer: z.string(),
+      addresses: z.array(z.string()).max(TOLD_ADDRESSES_MAX),
+      /** The other addresses, and how many of all have worked. Version 0.1.0 has neither field. */
+      more: z.array(z.string()).max(BOOK_ADDRESSES_PER_PEER_MAX).optional(),
+      met: z.number().int().min(0).max(MET_ADDRESSES_MAX).optional(),
+      lastSeen: z.number(),
+    }),
+  ),
+  ports: z.record(z.string(), z.number().int().min(1).max(65_535)).optional(),
+})
+
+export interface BookEntry {
+  peer: PeerId
+  /** Multiaddrs without peer id: first those that have worked, the latest first, then the others. */
+  addresses: string[]
+  /** Wall clock, milliseconds. */
+  lastSeen: number
+}
+
+interface Known {
+  peer: PeerId
+  /** Addresses that have worked, the latest first. */
+  met: string[]
+  /** Other addresses that were reported for the peer, the latest first. */
+  told: string[]
+  /** Monotonic time, because a change of the clock must not make the book forget. */
+  seenAt: number
+  /** For how long this daemon was off since then. This time does not count towards forgetting. */
+  offMs: number
+}
+
+export class AddressBook {
+  readonly #file: string | undefined
+  readonly #log: Log
+  readonly #forgetAfterMs: number
+  /** In the order in which they were last seen, the oldest first. */
+  readonly #entries = new Map<PeerId, Known>()
+  readonly #ports = new Map<string, number>()
+  #saveTimer: NodeJS.Timeout | undefined
+  #saving: Promise<void> = Promise.resolve()
+
+  private constructor(file: string | undefined, log: Log, forgetAfterMs: number) {
+    this.#forgetAfterMs = forgetAfterMs
+    this.#file = file
+    this.#log = log
+  }
+
+  /** Reads the file if it exists. Never fails. */
+  static async open(
+    file: string | undefined,
+    log: Log,
+    forgetAfterMs = FORGET_AFTER_MS,
+  ): Promise<AddressBook> {
+    const book = new AddressBook(file, log, forgetAfterMs)
+    if (file !== undefined) await book.#load(file)
+    return book
+  }
+
+  async #load(file: string): Promise<void> {
+    let text: string
+    try {
+      text = await readFile(file, 'utf8')
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
+        await this.#moveAside(file, 'unreadable', error)
+      return
+    }
+    try {
+      const { peers, ports = {} } = BookFile.parse(JSON.parse(text))
+      for (const [address, port] of Object.entries(ports)) this.#ports.set(address, port)
+      // Times count from the latest entry, not from today, so a machine that was off for a month still knows its peers.
+      const latest = peers.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
+      const offMs = Math.max(0, Date.now() - latest)
+      const now = performance.now()
+      for (const entry of peers.sort((a, b) => a.lastSeen - b.lastSeen)) {
+        const { peer, addresses, more = [], met = 0, lastSeen } = entry
+        const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
+        const seenAt = now - (latest - lastSeen)
+        if (seenAt < now - this.#forgetAfterMs) continue
+        this.#put({ peer, met: all.slice(0, met), told: all.slice(met), seenAt, offMs })
+      }
+    } catch (error) {
+      await this.#moveAside(file, 'damaged', error)
+    }
+  }
+
+  async #moveAside(file: string, why: 'damaged' | 'unreadable', err: unknown): Promise<void> {
+    const aside = `${file}.${why}`
+    this.#log.warn({ file, aside, err }, `address book ${why}; moved aside, beginning anew`)
+    await rename(file, aside).catch(() => {})
+  }
+
+  get size(): number {
+    return this.#entries.size
+  }
+
+  entries(): Iterable<BookEntry> {
+    return Array.from(this.#entries.values(), toEntry)
+  }
+
+  get(peer: PeerId): BookEntry | undefined {
+    const known = this.#entries.get(peer)
+    return known === undefined ? undefined : toEntry(known)
+  }
+
+  /** Notes that a peer was met, the addresses that worked, and others that it reports. All without peer id. */
+  saw(peer: PeerId, met: readonly string[], told: readonly string[] = []): void {
+    this.#put({ peer, ...this.#merged(peer, met, told), seenAt: performance.now(), offMs: 0 })
+    this.#saveSoon()
+  }
+
+  /**
+   * Notes what others report about a peer. Returns whether something was new. It removes no other peer, and no address that
+   * has worked.
+   */
+  told(peer: PeerId, addresses: readonly string[]): boolean {
+    const known = this.#entries.get(peer)
+    if (known === undefined && this.#entries.size >= BOOK_PEERS_MAX) return false
+    const old = new Set(known === undefined ? [] : [...known.met, ...known.told])
+    if (addresses.every((address) => old.has(address))) return false
+    // A peer that was never met is forgotten after half the time.
+    const { seenAt, offMs } = known ?? {
+      seenAt: performance.now() - this.#forgetAfterMs / 2,
+      offMs: 0,
+    }
+    this.#entries.set(peer, { peer, ...this.#merged(peer, [], addresses), seenAt, offMs })
+    this.#saveSoon()
+    return true
+  }
+
+  #merged(
+    peer: PeerId,
+    met: readonly string[],
+    told: readonly string[],
+  ): Pick<Known, 'met' | 'told'> {
+    const known = this.#entries.get(peer)
+    const worked = [...new Set([...met, ...(known?.met ?? [])])]
+    const first = worked.slice(0, MET_ADDRESSES_MAX)
+    const others = new Set([...told, ...worked.slice(MET_ADDRESSES_MAX), ...(known?.told ?? [])])
+    for (const address of first) others.delete(address)
+    return { met: first, told: [...others].slice(0, BOOK_ADDRESSES_PER_PEER_MAX - first.length) }
+  }
+
+  /** The port that this daemon had last, if `address` names none. */
+  lastPort(address: string): number | undefined {
+    return this.#ports.get(address)
+  }
+
+  hasPort(address: string, port: number): void {
+    if (this.#ports.get(address) === port) return
+    this.#ports.delete(address)
+    this.#ports.set(address, port)
+    const oldest = this.#ports.keys().next()
+    if (this.#ports.size > PORTS_MAX && oldest.done !== true) this.#ports.delete(oldest.value)
+    this.#saveSoon()
+  }
+
+  /** Whether it was there. */
+  forget(peer: PeerId): boolean {
+    const known = this.#entries.delete(peer)
+    if (known) this.#saveSoon()
+    return known
+  }
+
+  /** Forgets peers that were not seen for long, at the monotonic time `now`. Peers that are there are kept. */
+  age(now: number, isThere: (peer: PeerId) => boolean): void {
+    // A copy, because a peer that is seen again moves to the end.
+    for (const known of Array.from(this.#entries.values())) {
+      if (!isThere(known.peer)) {
+        if (known.seenAt < now - this.#forgetAfterMs) this.forget(known.peer)
+      } else if (known.seenAt < now - SEEN_EVERY_MS) {
+        this.#put({ ...known, seenAt: now, offMs: 0 })
+        this.#saveSoon()
+      }
+    }
+  }
+
+  #saveSoon(): void {
+    if (this.#file === undefined) return
+    this.#saveTimer ??= setTimeout(() => {
+      this.#saveTimer = undefined
+      this.#save()
+    }, SAVE_DELAY_MS)
+  }
+
+  #put(known: Known): void {
+    this.#entries.delete(known.peer)
+    this.#entries.set(known.peer, known)
+    if (this.#entries.size <= BOOK_PEERS_MAX) return
+    const oldest = this.#entries.keys().next()
+    if (oldest.done !== true) this.#entries.delete(oldest.value)
+  }
+
+  #save(): void {
+    this.#saving = this.#saving.then(() => this.#write())
+  }
+
+  async #write(): Promise<void> {
+    const file = this.#file
+    if (file === undefined) return
+    const peers = Array.from(this.#entries.values(), (known) => {
+      const { peer, addresses, lastSeen } = toEntry(known)
+      return {
+        peer,
+        addresses: addresses.slice(0, TOLD_ADDRESSES_MAX),
+        more: addresses.slice(TOLD_ADDRESSES_MAX),
+        met: known.met.length,
+        lastSeen,
+      }
+    })
+    const book: z.infer<typeof BookFile> = {
+      version: 1,
+      peers,
+      ports: Object.fromEntries(this.#ports),
+    }
+    const temporary = `${file}.${randomBytes(4).toString('hex')}.tmp`
+    try {
+      await writeFile(temporary, JSON.stringify(book), { mode: 0o600 })
+      await rename(temporary, file)
+    } catch (error) {
+      this.#log.warn({ file, err: error }, 'address book not written')
+      await rm(temporary, { force: true }).catch(() => {})
+    }
+  }
+
+  /** Writes changes that are not written yet. */
+  async close(): Promise<void> {
+    if (this.#saveTimer !== undefined) {
+      clearTimeout(this.#saveTimer)
+      this.#saveTimer = undefined
+      this.#save()
+    }
+    await this.#saving
+  }
+}
+
+function toEntry({ peer, met, told, seenAt, offMs }: Known): BookEntry {
+  const lastSeen = Math.round(Date.now() - (performance.now() - seenAt) - offMs)
+  return { peer, addresses: [...met, ...told], lastSeen }
+}

@@ -1,0 +1,115 @@
+/** Multiaddrs in the form that this project uses: TCP over an IP address or a DNS name, with or without a peer id at the end. */
+import { BlockList, isIP } from 'node:net'
+import { CODE_P2P, multiaddr } from '@multiformats/multiaddr'
+import type { Multiaddr } from '@multiformats/multiaddr'
+import { peerIdFromString } from '@libp2p/peer-id'
+import { HearsayError } from '../../errors.ts'
+import type { PeerId } from '../transport.ts'
+
+export interface Address {
+  multiaddr: Multiaddr
+  /** Without its peer id. */
+  endpoint: Multiaddr
+  peer: PeerId | undefined
+}
+
+const HOSTS = new Set(['ip4', 'ip6', 'dns', 'dns4', 'dns6'])
+
+/** Throws BAD_ADDRESS, with the reason. */
+export function parseAddress(text: string): Address {
+  let address: Multiaddr
+  try {
+    address = multiaddr(text)
+  } catch (cause) {
+    throw badAddress(text, 'it is not a multiaddr', undefined, cause)
+  }
+  const [host, port, last, ...rest] = address.getComponents()
+  if (host === undefined || !HOSTS.has(host.name) || port?.name !== 'tcp') {
+    throw badAddress(text, 'it does not name a TCP port')
+  }
+  if (rest.length > 0 || (last !== undefined && last.code !== CODE_P2P)) {
+    throw badAddress(text, 'only a peer id may follow the TCP port')
+  }
+  if (last?.value === undefined) return { multiaddr: address, endpoint: address, peer: undefined }
+  try {
+    const peer = peerIdFromString(last.value).toString()
+    return { multiaddr: address, endpoint: address.decapsulateCode(CODE_P2P), peer }
+  } catch (cause) {
+    throw badAddress(text, 'the peer id in it is wrong', undefined, cause)
+  }
+}
+
+export function badAddress(
+  text: string,
+  what: string,
+  meant = '10.0.0.5:4001 or /ip4/10.0.0.5/tcp/4001, with /p2p/PEERID at the end if the peer id is known',
+  cause?: unknown,
+): HearsayError {
+  return new HearsayError(
+    'BAD_ADDRESS',
+    `cannot use the address ${JSON.stringify(text)}: ${what}. Write ${meant}.`,
+    { cause },
+  )
+}
+
+/** An address without its peer id. An address of another form is returned unchanged. */
+export function endpointOf(address: string): string {
+  try {
+    return String(parseAddress(address).endpoint)
+  } catch {
+    return address
+  }
+}
+
+/** Whether this daemon can dial it. */
+export function isUsable(address: string): boolean {
+  try {
+    parseAddress(address)
+    return true
+  } catch {
+    return false
+  }
+}
+
+export function isPeerId(text: string): boolean {
+  try {
+    return peerIdFromString(text).toString() === text
+  } catch {
+    return false
+  }
+}
+
+export function isLoopback(address: string): boolean {
+  return /^\/(?:ip4\/127\.|ip6\/::1\/)/.test(address)
+}
+
+export const LINK_LOCAL =
+  'a link-local address needs a zone such as %eth0, which hearsay does not support. Use another address of that machine.'
+
+export function isLinkLocal(address: string): boolean {
+  return /^\/ip6\/fe[89ab][0-9a-f]:/i.test(address)
+}
+
+const PRIVATE = new BlockList()
+for (const [network, bits] of [
+  ['10.0.0.0', 8],
+  ['100.64.0.0', 10],
+  ['169.254.0.0', 16],
+  ['172.16.0.0', 12],
+  ['192.168.0.0', 16],
+] as const) {
+  PRIVATE.addSubnet(network, bits, 'ipv4')
+}
+PRIVATE.addSubnet('fc00::', 7, 'ipv6')
+PRIVATE.addSubnet('fe80::', 10, 'ipv6')
+
+/** The host of an address: an IP address or a name. */
+export function hostOf(address: string): string {
+  return address.split('/')[2] ?? ''
+}
+
+/** Whether it belongs to a network that exists in many places, such as a private network. */
+export function isPrivate(address: string): boolean {
+  const host = hostOf(address)
+  return isIP(host) !== 0 && PRIVATE.check(host, isIP(host) === 6 ? 'ipv6' : 'ipv4')
+}

@@ -1,0 +1,103 @@
+/** Who may be connected: peers that have a secret of the fleet, and that the roster and the allow list allow. */
+import type { Connection } from '@libp2p/interface'
+import { Admission, assertListenAllowed } from './admission.ts'
+import type { AdmissionSecret, HandshakeListener } from './admission.ts'
+import type { Libp2pTransportOptions } from '../fleet-transport.ts'
+import type { Log } from '../../log.ts'
+import type { PeerId, TransportCounters } from '../transport.ts'
+
+type GateOptions = Pick<Libp2pTransportOptions, 'admission' | 'listen' | 'allows' | 'roster'>
+
+const NOT_ALLOWED = 'it is not on the allow list'
+const NOT_LISTED = 'it is not on the roster'
+
+export interface GateHost {
+  self: PeerId
+  nonce: Uint8Array
+  connections(): Connection[]
+  handshake: HandshakeListener
+  counters: TransportCounters
+  log: Log
+}
+
+export class FleetGate {
+  readonly #options: GateOptions
+  readonly #host: GateHost
+  readonly #admission: Admission
+
+  /** Throws LISTEN_FAILED for an open address without a secret. */
+  constructor(options: GateOptions, host: GateHost) {
+    assertListenAllowed(options.admission, options.listen)
+    this.#options = options
+    this.#host = host
+    this.#admission = new Admission(options.admission, host.nonce, host.handshake, options.roster)
+  }
+
+  get encrypters(): ReturnType<Admission['encrypters']> {
+    return this.#admission.encrypters()
+  }
+
+  labels(): string[] {
+    return this.#admission.labels()
+  }
+
+  allows(peer: PeerId): boolean {
+    if (peer === this.#host.self) return true
+    return this.mayDial(peer) && (this.#options.roster?.admits(peer) ?? true)
+  }
+
+  /** A peer that is not on the roster may be a newer member, and prove that in the handshake. */
+  mayDial(peer: PeerId): boolean {
+    const { allows, roster } = this.#options
+    return (
+      peer === this.#host.self || ((allows?.(peer) ?? true) && roster?.isRemoved(peer) !== true)
+    )
+  }
+
+  /** Asked again when a connection is open: the lists may have changed during the handshake. */
+  admits({ encryption, remotePeer }: Connection): boolean {
+    return this.#admission.accepts(encryption) && this.allows(remotePeer.toString())
+  }
+
+  knocked(): void {
+    this.#host.counters.connectionsInbound++
+  }
+
+  turnedAway(peer: PeerId): void {
+    this.#host.counters.peersTurnedAway++
+    this.#host.log.debug({ peer }, `refused: ${this.#whyNot(peer)}`)
+  }
+
+  /** Accepts exactly these secrets from now on. Returns the peers whose connections were closed. */
+  replaceSecrets(secrets: AdmissionSecret[]): PeerId[] {
+    assertListenAllowed(secrets, this.#options.listen)
+    this.#admission.replace(secrets)
+    return this.#endConnections(
+      ({ encryption }) => !this.#admission.accepts(encryption),
+      'its admission secret is no longer accepted',
+    )
+  }
+
+  /** Returns the peers whose connections were closed. */
+  recheckAllowed(): PeerId[] {
+    this.#admission.offerRoster()
+    const ending = (reason: string): PeerId[] =>
+      this.#endConnections(
+        ({ remotePeer }) => this.#whyNot(remotePeer.toString()) === reason,
+        reason,
+      )
+    return [...ending(NOT_LISTED), ...ending(NOT_ALLOWED)]
+  }
+
+  #whyNot(peer: PeerId): string | undefined {
+    if (this.allows(peer)) return undefined
+    return this.#options.roster?.admits(peer) === false ? NOT_LISTED : NOT_ALLOWED
+  }
+
+  /** Closes every connection for which `ends` returns true, with everything on it. Returns their peers. */
+  #endConnections(ends: (connection: Connection) => boolean, reason: string): PeerId[] {
+    const ended = this.#host.connections().filter(ends)
+    for (const connection of ended) connection.abort(new Error(reason))
+    return [...new Set(ended.map(({ remotePeer }) => remotePeer.toString()))]
+  }
+}

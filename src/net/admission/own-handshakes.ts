@@ -1,0 +1,38 @@
+/** Handshakes with the identity of this process: with itself, or with another process that runs on a copy of its data. */
+import { endpointOf } from '../address/addresses.ts'
+import type { HandshakeListener } from './admission.ts'
+import type { Log } from '../../log.ts'
+
+export interface OwnHandshakesHost {
+  /** What this process drew at its start, hexadecimal. */
+  nonce: string
+  log: Log
+  duplicate(address: string, startedLater: boolean): void
+}
+
+export class OwnHandshakes {
+  readonly #host: OwnHandshakesHost
+  /** Addresses that led to this process. */
+  readonly #addresses = new Set<string>()
+
+  constructor(host: OwnHandshakesHost) {
+    this.#host = host
+  }
+
+  isOwn(address: string): boolean {
+    return this.#addresses.has(endpointOf(address))
+  }
+
+  shook({ address, direction }: Parameters<HandshakeListener>[0], nonce: string): void {
+    if (nonce === this.#host.nonce) {
+      if (direction === 'outbound') this.#addresses.add(endpointOf(address))
+      return
+    }
+    const startedLater = nonce < this.#host.nonce
+    this.#host.log.error(
+      { code: 'DUPLICATE_IDENTITY', address, startedLater },
+      'another process runs with the identity of this one',
+    )
+    queueMicrotask(() => this.#host.duplicate(address, startedLater))
+  }
+}

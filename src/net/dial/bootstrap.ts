@@ -1,0 +1,183 @@
+/**
+ * The configured addresses, and what they stand for now.
+ *
+ * A DNS name without a peer id stands for a daemon at each of its addresses, as the name of a headless service does. It is
+ * resolved again for as long as the transport runs: with growing pauses, and soon after one of its daemons was lost. The
+ * dial loop treats each address like a configured one.
+ */
+import { isIPv6 } from 'node:net'
+import { multiaddr } from '@multiformats/multiaddr'
+import { parseAddress } from '../address/addresses.ts'
+import { failureOf } from './connect-errors.ts'
+import type { Failure } from './dial-failures.ts'
+import type { DialTuning } from './dialler.ts'
+import type { Log } from '../../log.ts'
+import { resolveName } from './reach.ts'
+import type { Resolve } from './reach.ts'
+import type { PeerId } from '../transport.ts'
+
+/** Addresses of one name that are used. */
+const ADDRESSES_MAX = 1024
+/** Longest pause while a new fleet waits for its addresses. */
+const URGENT_MS = 2_000
+
+export interface Endpoint {
+  /** As in the settings. */
+  configured: string
+  /** One of its addresses; the same as `configured` if that is no name, or has none. */
+  address: string
+  /** It leads to this process. */
+  isOwn: boolean
+  /** Who answered the last dial; or why nobody did. Both are absent before the first one. */
+  peer?: PeerId
+  failure?: Failure
+}
+
+export interface BootstrapHost {
+  /** The addresses to dial have changed. */
+  listed(addresses: string[]): void
+  isOwn(address: string): boolean
+  isUrgent(): boolean
+  tuning: Pick<DialTuning, 'dialBackoffMinMs' | 'dialBackoffMaxMs'>
+  log: Log
+}
+
+interface Source {
+  configured: string
+  isName: boolean
+  /** Absent until a name was resolved once, with any result. A failure leaves those of before. */
+  addresses: string[] | undefined
+  /** Of the last lookup. */
+  failure?: Failure | undefined
+  lookups: number
+  /** Absent during a lookup. */
+  timer?: NodeJS.Timeout | undefined
+}
+
+export class Bootstrap {
+  readonly #host: BootstrapHost
+  readonly #resolve: Resolve
+  readonly #sources: Source[]
+  readonly #results = new Map<string, Pick<Endpoint, 'peer' | 'failure'>>()
+  #isRunning = false
+
+  constructor(configured: readonly string[], host: BootstrapHost, resolve = resolveName) {
+    this.#host = host
+    this.#resolve = resolve
+    this.#sources = [...new Set(configured)].map((address) => {
+      const isName = address.startsWith('/dns') && parseAddress(address).peer === undefined
+      return { configured: address, isName, addresses: isName ? undefined : [address], lookups: 0 }
+    })
+  }
+
+  start(): void {
+    this.#isRunning = true
+    for (const source of this.#sources) if (source.isName) void this.#lookUp(source)
+  }
+
+  stop(): void {
+    this.#isRunning = false
+    for (const { timer } of this.#sources) clearTimeout(timer)
+  }
+
+  /** All that should be dialled. */
+  addresses(): string[] {
+    return this.#sources.flatMap(({ addresses = [] }) => addresses)
+  }
+
+  /** Undefined unless it is configured, and was resolved once. */
+  addressesOf(configured: string): string[] | undefined {
+    return this.#sources.find((source) => source.configured === configured)?.addresses
+  }
+
+  endpoints(): Endpoint[] {
+    return this.#sources.flatMap((source) => this.#endpointsOf(source))
+  }
+
+  #endpointsOf({ configured, addresses, failure }: Source): Endpoint[] {
+    const known = (addresses ?? []).map((address) => ({
+      configured,
+      address,
+      isOwn: this.#host.isOwn(address),
+      ...this.#results.get(address),
+    }))
+    const name = { configured, address: configured, isOwn: false }
+    if (failure !== undefined) return [...known, { ...name, failure }]
+    return addresses === undefined ? [name] : known
+  }
+
+  /** Names at which no daemon answers. One dead address among others is no failure: names list pods that are starting. */
+  failedNames(): Failure[] {
+    return this.#sources.flatMap((source) => {
+      const failures = this.#endpointsOf(source).flatMap((one) => (one.isOwn ? [] : [one.failure]))
+      if (!source.isName || failures.includes(undefined)) return []
+      // A refusal says more than silence.
+      const failure = failures.find((one) => one?.kind !== 'unreachable') ?? failures.at(-1)
+      return failure === undefined ? [] : [{ ...failure, address: source.configured }]
+    })
+  }
+
+  reached(address: string, peer: PeerId): void {
+    if (this.addresses().includes(address)) this.#results.set(address, { peer })
+  }
+
+  failed(address: string, error: unknown): void {
+    if (this.addresses().includes(address))
+      this.#results.set(address, { failure: failureNow(error) })
+  }
+
+  /** Its successor may have another address. */
+  linkDown(peer: PeerId): void {
+    for (const source of this.#sources) {
+      if (source.timer === undefined) continue
+      if (!this.#endpointsOf(source).some((one) => one.peer === peer)) continue
+      source.lookups = 0
+      this.#lookUpLater(source)
+    }
+  }
+
+  async #lookUp(source: Source): Promise<void> {
+    const { configured } = source
+    source.timer = undefined
+    try {
+      source.addresses = await addressesOfName(configured, this.#resolve)
+      source.failure = undefined
+    } catch (error) {
+      const isFirst = source.failure === undefined
+      source.addresses ??= []
+      source.failure = failureNow(error)
+      const fields = { address: configured, reason: source.failure.reason }
+      if (isFirst) this.#host.log.warn(fields, 'bootstrap peer not reached; it keeps trying')
+    }
+    if (!this.#isRunning) return
+    const listed = new Set(this.addresses())
+    for (const address of this.#results.keys())
+      if (!listed.has(address)) this.#results.delete(address)
+    this.#host.listed([...listed])
+    this.#lookUpLater(source)
+  }
+
+  #lookUpLater(source: Source): void {
+    const { dialBackoffMinMs, dialBackoffMaxMs } = this.#host.tuning
+    const pauseMs = dialBackoffMinMs * 2 ** source.lookups++
+    const mostMs = Math.min(dialBackoffMaxMs, this.#host.isUrgent() ? URGENT_MS : Infinity)
+    clearTimeout(source.timer)
+    source.timer = setTimeout(() => void this.#lookUp(source), Math.min(pauseMs, mostMs))
+  }
+}
+
+/** `/dns4` and `/dns6` take the other family only if the name has none of their own. */
+async function addressesOfName(configured: string, resolve: Resolve): Promise<string[]> {
+  const [, protocol = '', name = '', ...port] = configured.split('/')
+  const found = await resolve(name)
+  const preferred = found.filter(({ family }) => protocol === `dns${family}`)
+  const addresses = (preferred.length > 0 ? preferred : found).map(({ address }) => {
+    const [host = ''] = address.split('%')
+    return String(multiaddr(`/${isIPv6(host) ? 'ip6' : 'ip4'}/${host}/${port.join('/')}`))
+  })
+  return [...new Set(addresses)].slice(0, ADDRESSES_MAX)
+}
+
+function failureNow(error: unknown): Failure {
+  return { ...failureOf(error), at: Date.now(), mono: performance.now() }
+}

@@ -1,0 +1,118 @@
+/** The probable cause of a failed attempt to connect or to listen, in words that help the reader. */
+import { HearsayError } from '../../errors.ts'
+import { isLinkLocal, LINK_LOCAL } from '../address/addresses.ts'
+
+/**
+ * `network-key`: the other daemon has another network key. `refused`: it does not accept this daemon, or this daemon does
+ * not accept it. `unreachable`: nothing answers.
+ */
+export type FailureKind = 'network-key' | 'refused' | 'unreachable'
+
+const NO_FAMILY = 'this machine does not have that IP version.'
+
+/** Parts of the messages of libp2p, with the probable cause. The first match is used, so answers come before silence. */
+const CAUSES: [RegExp, string, FailureKind?][] = [
+  [
+    /could not negotiate [^\n]*\/noise/,
+    'the peer uses another network key, or is not a hearsay daemon. All daemons of a fleet need the same key file.',
+    'network-key',
+  ],
+  [
+    /its roster says removed/,
+    'this daemon was removed from the fleet. It can return only with an empty data directory and a new ticket.',
+    'refused',
+  ],
+  [
+    /its roster says unlisted/,
+    'this daemon is not on the roster of the peer. It needs a ticket: "hearsay fleet invite".',
+    'refused',
+  ],
+  [/ECONNREFUSED/, 'nothing listens there. Is the daemon running, and is the port right?'],
+  [/EINVAL:? [^\n]*\bfe[89ab][0-9a-f]:/i, LINK_LOCAL],
+  [/EAFNOSUPPORT/, NO_FAMILY],
+  [/\bEACCES\b|\bEPERM\b/, 'a firewall or a security policy of this machine forbids it.'],
+  [/EMFILE|ENFILE/, 'this process has too many open files. Raise its limit (ulimit -n).'],
+  [/ENOTFOUND|EAI_AGAIN/, 'no address was found for its name.'],
+  [/EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL/, 'there is no route to it from this machine.'],
+  [
+    /does not match expected remote identity/,
+    'another peer answers there, not the one in the address.',
+  ],
+  [
+    /Handshake|decrypt|cipher|crypto|authenticate/i,
+    'the handshake failed: the peer pretends to have this network key.',
+    'network-key',
+  ],
+  [/does not speak/, 'it is not a hearsay daemon of this version.', 'refused'],
+  [/dial self/, 'it is the address of this daemon itself.'],
+  [
+    /blocked by gater/,
+    'that peer is not on the allow list of this daemon, or not on its roster. To add it: "hearsay allow add", or "hearsay fleet invite".',
+    'refused',
+  ],
+  [
+    /ECONNRESET|EPIPE|Unexpected EOF|connection closed/i,
+    'the peer closed the connection. If it has an allow list or a roster, this daemon may not be on it.',
+    'refused',
+  ],
+  [
+    /ETIMEDOUT|timed? ?out|aborted/i,
+    'no answer. Is the machine up, and does a firewall block the port?',
+  ],
+]
+
+const ELSEWHERE = /expected remote identity|dial self/
+
+/** CONNECT_FAILED for a dial to `address` that ended with `error`. */
+export function connectFailed(address: string, error: unknown): HearsayError {
+  const { reason } = failureOf(error)
+  return new HearsayError('CONNECT_FAILED', `cannot connect to ${address}: ${reason}`, {
+    cause: error,
+  })
+}
+
+/** The probable cause of a failed attempt to connect. */
+export function failureOf(error: unknown): { kind: FailureKind; reason: string } {
+  const messages = messagesOf(error)
+  // A peer may have many addresses, and some lead to other machines, as those of containers do. They are not the reason why
+  // it cannot be reached.
+  const telling = messages.filter((message) => !ELSEWHERE.test(message))
+  const text = (telling.length > 0 ? telling : messages).join('; ')
+  const [, reason = text, kind = 'unreachable'] =
+    CAUSES.find(([pattern]) => pattern.test(text)) ?? []
+  return { kind, reason }
+}
+
+export function messagesOf(error: unknown): string[] {
+  if (error instanceof AggregateError) return error.errors.flatMap(messagesOf)
+  if (!(error instanceof Error)) return [String(error)]
+  return [
+    `${error.name}: ${error.message}`,
+    ...(error.cause === undefined ? [] : messagesOf(error.cause)),
+  ]
+}
+
+const LISTEN_CAUSES: [RegExp, string][] = [
+  [
+    /EADDRINUSE/,
+    'the port is in use. Is another daemon running? Choose another port, or 0 for any free port.',
+  ],
+  [/EADDRNOTAVAIL/, 'this machine does not have that address.'],
+  [/EACCES/, 'not allowed. Ports below 1024 need a privilege; choose a higher one.'],
+  [/EAFNOSUPPORT/, NO_FAMILY],
+]
+
+/** LISTEN_FAILED, with the addresses that could not be used. */
+export function listenFailed(listen: readonly string[], error: unknown): HearsayError {
+  const text = error instanceof Error ? error.message : String(error)
+  const failed = listen.filter((address) => text.includes(`${address}: `))
+  const isZoneless = /EINVAL/.test(text) && (failed.length > 0 ? failed : listen).some(isLinkLocal)
+  const cause = isZoneless
+    ? LINK_LOCAL
+    : (LISTEN_CAUSES.find(([code]) => code.test(text))?.[1] ?? text)
+  return new HearsayError(
+    'LISTEN_FAILED',
+    `cannot listen on ${(failed.length > 0 ? failed : listen).join(', ')}: ${cause}`,
+    { cause: error },
+  )
+}

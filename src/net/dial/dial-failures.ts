@@ -1,0 +1,116 @@
+/**
+ * Why peers are not linked: the last failure of each peer, or of each configured address whose peer is unknown.
+ *
+ * This is for people and for the list of members. The dialler itself decides whom it dials next.
+ */
+import { parseAddress } from '../address/addresses.ts'
+import { failureOf } from './connect-errors.ts'
+import type { FailureKind } from './connect-errors.ts'
+import type { PeerId } from '../transport.ts'
+
+/** Why there is no link: a dial or a greeting failed, or one of the two had enough links. */
+export interface Failure {
+  /** The peer that was there, or should have been; absent if only the address is known. */
+  peer?: PeerId
+  /** The address as it was dialled; absent if the peer connected to this daemon. */
+  address?: string
+  kind: FailureKind | 'parted'
+  /** For people. */
+  reason: string
+  /** Wall clock, milliseconds. */
+  at: number
+  /** The same moment by the monotonic clock. */
+  mono: number
+}
+
+/** More than an address book has; the oldest are forgotten first. */
+const FAILURES_MAX = 2048
+
+export class Contacts {
+  readonly #failures = new Map<string, Failure>()
+  /** The peer that answered at an address without a peer id. */
+  readonly #peers = new Map<string, PeerId>()
+  /** Peers, and addresses as they were given, of which a dial has finished. */
+  readonly #tried = new Set<string>()
+  readonly #configured: ReadonlySet<string>
+  readonly #isKnown: (peer: PeerId) => boolean
+
+  /** @param isKnown whether a peer is in the address book */
+  constructor(configured: readonly string[], isKnown: (peer: PeerId) => boolean) {
+    this.#configured = new Set(configured)
+    this.#isKnown = isKnown
+  }
+
+  /** No address of this peer led to a link. If an operator tried it by hand only, nothing is missing. */
+  failed(addresses: readonly string[], error: unknown): void {
+    const [address] = addresses
+    if (address === undefined) return
+    this.#try(addresses)
+    const peer = parseAddress(address).peer ?? this.#peers.get(address)
+    const isKnown = peer !== undefined && this.#isKnown(peer)
+    if (!isKnown && !this.#configured.has(address)) return
+    this.#note(peer ?? address, {
+      ...(peer === undefined ? {} : { peer }),
+      address,
+      ...failureOf(error),
+    })
+  }
+
+  /** A link was ended because one side refuses the other. */
+  refused(peer: PeerId, reason: string): void {
+    this.#note(peer, { peer, kind: 'refused', reason })
+  }
+
+  /** The link was given up, or will be. Both daemons are well. */
+  parted(peer: PeerId): void {
+    this.#note(peer, { peer, kind: 'parted', reason: 'there are links enough' })
+  }
+
+  /** One of these addresses led to a link. */
+  reached(addresses: readonly string[], peer: PeerId): void {
+    this.#try(addresses)
+    this.#tried.add(peer)
+    this.#failures.delete(peer)
+    for (const address of addresses) {
+      if (parseAddress(address).peer !== undefined) continue
+      this.#failures.delete(address)
+      this.#peers.set(address, peer)
+    }
+  }
+
+  /** Whether the address, or the peer that it names, was dialled since the start, with any result, or connected by itself. */
+  wasTried(address: string): boolean {
+    return this.#tried.has(address) || this.#tried.has(parseAddress(address).peer ?? '')
+  }
+
+  #try(addresses: readonly string[]): void {
+    if (this.#tried.size >= FAILURES_MAX) this.#tried.clear()
+    for (const address of addresses) {
+      const { peer } = parseAddress(address)
+      this.#tried.add(address).add(peer ?? address)
+    }
+  }
+
+  /** Another peer may use its addresses now. */
+  forget(peer: PeerId): void {
+    this.#failures.delete(peer)
+    for (const [address, one] of this.#peers) if (one === peer) this.#peers.delete(address)
+  }
+
+  /** Of a peer whose link has just ended: whether one of the two ended it on purpose. */
+  hasFailure(peer: PeerId): boolean {
+    return this.#failures.has(peer)
+  }
+
+  failures(): Failure[] {
+    return [...this.#failures.values()]
+  }
+
+  #note(key: string, failure: Omit<Failure, 'at' | 'mono'>): void {
+    this.#failures.delete(key)
+    this.#failures.set(key, { ...failure, at: Date.now(), mono: performance.now() })
+    if (this.#failures.size <= FAILURES_MAX) return
+    const oldest = this.#failures.keys().next()
+    if (oldest.done !== true) this.#failures.delete(oldest.value)
+  }
+}

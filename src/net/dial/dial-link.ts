@@ -1,0 +1,56 @@
+/** One attempt to connect, until the link is up. A connection alone does not show whether the two daemons accept each other. */
+import type { Connection } from '@libp2p/interface'
+import { peerIdFromString } from '@libp2p/peer-id'
+import type { AddressBook } from '../address/address-book.ts'
+import { endpointOf, parseAddress } from '../address/addresses.ts'
+import type { Links } from '../link/links.ts'
+import type { Node } from '../libp2p/node.ts'
+import { patientSignal } from '../deadlines.ts'
+import { reach } from './reach.ts'
+import type { PeerId } from '../transport.ts'
+
+interface Parts {
+  node: Node
+  links: Links
+  book: AddressBook
+}
+
+/** Dials the addresses of one peer, waits for the link, and notes the address that worked. */
+export async function dialLink(
+  parts: Parts,
+  addresses: readonly string[],
+  timeoutMs: number,
+  closing: AbortSignal,
+): Promise<PeerId> {
+  const { links } = parts
+  const connection = await connect(parts, addresses, timeoutMs, closing)
+  const peer = connection.remotePeer.toString()
+  await links.whenUp(peer)
+  const carrier = links.connectionTo(peer)
+  if (carrier !== undefined && carrier !== connection) {
+    // The address did not name the peer. It was linked already, or it dialled us in the meantime.
+    connection.close().catch((error: Error) => connection.abort(error))
+  }
+  return peer
+}
+
+/** A peer that is already connected, or that connects to us at the same moment, is not dialled again. */
+async function connect(
+  { node, book }: Parts,
+  addresses: readonly string[],
+  timeoutMs: number,
+  closing: AbortSignal,
+): Promise<Connection> {
+  const named = parseAddress(addresses[0] ?? '').peer
+  const open = named === undefined ? undefined : openConnection(node, named)
+  if (open !== undefined) return open
+  const { signal, clear } = patientSignal(timeoutMs, closing)
+  const dial = node.services.wires.dial
+  const { address, connection } = await reach(dial, addresses, signal).finally(clear)
+  book.saw(connection.remotePeer.toString(), [endpointOf(address)])
+  return connection
+}
+
+function openConnection(node: Node, peer: PeerId): Connection | undefined {
+  return node.getConnections(peerIdFromString(peer)).find(({ status }) => status === 'open')
+}

@@ -1,0 +1,353 @@
+/**
+ * The dial loop. It tries bootstrap addresses, peers of the address book, and addresses that were discovered on the network
+ * for as long as the transport runs. Each has its own exponential backoff with jitter.
+ *
+ * `neighbourhood.ts` decides whom to dial: peers on the ring always; others and bootstrap addresses only while links are
+ * missing, and after that now and then a random one.
+ *
+ * A discovered address cannot be trusted: anybody on the network can announce anything. So only a few are kept, for a short
+ * time, and outside of the address book. A peer that answers there and is admitted goes into the book like any other.
+ */
+import type { AddressBook } from '../address/address-book.ts'
+import { endpointOf, parseAddress } from '../address/addresses.ts'
+import { failureOf } from './connect-errors.ts'
+import type { Log } from '../../log.ts'
+import { shuffled, toDial } from '../discovery/neighbourhood.ts'
+import type { PeerId } from '../transport.ts'
+
+export interface DialTuning {
+  /** Backoff after the first failure; doubles with each. */
+  dialBackoffMinMs: number
+  dialBackoffMaxMs: number
+  /** Peers are dialled while there are fewer links than this. */
+  linksWanted: number
+  /** How often one more peer is dialled if there are enough links. */
+  exploreIntervalMs: number
+}
+
+/** Dials at the same time. Many dead addresses must not delay a good one for long, nor cost much. */
+const PARALLEL_DIALS_MAX = 8
+/** After this many failures in a row a peer counts as gone. */
+const LIKELY_FAILURES_MAX = 1
+/** How long after the last attempt such a peer is tried again. The fleet may have been cut in two, and be whole again. */
+const UNLIKELY_FOR_MS = 10 * 60_000
+/** Peers that were discovered but never met. The network may be full of strangers. */
+const DISCOVERED_MAX = 64
+/** After this time a discovered peer that was never met is forgotten, unless it is discovered again. */
+const DISCOVERED_FOR_MS = 10 * 60_000
+/** Addresses that a name no longer lists keep their backoff, because some names list another part each time. */
+const UNLISTED_MAX = 1024
+
+interface Target {
+  /** A configured address, or one of a configured name; absent for a peer of the address book. */
+  bootstrap: string | undefined
+  hasAnswered?: boolean
+  /** The peer that answered there, or that must answer. */
+  peer: PeerId | undefined
+  failures: number
+  /** Monotonic, like all times here: if the clock is set back, dialling must go on. */
+  dueAt: number
+  dialling: boolean
+}
+
+export interface DiallerDeps {
+  self: PeerId
+  /** Dials until a link is up. */
+  dial: (addresses: string[]) => Promise<PeerId>
+  /** The linked peers. */
+  linked: () => ReadonlySet<PeerId>
+  /** Whether the peer would be admitted. */
+  allows: (peer: PeerId) => boolean
+  /** Whether the address leads to this process itself. */
+  isOwn: (address: string) => boolean
+  /** Whether the peer has left the fleet. A bootstrap address is dialled all the same: another daemon may answer there. */
+  isGone?: (peer: PeerId) => boolean
+  /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
+  needsAllBootstrap?: () => boolean
+  book: AddressBook
+  tuning: DialTuning
+  log: Log
+}
+
+export class Dialler {
+  readonly #deps: DiallerDeps
+  #bootstrap: Target[] = []
+  /** Also those that are no longer listed, the latest last. */
+  readonly #byAddress = new Map<string, Target>()
+  readonly #byPeer = new Map<PeerId, Target>()
+  /** Peers that must not be dialled before a given time. */
+  readonly #paused = new Map<PeerId, number>()
+  readonly #discovered = new Map<PeerId, { addresses: string[]; until: number }>()
+  #exploreAt = Infinity
+  #timer: NodeJS.Timeout | undefined
+  #running = false
+  #dialling = 0
+
+  constructor(bootstrap: readonly string[], deps: DiallerDeps) {
+    this.#deps = deps
+    this.setBootstrap(bootstrap)
+  }
+
+  setBootstrap(addresses: readonly string[]): void {
+    this.#bootstrap = [...new Set(addresses)].map((address) => {
+      const target = this.#byAddress.get(address) ?? {
+        bootstrap: address,
+        peer: parseAddress(address).peer ?? peerAt(this.#deps.book, address),
+        failures: 0,
+        dueAt: 0,
+        dialling: false,
+      }
+      this.#byAddress.delete(address)
+      this.#byAddress.set(address, target)
+      return target
+    })
+    const surplus = this.#byAddress.size - this.#bootstrap.length - UNLISTED_MAX
+    for (const address of [...this.#byAddress.keys()].slice(0, Math.max(0, surplus))) {
+      this.#byAddress.delete(address)
+    }
+    this.#turn()
+  }
+
+  start(): void {
+    this.#running = true
+    this.#exploreLater()
+    this.#turn()
+  }
+
+  stop(): void {
+    this.#running = false
+    clearTimeout(this.#timer)
+  }
+
+  /**
+   * A link was lost. If it was short, it counts as a failure, although the dial succeeded. Otherwise two peers that refuse
+   * each other would connect again and again without a pause.
+   */
+  linkDown(peer: PeerId, stable: boolean): void {
+    if (this.#deps.book.get(peer) !== undefined) this.#bookTarget(peer)
+    for (const target of this.#targetsOf(peer)) {
+      if (stable) target.failures = 0
+      else target.failures++
+      target.dueAt = performance.now() + this.#backoffMs(target.failures)
+    }
+    this.#turn()
+  }
+
+  /** The book has new addresses of these peers. They are tried soon, even if the old ones have failed for long. */
+  learned(peers: Iterable<PeerId>): void {
+    for (const peer of peers) this.#soon(peer)
+    this.#turn()
+  }
+
+  /** A peer was announced on the network. */
+  discovered(peer: PeerId, addresses: string[]): void {
+    const known = this.#discovered.delete(peer)
+    if (!known && this.#discovered.size >= DISCOVERED_MAX) return
+    this.#discovered.set(peer, { addresses, until: performance.now() + DISCOVERED_FOR_MS })
+    this.#turn()
+  }
+
+  /** A peer that was refused may be admitted now, so it is dialled without waiting for a long backoff. */
+  afresh(): void {
+    for (const target of [...this.#bootstrap, ...this.#byPeer.values()]) {
+      target.failures = 0
+      target.dueAt = Math.min(target.dueAt, performance.now() + this.#backoffMs(0))
+    }
+    this.#turn()
+  }
+
+  #soon(peer: PeerId): void {
+    const target = this.#byPeer.get(peer)
+    if (target === undefined || this.#deps.linked().has(peer)) return
+    target.failures = 0
+    target.dueAt = Math.min(target.dueAt, performance.now() + this.#backoffMs(0))
+  }
+
+  /** Does not dial a peer for a while. */
+  pause(peer: PeerId, ms: number): void {
+    this.#paused.set(peer, performance.now() + ms)
+    this.#turn()
+  }
+
+  resume(peer: PeerId): void {
+    this.#paused.delete(peer)
+    this.#turn()
+  }
+
+  *#targetsOf(peer: PeerId): Generator<Target> {
+    for (const target of this.#bootstrap) if (target.peer === peer) yield target
+    const target = this.#byPeer.get(peer)
+    if (target !== undefined) yield target
+  }
+
+  /** Dials everything that is due, and sets a timer for the next time. */
+  #turn(): void {
+    if (!this.#running) return
+    clearTimeout(this.#timer)
+    const now = performance.now()
+    this.#expire(now)
+    const exploring = now >= this.#exploreAt
+    if (exploring) this.#exploreLater()
+    let next = this.#exploreAt
+    for (const target of this.#targets(exploring)) {
+      const dueAt = Math.max(target.dueAt, this.#paused.get(target.peer ?? '') ?? 0)
+      if (dueAt > now) next = Math.min(next, dueAt)
+      else if (this.#dialling < PARALLEL_DIALS_MAX) this.#dial(target)
+    }
+    this.#timer = setTimeout(() => this.#turn(), Math.min(next - now, TURN_MS_MAX))
+  }
+
+  #expire(now: number): void {
+    for (const [peer, until] of this.#paused) if (until <= now) this.#paused.delete(peer)
+    for (const [peer, { until }] of this.#discovered) {
+      if (until <= now) this.#discovered.delete(peer)
+    }
+    for (const [peer, { dialling }] of this.#byPeer) {
+      const known = this.#deps.book.get(peer) !== undefined || this.#discovered.has(peer)
+      if (!known && !dialling) this.#byPeer.delete(peer)
+    }
+  }
+
+  /** What should be dialled now or later, the most urgent first. */
+  *#targets(exploring: boolean): Generator<Target> {
+    const { self, linked, tuning } = this.#deps
+    const up = linked()
+    const busy = new Set<PeerId>(up)
+    for (const target of [...this.#bootstrap, ...this.#byPeer.values()]) {
+      if (target.dialling && target.peer !== undefined) busy.add(target.peer)
+    }
+    const isFull = (): boolean => up.size + this.#dialling >= tuning.linksWanted
+    const needed = new Set(this.#deps.needsAllBootstrap?.() === true ? this.#unanswered() : [])
+    yield* needed
+    const bootstrap = this.#bootstrap.filter((one) => !needed.has(one) && this.#isOpen(one, busy))
+    if (isFull() && exploring) {
+      const book = this.#unlinked(busy).map((peer) => this.#bookTarget(peer))
+      yield* shuffled([...bootstrap, ...book], Math.random).slice(0, 1)
+    }
+    for (const target of bootstrap) {
+      if (isFull()) break
+      if (target.peer !== undefined) busy.add(target.peer)
+      yield target
+    }
+    const unlinked = this.#unlinked(busy)
+    const likely = unlinked.filter((peer) => this.#isLikely(peer))
+    const unlikely = unlinked.filter((peer) => !this.#isLikely(peer))
+    // A neighbour that is being dialled is still a neighbour. Without it, the next one would be dialled in its place.
+    const { ring, others } = toDial({ self, linked: busy, likely, unlikely }, Math.random)
+    for (const peer of ring) yield this.#bookTarget(peer)
+    for (const peer of others) {
+      if (isFull()) return
+      yield this.#bookTarget(peer)
+    }
+  }
+
+  #unanswered(): Target[] {
+    return this.#bootstrap.filter(
+      ({ bootstrap = '', hasAnswered, dialling }) =>
+        hasAnswered !== true && !dialling && !this.#deps.isOwn(bootstrap),
+    )
+  }
+
+  /** A bootstrap address that may be dialled. */
+  #isOpen(target: Target, busy: ReadonlySet<PeerId>): boolean {
+    if (target.dialling || this.#deps.isOwn(target.bootstrap ?? '')) return false
+    const { peer } = target
+    return peer === undefined || (!busy.has(peer) && this.#deps.allows(peer))
+  }
+
+  #unlinked(busy: ReadonlySet<PeerId>): PeerId[] {
+    const peers = new Set<PeerId>()
+    for (const { peer, addresses } of this.#deps.book.entries()) {
+      if (addresses.length > 0 && this.#deps.isGone?.(peer) !== true) peers.add(peer)
+    }
+    for (const peer of this.#discovered.keys()) peers.add(peer)
+    return [...peers].filter((peer) => !busy.has(peer) && this.#deps.allows(peer))
+  }
+
+  #isLikely(peer: PeerId): boolean {
+    const target = this.#byPeer.get(peer)
+    if (target === undefined || target.failures <= LIKELY_FAILURES_MAX) return true
+    return performance.now() - target.dueAt > UNLIKELY_FOR_MS
+  }
+
+  #exploreLater(): void {
+    this.#exploreAt =
+      performance.now() + this.#deps.tuning.exploreIntervalMs * (0.5 + Math.random())
+  }
+
+  #bookTarget(peer: PeerId): Target {
+    let target = this.#byPeer.get(peer)
+    if (target === undefined) {
+      // Not at once: in a fleet that starts together, all would dial each other in both directions.
+      const dueAt = performance.now() + this.#backoffMs(0)
+      target = { bootstrap: undefined, peer, failures: 0, dueAt, dialling: false }
+      this.#byPeer.set(peer, target)
+    }
+    return target
+  }
+
+  #dial(target: Target): void {
+    const addresses = this.#addressesOf(target)
+    target.dialling = true
+    this.#dialling++
+    this.#deps
+      .dial(addresses)
+      .then(
+        (peer) => {
+          target.peer = peer
+          target.hasAnswered = true
+        },
+        (error: unknown) => {
+          target.failures++
+          target.hasAnswered = false
+          if (this.#running) this.#report(target, addresses, error)
+        },
+      )
+      .finally(() => {
+        target.dialling = false
+        this.#dialling--
+        target.dueAt = performance.now() + this.#backoffMs(target.failures)
+        this.#turn()
+      })
+      .catch(() => {})
+  }
+
+  #addressesOf({ bootstrap, peer = '', failures }: Target): string[] {
+    if (bootstrap === undefined) return this.#addressesOfPeer(peer)
+    if (failures === 0) return [bootstrap]
+    // The peer may have moved, and nothing else dials it while its bootstrap address is tried.
+    const isOther = (address: string): boolean => endpointOf(address) !== endpointOf(bootstrap)
+    return [bootstrap, ...this.#addressesOfPeer(peer).filter(isOther)]
+  }
+
+  #addressesOfPeer(peer: PeerId): string[] {
+    const known = this.#deps.book.get(peer)?.addresses ?? []
+    const found = this.#discovered.get(peer)?.addresses ?? []
+    return [...new Set([...found, ...known])].map((address) => `${address}/p2p/${peer}`)
+  }
+
+  /** The first failure of a bootstrap address is logged, and then each one after the longest backoff. */
+  #report(target: Target, addresses: string[], error: unknown): void {
+    const { reason } = failureOf(error)
+    const { isOwn, log } = this.#deps
+    if (target.bootstrap === undefined || isOwn(target.bootstrap) || target.failures % 8 !== 1) {
+      log.debug({ addresses, failures: target.failures, reason }, 'dial failed')
+    } else {
+      log.warn({ address: target.bootstrap, reason }, 'bootstrap peer not reached; it keeps trying')
+    }
+  }
+
+  #backoffMs(failures: number): number {
+    const { dialBackoffMinMs, dialBackoffMaxMs } = this.#deps.tuning
+    const ceiling = Math.min(dialBackoffMaxMs, dialBackoffMinMs * 2 ** Math.max(0, failures - 1))
+    return ceiling * (0.5 + Math.random() / 2)
+  }
+}
+
+/** Longest wait for the next turn, because a timer cannot be set to infinity. */
+const TURN_MS_MAX = 60_000
+
+/** The one that was seen last: addresses are given out again. */
+function peerAt(book: AddressBook, address: string): PeerId | undefined {
+  return [...book.entries()].findLast(({ addresses }) => addresses.includes(address))?.peer
+}

@@ -1,0 +1,48 @@
+/** When linked peers are told of others (`peer-exchange.ts`): on a new link, soon after links have changed, and now and then. */
+import type { Log } from '../../log.ts'
+import type { PeerExchange } from './peer-exchange.ts'
+import type { PeerId } from '../transport.ts'
+
+/** Links change in bursts. One round of tellings covers a whole burst. */
+const TELL_AFTER_MS = 1_000
+
+export interface TellingsHost {
+  /** Absent if nobody is told. */
+  exchange: PeerExchange | undefined
+  neighbours(): PeerId[]
+  log: Log
+}
+
+export class Tellings {
+  readonly #host: TellingsHost
+  #timer: NodeJS.Timeout | undefined
+  #isStopped = false
+
+  constructor(host: TellingsHost) {
+    this.#host = host
+  }
+
+  /** Never rejects. `leaving`: the link will be given up. */
+  async tell(peer: PeerId, leaving = false): Promise<void> {
+    try {
+      await this.#host.exchange?.tell(peer, leaving)
+    } catch (error) {
+      this.#host.log.debug({ peer, err: error }, 'peers not told')
+    }
+  }
+
+  tellAll(): void {
+    clearTimeout(this.#timer)
+    this.#timer = undefined
+    for (const peer of this.#host.neighbours()) void this.tell(peer)
+  }
+
+  tellAllSoon(): void {
+    if (!this.#isStopped) this.#timer ??= setTimeout(() => this.tellAll(), TELL_AFTER_MS)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    clearTimeout(this.#timer)
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Discovery on the local network by mDNS: the daemons of a fleet find each other without a configured address.
+ *
+ * Every few seconds each daemon asks who offers the service of its fleet, and answers with its own peer id and addresses.
+ * The name of the service is derived from the cluster id, so that fleets on the same network do not find each other. The
+ * name is no secret, and anybody could answer. So an address from mDNS is only tried, with backoff, and the peer there must
+ * pass the handshake like any other. The dial loop limits how many addresses it remembers of peers that were never met.
+ *
+ * Only addresses of private networks are announced, on every network of the machine. The network must carry multicast
+ * between the machines (UDP port 5353, group 224.0.0.251). Routers, many clouds and some wireless networks do not.
+ */
+import { mdns } from '@libp2p/mdns'
+import type { MulticastDNSComponents } from '@libp2p/mdns'
+import type { PeerInfo, Startable } from '@libp2p/interface'
+import type { Packet } from 'dns-packet'
+import { BOOK_ADDRESSES_PER_PEER_MAX } from '../address/address-book.ts'
+import { endpointOf, isLoopback, isUsable } from '../address/addresses.ts'
+import type { Log } from '../../log.ts'
+import { Multicast } from './multicast.ts'
+import type { Node } from '../libp2p/node.ts'
+import type { PeerId } from '../transport.ts'
+
+/** The parts of the announcer that exist at run time. All its questions and answers go through `send`. */
+interface Internals {
+  mdns: { send(packet: Packet): void; query(question: string, type: 'PTR'): void }
+}
+
+export interface Discovery {
+  start(): Promise<void>
+  stop(): Promise<void>
+}
+
+const UNSENT =
+  'daemons on the local network are not found: this machine cannot send multicast; it keeps trying'
+
+export function discovery(
+  node: Node,
+  service: string,
+  intervalMs: number,
+  found: (peer: PeerId, addresses: string[]) => void,
+  log: Log,
+): Discovery {
+  // Outside of libp2p: inside, it would put every announced peer into its store, including any number of strangers.
+  const asked = { getAddresses: () => node.getMultiaddrs() }
+  const components = { addressManager: asked, logger: node.logger } as MulticastDNSComponents
+  const serviceTag = `_${service}._udp.local`
+  const service_ = mdns({ serviceTag, interval: intervalMs })(components)
+  const announcer = service_ as typeof service_ & Startable & Internals
+  const multicast = new Multicast()
+  let isSilent = false
+  const send = (packet: Packet): void => {
+    multicast.send(packet).then(
+      () => {
+        isSilent = false
+      },
+      (error: unknown) => {
+        if (!isSilent) log.warn({ err: error }, UNSENT)
+        isSilent = true
+      },
+    )
+  }
+  const onPeer = ({ detail }: CustomEvent<PeerInfo>): void => {
+    const addresses = usable(detail.multiaddrs.map(String))
+    if (addresses.length > 0) found(detail.id.toString(), addresses)
+  }
+  announcer.addEventListener('peer', onPeer)
+  return {
+    start: async () => {
+      try {
+        await announcer.start()
+        const { mdns: wire } = announcer
+        wire.send = send
+        // It has asked already, but on one network only.
+        wire.query(serviceTag, 'PTR')
+      } catch (error) {
+        // Bootstrap addresses and the address book still work.
+        log.warn({ err: error }, 'daemons on the local network are not searched for')
+      }
+    },
+    stop: async () => {
+      announcer.removeEventListener('peer', onPeer)
+      await announcer.stop()
+      // Questions that are being sent fail now. That is normal.
+      isSilent = true
+      multicast.close()
+    },
+  }
+}
+
+/** The loopback address of another machine is useless here. A daemon with only that one runs on this machine. */
+function usable(announced: readonly string[]): string[] {
+  const addresses = announced.filter(isUsable).map(endpointOf)
+  const elsewhere = addresses.filter((address) => !isLoopback(address))
+  return (elsewhere.length > 0 ? elsewhere : addresses).slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
+}

@@ -1,0 +1,134 @@
+/**
+ * Chooses the peers with which a peer keeps links.
+ *
+ * In a fleet of up to `wanted` + 1 peers, all are linked with each other. In a larger fleet each peer keeps
+ *
+ * - *ring links*: all peers stand on a circle, ordered by the hash of their ids. Each is linked with the next two on either
+ *   side. While these links exist, the mesh is connected, whatever the other links are: one can walk around the circle.
+ *   There are two on each side, so that the circle stays closed when single peers disappear. Ring links are dialled before
+ *   all others, and never given up.
+ * - *random links* with others, up to `wanted` in total. They make the ways through the mesh short, and very probably keep
+ *   it connected while the ring is still being found. They are random because every other rule (the nearest, the longest
+ *   known, the first) would choose the same peers for many, and the fleet would form islands and hubs.
+ *
+ * A peer with `wanted` links dials no more, except now and then a random one (*exploring*). Otherwise, if a fleet was cut
+ * in two for long, each half would have enough links and never search for the other. A peer with more than `max` links
+ * gives up random ones, a few at a time. Between `wanted` and `max` it does nothing, so that links do not come and go. It
+ * does not give up peers that have few links themselves, that have not reported yet how many, or that connected only now: a
+ * new peer must first learn from it which others there are.
+ *
+ * Everything here is a function of its arguments. The dial loop and the transport carry out the result.
+ */
+import { createHash } from 'node:crypto'
+import type { PeerId } from '../transport.ts'
+
+/** On the ring, on either side. */
+const RING_LINKS_PER_SIDE = 2
+/**
+ * How many links are given up at a time. The numbers that others reported may be outdated, and several peers may give up
+ * the same one.
+ */
+const GIVEN_UP_AT_ONCE_MAX = 2
+/** A peer with at most this share of the wanted links is not given up. */
+const FEW_PART = 2 / 3
+
+const POSITION_BYTES = 6
+const CIRCLE = 2 ** (8 * POSITION_BYTES)
+/** How many positions are kept in memory; others are computed again. More than an address book has. */
+const POSITIONS_KEPT_MAX = 4096
+
+const positions = new Map<PeerId, number>()
+
+function positionOf(peer: PeerId): number {
+  let position = positions.get(peer)
+  if (position === undefined) {
+    const hash = createHash('sha256').update('hearsay ring\0').update(peer).digest()
+    position = hash.readUIntBE(0, POSITION_BYTES)
+    if (positions.size >= POSITIONS_KEPT_MAX) positions.clear()
+    positions.set(peer, position)
+  }
+  return position
+}
+
+/** The peers next to `self` on the circle, on both sides. */
+export function ringNeighbours(self: PeerId, peers: Iterable<PeerId>): Set<PeerId> {
+  const from = positionOf(self)
+  const around = [...new Set(peers)]
+    .filter((peer) => peer !== self)
+    .map((peer) => ({ peer, distance: (positionOf(peer) - from + CIRCLE) % CIRCLE }))
+    .sort((a, b) => a.distance - b.distance)
+    .map(({ peer }) => peer)
+  return new Set([
+    ...around.slice(0, RING_LINKS_PER_SIDE),
+    ...around.slice(Math.max(0, around.length - RING_LINKS_PER_SIDE)),
+  ])
+}
+
+export interface Candidates {
+  self: PeerId
+  /** Peers that are linked, or being dialled. */
+  linked: ReadonlySet<PeerId>
+  /** The other known peers that were not found dead recently. */
+  likely: readonly PeerId[]
+  /** Known peers that did not answer recently. */
+  unlikely: readonly PeerId[]
+}
+
+/** The peers to dial, the most urgent first. Those on the ring are always dialled, the others only while links are missing. */
+export function toDial(
+  candidates: Candidates,
+  random: () => number,
+): { ring: PeerId[]; others: PeerId[] } {
+  const { self, linked, likely, unlikely } = candidates
+  const ring = ringNeighbours(self, [...linked, ...likely])
+  const others = likely.filter((peer) => !ring.has(peer))
+  return {
+    ring: likely.filter((peer) => ring.has(peer)),
+    others: [...shuffled(others, random), ...shuffled(unlikely, random)],
+  }
+}
+
+export interface LinkView {
+  peer: PeerId
+  /** Monotonic time. */
+  upAt: number
+  /** How many links the peer has, by its last report; absent without a report. */
+  links: number | undefined
+}
+
+export interface LinkBounds {
+  wanted: number
+  max: number
+  /** A younger link is not given up: in this time a new peer learns of others and dials them. */
+  sparedMs: number
+}
+
+/** Which links to give up now. None, unless there are more than `max`. */
+export function surplus(
+  self: PeerId,
+  links: readonly LinkView[],
+  bounds: LinkBounds,
+  now: number,
+  random: () => number,
+): PeerId[] {
+  if (links.length <= bounds.max) return []
+  const few = Math.ceil(bounds.wanted * FEW_PART)
+  const ring = ringNeighbours(
+    self,
+    links.map(({ peer }) => peer),
+  )
+  const free = links
+    .filter(({ peer, upAt }) => !ring.has(peer) && now - upAt >= bounds.sparedMs)
+    .filter((link) => link.links !== undefined && link.links > few)
+    .map(({ peer }) => peer)
+  return shuffled(free, random).slice(0, GIVEN_UP_AT_ONCE_MAX)
+}
+
+export function shuffled<T>(all: readonly T[], random: () => number): T[] {
+  const result = [...all]
+  for (let last = result.length - 1; last > 0; last--) {
+    const other = Math.floor(random() * (last + 1))
+    ;[result[last], result[other]] = [result[other]!, result[last]!]
+  }
+  return result
+}

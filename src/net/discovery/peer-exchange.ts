@@ -1,0 +1,288 @@
+/**
+ * Peers tell each other with which others they are linked. So a fleet that began with one bootstrap peer does not depend on
+ * it.
+ *
+ * When a link is up, and later now and then, each side opens a stream of PEERS_PROTOCOL, writes one length-prefixed JSON
+ * object (`Telling`), and closes it. There is no answer. The content is only a hint: it goes into the address book as a
+ * hint, and the peer at such an address must still be admitted and have the right peer id. A wrong telling is dropped.
+ * Unknown fields come from a later version, and are ignored.
+ *
+ * A telling also says how many links its sender has, so that others keep their links with a peer that has few. It has the
+ * public labels of the admission secrets that the sender accepts, so that an operator who replaces a secret can see which
+ * daemons lack it. And a peer with too many links says so before it ends this one, so that the receiver connects to others
+ * for a while.
+ *
+ * And it names the peers that the sender has lost, so that all daemons know soon who is missing, also those that had no link
+ * with it. What only its neighbours told the sender is told apart, and not passed on again: two peers could otherwise
+ * go on repeating to each other what was true once. Two steps reach everybody also in a fleet of hundreds.
+ *
+ * Two daemons with member lists know from those who is there. They tell each other only addresses that are new, and nothing
+ * if nothing has changed.
+ */
+import { decode, encode } from 'it-length-prefixed'
+import type { Connection, Stream } from '@libp2p/interface'
+import * as z from 'zod'
+import { TOLD_ADDRESSES_MAX } from '../address/address-book.ts'
+import type { AddressBook } from '../address/address-book.ts'
+import { endpointOf, isLoopback, isPeerId, isUsable } from '../address/addresses.ts'
+import type { About, MemberView, Told } from '../fleet-transport.ts'
+import { shuffled } from './neighbourhood.ts'
+import { read, send } from '../libp2p/streams.ts'
+import type { PeerId } from '../transport.ts'
+
+export const PEERS_PROTOCOL = '/hearsay/peers/1'
+
+/** More than a peer wants links. */
+const PEERS_MAX = 32
+/** Lost peers in one telling: the latest. */
+const LOST_MAX = 32
+/** Size of a telling with the most peers and the longest addresses. */
+const TELLING_BYTES_MAX = 64 * 1024
+const ADDRESS_LENGTH_MAX = 200
+const PEER_ID_LENGTH_MAX = 128
+const LABEL_LENGTH_MAX = 64
+const LABELS_MAX = 16
+/** Longest name and version; longer ones are cut. */
+const WORD_LENGTH_MAX = 100
+/** For the whole exchange. */
+const DEADLINE_MS = 10_000
+/** Longer than it takes to open a link. */
+const LINK_EXPECTED_MS = 60_000
+
+const Lost = z.array(z.string().max(PEER_ID_LENGTH_MAX)).max(LOST_MAX).optional()
+
+const Telling = z.object({
+  links: z.number().int().nonnegative(),
+  accepts: z.array(z.string().max(LABEL_LENGTH_MAX)).max(LABELS_MAX),
+  leaving: z.boolean().optional(),
+  peers: z
+    .array(
+      z.object({
+        peer: z.string().max(PEER_ID_LENGTH_MAX),
+        addresses: z.array(z.string().max(ADDRESS_LENGTH_MAX)).max(TOLD_ADDRESSES_MAX),
+        name: z.string().max(WORD_LENGTH_MAX).optional(),
+        release: z.string().max(WORD_LENGTH_MAX).optional(),
+      }),
+    )
+    .max(PEERS_MAX),
+  /** Peers whose links with the sender were lost, and those that its neighbours have lost. Absent from 0.1.0. */
+  lost: Lost,
+  lostElsewhere: Lost,
+  /** The sender keeps a member list. Absent up to 0.2.0. */
+  memberList: z.boolean().optional(),
+})
+
+type Telling = z.infer<typeof Telling>
+
+export interface ExchangeDeps {
+  self: PeerId
+  neighbours: () => PeerId[]
+  connectionTo: (peer: PeerId) => Connection | undefined
+  book: AddressBook
+  /** Labels of the secrets that are accepted here. */
+  accepts: () => string[]
+  allows: (peer: PeerId) => boolean
+  about: (peer: PeerId) => About
+  members?: MemberView | undefined
+  /** The book has new information about these peers. */
+  learned: (peers: PeerId[]) => void
+  /** A peer will end its link with this one, because it has enough. */
+  leaving: (peer: PeerId) => void
+}
+
+export class PeerExchange {
+  readonly #deps: ExchangeDeps
+  /** The latest telling of each linked peer, with its monotonic time. */
+  readonly #told = new Map<PeerId, Telling & { at: number }>()
+  /** Peers whose links here were lost, with the monotonic time. */
+  readonly #lost = new Map<PeerId, number>()
+  /** What each linked peer was told: of each other peer, and under the empty name everything else. */
+  readonly #sent = new Map<PeerId, Map<string, string>>()
+
+  constructor(deps: ExchangeDeps) {
+    this.#deps = deps
+  }
+
+  linksOf(peer: PeerId): number | undefined {
+    return this.#told.get(peer)?.links
+  }
+
+  /** Absent until the peer has sent a telling. */
+  acceptedBy(peer: PeerId): string[] | undefined {
+    return this.#told.get(peer)?.accepts
+  }
+
+  /** All peers with which a linked peer without a member list says that it is linked. */
+  toldOf(): Map<PeerId, Told> {
+    const others = new Map<PeerId, Told>()
+    for (const { peers, at, memberList } of this.#told.values()) {
+      if (this.#tellsChanges(memberList)) continue
+      for (const { peer, name, release } of peers) {
+        if (peer === this.#deps.self || !isPeerId(peer)) continue
+        const known = others.get(peer)
+        others.set(peer, {
+          ...known,
+          ...(name === undefined ? {} : { name }),
+          ...(release === undefined ? {} : { release }),
+          at: Math.max(at, known?.at ?? 0),
+        })
+      }
+    }
+    return others
+  }
+
+  /** All peers that are lost according to linked peers. Some of them may be back, and linked with others. */
+  lostOf(): Set<PeerId> {
+    const told = [...this.#told.values()]
+    return new Set(told.flatMap(({ lost = [], lostElsewhere = [] }) => [...lost, ...lostElsewhere]))
+  }
+
+  linked(peer: PeerId): void {
+    this.#lost.delete(peer)
+  }
+
+  /** `isLost`: neither side has ended the link on purpose. */
+  gone(peer: PeerId, isLost: boolean): void {
+    this.#told.delete(peer)
+    this.#sent.delete(peer)
+    if (isLost) this.#lost.set(peer, performance.now())
+  }
+
+  async tell(peer: PeerId, leaving = false): Promise<void> {
+    const connection = this.#deps.connectionTo(peer)
+    if (connection === undefined) return
+    const neighbours = this.#deps.neighbours()
+    this.#dropUnlinked()
+    const sent = this.#sent.get(peer) ?? new Map<string, string>()
+    this.#sent.set(peer, sent)
+    const isDelta = this.#tellsChanges(this.#told.get(peer)?.memberList)
+    const isNews = (one: Telling['peers'][number]): boolean =>
+      one.addresses.length > 0 && sent.get(one.peer) !== textOf(one)
+    const all = this.#peersFor(peer, neighbours, connection)
+    const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
+    const rest = {
+      links: neighbours.length,
+      accepts: this.#deps.accepts(),
+      ...(leaving ? { leaving } : {}),
+      ...this.#lostFor(neighbours),
+      ...(this.#deps.members === undefined ? {} : { memberList: true }),
+    }
+    const restText = JSON.stringify(rest)
+    if (isDelta && peers.length === 0 && sent.get('') === restText) return
+    const telling: Telling = { ...rest, peers }
+    await write(connection, new TextEncoder().encode(JSON.stringify(telling)))
+    const linked = new Set(neighbours)
+    for (const other of sent.keys()) if (!linked.has(other)) sent.delete(other)
+    for (const one of peers) sent.set(one.peer, textOf(one))
+    sent.set('', restText)
+  }
+
+  #tellsChanges(hasMemberList: boolean | undefined): boolean {
+    return hasMemberList === true && this.#deps.members !== undefined
+  }
+
+  /** Tellings that came before a link that never came up. */
+  #dropUnlinked(): void {
+    for (const [peer, { at }] of this.#told) {
+      const isOld = performance.now() - at > LINK_EXPECTED_MS
+      if (isOld && this.#deps.connectionTo(peer) === undefined) this.#told.delete(peer)
+    }
+  }
+
+  /**
+   * In a large fleet each telling has another part of the peers. A peer that cannot be dialled is named as well, because it
+   * is there.
+   */
+  #peersFor(peer: PeerId, neighbours: PeerId[], connection: Connection): Telling['peers'] {
+    const { about, allows, book } = this.#deps
+    const local = isLoopback(String(connection.remoteAddr))
+    const list = neighbours
+      .filter((other) => other !== peer && allows(other))
+      .map((other) => ({
+        peer: other,
+        addresses: (book.get(other)?.addresses ?? [])
+          .filter((address) => local || !isLoopback(address))
+          .filter((address) => address.length <= ADDRESS_LENGTH_MAX)
+          .slice(0, TOLD_ADDRESSES_MAX),
+        ...cut(about(other)),
+      }))
+    return shuffled(list, Math.random)
+  }
+
+  #lostFor(neighbours: PeerId[]): Pick<Telling, 'lost' | 'lostElsewhere'> {
+    for (const peer of this.#lost.keys()) {
+      if (this.#deps.book.get(peer) === undefined) this.#lost.delete(peer)
+    }
+    const told = this.toldOf()
+    const lost = [...this.#lost].filter(([peer, at]) => (told.get(peer)?.at ?? 0) < at)
+    const elsewhere = new Set([...this.#told.values()].flatMap((telling) => telling.lost ?? []))
+    for (const peer of [...neighbours, ...told.keys(), ...this.#lost.keys()]) elsewhere.delete(peer)
+    const some = (peers: PeerId[]): PeerId[] =>
+      peers.filter((peer) => this.#deps.members?.isReachable(peer) !== true).slice(-LOST_MAX)
+    return { lost: some(lost.map(([peer]) => peer)), lostElsewhere: some([...elsewhere]) }
+  }
+
+  /** Takes the telling of a stream. Call it in the handler of the stream, before its first `await`. */
+  async receive(stream: Stream, from: PeerId): Promise<void> {
+    const telling = await readTelling(stream)
+    if (telling === undefined) return
+    // The first telling may arrive before the link is up on this side. What it says about others can be used anyway, and a
+    // peer that tells only changes does not repeat it.
+    if (this.#deps.connectionTo(from) !== undefined || this.#tellsChanges(telling.memberList)) {
+      this.#told.set(from, { ...telling, at: performance.now() })
+    }
+    const news: PeerId[] = []
+    for (const { peer, addresses } of telling.peers) {
+      const usable = addresses.filter(isUsable).map(endpointOf)
+      if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
+      if (this.#deps.allows(peer) && this.#deps.book.told(peer, usable)) news.push(peer)
+    }
+    if (news.length > 0) this.#deps.learned(news)
+    if (telling.leaving !== true) return
+    // The link may have ended before this was read.
+    this.#lost.delete(from)
+    this.#deps.leaving(from)
+  }
+}
+
+function textOf({ addresses }: Telling['peers'][number]): string {
+  return addresses.toSorted().join()
+}
+
+function cut({ name, release }: About): About {
+  return {
+    ...(name === undefined ? {} : { name: name.slice(0, WORD_LENGTH_MAX) }),
+    ...(release === undefined ? {} : { release: release.slice(0, WORD_LENGTH_MAX) }),
+  }
+}
+
+async function write(connection: Connection, bytes: Uint8Array): Promise<void> {
+  const signal = AbortSignal.timeout(DEADLINE_MS)
+  const stream = await connection.newStream(PEERS_PROTOCOL, { signal })
+  try {
+    await send(stream, encode.single(bytes, { maxDataLength: TELLING_BYTES_MAX }), DEADLINE_MS)
+    await stream.close({ signal })
+  } catch (error) {
+    stream.abort(error instanceof Error ? error : new Error(String(error)))
+    throw error
+  }
+}
+
+/** Throws SyntaxError or ZodError. */
+export function decodeTelling(bytes: Uint8Array): Telling {
+  return Telling.parse(JSON.parse(new TextDecoder().decode(bytes)))
+}
+
+async function readTelling(stream: Stream): Promise<Telling | undefined> {
+  const source = read(stream)
+  const timer = setTimeout(() => stream.abort(new Error('no telling in time')), DEADLINE_MS)
+  try {
+    for await (const bytes of decode(source, { maxDataLength: TELLING_BYTES_MAX })) {
+      return decodeTelling(bytes.subarray())
+    }
+    return undefined
+  } finally {
+    clearTimeout(timer)
+    await stream.close().catch((error: Error) => stream.abort(error))
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The failure detector of one link. It has two verdicts, as in SWIM.
+ *
+ * *Suspect*: while this daemon publishes, it pings every few seconds, and the answer is late. Gossip then goes around the
+ * link. A wrong suspicion costs only some duplicates, so it may be quick.
+ *
+ * *Dead*: nothing at all has arrived for twice `pingAfterMs`, although the peer was pinged. Any frame or gossip counts as
+ * a sign of life, so a transfer of any length keeps its link.
+ */
+import { patientTimeout } from '../deadlines.ts'
+
+/** Gossip goes around a broken path after twice this time at the latest. */
+const PROBE_MS = 3_000
+
+export interface DetectorHost {
+  /** Sends a ping, and returns the position that its answer will acknowledge. */
+  ping(): number
+  suspect(isSuspect: boolean): void
+  dead(): void
+}
+
+export class FailureDetector {
+  readonly #host: DetectorHost
+  #pingAfterMs: number
+  /** Monotonic times. */
+  #pingedAt = -Infinity
+  #probedAt = -Infinity
+  /** Counted in checks, so that a stall of this process is not blamed on the peer. */
+  #unansweredMs = 0
+  #probe: { position: number; isLate: boolean; cancel: () => void } | undefined
+
+  constructor(pingAfterMs: number, host: DetectorHost) {
+    this.#pingAfterMs = pingAfterMs
+    this.#host = host
+  }
+
+  /** Both ends use the longer of their times, so that a metered line is spared by its peer, too. */
+  peerPingsAfter(ms: number): void {
+    this.#pingAfterMs = Math.max(this.#pingAfterMs, ms)
+  }
+
+  heard(): void {
+    this.#unansweredMs = 0
+  }
+
+  /**
+   * Called every `stepMs`. `silentMs`: since the last frame. A peer whose gossip fills the line is still pinged, because
+   * it may hear nothing else.
+   */
+  check(silentMs: number, stepMs: number): void {
+    if (silentMs < this.#pingAfterMs) return
+    if (this.#unansweredMs >= this.#pingAfterMs) return this.#host.dead()
+    this.#unansweredMs += stepMs
+    const now = performance.now()
+    if (now - this.#pingedAt < this.#pingAfterMs) return
+    this.#pingedAt = now
+    this.#host.ping()
+  }
+
+  /** Something was published that the peer should have got. */
+  probe(): void {
+    const now = performance.now()
+    if (this.#probe !== undefined || now - this.#probedAt < PROBE_MS) return
+    this.#probedAt = now
+    const probe = {
+      position: this.#host.ping(),
+      isLate: false,
+      cancel: patientTimeout(PROBE_MS, () => {
+        probe.isLate = true
+        this.#host.suspect(true)
+      }),
+    }
+    this.#probe = probe
+  }
+
+  acknowledged(position: number): void {
+    const probe = this.#probe
+    if (probe === undefined || position < probe.position) return
+    this.stop()
+    if (probe.isLate) this.#host.suspect(false)
+  }
+
+  stop(): void {
+    this.#probe?.cancel()
+    this.#probe = undefined
+  }
+}

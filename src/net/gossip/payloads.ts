@@ -1,0 +1,77 @@
+/** Gossip as a transport counts it: payloads that are published, and those that arrive from authors on the allow list. */
+import type { Gossip } from './gossip.ts'
+import type { Log } from '../../log.ts'
+import { GOSSIP_BYTES_MAX } from '../transport.ts'
+import type { GossipVerdict, PeerId, TransportCounters, TransportHandlers } from '../transport.ts'
+
+export interface PayloadsHost {
+  gossip: Gossip
+  counters: TransportCounters
+  allows: (peer: PeerId) => boolean
+  /** Calls a handler; undefined where it throws. */
+  guard: (name: string, call: () => GossipVerdict) => GossipVerdict | undefined
+  /** A payload has come from this connected peer. */
+  heard?: (peer: PeerId) => void
+  published?: () => void
+  log: Log
+}
+
+export class Payloads {
+  readonly #host: PayloadsHost
+
+  constructor(host: PayloadsHost) {
+    this.#host = host
+  }
+
+  subscribe(handlers: TransportHandlers): void {
+    const { gossip } = this.#host
+    gossip.subscribe((author, bytes, from) =>
+      this.#take(author, from, bytes, () => handlers.gossip(author, bytes, from)),
+    )
+    if (handlers.post === undefined) return
+    gossip.subscribeToPosts((author, bytes, from) =>
+      this.#take(author, from, bytes, () => handlers.post?.(author, bytes, from) ?? 'ignore'),
+    )
+  }
+
+  publish(bytes: Uint8Array): void {
+    this.#send(bytes, (gossip) => gossip.publish(bytes))
+  }
+
+  post(bytes: Uint8Array): void {
+    this.#send(bytes, (gossip) => gossip.post(bytes))
+  }
+
+  #send({ byteLength }: Uint8Array, send: (gossip: Gossip) => Promise<void>): void {
+    const { counters, gossip, published, log } = this.#host
+    if (byteLength > GOSSIP_BYTES_MAX) {
+      counters.messagesDropped++
+      return
+    }
+    counters.gossipPublished++
+    counters.gossipBytesPublished += byteLength
+    send(gossip)
+      .then(published)
+      .catch((error: unknown) => log.debug({ err: error }, 'gossip not published'))
+  }
+
+  #take(
+    author: PeerId,
+    from: PeerId,
+    { byteLength }: Uint8Array,
+    take: () => GossipVerdict,
+  ): GossipVerdict {
+    const { counters, allows, guard, heard } = this.#host
+    heard?.(from)
+    counters.gossipReceived++
+    counters.gossipBytesReceived += byteLength
+    // The peer that passed it on may have another list, and has done nothing wrong.
+    if (!allows(author)) {
+      counters.gossipTurnedAway++
+      return 'ignore'
+    }
+    const verdict = guard('gossip', take) ?? 'ignore'
+    if (verdict === 'reject') counters.gossipRejected++
+    return verdict
+  }
+}

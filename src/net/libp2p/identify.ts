@@ -1,0 +1,68 @@
+/**
+ * Every peer that connects is asked where it listens and which protocols it speaks. Before it has answered, other peers
+ * cannot be told about it, and it gets no gossip.
+ *
+ * libp2p asks once, and waits for five seconds. A peer that was busy at that moment would stay unknown for the whole
+ * connection.
+ */
+import type { Identify } from '@libp2p/identify'
+import type { Connection, IdentifyResult, Libp2p } from '@libp2p/interface'
+import { endpointOf, hostOf, isLoopback, isUsable } from '../address/addresses.ts'
+import { patientSignal } from '../deadlines.ts'
+
+type Asking = Libp2p<{ identify: Identify }>
+
+const ANSWER_MS = 10_000
+/** Time before the next question; doubles each time. */
+const AGAIN_MS_MIN = 500
+const AGAIN_MS_MAX = 30_000
+
+export function askEveryone(node: Asking): void {
+  node.addEventListener('connection:open', ({ detail }) => {
+    ask(node, detail).catch(() => {})
+  })
+}
+
+/** Where a peer that has answered can be dialled. `met` is the address in the network on which the two are connected. */
+export function addressesOf({ listenAddrs, connection }: IdentifyResult): {
+  met: string[]
+  told: string[]
+} {
+  const from = String(connection.remoteAddr)
+  const told = listenAddrs
+    .map((address) => endpointOf(String(address)))
+    .filter((address) => isUsable(address) && (isLoopback(from) || !isLoopback(address)))
+  return { met: told.filter((address) => hostOf(address) === hostOf(from)), told }
+}
+
+async function ask(node: Asking, connection: Connection): Promise<void> {
+  let againMs = AGAIN_MS_MIN
+  while (connection.status === 'open') {
+    const { signal, clear } = patientSignal(ANSWER_MS)
+    try {
+      await node.services.identify.identify(connection, { signal })
+      return
+    } catch {
+      // The question was repeated.
+    } finally {
+      clear()
+    }
+    await closed(connection, againMs)
+    againMs = Math.min(2 * againMs, AGAIN_MS_MAX)
+  }
+}
+
+/** Waits until a connection closes, or until this time is over. */
+async function closed(connection: Connection, ms: number): Promise<void> {
+  // It may have closed while the question was asked, and says so only once.
+  if (connection.status !== 'open') return
+  await new Promise<void>((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer)
+      connection.removeEventListener('close', end)
+      resolve()
+    }
+    const timer = setTimeout(end, ms)
+    connection.addEventListener('close', end)
+  })
+}

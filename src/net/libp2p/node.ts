@@ -1,0 +1,135 @@
+/** The libp2p node: every setting that differs from the defaults of libp2p, with the reason. */
+import type { NoiseComponents } from '@chainsafe/libp2p-noise'
+import { identify } from '@libp2p/identify'
+import type { Identify } from '@libp2p/identify'
+import { ping } from '@libp2p/ping'
+import type { Ping } from '@libp2p/ping'
+import { tcp } from '@libp2p/tcp'
+import { createLibp2p } from 'libp2p'
+import type { Libp2p } from 'libp2p'
+import type { ConnectionEncrypter, ConnectionGater, PrivateKey } from '@libp2p/interface'
+import { gossipService } from '../gossip/gossip.ts'
+import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
+import { askEveryone } from './identify.ts'
+import { onLastPorts } from './last-ports.ts'
+import type { LastPorts } from './last-ports.ts'
+import { muxer } from './muxer.ts'
+import { toldAddresses, wires } from './wires.ts'
+import type { Wires } from './wires.ts'
+
+export type Node = Libp2p<{ identify: Identify; ping: Ping; pubsub: GossipService; wires: Wires }>
+
+export interface NodeTuning extends GossipTuning {
+  /** How long an address may take to answer at all. */
+  connectTimeoutMs: number
+  /**
+   * How long a dial may take in total, and for each address with its handshake, on both sides. A peer that has answered is
+   * there, but may be busy, as when a whole fleet starts on few processors. If its handshake was given up then, the work
+   * would be lost and begin again with the next dial, until nothing else is done.
+   */
+  dialTimeoutMs: number
+  addressDialTimeoutMs: number
+}
+
+/** Connections that wait to be accepted or are in their handshake. In a fleet that restarts, all dial at once. */
+const PENDING_CONNECTIONS_MAX = 128
+/** New connections per second from one address. A whole fleet may use the same address. */
+const CONNECTIONS_PER_SECOND_MAX = 100
+const PARALLEL_DIALS_MAX = 32
+
+export interface Gate {
+  /** Something connected, and nothing is known about it yet. */
+  knocked(): void
+  allows(peer: string): boolean
+  mayDial(peer: string): boolean
+  /** A peer with the secret was refused. */
+  turnedAway(peer: string): void
+}
+
+/** Asked when the handshake has proved which peer it is, before a muxer or a stream exists. */
+function gaterOf(gate: Gate): ConnectionGater {
+  const denies = (peer: { toString(): string }): boolean => {
+    const allowed = gate.allows(peer.toString())
+    if (!allowed) gate.turnedAway(peer.toString())
+    return !allowed
+  }
+  return {
+    denyInboundConnection: () => {
+      gate.knocked()
+      return false
+    },
+    denyOutboundConnection: (peer) => !gate.mayDial(peer.toString()),
+    denyInboundEncryptedConnection: denies,
+    denyOutboundEncryptedConnection: denies,
+  }
+}
+
+/** Given to `net.connect` unchanged. Their type names only some of the options. */
+function socketOptions({ connectTimeoutMs }: NodeTuning): { noDelay: boolean; timeout: number } {
+  return { noDelay: true, timeout: connectTimeoutMs }
+}
+
+export async function createNode(options: {
+  privateKey: PrivateKey
+  listen: string[]
+  announce: string[]
+  topic: string
+  encrypters: ((components: NoiseComponents) => ConnectionEncrypter)[]
+  /** Which peers with the secret may connect; all if absent. */
+  gate?: Gate
+  ports?: LastPorts
+  tuning: NodeTuning
+}): Promise<Node> {
+  const { listen, announce, ports, tuning } = options
+  const sockets = tcp({
+    backlog: PENDING_CONNECTIONS_MAX,
+    // `keep-alive.ts` decides about silent connections. This timer would blame the peer for a pause of this process.
+    inboundSocketInactivityTimeout: 0,
+    outboundSocketInactivityTimeout: 0,
+    dialOpts: socketOptions(tuning),
+  })
+  const node: Node = await createLibp2p({
+    start: false,
+    privateKey: options.privateKey,
+    addresses: {
+      listen,
+      announce,
+      // libp2p does not announce a public address or name until a third party has confirmed it, and there is none.
+      announceFilter: (confirmed) => (announce.length > 0 ? confirmed : toldAddresses(node)),
+    },
+    transports: [ports === undefined ? sockets : onLastPorts(sockets, ports)],
+    connectionEncrypters: options.encrypters,
+    ...(options.gate === undefined ? {} : { connectionGater: gaterOf(options.gate) }),
+    streamMuxers: [muxer()],
+    connectionManager: {
+      maxConnections: tuning.connectionsMax,
+      maxIncomingPendingConnections: PENDING_CONNECTIONS_MAX,
+      inboundConnectionThreshold: CONNECTIONS_PER_SECOND_MAX,
+      maxParallelDials: PARALLEL_DIALS_MAX,
+      dialTimeout: tuning.dialTimeoutMs,
+      addressDialTimeout: tuning.addressDialTimeoutMs,
+      inboundUpgradeTimeout: tuning.addressDialTimeoutMs,
+      // The dialler repeats failed dials.
+      reconnectRetries: 0,
+    },
+    // `keep-alive.ts` watches the connections.
+    connectionMonitor: { enabled: false },
+    // By default addresses expire, also those of connected peers. This store has connected peers only; see Libp2pTransport.
+    peerStore: { maxAddressAge: Infinity, maxPeerAge: Infinity },
+    services: {
+      identify: identify({ runOnConnectionOpen: false }),
+      ping: ping(),
+      pubsub: gossipService(options.topic, tuning),
+      wires,
+    },
+  })
+  askEveryone(node)
+  return node
+}
+
+/** Removes peers that are gone. The store of libp2p would keep every peer for ever. */
+export async function sweepPeerStore(node: Node): Promise<void> {
+  for (const { id } of await node.peerStore.all()) {
+    if (node.getConnections(id).length === 0) await node.peerStore.delete(id)
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * The framing of a link: how messages travel on one byte stream.
+ *
+ * A message is cut into pieces. Each piece is one frame with a varint as length prefix:
+ *
+ *     varint length of what follows | header, 1 byte | piece
+ *
+ * Header: bit 0 is the lane (0 control, 1 bulk), bit 1 marks the last piece of a message, all other bits are zero. Every piece
+ * except the last has exactly PIECE_BYTES. The last piece is empty only if the whole message is empty. So each message has one
+ * encoding, and a receiver keeps at most one unfinished message per lane, of at most MESSAGE_BYTES_MAX. Frames of the two lanes
+ * may alternate, so a control message can overtake a bulk message.
+ *
+ * With flow control (`link.ts`) a piece may be shorter, down to PIECE_BYTES_MIN, and there is one more frame:
+ *
+ *     varint length of what follows | 4 | varint position | varint pingAfterMs
+ *
+ * It acknowledges everything up to the position (`flow-control.ts`). Unless `pingAfterMs` is 0 it is also a ping, which is
+ * acknowledged at once.
+ *
+ * A frame that breaks these rules is a PROTOCOL_VIOLATION. After it nobody can tell where the next frame begins, so the link
+ * ends.
+ */
+import { decode, encode } from 'it-length-prefixed'
+import * as varint from 'uint8-varint'
+import { Uint8ArrayList } from 'uint8arraylist'
+import { HearsayError } from '../../errors.ts'
+import { MESSAGE_BYTES_MAX } from '../transport.ts'
+import type { Lane } from '../transport.ts'
+
+/**
+ * Largest frame without its length prefix, bytes. Small enough that a control message waits only some milliseconds behind a
+ * frame that is being sent. Large enough that the header and the tags of the cipher cost almost nothing.
+ */
+export const FRAME_BYTES_MAX = 64 * 1024
+export const HEADER_BYTES = 1
+export const PIECE_BYTES = FRAME_BYTES_MAX - HEADER_BYTES
+/** Bounds the number of pieces that a receiver keeps. */
+export const PIECE_BYTES_MIN = 1024
+/** Length of the longest varint for a length up to FRAME_BYTES_MAX, bytes. */
+const PREFIX_BYTES_MAX = 3
+
+const BULK_BIT = 1
+const LAST_BIT = 2
+const ACK_HEADER = 4
+
+type Bytes = Uint8Array | Uint8ArrayList
+
+export interface Message {
+  lane: Lane
+  bytes: Uint8Array
+}
+
+/** One frame with its length prefix. The piece is not copied. */
+export function encodeFrame(lane: Lane, last: boolean, piece: Uint8Array): Uint8ArrayList {
+  const header = (lane === 'bulk' ? BULK_BIT : 0) | (last ? LAST_BIT : 0)
+  const frame = new Uint8ArrayList(Uint8Array.of(header), piece)
+  return encode.single(frame, { maxDataLength: FRAME_BYTES_MAX })
+}
+
+export interface Ack {
+  position: number
+  pingAfterMs: number
+}
+
+/** The frame with its length prefix, and its length without. */
+export function encodeAck({ position, pingAfterMs }: Ack): { bytes: Uint8ArrayList; size: number } {
+  const parts = [Uint8Array.of(ACK_HEADER), varint.encode(position), varint.encode(pingAfterMs)]
+  const frame = new Uint8ArrayList(...parts)
+  return { bytes: encode.single(frame), size: frame.byteLength }
+}
+
+/** Undefined for a piece of a message. */
+export function decodeAck(frame: Uint8ArrayList): Ack | undefined {
+  if (frame.byteLength === 0 || frame.get(0) !== ACK_HEADER) return undefined
+  try {
+    const position = varint.decode(frame, HEADER_BYTES)
+    const pingAfterMs = varint.decode(frame, HEADER_BYTES + varint.encodingLength(position))
+    return { position, pingAfterMs }
+  } catch {
+    throw violation('a malformed acknowledgement')
+  }
+}
+
+const DECODE_LIMITS = { maxDataLength: FRAME_BYTES_MAX, maxLengthLength: PREFIX_BYTES_MAX }
+
+/** Splits bytes at the length prefixes. Throws the errors of `it-length-prefixed` if a prefix is wrong or the end is missing. */
+export function splitFrames(source: AsyncIterable<Bytes>): AsyncIterable<Uint8ArrayList>
+export function splitFrames(source: Iterable<Bytes>): Iterable<Uint8ArrayList>
+export function splitFrames(
+  source: AsyncIterable<Bytes> | Iterable<Bytes>,
+): AsyncIterable<Uint8ArrayList> | Iterable<Uint8ArrayList> {
+  return decode(source, DECODE_LIMITS)
+}
+
+/** Joins the pieces of one direction of a link. */
+export class FrameAssembler {
+  readonly #unfinished: Record<Lane, { pieces: Uint8Array[]; size: number }> = {
+    control: { pieces: [], size: 0 },
+    bulk: { pieces: [], size: 0 },
+  }
+
+  readonly #pieceBytesMin: number
+
+  constructor(pieceBytesMin = PIECE_BYTES) {
+    this.#pieceBytesMin = pieceBytesMin
+  }
+
+  /** Takes one frame, and returns the message that it completes. The message shares no memory with the frame. */
+  push(frame: Bytes): Message | undefined {
+    if (frame.byteLength < HEADER_BYTES) throw violation('an empty frame')
+    const bytes = frame.subarray()
+    const header = bytes[0] ?? 0
+    if ((header & ~(BULK_BIT | LAST_BIT)) !== 0) throw violation(`unknown frame header ${header}`)
+    const lane: Lane = (header & BULK_BIT) === 0 ? 'control' : 'bulk'
+    const piece = bytes.subarray(HEADER_BYTES)
+    const unfinished = this.#unfinished[lane]
+    if ((header & LAST_BIT) === 0) {
+      if (piece.byteLength < this.#pieceBytesMin || piece.byteLength > PIECE_BYTES) {
+        throw violation(`a piece of ${piece.byteLength} bytes that is not its message's last`)
+      }
+    } else if (piece.byteLength === 0 && unfinished.size > 0) {
+      throw violation('an empty last piece')
+    }
+    if (unfinished.size + piece.byteLength > MESSAGE_BYTES_MAX) {
+      throw violation(`a message of more than ${MESSAGE_BYTES_MAX} bytes`)
+    }
+    unfinished.pieces.push(piece)
+    unfinished.size += piece.byteLength
+    return (header & LAST_BIT) === 0 ? undefined : this.#finish(lane)
+  }
+
+  #finish(lane: Lane): Message {
+    const { pieces, size } = this.#unfinished[lane]
+    const bytes = new Uint8Array(size)
+    let offset = 0
+    for (const piece of pieces) {
+      bytes.set(piece, offset)
+      offset += piece.byteLength
+    }
+    this.#unfinished[lane] = { pieces: [], size: 0 }
+    return { lane, bytes }
+  }
+}
+
+export function violation(what: string): HearsayError {
+  return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
+}

@@ -1,0 +1,390 @@
+/**
+ * A link: two streams of one connection. This daemon sends on its own stream, and the peer on the other.
+ *
+ * A link is `opening` until both streams are open, then `up`, and at last `down`. In between it may be `leaving`: its user
+ * has ended it, but the peer still reads the last messages. Both streams are closed when either of them fails, when the
+ * peer stops reading while a message is being sent, or when a frame breaks the rules. A new link is a new object.
+ *
+ * If both ends speak ACKED_LINK_PROTOCOL, frames are acknowledged. That gives flow control (`flow-control.ts`) and cheap
+ * pings (`failure-detector.ts`). Versions up to 0.2.0 speak only LINK_PROTOCOL.
+ */
+import { pipe } from 'it-pipe'
+import type { Connection, Stream } from '@libp2p/interface'
+import type { Uint8ArrayList } from 'uint8arraylist'
+import { HearsayError } from '../../errors.ts'
+import { FailureDetector } from '../failure-detection/failure-detector.ts'
+import { FlowControl } from './flow-control.ts'
+import {
+  decodeAck,
+  encodeAck,
+  FRAME_BYTES_MAX,
+  FrameAssembler,
+  HEADER_BYTES,
+  PIECE_BYTES_MIN,
+  splitFrames,
+  violation as badFrame,
+} from './frames.ts'
+import type { Ack } from './frames.ts'
+import { patientSignal, patientTimeout } from '../deadlines.ts'
+import { SendQueue } from './send-queue.ts'
+import { read, send } from '../libp2p/streams.ts'
+import type { Lane, TransportCounters } from '../transport.ts'
+
+export const LINK_PROTOCOL = '/hearsay/1'
+export const ACKED_LINK_PROTOCOL = '/hearsay/link/2'
+/** The preferred one first. */
+export const LINK_PROTOCOLS = [ACKED_LINK_PROTOCOL, LINK_PROTOCOL]
+
+/** Streams of a link per connection and direction: one in use, and some that are being closed. */
+export const LINK_STREAMS_MAX = 4
+
+/** How often a transfer reports that it goes on. */
+const PROGRESS_MS = 250
+/** Acknowledgements do not wait in the queue. If this much waits in the stream, the peer sends and never reads. */
+const UNREAD_BYTES_MAX = 4 * 1024 * 1024
+
+export interface LinkTuning {
+  /** How long it may take to open both streams. */
+  linkSetupMs: number
+  /** How long a peer without acknowledgements may read nothing while there is something to send. */
+  sendStallMs: number
+  /** If nothing arrives on a connection for this long, it is pinged. It is closed if nothing comes for as long again. */
+  pingAfterMs: number
+}
+
+export interface LinkEvents {
+  up(): void
+  message(bytes: Uint8Array): void
+  /** A part of a large message has arrived, here or at the peer. */
+  progress?(): void
+  suspect?(isSuspect: boolean): void
+  /** The last call. `violation` says that the peer broke the framing. */
+  down(reason: string, violation: boolean): void
+}
+
+type LinkState = 'opening' | 'up' | 'leaving' | 'down'
+
+export class Link {
+  readonly connection: Connection
+  readonly #tuning: LinkTuning
+  readonly #events: LinkEvents
+  readonly #counters: TransportCounters
+  readonly #queue = new SendQueue()
+  /** Stops the current deadline: for the link to be up, or for the peer to have read the last messages. */
+  #cancelWait: () => void
+  #left: () => void = () => undefined
+  #state: LinkState = 'opening'
+  #outbound: Stream | undefined
+  #inbound: Stream | undefined
+  #received: ReturnType<typeof read> | undefined
+  #writing = false
+  #telling = false
+  #upAt = 0
+  #connectedAt = 0
+  /** Monotonic times of the last frame, and of the last frame or gossip. */
+  #frameAt = -Infinity
+  #receivedAt = -Infinity
+  #progressAt = -Infinity
+  #isDead = false
+  /** Absent without acknowledgements. */
+  #acks: { flow: FlowControl; detector: FailureDetector } | undefined
+
+  constructor(
+    connection: Connection,
+    tuning: LinkTuning,
+    counters: TransportCounters,
+    events: LinkEvents,
+  ) {
+    this.connection = connection
+    this.#tuning = tuning
+    this.#counters = counters
+    this.#events = events
+    this.#cancelWait = patientTimeout(tuning.linkSetupMs, () =>
+      this.end('the peer did not open its side of the link'),
+    )
+  }
+
+  get state(): LinkState {
+    return this.#state
+  }
+
+  /** Monotonic time when it came up. */
+  get upAt(): number {
+    return this.#upAt
+  }
+
+  /** The same moment by the wall clock, for people. */
+  get connectedAt(): number {
+    return this.#connectedAt
+  }
+
+  /** Monotonic time when something last arrived. */
+  get receivedAt(): number {
+    return this.#receivedAt
+  }
+
+  /** Whether something was queued in this turn of the event loop, so that it cannot have been sent yet. */
+  get isTelling(): boolean {
+    return this.#state === 'up' && this.#telling
+  }
+
+  /** For how long the peer had been silent, if the link has ended for that. */
+  get silentMs(): number {
+    return this.#isDead ? performance.now() - this.#receivedAt : 0
+  }
+
+  /** Whether it finds out by itself that the peer is gone. `checkLiveness` must then be called regularly. */
+  get hasDetector(): boolean {
+    return this.#acks !== undefined
+  }
+
+  get hasInbound(): boolean {
+    return this.#inbound !== undefined
+  }
+
+  /** Opens our stream. */
+  open(): void {
+    this.#openOutbound().catch((error: unknown) => this.end(reasonOf(error)))
+  }
+
+  async #openOutbound(): Promise<void> {
+    const { signal, clear } = patientSignal(this.#tuning.linkSetupMs)
+    const protocols = this.#inbound?.protocol ?? LINK_PROTOCOLS
+    const stream = await this.connection.newStream(protocols, { signal }).finally(clear)
+    if (this.#state === 'down') {
+      stream.abort(new Error('the link is down'))
+      return
+    }
+    this.#outbound = stream
+    this.#endWith(stream)
+    this.#upIfOpen()
+  }
+
+  /** Takes the stream that the peer opened. Call it in the handler of the stream, before its first `await`. */
+  accept(stream: Stream): void {
+    this.#inbound = stream
+    this.#received = read(stream)
+    this.#endWith(stream)
+    this.#upIfOpen()
+  }
+
+  #endWith(stream: Stream): void {
+    stream.addEventListener('close', (event) => {
+      // If the stream was closed without an error, data may still be unread. The reader of the stream reports the end.
+      if (stream === this.#inbound && event.error === undefined) return
+      this.end(event.error === undefined ? 'the peer closed the link' : reasonOf(event.error))
+    })
+  }
+
+  #upIfOpen(): void {
+    if (this.#state !== 'opening') return
+    if (this.#outbound === undefined || this.#received === undefined) return
+    if (this.#outbound.protocol !== this.#inbound?.protocol) {
+      return this.end('the peer answered with another protocol')
+    }
+    this.#cancelWait()
+    this.#state = 'up'
+    if (this.#outbound.protocol === ACKED_LINK_PROTOCOL) this.#beginAcks()
+    this.#upAt = performance.now()
+    this.#connectedAt = Date.now()
+    this.#events.up()
+    this.#receive(this.#received).catch((error: unknown) => {
+      this.end(reasonOf(error), this.#isViolation(error))
+    })
+  }
+
+  #beginAcks(): void {
+    const { pingAfterMs } = this.#tuning
+    const flow = new FlowControl()
+    const detector = new FailureDetector(pingAfterMs, {
+      ping: () => this.#acknowledge(flow, pingAfterMs),
+      suspect: (isSuspect) => this.#events.suspect?.(isSuspect),
+      dead: () => {
+        this.#isDead = true
+        this.connection.abort(new Error('no answer in time'))
+      },
+    })
+    this.#acks = { flow, detector }
+    this.#frameAt = this.#receivedAt = performance.now()
+    // Tells the peer how often to ping, and measures the empty line.
+    this.#acknowledge(flow, pingAfterMs)
+  }
+
+  async #receive(source: ReturnType<typeof read>): Promise<void> {
+    const assembler = new FrameAssembler(this.#acks && PIECE_BYTES_MIN)
+    await pipe(
+      source,
+      (bytes) => splitFrames(bytes),
+      async (frames) => {
+        for await (const frame of frames) {
+          if (this.#state === 'down') return
+          this.#take(frame, assembler)
+        }
+      },
+    )
+    this.end('the peer closed the link')
+  }
+
+  #take(frame: Uint8ArrayList, assembler: FrameAssembler): void {
+    this.heard()
+    this.#frameAt = this.#receivedAt
+    const ack = this.#acks && decodeAck(frame)
+    if (this.#acks !== undefined) this.#count(frame, ack, this.#acks.flow, this.#acks.detector)
+    if (ack !== undefined) return
+    const message = assembler.push(frame)
+    if (this.#state !== 'up') return
+    if (message === undefined) return this.#progress()
+    this.#counters.messagesReceived++
+    this.#counters.bytesReceived += message.bytes.byteLength
+    this.#events.message(message.bytes)
+  }
+
+  #count(
+    frame: Uint8ArrayList,
+    ack: Ack | undefined,
+    flow: FlowControl,
+    detector: FailureDetector,
+  ): void {
+    if (flow.received(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#acknowledge(flow, 0)
+    if (ack === undefined) return
+    const isNews = ack.position > flow.acked
+    if (!flow.acknowledged(ack.position, this.#frameAt)) {
+      throw badFrame('an acknowledgement of more than was sent')
+    }
+    detector.peerPingsAfter(ack.pingAfterMs)
+    detector.acknowledged(ack.position)
+    if (!isNews || this.#queue.messages === 0) return
+    this.#progress()
+    this.#startWriting()
+  }
+
+  /** Returns the position after the frame. */
+  #acknowledge(flow: FlowControl, pingAfterMs: number): number {
+    const stream = this.#outbound
+    if (stream?.writeStatus !== 'writable') return flow.sent
+    const { bytes, size } = encodeAck({ position: flow.acknowledge(), pingAfterMs })
+    flow.sending(size, performance.now())
+    stream.send(bytes)
+    if (stream.writeBufferLength > UNREAD_BYTES_MAX) this.end('the peer reads nothing')
+    return flow.sent
+  }
+
+  #progress(): void {
+    if (this.#state !== 'up' || this.#frameAt < this.#progressAt + PROGRESS_MS) return
+    this.#progressAt = this.#frameAt
+    this.#events.progress?.()
+  }
+
+  /** Something has arrived from the peer, on whatever stream. */
+  heard(): void {
+    this.#receivedAt = performance.now()
+    this.#acks?.detector.heard()
+  }
+
+  checkLiveness(stepMs: number): void {
+    this.#acks?.detector.check(performance.now() - this.#frameAt, stepMs)
+  }
+
+  /** Something was published that the peer should have got. */
+  probe(): void {
+    this.#acks?.detector.probe()
+  }
+
+  /** Queues a message. False if there is no room or the link is not up. */
+  send(lane: Lane, bytes: Uint8Array): boolean {
+    if (this.#state !== 'up' || !this.#queue.push(lane, bytes)) return false
+    if (!this.#telling) {
+      this.#telling = true
+      queueMicrotask(() => (this.#telling = false))
+    }
+    this.#startWriting()
+    return true
+  }
+
+  #startWriting(): void {
+    if (!this.#writing) this.#write().catch((error: unknown) => this.end(reasonOf(error)))
+  }
+
+  async #write(): Promise<void> {
+    const stream = this.#outbound
+    if (stream === undefined) return
+    const flow = this.#acks?.flow
+    // Gossip may fill the line for long. The failure detector knows better whether the peer is there.
+    const stallMs = flow === undefined ? this.#tuning.sendStallMs : Infinity
+    this.#writing = true
+    while (this.#state !== 'down') {
+      const now = performance.now()
+      const chunk = this.#queue.take(this.#isLeaving() ? undefined : flow?.allowance(now))
+      if (chunk === undefined) break
+      flow?.sending(chunk.payloadBytes + chunk.frames * HEADER_BYTES, now)
+      await send(stream, chunk.bytes, stallMs)
+      this.#counters.messagesSent += chunk.messages
+      this.#counters.bytesSent += chunk.payloadBytes
+    }
+    this.#writing = false
+    // The peer closes its side when it has read everything.
+    if (this.#isLeaving()) await stream.close()
+  }
+
+  /** Ends a link that still has something to say when the peer has read it, or after `withinMs`. Then calls `left`. */
+  leave(reason: string, withinMs: number, left: () => void): void {
+    this.#state = 'leaving'
+    this.#left = left
+    this.#cancelWait = patientTimeout(withinMs, () => this.end(reason))
+    this.#acks?.detector.stop()
+    this.#startWriting()
+    this.#events.down(reason, false)
+  }
+
+  #isLeaving(): boolean {
+    return this.#state === 'leaving'
+  }
+
+  /** Ends the link; later calls do nothing. */
+  end(reason: string, violation = false): void {
+    if (this.#state === 'down') return
+    this.#cancelWait()
+    this.#acks?.detector.stop()
+    const wasLeaving = this.#isLeaving()
+    this.#state = 'down'
+    this.#counters.messagesDropped += this.#queue.messages
+    const error = new Error(reason)
+    this.#outbound?.abort(error)
+    this.#inbound?.abort(error)
+    if (wasLeaving) this.#left()
+    else this.#events.down(reason, violation)
+  }
+
+  /** Whether an error of the receiving side was caused by the peer, and not by the connection. */
+  #isViolation(error: unknown): boolean {
+    if (error instanceof HearsayError) return error.code === 'PROTOCOL_VIOLATION'
+    if (!(error instanceof Error)) return false
+    if (error.name === 'UnexpectedEOFError') return this.connection.status === 'open'
+    return BAD_PREFIX_ERRORS.has(error.name)
+  }
+}
+
+/** The errors of it-length-prefixed for a wrong or too large length. */
+const BAD_PREFIX_ERRORS = new Set([
+  'InvalidMessageLengthError',
+  'InvalidDataLengthError',
+  'InvalidDataLengthLengthError',
+])
+
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return 'the stream closed'
+  switch (error.name) {
+    case 'StreamResetError':
+      return 'the peer reset the link'
+    case 'UnsupportedProtocolError':
+      return `the peer does not speak ${LINK_PROTOCOL}`
+    case 'UnexpectedEOFError':
+      return 'the peer closed the link in the middle of a frame'
+    case 'InvalidMessageLengthError':
+    case 'InvalidDataLengthError':
+    case 'InvalidDataLengthLengthError':
+      return `the peer sent a frame of more than ${FRAME_BYTES_MAX} bytes`
+    default:
+      return error.message
+  }
+}

@@ -1,0 +1,390 @@
+/**
+ * All links: which connection carries the link to each peer, and what happens when a link is lost.
+ *
+ * Of two peers, the one with the smaller id *leads*. It opens its stream first, on a connection of its choice, and the
+ * other answers on the same connection. So both use the same connection without having to agree on it. The leader also
+ * opens a lost link again, with backoff. After both have dialled each other, only the leader closes the surplus connection.
+ * If the leader opens nothing within the setup time, the follower closes the connection.
+ * `admission/duplicate-identity.ts`: what happens when another process with the same peer id connects.
+ */
+import type { Connection, Stream } from '@libp2p/interface'
+import { Copies } from '../admission/duplicate-identity.ts'
+import { PING_PROTOCOL } from '../failure-detection/keep-alive.ts'
+import { Link, LINK_PROTOCOLS } from './link.ts'
+import type { LinkTuning } from './link.ts'
+import type { Log } from '../../log.ts'
+import { patientTimeout } from '../deadlines.ts'
+import type { Lane, PeerId, TransportCounters } from '../transport.ts'
+
+export interface LinksTuning extends LinkTuning {
+  /** How long two connections to one peer may exist at the same time, so that streams that are being opened on them get ready. */
+  settleMs: number
+  /** First wait before a lost link is opened again on the same connection; doubles each time. */
+  reopenMs: number
+}
+
+/** After this many failures in a row to open a link, the connection itself is closed. */
+const REOPEN_ATTEMPTS_MAX = 5
+/** If a link lasted this long, the next backoff begins from the shortest wait. */
+const LINK_STABLE_MS = 10_000
+/** Two connections that began within this time come from two peers that dialled each other at the same moment. */
+const SIMULTANEOUS_DIAL_MS = 5_000
+/** How long a peer may take to read the reason why its link ends. */
+const LEAVE_MS = 5_000
+/**
+ * Streams that stay open until then. If a ping failed, whoever sent it would take the connection for dead and close it. A stream without
+ * a protocol is still being opened, and may become a ping.
+ */
+const KEPT_PROTOCOLS = new Set([...LINK_PROTOCOLS, PING_PROTOCOL, ''])
+
+export interface LinksEvents {
+  up(peer: PeerId, connection: Connection): void
+  /** `stable`: it lasted longer than LINK_STABLE_MS. `silentMs`: see `Link`. */
+  down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void
+  message(peer: PeerId, bytes: Uint8Array): void
+  progress?(peer: PeerId): void
+  suspect?(peer: PeerId, isSuspect: boolean): void
+  /** One of several connections to a peer was closed. */
+  connectionsChanged(peer: PeerId): void
+}
+
+interface PeerState {
+  link: Link | undefined
+  failures: number
+  /** Ends the wait: the leader's, before it opens the link again, or the follower's, for the leader. */
+  cancelWait: () => void
+  settleTimer: NodeJS.Timeout | undefined
+  waiters: Set<Waiter>
+}
+
+interface Waiter {
+  resolve(): void
+  reject(error: Error): void
+}
+
+export class Links {
+  readonly #self: PeerId
+  readonly #connections: (peer: PeerId) => Connection[]
+  readonly #tuning: LinksTuning
+  readonly #counters: TransportCounters
+  readonly #events: LinksEvents
+  readonly #log: Log
+  readonly #peers = new Map<PeerId, PeerState>()
+  /** Connections that stay open only until the peer has read the last messages. */
+  readonly #leaving = new WeakSet<Connection>()
+  readonly #copies: Copies
+  /** Monotonic times. A connection itself knows only the wall clock, which may be set in between. */
+  readonly #openedAt = new WeakMap<Connection, number>()
+  #closed = false
+
+  constructor(options: {
+    self: PeerId
+    /** The connections to a peer, in any state. */
+    connections: (peer: PeerId) => Connection[]
+    tuning: LinksTuning
+    counters: TransportCounters
+    events: LinksEvents
+    log: Log
+  }) {
+    this.#self = options.self
+    this.#connections = options.connections
+    this.#tuning = options.tuning
+    this.#counters = options.counters
+    this.#events = options.events
+    this.#log = options.log
+    this.#copies = new Copies({
+      open: (peer) => this.#open(peer),
+      take: (peer, connection) => this.#take(peer, connection),
+      streamOpened: (stream, connection) => this.streamOpened(stream, connection),
+      send: (peer, bytes) => this.send(peer, 'control', bytes),
+      leave: (peer, connections, reason) => this.#leave(peer, connections, reason),
+      isClosed: () => this.#closed,
+      linkOn: (connection, events) => new Link(connection, this.#tuning, this.#counters, events),
+      log: this.#log,
+    })
+  }
+
+  /** Links that are up, by peer. */
+  *entries(): Generator<[PeerId, Link]> {
+    for (const [peer, { link }] of this.#peers) if (link?.state === 'up') yield [peer, link]
+  }
+
+  isUp(peer: PeerId): boolean {
+    return this.#peers.get(peer)?.link?.state === 'up'
+  }
+
+  /** The connection that carries the link to a peer, if the link is up. */
+  connectionTo(peer: PeerId): Connection | undefined {
+    const link = this.#peers.get(peer)?.link
+    return link?.state === 'up' ? link.connection : undefined
+  }
+
+  /** Of the given connections, those on which nothing has arrived for this long, and that no link watches by itself. */
+  silent(connections: readonly Connection[], forMs: number): Connection[] {
+    const since = performance.now() - forMs
+    return connections.filter((connection) => {
+      const link = this.#peers.get(connection.remotePeer.toString())?.link
+      return link?.connection !== connection || (!link.hasDetector && link.receivedAt < since)
+    })
+  }
+
+  /** Gossip has arrived from the peer. */
+  heard(peer: PeerId): void {
+    this.#peers.get(peer)?.link?.heard()
+  }
+
+  checkLiveness(stepMs: number): void {
+    for (const [, link] of this.entries()) link.checkLiveness(stepMs)
+  }
+
+  /** Something was published. With a single link there is no way around it. */
+  probe(): void {
+    if (this.#peers.size > 1) for (const [, link] of this.entries()) link.probe()
+  }
+
+  send(peer: PeerId, lane: Lane, bytes: Uint8Array): boolean {
+    return this.#peers.get(peer)?.link?.send(lane, bytes) ?? false
+  }
+
+  /** Settles when the link to a connected peer is up, or cannot be opened. */
+  whenUp(peer: PeerId): Promise<void> {
+    const state = this.#peers.get(peer)
+    if (state?.link?.state === 'up') return Promise.resolve()
+    if (state === undefined) return Promise.reject(new Error('the connection closed'))
+    return new Promise((resolve, reject) => {
+      const waiter: Waiter = {
+        resolve: () => {
+          cancel()
+          resolve()
+        },
+        reject: (error) => {
+          cancel()
+          reject(error)
+        },
+      }
+      const cancel = patientTimeout(this.#tuning.linkSetupMs, () => {
+        state.waiters.delete(waiter)
+        reject(new Error(`no link within ${this.#tuning.linkSetupMs / 1000} seconds`))
+      })
+      state.waiters.add(waiter)
+    })
+  }
+
+  /** A handshake succeeded, and its connection will open now. `nonce` is what the process at the other end drew at its start. */
+  shookHands(peer: PeerId, address: string, nonce: string): void {
+    this.#copies.shookHands(peer, address, nonce)
+  }
+
+  connectionOpened(connection: Connection): void {
+    if (this.#closed) return
+    this.#openedAt.set(connection, performance.now())
+    this.#copies.opened(connection)
+  }
+
+  #take(peer: PeerId, connection: Connection): void {
+    const state = this.#stateOf(peer)
+    if (state.link === undefined) {
+      if (this.#leads(peer)) this.#start(peer, state, connection).open()
+      else this.#expectLeader(peer, state)
+    }
+    if (this.#leads(peer) && this.#open(peer).length > 1) {
+      state.settleTimer ??= setTimeout(() => {
+        state.settleTimer = undefined
+        this.#settle(peer, state)
+      }, this.#tuning.settleMs)
+    }
+  }
+
+  connectionClosed(connection: Connection): void {
+    const peer = connection.remotePeer.toString()
+    const state = this.#peers.get(peer)
+    if (state === undefined || this.#closed) return
+    if (state.link?.connection === connection) state.link.end('the connection closed')
+    if (this.#open(peer).length > 0) {
+      this.#events.connectionsChanged(peer)
+      return
+    }
+    this.#forget(peer, state, 'the connection closed')
+  }
+
+  streamOpened(stream: Stream, connection: Connection): void {
+    if (this.#copies.holds(stream, connection)) return undefined
+    if (this.#closed || !this.#isOpen(connection)) {
+      return stream.abort(new Error('the connection is closing'))
+    }
+    const peer = connection.remotePeer.toString()
+    const state = this.#stateOf(peer)
+    if (this.#leads(peer)) {
+      const { link } = state
+      if (link?.connection === connection && !link.hasInbound) link.accept(stream)
+      else stream.abort(new Error('not the stream that was waited for'))
+    } else {
+      state.link?.end('the peer connected again')
+      const link = this.#start(peer, state, connection)
+      link.accept(stream)
+      link.open()
+    }
+  }
+
+  /**
+   * Ends the link and every connection to a peer. The peer still reads the messages that were sent in this turn, such as
+   * the reason.
+   */
+  hangUp(peer: PeerId, reason: string): void {
+    // A connection that is set aside belongs to another process.
+    const connections = this.#connections(peer).filter((one) => !this.#copies.isAside(one))
+    this.#leave(peer, connections, reason)
+  }
+
+  #leave(peer: PeerId, connections: readonly Connection[], reason: string): void {
+    const link = this.#peers.get(peer)?.link
+    const error = new Error(reason)
+    if (link === undefined || !link.isTelling || !connections.includes(link.connection)) {
+      if (link !== undefined && connections.includes(link.connection)) link.end(reason)
+      for (const connection of connections) connection.abort(error)
+      return
+    }
+    const { connection } = link
+    this.#leaving.add(connection)
+    // There is no link to the peer any more, so its gossip must end, too. An aborted stream leaves the list of its connection
+    // at once, so all are chosen first.
+    const ending = connection.streams.filter(({ protocol }) => !KEPT_PROTOCOLS.has(protocol))
+    for (const stream of ending) stream.abort(error)
+    link.leave(reason, LEAVE_MS, () => connection.abort(error))
+    for (const other of connections) if (other !== connection) other.abort(error)
+  }
+
+  /** Closes every connection to a peer at once. */
+  abortConnections(peer: PeerId, reason: string): void {
+    for (const connection of this.#connections(peer)) connection.abort(new Error(reason))
+  }
+
+  /** Ends everything without calling handlers. */
+  close(): void {
+    this.#closed = true
+    for (const [peer, state] of this.#peers) {
+      state.link?.end('closing')
+      this.#forget(peer, state, 'the transport is closing')
+    }
+  }
+
+  #leads(peer: PeerId): boolean {
+    return this.#self < peer
+  }
+
+  #open(peer: PeerId): Connection[] {
+    return this.#connections(peer).filter((connection) => this.#isOpen(connection))
+  }
+
+  #isOpen(connection: Connection): boolean {
+    const isLeft = this.#leaving.has(connection) || this.#copies.isAside(connection)
+    return connection.status === 'open' && !isLeft
+  }
+
+  #stateOf(peer: PeerId): PeerState {
+    let state = this.#peers.get(peer)
+    if (state === undefined) {
+      state = {
+        link: undefined,
+        failures: 0,
+        cancelWait: () => {},
+        settleTimer: undefined,
+        waiters: new Set(),
+      }
+      this.#peers.set(peer, state)
+    }
+    return state
+  }
+
+  #forget(peer: PeerId, state: PeerState, reason: string): void {
+    state.cancelWait()
+    clearTimeout(state.settleTimer)
+    this.#peers.delete(peer)
+    for (const waiter of state.waiters) waiter.reject(new Error(reason))
+  }
+
+  #start(peer: PeerId, state: PeerState, connection: Connection): Link {
+    state.cancelWait()
+    const link: Link = new Link(connection, this.#tuning, this.#counters, {
+      up: () => {
+        this.#events.up(peer, connection)
+        for (const waiter of state.waiters) waiter.resolve()
+        state.waiters.clear()
+      },
+      message: (bytes) => this.#events.message(peer, bytes),
+      progress: () => this.#events.progress?.(peer),
+      suspect: (isSuspect) => this.#events.suspect?.(peer, isSuspect),
+      down: (reason, violation) => this.#lost(peer, state, link, reason, violation),
+    })
+    state.link = link
+    return link
+  }
+
+  #lost(peer: PeerId, state: PeerState, link: Link, reason: string, violation: boolean): void {
+    if (state.link !== link) return
+    state.link = undefined
+    const wasUp = link.upAt > 0
+    const stable = wasUp && performance.now() - link.upAt >= LINK_STABLE_MS
+    state.failures = stable ? 0 : state.failures + 1
+    if (violation) {
+      this.#counters.protocolViolations++
+      this.#log.warn({ peer, address: String(link.connection.remoteAddr), reason }, 'bad frame')
+    }
+    if (this.#closed) return
+    if (wasUp) this.#events.down(peer, reason, stable, link.silentMs)
+    else this.#log.debug({ peer, reason }, 'link not opened')
+    if (this.#leads(peer)) this.#reopenLater(peer, state)
+    else this.#expectLeader(peer, state)
+    // A link that is left ends its connection itself, when the peer has read why. This comes last: the state of a peer
+    // without a connection is forgotten at once, with what it waits for.
+    if (violation || (state.failures > REOPEN_ATTEMPTS_MAX && link.state !== 'leaving')) {
+      link.connection.abort(new Error(reason))
+    }
+  }
+
+  #reopenLater(peer: PeerId, state: PeerState): void {
+    const delayMs =
+      this.#tuning.reopenMs * 2 ** Math.max(0, state.failures - 1) * (0.5 + Math.random())
+    state.cancelWait()
+    const timer = setTimeout(() => {
+      const connection = this.#open(peer).at(-1)
+      if (state.link === undefined && connection !== undefined) {
+        this.#start(peer, state, connection).open()
+      }
+    }, delayMs)
+    state.cancelWait = () => clearTimeout(timer)
+  }
+
+  #expectLeader(peer: PeerId, state: PeerState): void {
+    state.cancelWait()
+    // Longer than the leader's last backoff.
+    const delayMs = this.#tuning.linkSetupMs + this.#tuning.reopenMs * 2 ** REOPEN_ATTEMPTS_MAX
+    state.cancelWait = patientTimeout(delayMs, () => {
+      if (state.link === undefined) this.abortConnections(peer, 'the peer opened no link')
+    })
+  }
+
+  /** Closes one of several connections to a peer. Only the leader does this, so that the two sides never close both. */
+  #settle(peer: PeerId, state: PeerState): void {
+    const openedAt = (connection: Connection): number => this.#openedAt.get(connection) ?? 0
+    const connections = this.#open(peer).sort((a, b) => openedAt(a) - openedAt(b))
+    const newest = connections.at(-1)
+    if (newest === undefined || connections.length < 2) return
+    const carrier = state.link?.connection
+    let keep = newest
+    if (carrier !== undefined && carrier.status === 'open') {
+      // A linked peer dials again only if both dialled at the same moment. If it dials much later, it has lost the old
+      // connection, even if that still looks open here.
+      const anew = openedAt(newest) - openedAt(carrier) > SIMULTANEOUS_DIAL_MS
+      if (anew) state.link?.end('the peer connected anew')
+      else keep = carrier
+    }
+    for (const connection of connections) {
+      if (connection === keep) continue
+      this.#log.debug({ peer, address: String(connection.remoteAddr) }, 'surplus connection closed')
+      connection.close().catch((error: unknown) => {
+        connection.abort(error instanceof Error ? error : new Error(String(error)))
+      })
+    }
+  }
+}

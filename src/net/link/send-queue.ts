@@ -1,0 +1,129 @@
+/**
+ * Messages that wait to be sent over one link, in two lanes with a common limit in bytes.
+ *
+ * Control messages are sent before bulk messages, piece by piece. Part of the queue is reserved for control messages, so
+ * that a large pull never pushes out the small messages that steer it.
+ */
+import { Uint8ArrayList } from 'uint8arraylist'
+import { encodeFrame, FRAME_BYTES_MAX, PIECE_BYTES } from './frames.ts'
+import { SEND_QUEUE_BYTES_MAX } from '../transport.ts'
+import type { Lane } from '../transport.ts'
+
+/**
+ * Reserved for control messages, bytes: more than any burst of small messages. Two of the largest bulk messages still fit
+ * in the rest.
+ */
+export const CONTROL_RESERVE_BYTES = 4 * 1024 * 1024
+/** What a waiting message costs besides its bytes. This limits the number of very small messages. */
+const OVERHEAD_BYTES = 128
+
+/**
+ * Small frames are sent together, up to this size in bytes, because each chunk costs a packet of the cipher and a system
+ * call. Half a frame, so that a chunk never has more than one and a half.
+ */
+const CHUNK_BYTES = FRAME_BYTES_MAX / 2
+
+/** One or more frames. */
+export interface Chunk {
+  bytes: Uint8ArrayList
+  /** Payload bytes in it. */
+  payloadBytes: number
+  /** Messages that are complete with it. */
+  messages: number
+  frames: number
+}
+
+export class SendQueue {
+  readonly #lanes: Record<Lane, Fifo> = { control: new Fifo(), bulk: new Fifo() }
+  #bytes = 0
+
+  /** Bytes in the queue, with the extra cost; never above SEND_QUEUE_BYTES_MAX. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Messages of which at least one piece has not been taken yet. */
+  get messages(): number {
+    return this.#lanes.control.length + this.#lanes.bulk.length
+  }
+
+  /** Takes a message, or refuses it if there is no room. Its bytes must not change until they are sent. */
+  push(lane: Lane, bytes: Uint8Array): boolean {
+    const cost = bytes.byteLength + OVERHEAD_BYTES
+    const room = SEND_QUEUE_BYTES_MAX - (lane === 'bulk' ? CONTROL_RESERVE_BYTES : 0)
+    if (this.#bytes + cost > room) return false
+    this.#bytes += cost
+    this.#lanes[lane].push(bytes)
+    return true
+  }
+
+  /**
+   * The next chunk to send. A message counts towards the limit until its last piece is taken. While the window is not open,
+   * only control messages of one piece are taken.
+   */
+  take({ isOpen = true, pieceBytes = PIECE_BYTES } = {}): Chunk | undefined {
+    const chunk: Chunk = { bytes: new Uint8ArrayList(), payloadBytes: 0, messages: 0, frames: 0 }
+    const mayGo = (): boolean =>
+      isOpen ? this.messages > 0 : (this.#lanes.control.first?.byteLength ?? Infinity) <= pieceBytes
+    while (chunk.bytes.byteLength < Math.min(CHUNK_BYTES, pieceBytes) && mayGo()) {
+      this.#takeFrame(chunk, pieceBytes)
+    }
+    return chunk.frames === 0 ? undefined : chunk
+  }
+
+  #takeFrame(chunk: Chunk, pieceBytes: number): void {
+    const lane: Lane = this.#lanes.control.length > 0 ? 'control' : 'bulk'
+    const fifo = this.#lanes[lane]
+    const message = fifo.first
+    if (message === undefined) return
+    const end = Math.min(fifo.offset + pieceBytes, message.byteLength)
+    const piece = message.subarray(fifo.offset, end)
+    const last = end === message.byteLength
+    chunk.bytes.append(encodeFrame(lane, last, piece))
+    chunk.payloadBytes += piece.byteLength
+    chunk.frames++
+    if (last) {
+      fifo.shift()
+      this.#bytes -= message.byteLength + OVERHEAD_BYTES
+      chunk.messages++
+    } else {
+      fifo.offset = end
+    }
+  }
+}
+
+/** A queue. Unlike that of an array, its `shift` is fast even if it is long. */
+class Fifo {
+  #items: Uint8Array[] = []
+  #head = 0
+  /** How much of the first message has been taken. */
+  offset = 0
+
+  get length(): number {
+    return this.#items.length - this.#head
+  }
+
+  get first(): Uint8Array | undefined {
+    return this.#items[this.#head]
+  }
+
+  push(bytes: Uint8Array): void {
+    if (this.#head > 64 && this.#head * 2 > this.#items.length) {
+      this.#items = this.#items.slice(this.#head)
+      this.#head = 0
+    }
+    this.#items.push(bytes)
+  }
+
+  shift(): void {
+    this.#items[this.#head] = EMPTY
+    this.#head++
+    this.offset = 0
+    if (this.#head === this.#items.length) {
+      this.#items = []
+      this.#head = 0
+    }
+  }
+}
+
+const EMPTY = new Uint8Array(0)

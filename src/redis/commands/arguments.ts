@@ -1,0 +1,96 @@
+/** The words of a command, and the errors for wrong ones. */
+import { DATABASE_COUNT } from '../../core/data-types/cells/databases.ts'
+import { latin1Of } from '../../latin1.ts'
+import { coreKey } from '../db/databases.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+import { Failure } from '../resp/reply.ts'
+
+export const SYNTAX = 'ERR syntax error'
+export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range'
+
+export function wrongNumber(command: string): Failure {
+  return new Failure(`ERR wrong number of arguments for '${command}' command`)
+}
+
+const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
+
+export class Arguments {
+  readonly all: readonly Uint8Array[]
+  readonly database: number
+
+  constructor(all: readonly Uint8Array[], database: number) {
+    this.all = all
+    this.database = database
+  }
+
+  get length(): number {
+    return this.all.length
+  }
+
+  get bytesOfAll(): number {
+    let bytes = 0
+    for (const { length } of this.all) bytes += length
+    return bytes
+  }
+
+  bytes(at: number): Uint8Array {
+    return this.all[at]!
+  }
+
+  /** One character for each byte. */
+  text(at: number): string {
+    return latin1Of(this.all[at]!)
+  }
+
+  /** An option, in capitals. */
+  word(at: number): string {
+    return this.text(at).toUpperCase()
+  }
+
+  /** The core's name of a key, for reading. */
+  key(at: number): string {
+    return coreKey(this.database, this.text(at))
+  }
+
+  /** The core's name of a key, for writing. */
+  target(at: number): string {
+    if (this.all[at]!.length === 0)
+      throw new Refusal('ERR the key is empty: give at least one byte')
+    return this.key(at)
+  }
+
+  keys(from = 1): string[] {
+    return this.#rest(from, (at) => this.key(at))
+  }
+
+  targets(from = 1): string[] {
+    return this.#rest(from, (at) => this.target(at))
+  }
+
+  texts(from: number): string[] {
+    return this.#rest(from, (at) => this.text(at))
+  }
+
+  bigint(at: number, message = NOT_AN_INTEGER): bigint {
+    const text = at < this.length ? this.text(at) : ''
+    const number = INTEGER.test(text) ? BigInt(text) : undefined
+    if (number === undefined || BigInt.asIntN(64, number) !== number) throw new Failure(message)
+    return number
+  }
+
+  /** Not exact above 2^53, which no length, count or position needs. */
+  integer(at: number, message = NOT_AN_INTEGER): number {
+    return Number(this.bigint(at, message))
+  }
+
+  /** The number of a database. */
+  databaseAt(at: number): number {
+    const number = this.integer(at)
+    if (number < 0 || number >= DATABASE_COUNT) throw new Failure('ERR DB index is out of range')
+    return number
+  }
+
+  #rest<T>(from: number, one: (at: number) => T): T[] {
+    return Array.from({ length: this.length - from }, (_, index) => one(from + index))
+  }
+}

@@ -1,0 +1,150 @@
+/** The common parts of hashes and sets: their entries, scans, and random choices. */
+import { entriesInOrder } from '../../core/data-types/read/reading.ts'
+import { removeCell } from '../../core/data-types/write/writing.ts'
+import type { Arguments } from './arguments.ts'
+import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
+import { read, write } from './command.ts'
+import type { ReadCommand, WriteCommand } from './command.ts'
+import { sizeIn } from '../db/read-view.ts'
+import type { Look } from '../db/read-view.ts'
+import type { Cursors } from '../db/cursors.ts'
+import { globOf } from '../resp/glob.ts'
+import { Failure } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+import { sampleEntries } from '../db/sampling.ts'
+import type { Entry } from '../db/sampling.ts'
+import { isKind, isThere } from '../db/values.ts'
+
+export type { Entry }
+
+const KINDS = { f: 'hash', m: 'set' } as const
+type Letter = keyof typeof KINDS
+
+/** None if the key does not exist. Throws WRONGTYPE for a key of another kind. */
+export function entriesAt(look: Look, key: string, letter: Letter): Iterable<Entry> {
+  return isKind(look, key, KINDS[letter]) ? entriesInOrder(look, key, letter, look.wall) : []
+}
+
+export function sizeAt(look: Look, key: string, letter: Letter): number {
+  return isKind(look, key, KINDS[letter]) ? sizeIn(look, key, letter) : 0
+}
+
+/** HDEL and SREM. */
+export function removing(letter: Letter, event: string): WriteCommand {
+  return write(-3, (args, notify) => {
+    const key = args.target(1)
+    const fields = args.texts(2)
+    return (draft) => {
+      // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
+      isKind(draft, key, KINDS[letter])
+      let removed = 0
+      for (const field of fields) if (removeCell(draft, key, letter, field)) removed++
+      if (removed > 0) notify(event, key)
+      if (removed > 0 && !isThere(draft, key)) notify('del', key)
+      return removed
+    }
+  })
+}
+
+export interface ScanOptions {
+  count: number
+  matches: (text: string) => boolean
+  pattern: string
+  type: string | undefined
+}
+
+export function scanOptions(args: Arguments, from: number, { hasType = false } = {}): ScanOptions {
+  const options: ScanOptions = { count: 10, matches: () => true, pattern: '', type: undefined }
+  for (let at = from; at < args.length; at += 2) {
+    const word = args.word(at)
+    if (at + 1 >= args.length) throw new Failure(SYNTAX)
+    if (word === 'COUNT') {
+      options.count = args.integer(at + 1)
+      if (options.count < 1) throw new Failure(SYNTAX)
+    } else if (word === 'MATCH') {
+      options.pattern = args.text(at + 1)
+      options.matches = globOf(options.pattern)
+    } else if (word === 'TYPE' && hasType) options.type = args.text(at + 1).toLowerCase()
+    else throw new Failure(SYNTAX)
+  }
+  return options
+}
+
+/** A number that Redis accepts as a cursor. */
+export function cursorAt(args: Arguments, at: number): string {
+  const cursor = args.text(at)
+  if (!/^\d{1,20}$/.test(cursor)) throw new Failure('ERR invalid cursor')
+  return String(BigInt(cursor))
+}
+
+/** HSCAN and SSCAN. */
+export function scanEntries(
+  look: Look,
+  args: Arguments,
+  cursors: Cursors,
+  letter: Letter,
+  show: (entry: Entry) => Reply[],
+): Reply {
+  const key = args.key(1)
+  const of = `${letter}${key}`
+  const cursor = cursorAt(args, 2)
+  const { count, matches } = scanOptions(args, 3)
+  if (!isKind(look, key, KINDS[letter])) return ['0', []]
+  const after = cursors.after(cursor, of)
+  const found: Reply[] = []
+  let seen = 0
+  for (const entry of entriesInOrder(look, key, letter, look.wall, after)) {
+    if (matches(entry.field)) found.push(...show(entry))
+    if (++seen >= count) return [cursors.add(of, entry.field), found]
+  }
+  return ['0', found]
+}
+
+const COUNT_OUT_OF_RANGE = 'ERR value is out of range'
+
+/** HRANDFIELD and SRANDMEMBER: one entry; some different ones; or, with a negative count, some that may repeat. */
+export function choosing(
+  letter: Letter,
+  show: (chosen: Entry[], args: Arguments) => Reply,
+  countsMax: number,
+): ReadCommand {
+  return read(-2, (look, args) => {
+    if (args.length === 2) {
+      const [one] = randomEntries(look, args.key(1), letter, 1)
+      return one?.field ?? null
+    }
+    const count = args.integer(2, NOT_AN_INTEGER)
+    if (args.length > countsMax) throw new Failure(SYNTAX)
+    if (Math.abs(count) > Number.MAX_SAFE_INTEGER / 2) throw new Failure(COUNT_OUT_OF_RANGE)
+    return show(randomEntries(look, args.key(1), letter, count), args)
+  })
+}
+
+/** Different ones; with a negative count, ones that may repeat. Throws WRONGTYPE for a key of another kind. */
+export function randomEntries(look: Look, key: string, letter: Letter, count: number): Entry[] {
+  if (!isKind(look, key, KINDS[letter])) return []
+  if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
+  const sample = sampleEntries(look, key, letter, { count: Math.abs(count), mayRepeat: count < 0 })
+  if (sample !== undefined) return sample
+  const entries = [...entriesAt(look, key, letter)]
+  return count >= 0 ? chosenOf(entries, count) : drawnOf(entries, -count)
+}
+
+/** Some different ones at random. Changes the array. */
+export function chosenOf<T>(all: T[], count: number): T[] {
+  const wanted = Math.min(count, all.length)
+  for (let at = 0; at < wanted; at++) {
+    const other = at + Math.floor(Math.random() * (all.length - at))
+    const one = all[at]!
+    all[at] = all[other]!
+    all[other] = one
+  }
+  return all.slice(0, wanted)
+}
+
+/** As many as one answer may have. The client chooses the count, and a large one costs it nothing. */
+const DRAWN_MAX = 1_000_000
+
+function drawnOf<T>(all: readonly T[], count: number): T[] {
+  return Array.from({ length: count }, () => all[Math.floor(Math.random() * all.length)]!)
+}

@@ -1,0 +1,157 @@
+/** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
+import { Unfinished } from '../../core/data-types/write/transaction.ts'
+import type { Draft } from '../../core/data-types/write/transaction.ts'
+import { cellName } from '../../core/data-types/cells/cells.ts'
+import { bytesOf, kindOf, readCellOf } from '../../core/data-types/read/reading.ts'
+import {
+  addMember,
+  removeCell,
+  removeKey,
+  setField,
+  setLife,
+  setString,
+} from '../../core/data-types/write/writing.ts'
+import type { Arguments } from './arguments.ts'
+import { SYNTAX } from './arguments.ts'
+import { entriesAt } from './collections.ts'
+import { write } from './command.ts'
+import type { Commands, Write } from './command.ts'
+import { coreKey } from '../db/databases.ts'
+import type { Notify } from '../pubsub/keyspace-events.ts'
+import { Failure, OK } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+import { bytesAt, endOf, isThere } from '../db/values.ts'
+
+/** Called again if it throws `Unfinished`. */
+type Step = (draft: Draft) => void
+
+/** Deletes a key once: what is put in its place must stay when the command is called again. */
+function emptying(key: string): Step {
+  let isEmpty = false
+  return (draft) => {
+    if (!isEmpty) removeKey(draft, key)
+    isEmpty = true
+  }
+}
+
+/**
+ * Each field or member is read when its turn comes, and a RENAME takes it away in the same commit. So nothing is lost that others
+ * write to the old key between the commits: it stays there.
+ */
+function transferring(from: string, to: string, takesAway: boolean): Step {
+  const empty = emptying(to)
+  let cells: Step | undefined
+  return (draft) => {
+    empty(draft)
+    cells ??= transferringCells(draft, from, to, takesAway)
+    if (cells !== undefined) return cells(draft)
+    const value = bytesAt(draft, from)
+    if (value === null) return
+    setString(draft, to, value, endOf(draft, from), {})
+    if (takesAway) removeKey(draft, from)
+  }
+}
+
+/** Undefined if the key has none. */
+function transferringCells(
+  draft: Draft,
+  from: string,
+  to: string,
+  takesAway: boolean,
+): Step | undefined {
+  const kind = kindOf(draft, from, draft.wall)
+  if (kind !== 'hash' && kind !== 'set') return undefined
+  const letter = kind === 'hash' ? 'f' : 'm'
+  const fields = Array.from(entriesAt(draft, from, letter), ({ field }) => field)
+  const until = endOf(draft, from)
+  const progress = {}
+  let hasEnd = until === 0
+  return putting(fields, (now, field) => {
+    const value = readCellOf(now, from, cellName(from, letter, field), now.wall)
+    if (value === undefined) return
+    if (letter === 'f') setField(now, to, field, bytesOf(value))
+    else addMember(now, to, field)
+    // The others get the end that the key has by then.
+    if (!hasEnd) setLife(now, to, until, progress)
+    hasEnd = true
+    if (takesAway) removeCell(now, from, letter, field)
+  })
+}
+
+function putting(fields: readonly string[], put: (draft: Draft, field: string) => void): Step {
+  let at = 0
+  return (draft) => {
+    for (; at < fields.length; at++) {
+      if (draft.isFull) throw new Unfinished()
+      put(draft, fields[at]!)
+    }
+  }
+}
+
+/** Replaces a key by a set. */
+export function storing(key: string, members: readonly string[]): Step {
+  const put = putting(members, (draft, member) => addMember(draft, key, member))
+  const empty = emptying(key)
+  return (draft) => {
+    empty(draft)
+    put(draft)
+  }
+}
+
+function renaming(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {
+  const [from, to] = [args.target(1), args.target(2)]
+  let transfer: Step | undefined
+  return (draft) => {
+    if (transfer === undefined) {
+      if (!isThere(draft, from)) throw new Failure('ERR no such key')
+      if (needsNew && isThere(draft, to)) return 0
+      if (from === to) return isRenamed
+      transfer = transferring(from, to, true)
+    }
+    transfer(draft)
+    notify('rename_from', from)
+    notify('rename_to', to)
+    return isRenamed
+  }
+}
+
+/** The options of COPY. The caller says which numbers are databases. */
+export function copyOptions(
+  args: Arguments,
+  databaseAt: (at: number) => number,
+): { database: number; replaces: boolean } {
+  let { database } = args
+  let replaces = false
+  for (let at = 3; at < args.length; at++) {
+    const word = args.word(at)
+    if (word === 'REPLACE') replaces = true
+    else if (word === 'DB' && at + 1 < args.length) database = databaseAt(++at)
+    else throw new Failure(SYNTAX)
+  }
+  return { database, replaces }
+}
+
+function copying(args: Arguments, notify: Notify): Write {
+  const { database, replaces } = copyOptions(args, (at) => args.databaseAt(at))
+  args.target(2)
+  const [from, to] = [args.target(1), coreKey(database, args.text(2))]
+  if (from === to) throw new Failure('ERR source and destination objects are the same')
+  let transfer: Step | undefined
+  return (draft) => {
+    if (transfer === undefined) {
+      if (!isThere(draft, from) || (!replaces && isThere(draft, to))) return 0
+      transfer = transferring(from, to, false)
+    }
+    transfer(draft)
+    notify('copy_to', to)
+    return 1
+  }
+}
+
+const BOTH = [1, 2, 1] as const
+
+export const COPYING: Commands = {
+  rename: write(3, (args, notify) => renaming(args, notify, OK, false), BOTH),
+  renamenx: write(3, (args, notify) => renaming(args, notify, 1, true), BOTH),
+  copy: write(-3, copying, BOTH),
+}

@@ -1,0 +1,179 @@
+/** When keys expire: the options that commands share, and the EXPIRE family. */
+import type { Draft } from '../../core/data-types/write/transaction.ts'
+import { removeKey, setLife } from '../../core/data-types/write/writing.ts'
+import type { Arguments } from './arguments.ts'
+import { read, write } from './command.ts'
+import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
+import type { Notify } from '../pubsub/keyspace-events.ts'
+import type { Look } from '../db/read-view.ts'
+import { Failure } from '../resp/reply.ts'
+import { endOf, isThere } from '../db/values.ts'
+
+/** The largest time that the core keeps exactly: 140,000 years. */
+const END_MAX = 2n ** 52n
+const INT64_MAX = 2n ** 63n - 1n
+
+interface Unit {
+  ms: bigint
+  /** Whether it is a point in time, not a duration. */
+  isMoment: boolean
+}
+
+export const UNITS: Readonly<Record<string, Unit>> = {
+  EX: { ms: 1000n, isMoment: false },
+  PX: { ms: 1n, isMoment: false },
+  EXAT: { ms: 1000n, isMoment: true },
+  PXAT: { ms: 1n, isMoment: true },
+}
+
+/** The time that an argument asks for, as a function of the current time. */
+export type End = (wall: number) => number
+
+/** An option that sets the expiry of a key: its meaning, and the position of its number. */
+export interface EndOption {
+  unit: Unit
+  at: number
+}
+
+/** For a key that is being set: it must not have expired already. */
+export function endOfNew(args: Arguments, { unit, at }: EndOption, command: string): End {
+  const number = args.bigint(at)
+  if (number <= 0n || number > INT64_MAX / unit.ms) throw invalidTime(command)
+  const end = endAfter(number, unit, command)
+  // A time that is too late is refused, whatever else the command finds.
+  end(Date.now())
+  return end
+}
+
+function endAfter(number: bigint, { ms, isMoment }: Unit, command: string): End {
+  return (wall) => {
+    const end = number * ms + (isMoment ? 0n : BigInt(Math.floor(wall)))
+    if (end > INT64_MAX) throw invalidTime(command)
+    return Number(end > END_MAX ? END_MAX : end)
+  }
+}
+
+function invalidTime(command: string): Failure {
+  return new Failure(`ERR invalid expire time in '${command}' command`)
+}
+
+const CONDITIONS = new Set(['NX', 'XX', 'GT', 'LT'])
+
+function conditionsOf(args: Arguments): Set<string> {
+  const conditions = new Set<string>()
+  for (let at = 3; at < args.length; at++) {
+    const word = args.word(at)
+    if (!CONDITIONS.has(word)) throw new Failure(`ERR Unsupported option ${args.text(at)}`)
+    conditions.add(word)
+  }
+  if (conditions.has('NX') && conditions.size > 1) {
+    const message = 'ERR NX and XX, GT or LT options at the same time are not compatible'
+    throw new Failure(message)
+  }
+  if (conditions.has('GT') && conditions.has('LT')) {
+    throw new Failure('ERR GT and LT options at the same time are not compatible')
+  }
+  return conditions
+}
+
+/** A key without an expiry counts as infinite. */
+function isMet(conditions: Set<string>, before: number, after: number): boolean {
+  if (conditions.has('NX') && before !== 0) return false
+  if (conditions.has('XX') && before === 0) return false
+  if (conditions.has('GT') && (before === 0 || after <= before)) return false
+  return !conditions.has('LT') || before === 0 || after < before
+}
+
+/** The arguments of EXPIRE and similar commands: the new end for a key with this one, unless a condition forbids it. */
+export function readExpire(
+  args: Arguments,
+  name: string,
+  unit: Unit,
+): (before: number, wall: number) => number | undefined {
+  // In the order in which Redis checks the arguments.
+  const conditions = conditionsOf(args)
+  const number = args.bigint(2)
+  if (number > INT64_MAX / unit.ms || number < -INT64_MAX / unit.ms) throw invalidTime(name)
+  const endOn = endAfter(number, unit, name)
+  return (before, wall) => {
+    const end = endOn(wall)
+    return isMet(conditions, before, end) ? end : undefined
+  }
+}
+
+function expire(name: string, unit: Unit): WriteCommand {
+  return write(-3, (args, notify) => {
+    const key = args.target(1)
+    const endFor = readExpire(args, name, unit)
+    let goesOn: Write | undefined
+    return (draft) => {
+      if (goesOn !== undefined) return goesOn(draft)
+      const end = endFor(endOf(draft, key), draft.wall)
+      if (end === undefined) return 0
+      if (!isThere(draft, key)) {
+        // As DEL does: elsewhere, an expired key may have been extended.
+        if (end <= draft.wall) removeKey(draft, key)
+        return 0
+      }
+      goesOn = end <= draft.wall ? removing(key, notify) : living(key, end, notify)
+      return goesOn(draft)
+    }
+  })
+}
+
+function removing(key: string, notify: Notify): Write {
+  return (draft) => {
+    removeKey(draft, key)
+    notify('del', key)
+    return 1
+  }
+}
+
+function living(key: string, end: number, notify: Notify): Write {
+  const progress = {}
+  return (draft) => {
+    setLife(draft, key, end, progress)
+    notify(end === 0 ? 'persist' : 'expire', key)
+    return 1
+  }
+}
+
+/** EXPIRE, PERSIST as part of another command. */
+export function changeLife(key: string, end: End | undefined, notify: Notify): Write {
+  let goesOn: Write | undefined
+  return (draft) => {
+    if (goesOn === undefined) {
+      const until = end?.(draft.wall) ?? 0
+      if (until === 0 && endOf(draft, key) === 0) return 0
+      const isOver = until !== 0 && until <= draft.wall
+      goesOn = isOver ? removing(key, notify) : living(key, until, notify)
+    }
+    return goesOn(draft)
+  }
+}
+
+/** TTL and similar commands: -2 if the key does not exist, -1 if it has no expiry. */
+function left(show: (end: number, wall: number) => number): ReadCommand {
+  return read(2, (look: Look, args) => {
+    const key = args.key(1)
+    if (!isThere(look, key)) return -2
+    const end = endOf(look, key)
+    return end === 0 ? -1 : show(end, look.wall)
+  })
+}
+
+export const EXPIRY: Commands = {
+  expire: expire('expire', UNITS['EX']!),
+  pexpire: expire('pexpire', UNITS['PX']!),
+  expireat: expire('expireat', UNITS['EXAT']!),
+  pexpireat: expire('pexpireat', UNITS['PXAT']!),
+  ttl: left((end, wall) => Math.floor((end - Math.floor(wall) + 500) / 1000)),
+  pttl: left((end, wall) => end - Math.floor(wall)),
+  expiretime: left((end) => Math.floor((end + 500) / 1000)),
+  pexpiretime: left((end) => end),
+  persist: write(2, (args, notify) => {
+    const key = args.target(1)
+    const persist = changeLife(key, undefined, notify)
+    return (draft: Draft) => (isThere(draft, key) ? persist(draft) : 0)
+  }),
+}

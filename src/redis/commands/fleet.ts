@@ -1,0 +1,60 @@
+/** What Redis has no word for: the state of the fleet, and concurrent values. Every client can read these replies. */
+import { CONVERGED_TIMEOUT_MS } from '../../control/format/limits.ts'
+import { cellName } from '../../core/data-types/cells/cells.ts'
+import { unexpiredIn } from '../../core/expiry/expiring.ts'
+import { shownOfCell } from '../../core/data-types/read/shown.ts'
+import { askUntil } from '../../control/client/ask-until.ts'
+import type { Arguments } from './arguments.ts'
+import { read, talk } from './command.ts'
+import type { Caller, Commands } from './command.ts'
+import type { Look } from '../db/read-view.ts'
+import { Failure, shaped } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+import { isKind, stringAt } from '../db/values.ts'
+
+async function status({ shared }: Caller): Promise<Reply> {
+  const { name, version, peerId, completeness, peers, members } = await shared.fleet.status()
+  const behind = Math.max(0, ...peers.map(({ dotsBehind = 0 }) => dotsBehind))
+  const fields = {
+    name,
+    version,
+    peer_id: peerId,
+    completeness: completeness.state,
+    peers: peers.length,
+    missing: members?.missing ?? 0,
+    behind,
+  }
+  return shaped('map', Object.entries(fields).flat())
+}
+
+/** Without a time it asks once. */
+async function converged(client: Caller, args: Arguments): Promise<Reply> {
+  const withinMs =
+    args.length > 1 ? args.integer(1, 'ERR timeout is not an integer or out of range') : 0
+  if (withinMs < 0) throw new Failure('ERR timeout is negative')
+  const deadline = withinMs === 0 ? Infinity : performance.now() + withinMs
+  const ask = (mostMs: number) => {
+    const leftMs = Math.max(1, Math.ceil(deadline - performance.now()))
+    return client.shared.fleet.waits.converged({ timeoutMs: Math.min(mostMs, leftMs) })
+  }
+  const isOver = () => client.isLeaving
+  const answer = await askUntil({ withinMs, firstMs: CONVERGED_TIMEOUT_MS, isOver }, ask)
+  return answer.converged ? 1 : 0
+}
+
+/** The one that GET or HGET shows comes first. */
+function siblings(look: Look, args: Arguments): Reply {
+  const key = args.key(1)
+  const isField = args.length > 2
+  const isHere = isField ? isKind(look, key, 'hash') : stringAt(look, key) !== undefined
+  if (!isHere) return []
+  const name = isField ? cellName(key, 'f', args.text(2)) : key
+  const items = unexpiredIn(look, key, name, look.wall)
+  return shownOfCell(items, look.wall).map(({ value }) => value)
+}
+
+export const FLEET: Commands = {
+  'hearsay.status': talk(1, status, { isAlone: true }),
+  'hearsay.converged': talk(-1, converged, { isAlone: true, waits: true }),
+  'hearsay.siblings': read(-2, siblings),
+}

@@ -1,0 +1,123 @@
+/** INFO: lines of `name:value` in sections, for monitors and libraries. A field that has no true value here is left out. */
+import { arch, release, type } from 'node:os'
+import { endsWithin } from '../../ends-within.ts'
+import type { Arguments } from './arguments.ts'
+import type { Caller, Shared } from './command.ts'
+import { shaped } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+
+/** The version that libraries see. Replies and errors are those of this version. */
+export const REDIS_VERSION = '7.0.15'
+export const EVICTION_POLICY = 'noeviction'
+
+/** Libraries send a plain INFO when they connect, so it waits no longer for the count of a large map. */
+const COUNT_WAIT_MS = 100
+const DAY_MS = 86_400_000
+
+type Fields = Record<string, string | number>
+type Section = (shared: Shared) => Fields
+
+const SECTIONS: Readonly<Record<string, Section>> = {
+  Server: ({ about, since, tcpPort }) => ({
+    redis_version: REDIS_VERSION,
+    redis_mode: 'standalone',
+    hearsay_version: about.version,
+    hearsay_name: about.name,
+    hearsay_peer_id: about.peerId,
+    os: `${type()} ${release()} ${arch()}`,
+    process_id: process.pid,
+    tcp_port: tcpPort,
+    uptime_in_seconds: Math.floor((Date.now() - since) / 1000),
+    uptime_in_days: Math.floor((Date.now() - since) / DAY_MS),
+  }),
+  Clients: ({ clients, clientsMax }) => ({
+    connected_clients: clients.size,
+    maxclients: clientsMax,
+    blocked_clients: [...clients.values()].filter(({ isBlocked }) => isBlocked).length,
+  }),
+  Memory: ({ memoryBytes, driver, backlogs, scripts }) => {
+    const rss = process.memoryUsage.rss()
+    return {
+      ...sized('used_memory', rss),
+      ...sized('used_memory_rss', rss),
+      ...sized('used_memory_peak', Math.max(rss, process.resourceUsage().maxRSS * 1024)),
+      used_memory_dataset: driver.map.bytes,
+      ...sized('maxmemory', memoryBytes),
+      maxmemory_policy: EVICTION_POLICY,
+      number_of_cached_scripts: scripts.count,
+      mem_clients_normal: backlogs.replies.taken + backlogs.commands.taken,
+    }
+  },
+  Persistence: ({ isLoading }) => ({ loading: isLoading() ? 1 : 0, aof_enabled: 1 }),
+  Stats: ({ stats, subscriptions, posts }) => ({
+    total_connections_received: stats.connections,
+    total_commands_processed: stats.commands,
+    total_net_input_bytes: stats.inputBytes,
+    total_net_output_bytes: stats.outputBytes,
+    rejected_connections: stats.rejectedConnections,
+    evicted_keys: 0,
+    keyspace_hits: stats.lookups.hits,
+    keyspace_misses: stats.lookups.misses,
+    pubsub_channels: subscriptions.channelCount,
+    pubsubshard_channels: subscriptions.shards.size,
+    pubsub_patterns: subscriptions.patternCount,
+    total_error_replies: stats.errorReplies,
+    hearsay_messages_sent: posts.counters.sent,
+    hearsay_messages_received: posts.counters.received,
+    hearsay_messages_dropped: posts.counters.dropped,
+  }),
+  Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  CPU: () => {
+    const { system, user } = process.cpuUsage()
+    return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) }
+  },
+  Commandstats: ({ stats }) =>
+    Object.fromEntries(
+      Array.from(stats.byCommand.all, ([name, { calls, us, rejected, failed }]) => [
+        `cmdstat_${name}`,
+        `calls=${calls},usec=${Math.round(us)},usec_per_call=${(us / Math.max(1, calls)).toFixed(2)},rejected_calls=${rejected},failed_calls=${failed}`,
+      ]),
+    ),
+  Cluster: () => ({ cluster_enabled: 0 }),
+  Keyspace: ({ keyCounts }) =>
+    Object.fromEntries(
+      keyCounts.latest.map(({ database, keys, expires, ttlMs }) => [
+        `db${database}`,
+        `keys=${keys},expires=${expires},avg_ttl=${Math.round(ttlMs / Math.max(1, expires))}`,
+      ]),
+    ),
+}
+
+const UNITS = ['B', 'K', 'M', 'G', 'T']
+
+/** In bytes, and for people: `1.50M`. */
+function sized(name: string, bytes: number): Fields {
+  const power = Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1)
+  return {
+    [name]: bytes,
+    [`${name}_human`]: `${(bytes / 1024 ** power).toFixed(2)}${UNITS[power]}`,
+  }
+}
+
+export function info({ shared, mayWait }: Caller, args: Arguments): Reply | Promise<Reply> {
+  const names = new Set(args.texts(1).map((name) => name.toLowerCase()))
+  const isPlain = names.size === 0 || names.has('') || names.has('default')
+  const isAll = names.has('all') || names.has('everything')
+  const reply = (): Reply => {
+    const sections = Object.entries(SECTIONS)
+      .filter(
+        ([name]) => (isPlain && name !== 'Commandstats') || isAll || names.has(name.toLowerCase()),
+      )
+      .map(([name, section]) => textOf(name, section(shared)))
+    return shaped('text', [sections.join('\r\n')])
+  }
+  const wantsKeys = isAll || names.has('keyspace')
+  const counting = isPlain || wantsKeys ? shared.keyCounts.refresh() : undefined
+  if (counting === undefined || !mayWait) return reply()
+  return (wantsKeys ? counting : endsWithin(counting, COUNT_WAIT_MS)).then(reply)
+}
+
+function textOf(name: string, fields: Fields): string {
+  const lines = Object.entries(fields).map(([field, value]) => `${field}:${value}\r\n`)
+  return `# ${name}\r\n${lines.join('')}`
+}

@@ -1,0 +1,100 @@
+/** Channels: messages that go to everybody who listens, on all machines, and are kept nowhere. */
+import type { Arguments } from './arguments.ts'
+import { IN_SCRIPT, talk } from './command.ts'
+import type { Caller, ClientCommand, Commands } from './command.ts'
+import { globOf } from '../resp/glob.ts'
+import { MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+import type { Reply } from '../resp/reply.ts'
+import type { ChannelWay, Way } from '../pubsub/subscriptions.ts'
+
+/** Shard channels are counted apart from the others. */
+function countOf({ listens }: Caller, way: Way): number {
+  return way === 'shards' ? listens.shards.size : listens.channels.size + listens.patterns.size
+}
+
+/** Each name gets an answer of its own. */
+function subscribing(word: string, way: Way): ClientCommand {
+  return talk(-2, (client, args) => {
+    const { subscriptions } = client.shared
+    for (const name of args.texts(1)) {
+      client.listens[way].add(name)
+      if (way === 'patterns') subscriptions.addPattern(name, client)
+      else subscriptions.addChannel(name, client, way)
+      client.push([word, name, countOf(client, way)])
+    }
+    return undefined
+  })
+}
+
+function unsubscribing(word: string, way: Way): ClientCommand {
+  return talk(-1, (client, args) => {
+    const names = args.length > 1 ? args.texts(1) : [...client.listens[way]]
+    for (const name of names) {
+      client.unsubscribe(way, name)
+      client.push([word, name, countOf(client, way)])
+    }
+    if (names.length === 0) client.push([word, null, countOf(client, way)])
+    return undefined
+  })
+}
+
+function publishing(way: ChannelWay): ClientCommand {
+  const foresee = ({ shared }: Caller, args: Arguments): number => {
+    const bytes = args.bytes(1).length + args.bytes(2).length
+    if (bytes > MESSAGE_BYTES_MAX) {
+      const message = `ERR the channel and the message have ${bytes} bytes, at most ${MESSAGE_BYTES_MAX} are sent through a fleet`
+      throw new Refusal(message)
+    }
+    const channel = args.text(1)
+    return shared.subscriptions.reached(channel, way) + shared.posts.reached(channel, way)
+  }
+  const publish = (client: Caller, args: Arguments): Reply => {
+    const reached = foresee(client, args)
+    const [channel, text] = [args.text(1), args.text(2)]
+    client.shared.posts.say(channel, text, way)
+    client.shared.subscriptions.deliver(channel, text, way)
+    return reached
+  }
+  // Whoever hears it reads what was written before it.
+  return talk(3, publish, { waits: true, inScript: true, foresee })
+}
+
+function sum({ shared }: Caller, of: Way): Map<string, number> {
+  const all = new Map(shared.subscriptions[of])
+  for (const [name, count] of shared.posts.elsewhere(of))
+    all.set(name, (all.get(name) ?? 0) + count)
+  return all
+}
+
+function listing(way: ChannelWay): ClientCommand {
+  const list = (client: Caller, args: Arguments): Reply => {
+    const matches = args.length > 2 ? globOf(args.text(2)) : () => true
+    return [...sum(client, way).keys()].filter(matches)
+  }
+  return talk(-2, list, IN_SCRIPT)
+}
+
+function counting(way: ChannelWay): ClientCommand {
+  const count = (client: Caller, args: Arguments): Reply => {
+    const counts = sum(client, way)
+    return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
+  }
+  return talk(-2, count, IN_SCRIPT)
+}
+
+export const PUBSUB: Commands = {
+  subscribe: subscribing('subscribe', 'channels'),
+  psubscribe: subscribing('psubscribe', 'patterns'),
+  ssubscribe: subscribing('ssubscribe', 'shards'),
+  unsubscribe: unsubscribing('unsubscribe', 'channels'),
+  punsubscribe: unsubscribing('punsubscribe', 'patterns'),
+  sunsubscribe: unsubscribing('sunsubscribe', 'shards'),
+  publish: publishing('channels'),
+  spublish: publishing('shards'),
+  'pubsub|channels': listing('channels'),
+  'pubsub|shardchannels': listing('shards'),
+  'pubsub|numsub': counting('channels'),
+  'pubsub|shardnumsub': counting('shards'),
+  'pubsub|numpat': talk(2, (client) => sum(client, 'patterns').size, IN_SCRIPT),
+}

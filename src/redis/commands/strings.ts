@@ -1,0 +1,263 @@
+/** Strings and counters. */
+import type { Draft } from '../../core/data-types/write/transaction.ts'
+import { VALUE_BYTES_MAX } from '../../control/format/limits.ts'
+import { increment, removeKey, setString } from '../../core/data-types/write/writing.ts'
+import type { Until } from '../../core/data-types/write/writing.ts'
+import type { Arguments } from './arguments.ts'
+import { SYNTAX, wrongNumber } from './arguments.ts'
+import { ALL_KEYS, read, write } from './command.ts'
+import type { Commands, Write, WriteCommand } from './command.ts'
+import type { Notify } from '../pubsub/keyspace-events.ts'
+import { changeLife, endOfNew, UNITS } from './expiry.ts'
+import type { End, EndOption } from './expiry.ts'
+import type { Look } from '../db/read-view.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+import { Failure, OK } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+import { bytesAt, isThere } from '../db/values.ts'
+
+const NOTHING = new Uint8Array(0)
+const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
+
+export interface SetOptions {
+  end?: End
+  keepsEnd?: boolean
+  /** Sets only if the key exists, or only if it does not. */
+  needs?: 'key' | 'no key'
+  /** Answers with the old value. */
+  gets?: boolean
+}
+
+export function setOptions(args: Arguments): SetOptions {
+  const options: SetOptions = {}
+  let end: EndOption | undefined
+  for (let at = 3; at < args.length; at++) {
+    const word = args.word(at)
+    const unit = UNITS[word]
+    // As in Redis, an option may be repeated, and the last one counts.
+    const hasOtherEnd = (end !== undefined && end.unit !== unit) || options.keepsEnd === true
+    if (word === 'NX' && options.needs !== 'key') options.needs = 'no key'
+    else if (word === 'XX' && options.needs !== 'no key') options.needs = 'key'
+    else if (word === 'GET') options.gets = true
+    else if (word === 'KEEPTTL' && end === undefined) options.keepsEnd = true
+    else if (unit !== undefined && !hasOtherEnd && at + 1 < args.length) {
+      end = { unit, at: ++at }
+    } else throw new Failure(SYNTAX)
+  }
+  if (end !== undefined) options.end = endOfNew(args, end, 'set')
+  return options
+}
+
+/** SET with all its options. The other commands that set a string are special cases. */
+function setting(
+  key: string,
+  value: Uint8Array,
+  { end, keepsEnd, needs, gets }: SetOptions,
+  notify: Notify,
+): Write {
+  const progress = {}
+  let decided: { until: Until; reply: Reply } | undefined
+  return (draft) => {
+    if (decided === undefined) {
+      const before = gets === true ? bytesAt(draft, key) : null
+      const isMet = needs === undefined || isThere(draft, key) === (needs === 'key')
+      if (!isMet) return before
+      const until = end?.(draft.wall) ?? (keepsEnd === true ? 'keep' : 0)
+      decided = { until, reply: gets === true ? before : OK }
+    }
+    const { until, reply } = decided
+    if (until !== 'keep' && until !== 0 && until <= draft.wall) removeKey(draft, key)
+    else setString(draft, key, value, until, progress)
+    notify('set', key)
+    if (end !== undefined) notify('expire', key)
+    return reply
+  }
+}
+
+function setWithEnd(name: string, unit: 'EX' | 'PX'): WriteCommand {
+  return write(4, (args, notify) => {
+    const end = endOfNew(args, { unit: UNITS[unit]!, at: 2 }, name)
+    return setting(args.target(1), args.bytes(3), { end }, notify)
+  })
+}
+
+function count(draft: Draft, key: string, by: bigint, notify: Notify): Reply {
+  const sum = increment(draft, key, by)
+  notify('incrby', key)
+  return sum
+}
+
+function counting(by: (args: Arguments) => bigint, arity: number): WriteCommand {
+  return write(arity, (args, notify) => {
+    const key = args.target(1)
+    const step = by(args)
+    return (draft) => count(draft, key, step, notify)
+  })
+}
+
+/** GETRANGE: both ends are included, and negative ones count from the end. */
+function rangeOf(value: Uint8Array, from: number, to: number): Uint8Array {
+  const { length } = value
+  if (from < 0 && to < 0 && from > to) return value.subarray(0, 0)
+  const first = from < 0 ? Math.max(0, length + from) : from
+  const last = to < 0 ? Math.max(0, length + to) : Math.min(to, length - 1)
+  return first > last ? value.subarray(0, 0) : value.subarray(first, last + 1)
+}
+
+function getrange(look: Look, args: Arguments): Uint8Array {
+  const [from, to] = [args.integer(2), args.integer(3)]
+  return rangeOf(bytesAt(look, args.key(1)) ?? NOTHING, from, to)
+}
+
+function decrement(args: Arguments): bigint {
+  const by = args.bigint(2)
+  if (by === -(2n ** 63n)) throw new Failure('ERR decrement would overflow')
+  return -by
+}
+
+function mset(args: Arguments, notify: Notify, name = 'mset'): Write {
+  if (args.length % 2 === 0) throw wrongNumber(name)
+  const writes: Write[] = []
+  for (let at = 1; at < args.length; at += 2) {
+    writes.push(setting(args.target(at), args.bytes(at + 1), {}, notify))
+  }
+  let at = 0
+  return (draft) => {
+    for (; at < writes.length; at++) writes[at]!(draft)
+    return OK
+  }
+}
+
+function msetnx(args: Arguments, notify: Notify): Write {
+  const set = mset(args, notify, 'msetnx')
+  const keys = Array.from({ length: args.length / 2 - 0.5 }, (_, at) => args.key(2 * at + 1))
+  let isNew: boolean | undefined
+  return (draft) => {
+    isNew ??= !keys.some((key) => isThere(draft, key))
+    if (isNew) set(draft)
+    return isNew ? 1 : 0
+  }
+}
+
+export function offsetAt(args: Arguments, at: number): number {
+  const offset = args.integer(at)
+  if (offset < 0) throw new Failure('ERR offset is out of range')
+  return offset
+}
+
+/** SETRANGE: zero bytes fill the gap behind a value that is too short. */
+export function overwritten(old: Uint8Array, from: number, part: Uint8Array): Uint8Array {
+  if (part.length === 0) return old
+  if (from + part.length > VALUE_BYTES_MAX) throw new Refusal(TOO_LONG)
+  const value = new Uint8Array(Math.max(old.length, from + part.length))
+  value.set(old)
+  value.set(part, from)
+  return value
+}
+
+/** Replaces a string by what is made of it, unless that is the string itself. Keeps its end. */
+function changing(
+  key: string,
+  change: (old: Uint8Array) => Uint8Array,
+  event: string,
+  notify: Notify,
+): Write {
+  const progress = {}
+  let next: Uint8Array | undefined
+  return (draft) => {
+    if (next === undefined) {
+      const old = bytesAt(draft, key) ?? NOTHING
+      const value = change(old)
+      if (value === old) return old.length
+      next = value
+    }
+    setString(draft, key, next, 'keep', progress)
+    notify(event, key)
+    return next.length
+  }
+}
+
+function setrange(args: Arguments, notify: Notify): Write {
+  const [key, from, part] = [args.target(1), offsetAt(args, 2), args.bytes(3)]
+  return changing(key, (old) => overwritten(old, from, part), 'setrange', notify)
+}
+
+function getex(args: Arguments, notify: Notify): Write {
+  const key = args.target(1)
+  const word = args.length > 2 ? args.word(2) : undefined
+  const unit = word === undefined ? undefined : UNITS[word]
+  const [option, words] = unit === undefined ? ['PERSIST', 1] : [word, 2]
+  for (let at = 2; at < args.length; at += words) {
+    if (args.word(at) !== option || at + words > args.length) throw new Failure(SYNTAX)
+  }
+  let value: Uint8Array | null | undefined
+  let change: Write | undefined
+  return (draft) => {
+    value ??= bytesAt(draft, key)
+    if (value === null || word === undefined) return value
+    // Redis looks at the number only if there is a value.
+    change ??= changeLife(
+      key,
+      unit && endOfNew(args, { unit, at: args.length - 1 }, 'getex'),
+      notify,
+    )
+    change(draft)
+    return value
+  }
+}
+
+export const STRINGS: Commands = {
+  get: read(2, (look, args) => bytesAt(look, args.key(1))),
+  mget: read(
+    -2,
+    (look, args) =>
+      args.keys().map((key) => {
+        try {
+          return bytesAt(look, key)
+        } catch (error) {
+          if (error instanceof Failure) return null
+          throw error
+        }
+      }),
+    ALL_KEYS,
+  ),
+  strlen: read(2, (look, args) => bytesAt(look, args.key(1))?.length ?? 0),
+  getrange: read(4, getrange),
+  substr: read(4, getrange),
+  set: write(-3, (args, notify) =>
+    setting(args.target(1), args.bytes(2), setOptions(args), notify),
+  ),
+  setex: setWithEnd('setex', 'EX'),
+  psetex: setWithEnd('psetex', 'PX'),
+  setnx: write(3, (args, notify) => {
+    const set = setting(args.target(1), args.bytes(2), { needs: 'no key' }, notify)
+    return (draft) => (set(draft) === OK ? 1 : 0)
+  }),
+  getset: write(3, (args, notify) =>
+    setting(args.target(1), args.bytes(2), { gets: true }, notify),
+  ),
+  getdel: write(2, (args, notify) => {
+    const key = args.target(1)
+    let value: Uint8Array | null | undefined
+    return (draft) => {
+      value ??= bytesAt(draft, key)
+      // Also if it has expired here: elsewhere it may have been extended.
+      removeKey(draft, key)
+      if (value === null) return null
+      notify('del', key)
+      return value
+    }
+  }),
+  getex: write(-2, getex),
+  mset: write(-3, mset, [1, -1, 2]),
+  msetnx: write(-3, msetnx, [1, -1, 2]),
+  append: write(3, (args, notify) => {
+    const more = args.bytes(2)
+    return changing(args.target(1), (old) => Buffer.concat([old, more]), 'append', notify)
+  }),
+  setrange: write(4, setrange),
+  incr: counting(() => 1n, 2),
+  decr: counting(() => -1n, 2),
+  incrby: counting((args) => args.bigint(2), 3),
+  decrby: counting(decrement, 3),
+}

@@ -1,0 +1,91 @@
+/** All commands by their names. */
+import { toBinary } from '../../core/dots/bytes.ts'
+import { latin1Of } from '../../latin1.ts'
+import { ADMINISTRATION } from './administration.ts'
+import { wrongNumber } from './arguments.ts'
+import { CLIENT_COMMANDS } from './client-commands.ts'
+import type { Command, Commands } from './command.ts'
+import { COPYING } from './copying.ts'
+import { EXPIRY } from './expiry.ts'
+import { FLEET } from './fleet.ts'
+import { HASHES } from './hashes.ts'
+import { KEYSPACE } from './keyspace.ts'
+import { PUBSUB } from './pubsub.ts'
+import { UnknownCommand, UNSUITED } from '../monitoring/refusals.ts'
+import type { Failure } from '../resp/reply.ts'
+import { SCRIPTING } from '../scripts/commands.ts'
+import { SESSION } from './session.ts'
+import { SETS } from './sets.ts'
+import { STRINGS } from './strings.ts'
+
+/** A subcommand is called `config|get`. */
+export const COMMANDS: Commands = {
+  ...SESSION,
+  ...CLIENT_COMMANDS,
+  ...ADMINISTRATION,
+  ...STRINGS,
+  ...EXPIRY,
+  ...KEYSPACE,
+  ...COPYING,
+  ...HASHES,
+  ...SETS,
+  ...PUBSUB,
+  ...SCRIPTING,
+  ...FLEET,
+}
+
+export interface Found {
+  name: string
+  command: Command
+}
+
+/** Both forms in which clients write names. Others are found by their lower-case form. */
+const FOUND = new Map<string, Found>()
+const CONTAINERS = new Set<string>()
+for (const [name, command] of Object.entries(COMMANDS)) {
+  FOUND.set(name, { name, command }).set(name.toUpperCase(), { name, command })
+  const [container = '', sub] = name.split('|')
+  if (sub !== undefined) CONTAINERS.add(container)
+}
+
+/** How much of an unknown command its error repeats. */
+const SHOWN_MAX = 128
+
+export function commandOf(args: readonly Uint8Array[]): Found | Failure {
+  const typed = toBinary(args[0]!)
+  const found = FOUND.get(typed) ?? FOUND.get(typed.toLowerCase())
+  const name = found?.name ?? typed.toLowerCase()
+  if (!CONTAINERS.has(name) || (found !== undefined && args.length === 1)) {
+    return found ?? unknown(typed, args)
+  }
+  if (args.length === 1) return wrongNumber(name)
+  const sub = latin1Of(args[1]!)
+  const whole = `${name}|${sub.toLowerCase()}`
+  return (
+    FOUND.get(whole) ??
+    new UnknownCommand(
+      whole,
+      `ERR unknown subcommand '${shown(sub)}'. Try ${name.toUpperCase()} HELP.`,
+    )
+  )
+}
+
+/** As C shows a text: up to a zero byte. */
+function shown(word: string, most = SHOWN_MAX): string {
+  return word.split('\0', 1)[0]!.slice(0, most)
+}
+
+function unknown(typed: string, args: readonly Uint8Array[]): Failure {
+  const name = typed.toLowerCase()
+  const why = UNSUITED.get(name)
+  if (why !== undefined)
+    return new UnknownCommand(name, `ERR unknown command '${typed}': ${why}`, why)
+  let rest = ''
+  for (let at = 1; at < args.length && rest.length < SHOWN_MAX; at++) {
+    rest += `'${shown(latin1Of(args[at]!), SHOWN_MAX - rest.length)}' `
+  }
+  return new UnknownCommand(
+    name,
+    `ERR unknown command '${shown(typed)}', with args beginning with: ${rest}`,
+  )
+}

@@ -1,0 +1,91 @@
+/**
+ * What a client may send on a read-only socket, and while the daemon is loading. Both are lists of what is allowed, so a new
+ * command is refused until it is added. Commands that `read` or `survey` need no entry: they get no way to write. Nor do scripts:
+ * each command that they call is checked.
+ */
+import type { Command } from '../commands/command.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+import { Failure } from '../resp/reply.ts'
+
+/** They do not read the map, and change only their own connection. */
+const OF_CONNECTION = [
+  'auth',
+  'hello',
+  'quit',
+  'reset',
+  'select',
+  'echo',
+  'time',
+  'info',
+  'cluster',
+  'client|id',
+  'client|getname',
+  'client|setname',
+  'client|setinfo',
+  'client|info',
+  'client|reply',
+  'config|get',
+  'latency|latest',
+  'latency|histogram',
+  'slowlog|len',
+  'module|list',
+  'command',
+  'command|count',
+  'command|info',
+  'command|docs',
+  // Each command of a transaction is checked when it is queued.
+  'multi',
+  'exec',
+  'discard',
+  'watch',
+  'unwatch',
+  'subscribe',
+  'psubscribe',
+  'unsubscribe',
+  'punsubscribe',
+  'ssubscribe',
+  'sunsubscribe',
+  'pubsub|shardchannels',
+  'pubsub|shardnumsub',
+  'pubsub|channels',
+  'pubsub|numsub',
+  'pubsub|numpat',
+  'hearsay.status',
+  'hearsay.converged',
+]
+
+const READ_ONLY = new Set([
+  ...OF_CONNECTION,
+  'ping',
+  'wait',
+  'script|load',
+  'script|exists',
+  'script|kill',
+])
+
+/** PING is refused, as by Redis: health checks rely on that. */
+const WHILE_LOADING = new Set([
+  ...OF_CONNECTION,
+  'client|list',
+  'client|kill',
+  'config|set',
+  'slowlog|get',
+  'slowlog|reset',
+  'publish',
+  'spublish',
+])
+
+export function readOnlyRefusal(name: string, { does }: Command): Failure | undefined {
+  if (does === 'read' || does === 'survey' || does === 'script' || READ_ONLY.has(name))
+    return undefined
+  return new Refusal(
+    `NOPERM this user has no permissions to run the '${name}' command: the socket is read-only`,
+    'the socket is read-only',
+  )
+}
+
+/** No `Refusal`: clients ask again until it ends, and the log need not name that. */
+export function loadingRefusal(names: readonly string[]): Failure | undefined {
+  if (names.every((name) => WHILE_LOADING.has(name))) return undefined
+  return new Failure('LOADING Redis is loading the dataset in memory')
+}

@@ -1,0 +1,78 @@
+/** Sends answers in the order of their commands, whichever is ready first. */
+import type { Output, Protocol, Reply, Shaped } from '../resp/reply.ts'
+
+interface Slot {
+  protocol: Protocol
+  reply: Reply | undefined
+  /** Of a message. */
+  bytes?: number
+}
+
+/** What a message costs besides its text. */
+const MESSAGE_BYTES = 128
+
+/** Slots that are kept after their answers were written: to remove each by itself would move all others. */
+const WRITTEN_MAX = 1024
+
+export class Answers {
+  readonly #output: Output
+  readonly #ready: () => void
+  readonly #slots: Slot[] = []
+  #first = 0
+  #messageBytes = 0
+
+  /** `ready` is called when an answer that others waited for is written. */
+  constructor(output: Output, ready: () => void) {
+    this.#output = output
+    this.#ready = ready
+  }
+
+  /** How many answers are not ready, or wait behind one. */
+  get waiting(): number {
+    return this.#slots.length - this.#first
+  }
+
+  /** Memory of the messages that wait. */
+  get messageBytes(): number {
+    return this.#messageBytes
+  }
+
+  add(reply: Reply, protocol: Protocol): void {
+    if (this.waiting === 0) this.#output.add(reply, protocol)
+    else this.#slots.push({ protocol, reply })
+  }
+
+  addMessage(message: Shaped, protocol: Protocol): void {
+    if (this.waiting === 0) return this.#output.add(message, protocol)
+    let bytes = MESSAGE_BYTES
+    for (const word of message.items) if (typeof word === 'string') bytes += word.length
+    this.#slots.push({ protocol, reply: message, bytes })
+    this.#messageBytes += bytes
+  }
+
+  /** Reserves the place of a later answer. */
+  reserve(protocol: Protocol): (reply: Reply) => void {
+    const slot: Slot = { protocol, reply: undefined }
+    this.#slots.push(slot)
+    return (reply) => {
+      slot.reply = reply
+      this.#write()
+    }
+  }
+
+  #write(): void {
+    const before = this.#first
+    for (let slot = this.#slots[this.#first]; slot?.reply !== undefined;) {
+      this.#output.add(slot.reply, slot.protocol)
+      this.#messageBytes -= slot.bytes ?? 0
+      slot = this.#slots[++this.#first]
+    }
+    if (this.#first === before) return
+    // A client that always waits for something never comes to the end of them.
+    if (this.#first === this.#slots.length || this.#first >= WRITTEN_MAX) {
+      this.#slots.splice(0, this.#first)
+      this.#first = 0
+    }
+    this.#ready()
+  }
+}

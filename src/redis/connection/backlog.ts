@@ -1,0 +1,101 @@
+/** Bytes of one client that wait for their turn: replies that it has not read, or commands that have not run. */
+import type { Budget } from '../resp/parser.ts'
+
+const BLOCK_BYTES = 64 * 1024
+const NOTHING = Buffer.alloc(0)
+
+interface Piece {
+  bytes: Uint8Array
+  next: Piece | undefined
+}
+
+export class Backlog {
+  readonly #budget: Budget
+  #first: Piece | undefined
+  #last: Piece | undefined
+  #bytes = 0
+  /** Copies gather here. Those from `#start` to `#end` are no piece yet. */
+  #block = NOTHING
+  #start = 0
+  #end = 0
+
+  /** All clients share the budget. */
+  constructor(budget: Budget) {
+    this.#budget = budget
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** One client gets half of the budget, so that it leaves room for the others. */
+  get hasRoom(): boolean {
+    const { taken, max } = this.#budget
+    return this.#bytes < max / 2 && taken < max
+  }
+
+  /** Adds the bytes without a copy. */
+  keep(bytes: Uint8Array): void {
+    this.#cut()
+    this.#append(bytes)
+    this.#count(bytes.length)
+  }
+
+  /** For small pieces, which would each cost more memory than is counted for them. */
+  copy(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length;) {
+      if (this.#end === this.#block.length) {
+        this.#cut()
+        this.#use(Buffer.allocUnsafeSlow(BLOCK_BYTES))
+      }
+      const part = bytes.subarray(at, at + this.#block.length - this.#end)
+      this.#block.set(part, this.#end)
+      this.#end += part.length
+      at += part.length
+    }
+    this.#count(bytes.length)
+  }
+
+  /** Removes the oldest piece. */
+  shift(): Uint8Array | undefined {
+    if (this.#first === undefined) this.#cut()
+    const piece = this.#first
+    if (piece === undefined) return undefined
+    this.#first = piece.next
+    this.#count(-piece.bytes.length)
+    if (this.#first === undefined) this.#last = undefined
+    // An idle client keeps nothing.
+    if (this.#bytes === 0) this.#use(NOTHING)
+    return piece.bytes
+  }
+
+  clear(): void {
+    this.#count(-this.#bytes)
+    this.#first = undefined
+    this.#last = undefined
+    this.#use(NOTHING)
+  }
+
+  #use(block: Buffer<ArrayBuffer>): void {
+    this.#block = block
+    this.#start = 0
+    this.#end = 0
+  }
+
+  #cut(): void {
+    if (this.#end > this.#start) this.#append(this.#block.subarray(this.#start, this.#end))
+    this.#start = this.#end
+  }
+
+  #append(bytes: Uint8Array): void {
+    const piece = { bytes, next: undefined }
+    if (this.#last === undefined) this.#first = piece
+    else this.#last.next = piece
+    this.#last = piece
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes
+    this.#budget.taken += bytes
+  }
+}

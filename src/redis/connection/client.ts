@@ -1,0 +1,252 @@
+/** One client, as its commands see and change it. `execution.ts` runs them. */
+import { Answers } from './answers.ts'
+import { BLOCKING } from '../monitoring/command-stats.ts'
+import type { Caller } from '../commands/command.ts'
+import type { Door } from '../server-state.ts'
+import { failureOrThrow } from './failures.ts'
+import { lookAt } from '../db/read-view.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+import { Failure, shaped, spoken } from '../resp/reply.ts'
+import type { Output, Protocol, Reply } from '../resp/reply.ts'
+import { Saved } from './replica-acks.ts'
+import { WAYS } from '../pubsub/subscriptions.ts'
+import type { Way } from '../pubsub/subscriptions.ts'
+import { Transaction, Watches } from './transaction.ts'
+import { Writes } from './writes.ts'
+
+/** Puts out no bytes. */
+const NO_REPLY = spoken(2, [])
+
+export interface ClientHost {
+  output: Output
+  address: string
+  localAddress: string
+  /** No password is needed, or it was given. */
+  isKnown: boolean
+  isReadOnly: boolean
+  /** Runs the commands that wait for EXEC. */
+  commit(): Promise<Reply> | Reply
+  /** An answer is ready that others waited for. */
+  answered(): void
+  /** There is something to send. */
+  wake(): void
+  /** Closes the connection when all answers are sent. */
+  end(): void
+  /** Closes it at once. */
+  kill(): void
+  /** It sends nothing more, or is gone. */
+  isLeaving(): boolean
+}
+
+export class Client implements Caller {
+  readonly id: number
+  readonly shared: Door
+  readonly #host: ClientHost
+  readonly since = Date.now()
+  readonly watches = new Watches()
+  database = 0
+  protocol: Protocol = 2
+  name = ''
+  isKnown: boolean
+  transaction: Transaction | undefined
+  readonly listens = {
+    channels: new Set<string>(),
+    patterns: new Set<string>(),
+    shards: new Set<string>(),
+  }
+  readonly library = { 'lib-name': '', 'lib-ver': '' }
+  activeAt = performance.now()
+  #replies: 'ON' | 'OFF' | 'SKIP' = 'ON'
+  /** The latest command gets no reply. */
+  #isMuted = false
+  readonly #saved = new Saved()
+  latest = ''
+  readonly #answers: Answers
+  readonly writes: Writes
+  /** What the client is told by a command of a transaction: it stands at the command's place in the answer to EXEC. */
+  #told: Reply[] | undefined
+
+  constructor(door: Door, host: ClientHost) {
+    this.id = door.nextId()
+    this.shared = door
+    this.#host = host
+    this.isKnown = host.isKnown
+    this.#answers = new Answers(host.output, () => host.answered())
+    this.writes = new Writes(door.driver, (dots, gone) => this.#saved.add(dots, gone))
+  }
+
+  /** How many of its commands are not answered. */
+  get waiting(): number {
+    return this.#answers.waiting
+  }
+
+  /** Nothing of this client is in progress. */
+  get isQuiet(): boolean {
+    return this.waiting === 0
+  }
+
+  get isBlocked(): boolean {
+    return !this.isQuiet && BLOCKING.has(this.latest)
+  }
+
+  get mayWait(): boolean {
+    return this.#told === undefined
+  }
+
+  /** Its next command has come. */
+  next(): void {
+    this.activeAt = performance.now()
+    this.#isMuted = this.#replies !== 'ON'
+    if (this.#replies === 'SKIP') this.#replies = 'ON'
+  }
+
+  setReplies(mode: 'ON' | 'OFF' | 'SKIP'): void {
+    if (mode !== 'SKIP' || this.#replies !== 'OFF') this.#replies = mode
+    this.#isMuted = mode !== 'ON'
+  }
+
+  /** WATCH. */
+  watch(keys: readonly string[]): void {
+    const replica = this.shared.driver.read()
+    this.watches.add(keys, replica, lookAt(replica, Date.now()))
+  }
+
+  /** RESET: the client is like a new one. */
+  forget(): void {
+    this.database = 0
+    this.protocol = 2
+    this.name = ''
+    this.isKnown = this.#host.isKnown
+    this.setReplies('ON')
+    this.discard()
+    this.unsubscribeAll()
+  }
+
+  get isReadOnly(): boolean {
+    return this.#host.isReadOnly
+  }
+
+  get address(): string {
+    return this.#host.address
+  }
+
+  get localAddress(): string {
+    return this.#host.localAddress
+  }
+
+  get queued(): number | undefined {
+    return this.transaction?.queue.length
+  }
+
+  unwatch(): void {
+    this.watches.clear()
+  }
+
+  begin(): void {
+    this.transaction = new Transaction()
+  }
+
+  commit(): Promise<Reply> | Reply {
+    return this.#host.commit()
+  }
+
+  discard(): void {
+    this.transaction = undefined
+    this.unwatch()
+  }
+
+  end(): void {
+    this.#host.end()
+  }
+
+  kill(): void {
+    this.#host.kill()
+    this.shared.leave(this)
+  }
+
+  get isLeaving(): boolean {
+    return this.#host.isLeaving()
+  }
+
+  savedOn(daemons: number, withinMs: number): number | Promise<number> {
+    if (!this.mayWait) return this.#saved.known
+    return this.#saved.on(this.shared.driver, daemons, withinMs, () => this.isLeaving)
+  }
+
+  get subscribed(): number {
+    return this.listens.channels.size + this.listens.patterns.size + this.listens.shards.size
+  }
+
+  unsubscribe(way: Way, name: string): void {
+    if (!this.listens[way].delete(name)) return
+    const { subscriptions } = this.shared
+    if (way === 'patterns') subscriptions.removePattern(name, this)
+    else subscriptions.removeChannel(name, this, way)
+  }
+
+  unsubscribeAll(): void {
+    for (const way of WAYS) {
+      for (const name of this.listens[way]) this.unsubscribe(way, name)
+    }
+  }
+
+  tell(reply: Reply): void {
+    if (this.#told !== undefined) return void this.#told.push(reply)
+    this.note(this.latest, reply)
+    if (!this.#isMuted) this.#answers.add(reply, this.protocol)
+  }
+
+  /** The reply to a command that does not begin. */
+  reject(command: string, failure: Failure): void {
+    this.note(command, failure, 'rejected')
+    if (!this.#isMuted) this.#answers.add(failure, this.protocol)
+  }
+
+  /** Reserves the place of a later answer to the latest command. */
+  tellLater(): (reply: Reply) => void {
+    const answer = this.#answers.reserve(this.protocol)
+    const command = this.latest
+    const isMuted = this.#isMuted
+    return (reply) => {
+      this.note(command, reply)
+      answer(isMuted ? NO_REPLY : reply)
+    }
+  }
+
+  /** Every reply passes here once. */
+  note(command: string, reply: Reply, how: 'failed' | 'rejected' = 'failed'): void {
+    if (!(reply instanceof Failure)) return
+    const { stats, commands } = this.shared
+    stats.errorReplies++
+    if (Object.hasOwn(commands, command)) stats.byCommand.of(command)[how]++
+    if (reply instanceof Refusal) this.shared.refusals.note(this, command, reply)
+  }
+
+  /** A message, or the news of a subscription. CLIENT REPLY mutes neither. */
+  push(words: readonly Reply[]): void {
+    const message = shaped('push', words)
+    if (this.#told === undefined) this.#answers.addMessage(message, this.protocol)
+    else this.#told.push(message)
+    this.#host.wake()
+  }
+
+  /** Everything that the client is told by `run`, which is kept from it. */
+  toldBy(run: () => Reply | undefined): Reply[] {
+    const told: Reply[] = []
+    this.#told = told
+    try {
+      const reply = run()
+      if (reply !== undefined) told.push(reply)
+    } catch (error) {
+      told.push(failureOrThrow(error))
+    } finally {
+      this.#told = undefined
+    }
+    return told
+  }
+
+  /** Memory of the messages that wait behind an answer. */
+  get messageBytes(): number {
+    return this.#answers.messageBytes
+  }
+}

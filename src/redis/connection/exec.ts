@@ -1,0 +1,94 @@
+/** EXEC and EVAL: several commands in one commit. */
+import type { Draft } from '../../core/data-types/write/transaction.ts'
+import { Arguments } from '../commands/arguments.ts'
+import type { Client } from './client.ts'
+import type { ScriptCommand } from '../commands/command.ts'
+import { Failure, shaped, spoken } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+import { evaluate } from '../scripts/evaluation.ts'
+import type { Queued } from './transaction.ts'
+import { orFailure, WholeWrite } from './whole-write.ts'
+
+export function commit(client: Client): Reply | Promise<Reply> {
+  const { transaction, database } = client
+  if (transaction === undefined) return new Failure('ERR EXEC without MULTI')
+  client.transaction = undefined
+  const isTouched = client.watches.take()
+  const { queue, bytes, isSpoiled } = transaction
+  if (isSpoiled) {
+    return new Failure('EXECABORT Transaction discarded because of previous errors.')
+  }
+  const events = client.shared.events.begin()
+  let write: WholeWrite
+  /** For each command, the messages of its script. */
+  const effects: (() => unknown)[][] = []
+  const run = (draft: Draft): Reply => {
+    write = new WholeWrite(client, draft, events.notify)
+    if (isTouched(draft)) return shaped('none', [])
+    return queue.map((one, at) => {
+      const reply = inside(write, one)
+      effects[at] = write.afterwards.splice(0)
+      return reply
+    })
+  }
+  return client.writes.whole(run, bytes).then((value) => {
+    const isDone = !(value instanceof Failure)
+    if (isDone) write.done()
+    else client.database = database
+    const answer = Array.isArray(value)
+      ? afterwards(client, queue, value as Reply[], effects)
+      : value
+    events.end(isDone)
+    return answer
+  })
+}
+
+/** Later commands of the client need not wait: the scripts of a pipeline are saved together. */
+export async function runScript(
+  client: Client,
+  command: ScriptCommand,
+  args: Arguments,
+): Promise<Reply> {
+  const events = client.shared.events.begin()
+  let write: WholeWrite
+  let reply: Reply = null
+  const refusal = await client.writes.whole((draft) => {
+    write = new WholeWrite(client, draft, events.notify)
+    reply = orFailure(() => evaluate(write, command, args))
+    return null
+  }, args.bytesOfAll)
+  if (refusal === null) write!.done()
+  events.end(refusal === null)
+  if (refusal !== null) return refusal
+  for (const effect of write!.afterwards) effect()
+  return reply
+}
+
+/** Commands that do not concern the map run when the others are on the disk. So nobody hears of what did not happen. */
+function inside(write: WholeWrite, { name, command, args: words }: Queued): Reply {
+  const { client } = write
+  const args = new Arguments(words, client.database)
+  write.commands.push(name)
+  if (command.does === 'script') return orFailure(() => evaluate(write, command, args))
+  if (command.does !== 'talk') return write.run(command, args)
+  return command.isOfMap ? orFailure(() => command.run(client, args) as Reply) : null
+}
+
+function afterwards(
+  client: Client,
+  queue: readonly Queued[],
+  replies: readonly Reply[],
+  effects: readonly (() => unknown)[][],
+): Reply {
+  return queue.map(({ name, command, args }, at) => {
+    for (const effect of effects[at]!) effect()
+    const told =
+      command.does !== 'talk' || command.isOfMap
+        ? [replies[at]!]
+        : client.toldBy(
+            () => command.run(client, new Arguments(args, client.database)) as Reply | undefined,
+          )
+    for (const reply of told) client.note(name, reply)
+    return spoken(client.protocol, told)
+  })
+}

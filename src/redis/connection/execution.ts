@@ -1,0 +1,253 @@
+/**
+ * Runs the commands of one client.
+ *
+ * Writes are sent to the core without waiting for each other. A command that reads after one of them runs in the same
+ * commit, so it sees the write. Nothing else begins before everything that it must see is on the disk. Until then the
+ * client is `isBusy`, and its connection reads no further.
+ */
+import { loadingRefusal, readOnlyRefusal } from './access.ts'
+import { Arguments, wrongNumber } from '../commands/arguments.ts'
+import { Client } from './client.ts'
+import type { ClientHost } from './client.ts'
+import type { Call } from '../monitoring/command-stats.ts'
+import { hasArity } from '../commands/command.ts'
+import type { Command, SurveyCommand } from '../commands/command.ts'
+import type { Door } from '../server-state.ts'
+import { commit, runScript } from './exec.ts'
+import { failureOrThrow } from './failures.ts'
+import { lookAt } from '../db/read-view.ts'
+import type { WholeLook } from '../db/read-view.ts'
+import type { Request } from '../resp/parser.ts'
+import { PendingRead, PendingWrite } from './pending.ts'
+import { flushRefusal, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
+import { Failure, Status } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+import { commandOf } from '../commands/table.ts'
+import type { Found } from '../commands/table.ts'
+
+/** How many answers one client may wait for. After that its next commands wait. */
+const WAITING_MAX = 4096
+const QUEUED_BYTES_MAX = 64 * 1024 * 1024
+const QUEUED = new Status('QUEUED')
+/** These run at once, also inside a transaction. */
+const AT_ONCE = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
+/** These drop a transaction, so its size does not matter. */
+const DISCARDING = new Set(['discard', 'quit', 'reset'])
+/** What a client may send in RESP2 while it listens: its other answers could not be told from messages. */
+const FOR_SUBSCRIBERS = new Set([
+  'subscribe',
+  'psubscribe',
+  'unsubscribe',
+  'punsubscribe',
+  'ssubscribe',
+  'sunsubscribe',
+  'ping',
+  'quit',
+  'reset',
+])
+const BEFORE_AUTH = new Set(['auth', 'hello', 'quit', 'reset'])
+
+export class Execution {
+  readonly client: Client
+  readonly #door: Door
+  readonly #wake: () => void
+  #look: WholeLook | undefined
+  /** The latest command, until its latency is counted or left to its later reply. */
+  #call: Call | undefined
+  /** A command takes its time. */
+  #isWaiting = false
+  /** What begins when everything before it is answered. */
+  #next: (() => Promise<Reply> | Reply | undefined) | undefined
+
+  /** `wake` is also called when the client can continue. */
+  constructor(door: Door, host: Omit<ClientHost, 'commit' | 'answered'>) {
+    this.#door = door
+    this.#wake = () => host.wake()
+    this.client = new Client(door, {
+      ...host,
+      commit: () => commit(this.client),
+      answered: () => this.#answered(),
+    })
+  }
+
+  /** Whether the next command has to wait. */
+  get isBusy(): boolean {
+    return this.#isWaiting || this.#next !== undefined || this.client.waiting >= WAITING_MAX
+  }
+
+  execute({ args, tooLarge }: Request): void {
+    const { client } = this
+    client.next()
+    const found = commandOf(args)
+    const refusal = this.#refusal(found, args, tooLarge)
+    if (refusal !== undefined) return this.#refuse(refusal, found)
+    const { name, command } = found as Found
+    client.latest = name
+    if (client.transaction === undefined || AT_ONCE.has(name)) {
+      this.#call = { name, args, began: client.activeAt }
+      this.#begin(command, args)
+      if (this.#next === undefined) this.#ended()
+      this.#door.stats.commands++
+    } else {
+      client.transaction.add(name, command, args)
+      client.tell(QUEUED)
+    }
+  }
+
+  #refuse(refusal: Failure, found: Found | Failure): void {
+    const { client } = this
+    const name = nameOf(found)
+    if (name === 'exec') {
+      client.discard()
+      const why = refusal.message.replace(/^ERR /, '')
+      const message = `EXECABORT Transaction discarded because of: ${why}`
+      const failure = refusal instanceof Refusal ? new Refusal(message, why) : new Failure(message)
+      return client.reject(name, failure)
+    }
+    if (client.transaction !== undefined) client.transaction.isSpoiled = true
+    client.reject(name, refusal)
+  }
+
+  #refusal(
+    found: Failure | Found,
+    args: readonly Uint8Array[],
+    tooLarge: number | undefined,
+  ): Failure | undefined {
+    if (tooLarge !== undefined) {
+      const { argumentBytes } = this.#door.limits
+      const message = `ERR an argument has ${tooLarge} bytes, at most ${argumentBytes} are taken, and fewer while much else is being sent`
+      return new Refusal(message)
+    }
+    if (found instanceof Failure) return found
+    const { client } = this
+    const { name, command } = found
+    if (!hasArity(command, args.length)) return wrongNumber(name)
+    if (!client.isKnown && !BEFORE_AUTH.has(name))
+      return new Refusal('NOAUTH Authentication required.')
+    const denied = this.#denial(found)
+    if (denied !== undefined) return denied
+    if (client.subscribed > 0 && client.protocol === 2 && !FOR_SUBSCRIBERS.has(name)) {
+      return new Failure(
+        `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+      )
+    }
+    const noFlush = flushRefusal(name, this.#door)
+    if (noFlush !== undefined) return noFlush
+    if (client.transaction === undefined || DISCARDING.has(name)) return undefined
+    if (command.does === 'talk' && command.isAlone) {
+      return new Refusal('ERR Command not allowed inside a transaction')
+    }
+    if (client.transaction.bytes <= QUEUED_BYTES_MAX) return undefined
+    return new Refusal(`ERR a transaction has at most ${QUEUED_BYTES_MAX} bytes`)
+  }
+
+  #denial({ name, command }: Found): Failure | undefined {
+    const { isReadOnly, transaction } = this.client
+    const refusal = isReadOnly ? readOnlyRefusal(name, command) : undefined
+    if (refusal !== undefined || !this.#door.isLoading()) return refusal
+    // The first daemon of a fleet syncs again when it meets a peer that has more.
+    const queued = name === 'exec' ? (transaction?.queue ?? []) : []
+    return loadingRefusal([name, ...queued.map((one) => one.name)])
+  }
+
+  #begin(command: Command, words: readonly Uint8Array[]): void {
+    const { client } = this
+    try {
+      const args = new Arguments(words, client.database)
+      const { isQuiet } = client
+      if (command.does === 'write') {
+        const write = new PendingWrite(command, args, this.#door)
+        return client.writes.add(write.answeredBy(this.#later()))
+      }
+      if (command.does === 'script') {
+        return void runScript(client, command, args).then(this.#later())
+      }
+      if (command.does === 'read') {
+        const { lookups } = this.#door.stats
+        if (isQuiet) return client.tell(lookups.read(command, this.#now(), args))
+        return client.writes.add(new PendingRead(command, args, lookups, this.#later()))
+      }
+      const run = (): Promise<Reply> | Reply | undefined =>
+        command.does === 'talk' ? command.run(client, args) : this.#survey(command, args)
+      const waits = command.does === 'survey' || command.waits
+      if (waits && !isQuiet) this.#next = run
+      else this.#talk(run)
+    } catch (error) {
+      client.tell(failureOrThrow(error))
+    }
+  }
+
+  /** The next command may depend on this one: on a SELECT or HELLO in a transaction, for example. */
+  #talk(run: () => Promise<Reply> | Reply | undefined): void {
+    try {
+      const reply = run()
+      if (reply instanceof Promise) this.#wait(reply)
+      else if (reply !== undefined) this.client.tell(reply)
+    } catch (error) {
+      this.client.tell(failureOrThrow(error))
+    }
+  }
+
+  #ended(): void {
+    if (this.#call !== undefined) this.#door.stats.byCommand.ended(this.#call, this.client)
+    this.#call = undefined
+  }
+
+  #later(): (reply: Reply) => void {
+    const call = this.#call!
+    this.#call = undefined
+    const answer = this.client.tellLater()
+    return (reply) => {
+      this.#door.stats.byCommand.ended(call, this.client)
+      answer(reply)
+    }
+  }
+
+  #wait(reply: Promise<Reply>): void {
+    const answer = this.#later()
+    this.#isWaiting = true
+    void reply.catch(failureOrThrow).then((value) => {
+      this.#isWaiting = false
+      answer(value)
+    })
+  }
+
+  #answered(): void {
+    const next = this.#next
+    if (next !== undefined && this.client.isQuiet) {
+      this.#next = undefined
+      this.#talk(next)
+      this.#ended()
+    }
+    this.#wake()
+  }
+
+  /** The map in this turn of the event loop, in which it does not change: the commands of a pipeline share it. */
+  #now(): WholeLook {
+    if (this.#look === undefined) {
+      this.#look = lookAt(this.#door.driver.read(), Date.now())
+      queueMicrotask(() => (this.#look = undefined))
+    }
+    return this.#look
+  }
+
+  /** At once if it is short. */
+  #survey(command: SurveyCommand, args: Arguments): Reply | Promise<Reply> {
+    const steps = command.run(this.#now(), args, this.#door.cursors)
+    const first = steps.next()
+    return first.done === true ? first.value : finish(steps)
+  }
+}
+
+function nameOf(found: Found | Failure): string {
+  if (found instanceof UnknownCommand) return found.command
+  return found instanceof Failure ? '' : found.name
+}
+
+async function finish(steps: Generator<void, Reply>): Promise<Reply> {
+  for (;;) {
+    await new Promise((resolve) => setImmediate(resolve))
+    const step = steps.next()
+    if (step.done === true) return step.value
+  }
+}

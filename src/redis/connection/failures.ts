@@ -1,0 +1,38 @@
+/** What a client is told when the core refuses. */
+import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
+import { HearsayError } from '../../errors.ts'
+import { NOT_AN_INTEGER } from '../commands/arguments.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+import { Failure } from '../resp/reply.ts'
+import { WRONG_TYPE } from '../db/values.ts'
+
+/** The answer of Redis if one of several commands is refused and the others stay; otherwise undefined. */
+export function failureInside(error: unknown): Failure | undefined {
+  if (error instanceof Failure) return error
+  const code = error instanceof RefusedWrite ? error.refusal.code : ''
+  return REFUSALS[code] === undefined ? undefined : new Failure(REFUSALS[code])
+}
+
+const REFUSALS: Readonly<Record<string, string>> = {
+  WRONG_KIND: WRONG_TYPE,
+  NOT_AN_INTEGER,
+  OUT_OF_RANGE: 'ERR increment or decrement would overflow',
+}
+
+/** First words that clients know. */
+const FIRST_WORDS: Readonly<Record<string, string>> = {
+  MEMORY_FULL: 'OOM',
+  STORE_FAILED: 'MISCONF',
+}
+
+export function failureOf({ code, message }: { code: string; message: string }): Failure {
+  if (REFUSALS[code] !== undefined) return new Failure(REFUSALS[code])
+  return new Refusal(`${FIRST_WORDS[code] ?? 'ERR'} ${message}`)
+}
+
+export function failureOrThrow(error: unknown): Failure {
+  if (error instanceof Failure) return error
+  // The core refuses questions while it stops, and when its store is opened again.
+  if (error instanceof HearsayError) return failureOf(error)
+  throw error
+}

@@ -1,0 +1,95 @@
+/** Commands of a client that wait for a commit: writes, and reads that must see them. */
+import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { Arguments } from '../commands/arguments.ts'
+import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/command.ts'
+import { Creations } from '../pubsub/creations.ts'
+import type { Told } from '../pubsub/keyspace-events.ts'
+import { lookInto } from '../db/read-view.ts'
+import { Failure } from '../resp/reply.ts'
+import type { Reply } from '../resp/reply.ts'
+import { Lookups } from '../monitoring/stats.ts'
+import type { Pending } from './writes.ts'
+
+type Answer = (reply: Reply) => void
+
+export class PendingWrite implements Pending {
+  readonly #command: WriteCommand
+  readonly #args: Arguments
+  readonly #shared: Shared
+  #told!: Told
+  #creations!: Creations
+  #write!: Write
+  #answer: Answer = () => undefined
+
+  /** Throws a `Failure` for wrong arguments. */
+  constructor(command: WriteCommand, args: Arguments, shared: Shared) {
+    this.#command = command
+    this.#args = args
+    this.#shared = shared
+    this.#prepare()
+  }
+
+  #prepare(): void {
+    this.#told = this.#shared.events.begin()
+    this.#creations = new Creations(this.#shared)
+    const write = this.#command.prepare(this.#args, this.#told.notify)
+    this.#write = this.#creations.observe(this.#command, this.#args, write)
+  }
+
+  answeredBy(answer: Answer): this {
+    this.#answer = answer
+    return this
+  }
+
+  get bytes(): number {
+    return this.#args.bytesOfAll
+  }
+
+  run(draft: Draft): Reply {
+    return this.#write(draft)
+  }
+
+  reset(): void {
+    this.#told.end(false)
+    this.#prepare()
+  }
+
+  answer(reply: Reply): void {
+    const isDone = !(reply instanceof Failure)
+    if (isDone) this.#creations.done()
+    this.#told.end(isDone)
+    this.#answer(reply)
+  }
+}
+
+export class PendingRead implements Pending {
+  readonly #command: ReadCommand
+  readonly #args: Arguments
+  readonly #total: Lookups
+  readonly #answer: Answer
+  #lookups = new Lookups()
+
+  constructor(command: ReadCommand, args: Arguments, total: Lookups, answer: Answer) {
+    this.#command = command
+    this.#args = args
+    this.#total = total
+    this.#answer = answer
+  }
+
+  get bytes(): number {
+    return this.#args.bytesOfAll
+  }
+
+  run(draft: Draft): Reply {
+    return this.#lookups.read(this.#command, lookInto(draft), this.#args)
+  }
+
+  reset(): void {
+    this.#lookups = new Lookups()
+  }
+
+  answer(reply: Reply): void {
+    this.#total.add(this.#lookups)
+    this.#answer(reply)
+  }
+}

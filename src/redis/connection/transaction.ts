@@ -1,0 +1,82 @@
+/** MULTI: commands that run together, after everything that was written before; and WATCH. */
+import type { Draft } from '../../core/data-types/write/transaction.ts'
+import { keyOfCell } from '../../core/data-types/cells/cells.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import { isThere } from '../db/values.ts'
+import type { Command } from '../commands/command.ts'
+import type { Look } from '../db/read-view.ts'
+
+export interface Queued {
+  name: string
+  args: readonly Uint8Array[]
+  command: Command
+}
+
+/** Keys as they were at one moment. */
+class Watch {
+  readonly #keys: ReadonlySet<string>
+  readonly #there: readonly string[]
+  readonly #state: string
+
+  constructor(keys: readonly string[], replica: Replica, look: Look) {
+    this.#keys = new Set(keys)
+    this.#there = keys.filter((key) => isThere(look, key))
+    this.#state = replica.changes.state
+  }
+
+  /** Whether one of them was written, here or elsewhere, or has expired. */
+  isTouched(draft: Draft): boolean {
+    return (
+      this.#isChanged(draft.namesChanged()) ||
+      this.#there.some((key) => !isThere(draft, key)) ||
+      this.#isTouchedSince(draft.committed)
+    )
+  }
+
+  #isTouchedSince(replica: Replica): boolean {
+    const { changes } = replica
+    for (let state = this.#state; state !== changes.state;) {
+      const missed = changes.since(state, replica, Infinity)
+      if (missed === undefined || this.#isChanged(missed.keys)) return true
+      state = missed.state
+    }
+    return false
+  }
+
+  #isChanged(names: Iterable<string>): boolean {
+    for (const name of names) if (this.#keys.has(keyOfCell(name))) return true
+    return false
+  }
+}
+
+export class Watches {
+  #watches: Watch[] = []
+
+  add(keys: readonly string[], replica: Replica, look: Look): void {
+    this.#watches.push(new Watch(keys, replica, look))
+  }
+
+  clear(): void {
+    this.#watches = []
+  }
+
+  /** For the transaction that ends them. */
+  take(): (draft: Draft) => boolean {
+    const watches = this.#watches
+    this.#watches = []
+    return (draft) => watches.some((watch) => watch.isTouched(draft))
+  }
+}
+
+export class Transaction {
+  readonly queue: Queued[] = []
+  bytes = 0
+  /** Something was sent that is not a command, so nothing of the transaction will run. */
+  isSpoiled = false
+
+  /** Copies the words, because each may keep the whole chunk in memory in which it arrived. */
+  add(name: string, command: Command, args: readonly Uint8Array[]): void {
+    for (const { length } of args) this.bytes += length + 128
+    this.queue.push({ name, command, args: args.map((arg) => Uint8Array.from(arg)) })
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * The writes of one client. They take effect in their order, even if one of them needs several commits.
+ *
+ * Those that arrive together share one draft, because a draft for each would cost as much as the write itself. If one of
+ * them is refused halfway, nothing of the draft is kept, and each of them gets a draft of its own.
+ */
+import { Again, RefusedWrite, Unfinished } from '../../core/data-types/write/transaction.ts'
+import type { Command, Draft } from '../../core/data-types/write/transaction.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../core/local-writes.ts'
+import type { Dot } from '../../core/map/item.ts'
+import { HearsayError } from '../../errors.ts'
+import { failureInside, failureOf } from './failures.ts'
+import type { Commands } from '../db/port.ts'
+import type { Failure, Reply } from '../resp/reply.ts'
+
+/** A command that sees what was written before it. */
+export interface Pending {
+  /** Memory of its words while it waits. */
+  readonly bytes: number
+  run(draft: Draft): Reply
+  /** Forgets what it has done, because that was not kept. */
+  reset(): void
+  answer(reply: Reply): void
+}
+
+const TOGETHER_MAX = 128
+
+export class Writes {
+  readonly #map: Commands
+  readonly #done: (dots: readonly Dot[], removed: readonly Dot[]) => void
+  #pending: Pending[] = []
+  #next = 0
+  /** Commands that have begun and continue in the next commit. */
+  readonly #unfinished = new Set<number>()
+
+  constructor(map: Commands, done: (dots: readonly Dot[], removed: readonly Dot[]) => void) {
+    this.#map = map
+    this.#done = done
+  }
+
+  /** Those of one turn are sent together. */
+  add(one: Pending): void {
+    const count = this.#pending.push(one)
+    if (count === 1) queueMicrotask(() => this.#send())
+    else if (count === TOGETHER_MAX) this.#send()
+  }
+
+  #send(): void {
+    if (this.#pending.length === 0) return
+    const together = new Together(this.#pending)
+    this.#pending = []
+    void this.#submit((draft) => together.run(draft), { bytes: together.bytes }).then((refusal) =>
+      together.answer(refusal),
+    )
+  }
+
+  /** All of it or nothing. */
+  async whole(run: Command<Reply>, bytes: number): Promise<Reply> {
+    this.#send()
+    let reply: Reply = null
+    const refusal = await this.#submit((draft) => (reply = run(draft)), { bytes, isWhole: true })
+    return refusal ?? reply
+  }
+
+  /** Never rejects for anything that a client can do: a refusal is an answer. */
+  #submit(
+    run: Command<unknown>,
+    options: { bytes: number; isWhole?: boolean },
+  ): Promise<Failure | undefined> {
+    const number = this.#next++
+    return this.#map
+      .command((draft) => this.#inTurn(number, run, draft), options)
+      .then(
+        ({ dots, removed }) => {
+          this.#done(dots, removed)
+          return undefined
+        },
+        (error: unknown) => {
+          this.#unfinished.delete(number)
+          if (error instanceof HearsayError) return failureOf(error)
+          throw error
+        },
+      )
+  }
+
+  #inTurn(number: number, run: Command<unknown>, draft: Draft): void {
+    // Before anything else, because the next ones may run in the same commit.
+    const isTurn = this.#isTurn(number)
+    this.#unfinished.delete(number)
+    try {
+      if (!isTurn) throw new Unfinished()
+      run(draft)
+    } catch (error) {
+      if (error instanceof Unfinished || error instanceof Again) this.#unfinished.add(number)
+      throw error
+    }
+  }
+
+  #isTurn(number: number): boolean {
+    for (const other of this.#unfinished) if (other < number) return false
+    return true
+  }
+}
+
+class Together {
+  readonly #all: readonly Pending[]
+  #replies: Reply[] = []
+  /** Each gets a draft of its own. */
+  #isApart = false
+
+  constructor(all: readonly Pending[]) {
+    this.#all = all
+  }
+
+  get bytes(): number {
+    let bytes = (this.#all.length - 1) * MUTATION_OVERHEAD_BYTES
+    for (const one of this.#all) bytes += one.bytes
+    return bytes
+  }
+
+  run(draft: Draft): void {
+    if (this.#isApart) return this.#runNext(draft)
+    try {
+      for (const one of this.#all) this.#replies.push(replyOf(one, draft))
+      draft.checkMemory()
+    } catch (error) {
+      if (!(error instanceof Unfinished || error instanceof RefusedWrite)) throw error
+      for (const one of this.#all) one.reset()
+      this.#replies = []
+      this.#isApart = true
+      throw new Again()
+    }
+  }
+
+  #runNext(draft: Draft): void {
+    const one = this.#all[this.#replies.length]
+    if (one === undefined) return
+    let reply: Reply | undefined
+    try {
+      reply = unlessUnfinished(() => replyOf(one, draft))
+      draft.checkMemory()
+    } catch (error) {
+      if (!(error instanceof RefusedWrite)) throw error
+      this.#replies.push(failureOf(error.refusal))
+      throw new Again()
+    }
+    if (reply !== undefined) this.#replies.push(reply)
+    if (this.#replies.length < this.#all.length) throw new Unfinished()
+  }
+
+  answer(refusal: Failure | undefined): void {
+    for (const [at, one] of this.#all.entries()) one.answer(refusal ?? this.#replies[at]!)
+  }
+}
+
+/** A command that refuses before it has changed anything gets its answer, and the others go on. */
+function replyOf(one: Pending, draft: Draft): Reply {
+  try {
+    return one.run(draft)
+  } catch (error) {
+    const failure = failureInside(error)
+    if (failure === undefined) throw error
+    return failure
+  }
+}
+
+function unlessUnfinished(run: () => Reply): Reply | undefined {
+  try {
+    return run()
+  } catch (error) {
+    if (error instanceof Unfinished) return undefined
+    throw error
+  }
+}

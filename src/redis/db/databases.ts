@@ -1,0 +1,16 @@
+/** The keys of a client's database, as the client and as the core name them. */
+import { isCell } from '../../core/data-types/cells/cells.ts'
+import { prefixOf } from '../../core/data-types/cells/databases.ts'
+import { Refusal } from '../monitoring/refusals.ts'
+
+export { databaseOf, isOfDatabase, prefixOf } from '../../core/data-types/cells/databases.ts'
+
+export function coreKey(database: number, key: string): string {
+  if (database !== 0) return prefixOf(database) + key
+  if (isCell(key)) throw new Refusal('ERR keys that begin with the bytes 00 ff are reserved')
+  return key
+}
+
+export function userKey(database: number, key: string): string {
+  return key.slice(prefixOf(database).length)
+}

@@ -1,0 +1,93 @@
+/** The map for commands that read: the committed state, or the state inside a write. */
+import { keyOfCell } from '../../core/data-types/cells/cells.ts'
+import type { Draft } from '../../core/data-types/write/transaction.ts'
+import { cellGenerations } from '../../core/expiry/expiring.ts'
+import { CommittedView, viewOf } from '../../core/data-types/cells/map-view.ts'
+import { entriesOf, readCellOf } from '../../core/data-types/read/reading.ts'
+import type { MapView } from '../../core/data-types/read/reading.ts'
+import { keysFrom, sizeOfKey } from '../../core/data-types/cells/user-keys.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import { isOfDatabase, prefixOf } from './databases.ts'
+
+/** The map at one moment: what is committed, or a write in the making. */
+export interface Look extends MapView {
+  readonly wall: number
+}
+
+/** With all of its keys. */
+export interface WholeLook extends Look {
+  /** Those of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
+  keysFrom(database: number, from?: string): Iterable<string>
+}
+
+export function lookAt(replica: Replica, wall: number): WholeLook {
+  return new CommittedLook(replica, wall)
+}
+
+class CommittedLook extends CommittedView implements WholeLook {
+  readonly wall: number
+
+  constructor(replica: Replica, wall: number) {
+    super(replica)
+    this.wall = wall
+  }
+
+  keysFrom(database: number, from?: string): Iterable<string> {
+    return keysOf(this.committed, database, from)
+  }
+}
+
+export function lookInto(draft: Draft): WholeLook {
+  return {
+    wall: draft.wall,
+    format: draft.format,
+    get hasKinds() {
+      return draft.hasKinds
+    },
+    siblings: (name) => draft.siblings(name),
+    cells: (key, letter, after) => draft.cells(key, letter, after),
+    committed: draft.committed,
+    changed: (key, letter) => draft.changed(key, letter),
+    countChanges: (key) => draft.countChanges(key),
+    keysFrom: (database, from = '') => {
+      const names = new Set(keysOf(draft.committed, database, from))
+      for (const name of draft.namesChanged()) {
+        const key = keyOfCell(name)
+        if (isOfDatabase(database, key) && key >= from) names.add(key)
+      }
+      return [...names].sort()
+    },
+  }
+}
+
+/** The fields of a hash or the members of a set. Inside a write, it reads only the cells that differ from the committed ones. */
+export function sizeIn(look: Look, key: string, letter: 'f' | 'm'): number {
+  const { committed, wall } = look
+  if (changesTtl(look, key)) return [...entriesOf(look, key, letter, wall)].length
+  const before = viewOf(committed)
+  let size = sizeOfKey(committed, key, letter, wall)
+  for (const name of new Set(look.changed(key, letter).flatMap((names) => [...names]))) {
+    if (readCellOf(look, key, name, wall) !== undefined) size++
+    if (readCellOf(before, key, name, wall) !== undefined) size--
+  }
+  return size
+}
+
+/** Whether an uncommitted TTL may show or hide cells that have not changed themselves. */
+function changesTtl(look: Look, key: string): boolean {
+  if (look.changed(key, 't').some(({ size }) => size > 0)) return true
+  const deadlines = new Map(cellGenerations(look, key).map(({ id, deadline }) => [id, deadline]))
+  return look.committed.generations
+    .withCells(key)
+    .some(
+      ({ id, deadline }) => deadline > look.wall !== (deadlines.get(id) ?? deadline) > look.wall,
+    )
+}
+
+function* keysOf(replica: Replica, database: number, from = ''): Generator<string> {
+  const prefix = prefixOf(database)
+  for (const key of keysFrom(replica, from > prefix ? from : prefix)) {
+    if (!key.startsWith(prefix)) return
+    if (isOfDatabase(database, key)) yield key
+  }
+}

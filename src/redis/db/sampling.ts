@@ -1,0 +1,112 @@
+/**
+ * Random keys, fields and members, without reading all of them. An item is drawn by its rank, and drawn again if it is not
+ * visible. If that keeps failing, few are visible, and the caller reads those.
+ */
+import { cellPrefix, keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { readCellOf } from '../../core/data-types/read/reading.ts'
+import type { CellValue } from '../../core/data-types/read/reading.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import { isOfDatabase, prefixOf } from './databases.ts'
+import type { Look } from './read-view.ts'
+import { isThere } from './values.ts'
+
+/** Draws that may fail, and further ones for each entry that is wanted. */
+const MISSES_MAX = 64
+const MISSES_EACH = 4
+/** Sorts after every name with the same beginning: names have one byte in each character. */
+const AFTER = '\u0100'
+const CELLS = cellPrefix('').slice(0, 2)
+
+export interface Entry {
+  field: string
+  value: CellValue
+}
+
+/** The held items whose names have one beginning, by their ranks. */
+interface Ranks {
+  first: number
+  count: number
+}
+
+function ranksOf(replica: Replica, prefix: string): Ranks {
+  const first = replica.rankOfName(prefix)
+  return { first, count: replica.rankOfName(prefix + AFTER) - first }
+}
+
+const below = (count: number): number => Math.floor(Math.random() * count)
+
+/** `count` visible entries of a hash or set, each as likely as any other. Undefined if it is better to read all. */
+export function sampleEntries(
+  look: Look,
+  key: string,
+  letter: 'f' | 'm',
+  { count, mayRepeat }: { count: number; mayRepeat: boolean },
+): Entry[] | undefined {
+  const prefix = cellPrefix(key, letter)
+  const ranks = ranksOf(look.committed, prefix)
+  if (ranks.count < MISSES_MAX + MISSES_EACH * count) return undefined
+  const entries: Entry[] = []
+  const drawn = new Set<string>()
+  for (let misses = 0; entries.length < count;) {
+    const name = drawName(look, ranks, look.changed(key, letter))
+    const value =
+      name === undefined || drawn.has(name) ? undefined : readCellOf(look, key, name, look.wall)
+    if (name === undefined || value === undefined) {
+      if (++misses > MISSES_MAX + MISSES_EACH * count) return undefined
+      continue
+    }
+    if (!mayRepeat) drawn.add(name)
+    entries.push({ field: name.slice(prefix.length), value })
+  }
+  return entries
+}
+
+/** Of a committed cell or an uncommitted one. Undefined where a name stands a second time, so that each has one chance. */
+function drawName(
+  { committed }: Look,
+  { first, count }: Ranks,
+  changed: readonly ReadonlySet<string>[],
+): string | undefined {
+  let at = below(changed.reduce((sum, { size }) => sum + size, count))
+  if (at < count) {
+    const name = committed.nameAtRank(first + at)
+    return at > 0 && name === committed.nameAtRank(first + at - 1) ? undefined : name
+  }
+  at -= count
+  for (const [index, names] of changed.entries()) {
+    for (const name of names) {
+      if (at-- > 0) continue
+      const isKnown =
+        committed.siblings(name).length > 0 ||
+        changed.slice(0, index).some((earlier) => earlier.has(name))
+      return isKnown ? undefined : name
+    }
+  }
+  return undefined
+}
+
+/** A visible, committed key of a database. Among hashes and sets, a larger one is more likely. Undefined if none was drawn. */
+export function sampleKey(look: Look, database: number): string | undefined {
+  const { committed } = look
+  const prefix = prefixOf(database)
+  const cells = ranksOf(committed, cellPrefix(prefix).slice(0, -1))
+  const all = ranksOf(committed, prefix)
+  // In database 0, the cells and the other databases stand in the middle of the strings.
+  const between = database === 0 ? ranksOf(committed, CELLS) : { first: Infinity, count: 0 }
+  const strings = all.count - between.count
+  const keys = strings + Math.min(cells.count, committed.census.keys)
+  if (keys === 0) return undefined
+  for (let misses = 0; misses < MISSES_MAX; misses++) {
+    const at = below(keys)
+    const string = all.first + at
+    const rank =
+      at >= strings
+        ? cells.first + below(cells.count)
+        : string < between.first
+          ? string
+          : string + between.count
+    const key = keyOfCell(committed.nameAtRank(rank)!)
+    if (isOfDatabase(database, key) && isThere(look, key)) return key
+  }
+  return undefined
+}

@@ -1,0 +1,73 @@
+/**
+ * Calls and latency of each command, and the slow log.
+ *
+ * Latency is the time from the start of a command until its reply is ready. So that of a write includes the disk.
+ */
+import { latin1Of } from '../../latin1.ts'
+import type { Reply } from '../resp/reply.ts'
+
+/** Bucket `n` counts latencies of at most 2^n µs; the last one has all longer ones, too. */
+const BUCKETS = 32
+/** As in Redis. */
+const WORDS_MAX = 32
+const WORD_BYTES_MAX = 128
+/** They wait because they were asked to. */
+export const BLOCKING = new Set(['wait', 'hearsay.converged'])
+const WITH_SECRETS = new Set(['auth', 'hello', 'config|set'])
+
+export class CommandStat {
+  /** Also those inside a transaction or script, whose time counts for EXEC or EVAL. */
+  calls = 0
+  us = 0
+  /** Before they began. */
+  rejected = 0
+  failed = 0
+  readonly buckets = new Float64Array(BUCKETS)
+}
+
+export interface Call {
+  name: string
+  args: readonly Uint8Array[]
+  /** Monotonic time. */
+  began: number
+}
+
+export class CommandStats {
+  /** Only names of the command table. */
+  readonly all = new Map<string, CommandStat>()
+  /** Negative: the slow log is off. */
+  slowerThanUs = 10_000
+  slowMax = 128
+  /** The oldest first, as SLOWLOG GET shows each. */
+  readonly slow: Reply[] = []
+  #slowId = 0
+
+  of(name: string): CommandStat {
+    let stat = this.all.get(name)
+    if (stat === undefined) this.all.set(name, (stat = new CommandStat()))
+    return stat
+  }
+
+  ended({ name, args, began }: Call, client: { address: string; name: string }): void {
+    const stat = this.of(name)
+    stat.calls++
+    if (BLOCKING.has(name)) return
+    const us = (performance.now() - began) * 1000
+    stat.us += us
+    stat.buckets[us <= 1 ? 0 : Math.min(BUCKETS - 1, 32 - Math.clz32(Math.ceil(us) - 1))]!++
+    if (us < this.slowerThanUs || this.slowerThanUs < 0) return
+    const words = WITH_SECRETS.has(name) ? [...name.split('|'), '(redacted)'] : shortened(args)
+    const second = Math.floor(Date.now() / 1000)
+    this.slow.push([this.#slowId++, second, Math.round(us), words, client.address, client.name])
+    this.slow.splice(0, this.slow.length - this.slowMax)
+  }
+}
+
+function shortened(args: readonly Uint8Array[]): string[] {
+  const kept = args.length > WORDS_MAX ? WORDS_MAX - 1 : args.length
+  const words = args.slice(0, kept).map((arg) => {
+    const more = arg.length - WORD_BYTES_MAX
+    return latin1Of(arg.subarray(0, WORD_BYTES_MAX)) + (more > 0 ? `... (${more} more bytes)` : '')
+  })
+  return kept < args.length ? [...words, `... (${args.length - kept} more arguments)`] : words
+}

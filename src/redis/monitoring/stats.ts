@@ -1,0 +1,85 @@
+/** What INFO counts, since the start of the daemon. */
+import type { Arguments } from '../commands/arguments.ts'
+import { CommandStats } from './command-stats.ts'
+import type { WholeLook } from '../db/read-view.ts'
+import type { Reply } from '../resp/reply.ts'
+import { isThere } from '../db/values.ts'
+
+/** What is needed of a `ReadCommand`. */
+interface Read {
+  readonly keys: readonly [first: number, last: number, step: number]
+  readonly run: (look: WholeLook, args: Arguments) => Reply
+}
+
+export function keyPositions(
+  { keys: [first, last, step] }: Pick<Read, 'keys'>,
+  args: Arguments,
+): number[] {
+  const positions: number[] = []
+  if (first === 0) return positions
+  const end = last < 0 ? args.length + last : last
+  for (let at = first; at <= end; at += step) positions.push(at)
+  return positions
+}
+
+/** Keys that reading commands found, and did not find. */
+export class Lookups {
+  hits = 0
+  misses = 0
+  readonly #onMiss: ((key: string) => void) | undefined
+  /** Without `onMiss` they are kept for `add`. */
+  readonly #missed: string[] = []
+
+  constructor(onMiss?: (key: string) => void) {
+    this.#onMiss = onMiss
+  }
+
+  /** Runs the command, and counts its keys. */
+  read(command: Read, look: WholeLook, args: Arguments): Reply {
+    let reply: Reply = null
+    try {
+      reply = command.run(look, args)
+      return reply
+    } finally {
+      // A value proves that its key exists. That saves the most common read a second lookup.
+      if (reply instanceof Uint8Array && reply.length > 0) this.hits++
+      else this.#count(command, look, args)
+    }
+  }
+
+  /** For reads inside a write, which may be run again: they count when the write is done. */
+  add(other: Lookups): void {
+    this.hits += other.hits
+    for (const key of other.#missed) this.#miss(key)
+  }
+
+  #miss(key: string): void {
+    this.misses++
+    if (this.#onMiss === undefined) this.#missed.push(key)
+    else this.#onMiss(key)
+  }
+
+  #count(command: Read, look: WholeLook, args: Arguments): void {
+    for (const at of keyPositions(command, args)) {
+      const key = args.key(at)
+      if (isThere(look, key)) this.hits++
+      else this.#miss(key)
+    }
+  }
+}
+
+export class Stats {
+  connections = 0
+  rejectedConnections = 0
+  /** Without those that were refused before they began. */
+  commands = 0
+  errorReplies = 0
+  inputBytes = 0
+  outputBytes = 0
+  readonly lookups: Lookups
+  readonly byCommand = new CommandStats()
+
+  constructor(onMiss: (key: string) => void) {
+    this.lookups = new Lookups(onMiss)
+  }
+}

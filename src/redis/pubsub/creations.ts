@@ -1,0 +1,49 @@
+/** Finds the keys that writes create, where that matters: for the event `new`, and for SET NX. */
+import type { Arguments } from '../commands/arguments.ts'
+import type { Shared, Write, WriteCommand } from '../commands/command.ts'
+import { keyPositions } from '../monitoring/stats.ts'
+import { STRINGS } from '../commands/strings.ts'
+import { isThere } from '../db/values.ts'
+
+type Host = Pick<Shared, 'accessEvents' | 'claims'>
+
+function isClaim(command: WriteCommand, args: Arguments): boolean {
+  if (command !== STRINGS['set'])
+    return command === STRINGS['setnx'] || command === STRINGS['msetnx']
+  for (let at = 3; at < args.length; at++) if (args.word(at) === 'NX') return true
+  return false
+}
+
+export class Creations {
+  readonly #host: Host
+  readonly #created: { key: string; claimed: Uint8Array | undefined }[] = []
+
+  constructor(host: Host) {
+    this.#host = host
+  }
+
+  /** The same write, observed if that is needed. */
+  observe(command: WriteCommand, args: Arguments, write: Write): Write {
+    const claims = isClaim(command, args)
+    if (!claims && !this.#host.accessEvents.wants('new')) return write
+    let absent: number[] | undefined
+    return (draft) => {
+      absent ??= keyPositions(command, args).filter((at) => !isThere(draft, args.key(at)))
+      const reply = write(draft)
+      for (const at of absent) {
+        const key = args.key(at)
+        const claimed = claims ? args.bytes(at + 1) : undefined
+        if (isThere(draft, key)) this.#created.push({ key, claimed })
+      }
+      return reply
+    }
+  }
+
+  /** The writes are on the disk. */
+  done(): void {
+    for (const { key, claimed } of this.#created) {
+      this.#host.accessEvents.tell('new', key)
+      if (claimed !== undefined) this.#host.claims.add(key, claimed)
+    }
+  }
+}

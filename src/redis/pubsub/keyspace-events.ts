@@ -1,0 +1,194 @@
+/**
+ * Keyspace events. As in Redis there are none until a client asks for them with CONFIG SET notify-keyspace-events.
+ *
+ * What Redis clients of this daemon write is told with Redis's names, once it is on the disk. Of all other changes, made on other
+ * machines or over HTTP, only the result is known: the event says what changed.
+ */
+import { cellName, parseCell } from '../../core/data-types/cells/cells.ts'
+import type { Cell } from '../../core/data-types/cells/cells.ts'
+import { unexpiredIn } from '../../core/expiry/expiring.ts'
+import { isOver, lifeOf, stateOf, withName } from '../../core/data-types/format1/expiry.ts'
+import type { Generation } from '../../core/expiry/generation-index.ts'
+import { isTrace, isVisible, readCellOf } from '../../core/data-types/read/reading.ts'
+import type { Item } from '../../core/map/item.ts'
+import { databaseOf, userKey } from '../db/databases.ts'
+import type { Look } from '../db/read-view.ts'
+import { Failure } from '../resp/reply.ts'
+import { endOf, isThere } from '../db/values.ts'
+
+/** Letters that stand for kinds of events, in the order in which Redis shows them; `A` is all of these. */
+const ALL = 'g$lshzxetd'
+const OTHERS = 'KEmn'
+const LETTERS: Readonly<Record<string, string>> = {
+  set: '$',
+  append: '$',
+  setrange: '$',
+  incrby: '$',
+  hset: 'h',
+  hincrby: 'h',
+  hdel: 'h',
+  sadd: 's',
+  srem: 's',
+  spop: 's',
+  sinterstore: 's',
+  sunionstore: 's',
+  sdiffstore: 's',
+  expired: 'x',
+}
+const GENERAL = 'g'
+const BAD_LETTER =
+  "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+
+/** Tells a keyspace event; `key` is the core's. Without an event: the key was written, and reads as before. */
+export type Notify = (event: string | undefined, key: string) => void
+
+/** Events of one write, until it is on the disk. */
+export interface Told {
+  notify: Notify
+  /** `isDone`: they have happened. */
+  end(isDone: boolean): void
+}
+
+const NOBODY: Told = { notify: () => undefined, end: () => undefined }
+
+export class KeyspaceEvents {
+  readonly #deliver: (channel: string, text: string) => void
+  #letters = new Set<string>()
+  /** Keys with events that are told by `Told`, by their number. */
+  readonly #own = new Map<string, number>()
+  /** Those of them that the core has named meanwhile. They may have expired before their write was answered. */
+  readonly #named = new Map<string, () => Look>()
+  /** The deadlines that were told as `expired`: of generations, and of TTLs of format 1. */
+  readonly #toldEnds = new WeakMap<Generation | Item, number>()
+
+  constructor(deliver: (channel: string, text: string) => void) {
+    this.#deliver = deliver
+  }
+
+  /** As CONFIG GET shows it. */
+  get setting(): string {
+    const shown = (of: string): string =>
+      Array.from(of)
+        .filter((letter) => this.#letters.has(letter))
+        .join('')
+    return (shown(ALL) === ALL ? 'A' : shown(ALL)) + shown(OTHERS)
+  }
+
+  set setting(text: string) {
+    const letters = new Set(text.replaceAll('A', ALL))
+    for (const letter of letters) {
+      if (!(ALL + OTHERS).includes(letter)) throw new Failure(BAD_LETTER)
+    }
+    this.#letters = letters
+  }
+
+  get #isOn(): boolean {
+    return this.#letters.has('K') || this.#letters.has('E')
+  }
+
+  begin(): Told {
+    if (!this.#isOn) return NOBODY
+    const events: [event: string | undefined, key: string][] = []
+    return {
+      notify: (event, key) => {
+        events.push([event, key])
+        this.#own.set(key, (this.#own.get(key) ?? 0) + 1)
+      },
+      end: (isDone) => {
+        for (const [event, key] of events) {
+          const left = this.#own.get(key)! - 1
+          if (left === 0) this.#own.delete(key)
+          else this.#own.set(key, left)
+          if (isDone && event !== undefined) this.#tell(event, key)
+          const look = left === 0 ? this.#named.get(key) : undefined
+          if (look === undefined) continue
+          this.#named.delete(key)
+          this.#tellEnd(look(), key, undefined)
+        }
+      },
+    }
+  }
+
+  /** Names of the core whose visible state may have changed. */
+  changed(names: Iterable<string>, look: () => Look): void {
+    if (!this.#isOn) return
+    const now = look()
+    const told = new Set<string>()
+    for (const name of names) {
+      const cell = parseCell(name)
+      const key = cell?.key ?? name
+      if (this.#own.has(key)) {
+        this.#named.set(key, look)
+        continue
+      }
+      if (this.#tellEnd(now, key, cell)) continue
+      const event = cell === undefined ? ofString(now, key) : ofCell(now, name, cell)
+      if (event === undefined || told.has(event + key)) continue
+      told.add(event + key)
+      this.#tell(event, key)
+      const isLast = (event === 'hdel' || event === 'srem') && !isThere(now, key)
+      if (isLast && !told.has(`del${key}`)) this.#tell('del', key)
+      if (isLast) told.add(`del${key}`)
+    }
+  }
+
+  /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
+  #tellEnd(look: Look, key: string, cell: Cell | undefined): boolean {
+    const end = endedBy(look, key, cell)
+    if (end === undefined || isThere(look, key)) return false
+    const deadline = 'id' in end ? end.deadline : 0
+    if (this.#toldEnds.get(end) !== deadline) this.#tell('expired', key)
+    this.#toldEnds.set(end, deadline)
+    return true
+  }
+
+  #tell(event: string, name: string): void {
+    if (!this.#letters.has(LETTERS[event] ?? GENERAL)) return
+    const database = databaseOf(name)
+    const key = userKey(database, name)
+    if (this.#letters.has('K')) this.#deliver(`__keyspace@${database}__:${key}`, event)
+    if (this.#letters.has('E')) this.#deliver(`__keyevent@${database}__:${event}`, key)
+  }
+}
+
+/** The expired generation, or the TTL of format 1, that may be why the core has named a key or one of its cells. */
+function endedBy(look: Look, key: string, cell: Cell | undefined): Generation | Item | undefined {
+  const { generations } = look.committed
+  const isOfKey = cell === undefined || cell.letter === 'e'
+  const values = look.siblings(isOfKey ? key : cellName(key, cell.letter, cell.field))
+  const all = [
+    ...values.flatMap((item) => (isTrace(item) ? [] : (generations.of(item) ?? []))),
+    ...(isOfKey ? generations.withCells(key) : []),
+  ]
+  const expired = all.filter(({ deadline }) => deadline <= look.wall)
+  const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
+  return latest ?? (isOver(look, key, look.wall) ? lifeOf(look, key)!.item : undefined)
+}
+
+function ofString(look: Look, key: string): string | undefined {
+  const value = readCellOf(look, key, key, look.wall)
+  if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
+  if (isThere(look, key)) return undefined
+  // A deleted counter leaves a trace for a while, which is visible and shows nothing.
+  return look.siblings(key).some((item) => !isVisible(item, look.wall)) ? 'expired' : 'del'
+}
+
+function ofCell(look: Look, name: string, { key, letter }: Cell): string | undefined {
+  if (letter === 't' || letter === 'e') {
+    if (!isThere(look, key)) return undefined
+    return endOf(look, key) === 0 ? 'persist' : 'expire'
+  }
+  const isHere = readCellOf(look, key, name, look.wall) !== undefined
+  if (!isHere && isLeftOver(look, key, name)) return undefined
+  if (letter === 'f') return isHere ? 'hset' : 'hdel'
+  return isHere ? 'sadd' : 'srem'
+}
+
+/** A cell that was hidden already has changed, so readers see nothing. */
+function isLeftOver(look: Look, key: string, name: string): boolean {
+  const items = look.siblings(name)
+  if (items.length > 0 && unexpiredIn(look, key, name, look.wall).length === 0) return true
+  const wasHidden = (item: Item): boolean =>
+    !isVisible(item, look.wall) && withName(item, stateOf(look, key, item.expiry - 1).hidden)
+  return items.length > 0 && items.every(wasHidden)
+}

@@ -1,0 +1,206 @@
+/**
+ * Messages between the daemons of a fleet. They go by gossip, at most once, and are never stored.
+ *
+ * Each daemon tells the others who listens at it: soon after a change, and again and again while anybody does, because a post can be
+ * lost and a daemon can end without a word.
+ */
+import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { Post } from '../../core/wire/messages.ts'
+import type { Audience, Said } from '../../core/wire/messages.ts'
+import { globOf } from '../resp/glob.ts'
+import type { ChannelWay, Counts, Way } from './subscriptions.ts'
+
+/** Of a channel and its message together. With what surrounds them they fit in one payload of gossip. */
+export const MESSAGE_BYTES_MAX = 60 * 1024
+const POST_BYTES_MAX = MESSAGE_BYTES_MAX + 1024
+/** What one daemon sends in a second: the gossip of the map goes over the same connections. */
+const BYTES_PER_SECOND = 8 * 1024 * 1024
+const TOLD_SOON_MS = 20
+const TOLD_AGAIN_MS = 5_000
+const FORGOTTEN_MS = 3.5 * TOLD_AGAIN_MS
+/** Daemons whose listeners are remembered. */
+const DAEMONS_MAX = 10_000
+
+interface Listeners {
+  channels: Counts
+  shards: Counts
+  patterns: Map<string, { matches: (channel: string) => boolean; count: number }>
+  /** Monotonic time. */
+  at: number
+}
+
+export interface PostsHost {
+  /** To all other daemons. Absent where there is no gossip. */
+  send: ((bytes: Uint8Array) => void) | undefined
+  channels(): Counts
+  patterns(): Counts
+  shards(): Counts
+  deliver(channel: string, text: string, way: ChannelWay): void
+}
+
+export class Posts {
+  readonly #host: PostsHost
+  readonly #daemons = new Map<string, Listeners>()
+  #waiting: { channel: string; text: string; way: ChannelWay }[] = []
+  #bytes = 0
+  #second = 0
+  #bytesOfSecond = 0
+  #timer: NodeJS.Timeout | undefined
+  #tellsAt = Infinity
+  /** Whether others may remember listeners. At the start they may know those of the run before. */
+  #isRemembered = true
+  readonly counters = { sent: 0, received: 0, dropped: 0 }
+
+  constructor(host: PostsHost) {
+    this.#host = host
+  }
+
+  /** Sends a message to the other daemons, together with what else is said in this turn. */
+  say(channel: string, text: string, way: ChannelWay = 'channels'): void {
+    if (this.#host.send === undefined) return
+    const bytes = channel.length + text.length + 16
+    const second = Math.floor(performance.now() / 1000)
+    if (second !== this.#second) this.#bytesOfSecond = 0
+    this.#second = second
+    this.#bytesOfSecond += bytes
+    if (this.#bytesOfSecond > BYTES_PER_SECOND) {
+      this.counters.dropped++
+      return
+    }
+    this.counters.sent++
+    if (this.#bytes + bytes > POST_BYTES_MAX) this.#flush()
+    this.#bytes += bytes
+    if (this.#waiting.push({ channel, text, way }) === 1) setImmediate(() => this.#flush())
+  }
+
+  #flush(): void {
+    if (this.#waiting.length === 0) return
+    const [said, sharded]: [Said[], Said[]] = [[], []]
+    for (const { channel, text, way } of this.#waiting) {
+      const messages = way === 'shards' ? sharded : said
+      messages.push({ channel: fromBinary(channel), text: fromBinary(text) })
+    }
+    this.#waiting = []
+    this.#bytes = 0
+    this.#host.send?.(Post.encode({ said, sharded }))
+  }
+
+  /** Who listens here has changed, or somebody new may want to know it. */
+  audienceChanged(waitMs = TOLD_SOON_MS): void {
+    const at = performance.now() + waitMs
+    if (this.#host.send === undefined || at >= this.#tellsAt) return
+    clearTimeout(this.#timer)
+    this.#tellsAt = at
+    this.#timer = setTimeout(() => this.#tellAudience(), waitMs)
+  }
+
+  #tellAudience(): void {
+    this.#tellsAt = Infinity
+    const audience = audienceOf(this.#host)
+    const isEmpty = isNobody(audience)
+    if (isEmpty && !this.#isRemembered) return
+    this.#isRemembered = !isEmpty
+    this.#host.send?.(Post.encode({ said: [], audience }))
+    if (!isEmpty) this.audienceChanged(TOLD_AGAIN_MS)
+  }
+
+  /** A post of another daemon. False where it is none. */
+  receive(author: string, bytes: Uint8Array): boolean {
+    let post
+    try {
+      post = Post.decode(bytes)
+    } catch {
+      return false
+    }
+    if (post.audience !== undefined) this.#remember(author, post.audience)
+    for (const way of ['channels', 'shards'] as const) {
+      for (const { channel, text } of way === 'shards' ? post.sharded : post.said) {
+        this.counters.received++
+        this.#host.deliver(toBinary(channel), toBinary(text), way)
+      }
+    }
+    return true
+  }
+
+  #remember(author: string, audience: Audience): void {
+    const patterns: Listeners['patterns'] = new Map()
+    for (const [pattern, count] of countsOf(audience.patterns)) {
+      patterns.set(pattern, { matches: globOf(pattern), count })
+    }
+    this.#daemons.delete(author)
+    if (isNobody(audience)) return
+    const [channels, shards] = [countsOf(audience.channels), countsOf(audience.shards)]
+    this.#daemons.set(author, { channels, patterns, shards, at: performance.now() })
+    for (const oldest of this.#daemons.keys()) {
+      if (this.#daemons.size <= DAEMONS_MAX) break
+      this.#daemons.delete(oldest)
+    }
+  }
+
+  *#listeners(): Generator<Listeners> {
+    const since = performance.now() - FORGOTTEN_MS
+    for (const [author, listeners] of this.#daemons) {
+      if (listeners.at >= since) yield listeners
+      else this.#daemons.delete(author)
+    }
+  }
+
+  /** How many clients of other daemons get a message, as far as known. */
+  reached(channel: string, way: ChannelWay = 'channels'): number {
+    let count = 0
+    for (const listeners of this.#listeners()) {
+      count += listeners[way].get(channel) ?? 0
+      if (way === 'shards') continue
+      for (const one of listeners.patterns.values()) if (one.matches(channel)) count += one.count
+    }
+    return count
+  }
+
+  /** Clients of other daemons by the channel, or the pattern, that they have subscribed to. */
+  elsewhere(of: Way): Counts {
+    const all = new Map<string, number>()
+    const add = (name: string, count: number): unknown =>
+      all.set(name, (all.get(name) ?? 0) + count)
+    for (const listeners of this.#listeners()) {
+      if (of !== 'patterns') for (const [name, count] of listeners[of]) add(name, count)
+      else for (const [name, { count }] of listeners.patterns) add(name, count)
+    }
+    return all
+  }
+
+  /** Nobody listens here any more. */
+  stop(): void {
+    this.#flush()
+    clearTimeout(this.#timer)
+    this.#tellsAt = -Infinity
+    if (this.#isRemembered) this.#host.send?.(Post.encode({ said: [], audience: NOBODY }))
+  }
+}
+
+const NOBODY: Audience = { channels: [], patterns: [], shards: [] }
+
+function isNobody({ channels, patterns, shards }: Audience): boolean {
+  return channels.length + patterns.length + shards.length === 0
+}
+
+function audienceOf(host: PostsHost): Audience {
+  let room = POST_BYTES_MAX
+  const listed = (counts: Counts): Audience['channels'] => {
+    const all: Audience['channels'] = []
+    for (const [name, count] of counts) {
+      room -= name.length + 16
+      if (room < 0) break
+      all.push({ name: fromBinary(name), count })
+    }
+    return all
+  }
+  return {
+    patterns: listed(host.patterns()),
+    channels: listed(host.channels()),
+    shards: listed(host.shards()),
+  }
+}
+
+function countsOf(listeners: Audience['channels']): Counts {
+  return new Map(listeners.map(({ name, count }) => [toBinary(name), count]))
+}

@@ -1,0 +1,103 @@
+/** Who listens at this daemon: channels and patterns with their clients. */
+import { globOf } from '../resp/glob.ts'
+
+interface Listener {
+  /** Tells it what it has not asked for just now. */
+  push(words: readonly string[]): void
+}
+
+/** How many clients listen, by channel or pattern. */
+export type Counts = ReadonlyMap<string, number>
+
+/** Shard channels are a namespace of their own, which no pattern matches. */
+export const WAYS = ['channels', 'patterns', 'shards'] as const
+export type Way = (typeof WAYS)[number]
+export type ChannelWay = Exclude<Way, 'patterns'>
+
+interface Pattern {
+  matches: (channel: string) => boolean
+  clients: Set<Listener>
+}
+
+export class Subscriptions {
+  readonly #named = {
+    channels: new Map<string, Set<Listener>>(),
+    shards: new Map<string, Set<Listener>>(),
+  }
+  readonly #patterns = new Map<string, Pattern>()
+  readonly #changed: () => void
+
+  constructor(changed: () => void) {
+    this.#changed = changed
+  }
+
+  addChannel(channel: string, client: Listener, way: ChannelWay = 'channels'): void {
+    const clients = this.#named[way].get(channel)
+    if (clients === undefined) this.#named[way].set(channel, new Set([client]))
+    else clients.add(client)
+    this.#changed()
+  }
+
+  addPattern(pattern: string, client: Listener): void {
+    const known = this.#patterns.get(pattern)
+    if (known !== undefined) known.clients.add(client)
+    else this.#patterns.set(pattern, { matches: globOf(pattern), clients: new Set([client]) })
+    this.#changed()
+  }
+
+  removeChannel(channel: string, client: Listener, way: ChannelWay = 'channels'): void {
+    const clients = this.#named[way].get(channel)
+    if (clients?.delete(client) === true && clients.size === 0) this.#named[way].delete(channel)
+    this.#changed()
+  }
+
+  removePattern(pattern: string, client: Listener): void {
+    const known = this.#patterns.get(pattern)
+    const isLast = known?.clients.delete(client) === true && known.clients.size === 0
+    if (isLast) this.#patterns.delete(pattern)
+    this.#changed()
+  }
+
+  get channelCount(): number {
+    return this.#named.channels.size
+  }
+
+  get patternCount(): number {
+    return this.#patterns.size
+  }
+
+  get channels(): Counts {
+    return new Map(Array.from(this.#named.channels, ([name, clients]) => [name, clients.size]))
+  }
+
+  get shards(): Counts {
+    return new Map(Array.from(this.#named.shards, ([name, clients]) => [name, clients.size]))
+  }
+
+  get patterns(): Counts {
+    return new Map(Array.from(this.#patterns, ([name, { clients }]) => [name, clients.size]))
+  }
+
+  /** How many get a message: a client counts once for each way in which it does. */
+  reached(channel: string, way: ChannelWay = 'channels'): number {
+    let count = this.#named[way].get(channel)?.size ?? 0
+    if (way === 'shards') return count
+    for (const { matches, clients } of this.#patterns.values()) {
+      if (matches(channel)) count += clients.size
+    }
+    return count
+  }
+
+  deliver(channel: string, text: string, way: ChannelWay = 'channels'): void {
+    for (const client of this.#named[way].get(channel) ?? []) {
+      client.push([way === 'shards' ? 'smessage' : 'message', channel, text])
+    }
+    if (way === 'shards') return
+    for (const [pattern, { matches, clients }] of this.#patterns) {
+      if (!matches(channel)) continue
+      for (const client of clients) {
+        client.push(['pmessage', pattern, channel, text])
+      }
+    }
+  }
+}

@@ -1,0 +1,127 @@
+/** What all Redis clients of a daemon share. */
+import type { Log } from '../log.ts'
+import { AccessEvents } from './pubsub/access-events.ts'
+import { Claims } from './monitoring/claims.ts'
+import type { Caller, Fleet, Shared } from './commands/command.ts'
+import { Cursors } from './db/cursors.ts'
+import type { Budget, RequestLimits } from './resp/parser.ts'
+import { KeyspaceEvents } from './pubsub/keyspace-events.ts'
+import { KeyCounts } from './db/key-counts.ts'
+import { lookAt } from './db/read-view.ts'
+import type { Password } from './connection/password.ts'
+import type { MapPort } from './db/port.ts'
+import { Posts } from './pubsub/messages.ts'
+import { RefusalLog } from './monitoring/refusals.ts'
+import { Scripts } from './scripts/scripts.ts'
+import { Stats } from './monitoring/stats.ts'
+import { Subscriptions } from './pubsub/subscriptions.ts'
+import { COMMANDS } from './commands/table.ts'
+import { ThrottledLog } from './monitoring/throttled-log.ts'
+
+/** The default of Redis. */
+const CLIENTS_MAX = 10_000
+
+/** For one command: many arguments cost as much as a large one. */
+const REQUEST_BYTES_MAX = 64 * 1024 * 1024
+const ARGUMENTS_MAX = 1024 * 1024
+
+/** Of all clients together, for commands that have come in part. */
+const INPUT_BYTES_MAX = 256 * 1024 * 1024
+
+/** Of all clients together, for unread replies, and as much again for the commands behind them. */
+const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
+/** The same as a share of the daemon's memory, if that is less. */
+const BACKLOG_SHARE = 1 / 16
+
+export interface DoorOptions {
+  driver: MapPort
+  password: Password | undefined
+  allowFlush: boolean
+  /** Whether commands that need the map are answered with LOADING now. */
+  isLoading?: (() => boolean) | undefined
+  valueBytesMax: number
+  /** How much memory the daemon may use. */
+  memoryBytes: number
+  clientsMax?: number | undefined
+  log: Pick<Log, 'warn'>
+  /** Sends to all other daemons; absent where there is no gossip. */
+  post?: ((bytes: Uint8Array) => void) | undefined
+  fleet: Fleet
+  /** Of the daemon. */
+  about: { name: string; version: string; peerId: string }
+}
+
+export class Door implements Shared {
+  readonly about: DoorOptions['about']
+  readonly fleet: Fleet
+  readonly password: Password | undefined
+  readonly allowFlush: boolean
+  readonly isLoading: () => boolean
+  readonly driver: MapPort
+  readonly memoryBytes: number
+  readonly clientsMax: number
+  readonly stats = new Stats((key) => this.accessEvents.tell('keymiss', key))
+  readonly accessEvents = new AccessEvents((channel, text) =>
+    this.subscriptions.deliver(channel, text),
+  )
+  readonly claims = new Claims(() => lookAt(this.driver.map, Date.now()))
+  readonly scripts = new Scripts()
+  readonly keyCounts = new KeyCounts(() => lookAt(this.driver.map, Date.now()))
+  readonly commands = COMMANDS
+  readonly cursors = new Cursors()
+  readonly clients = new Map<number, Caller>()
+  readonly since = Date.now()
+  readonly limits: RequestLimits
+  readonly input: Budget = { taken: 0, max: INPUT_BYTES_MAX }
+  readonly backlogs: Shared['backlogs']
+  readonly disconnects: ThrottledLog
+  readonly scriptLog: ThrottledLog
+  readonly refusals: RefusalLog
+  readonly subscriptions = new Subscriptions(() => this.posts.audienceChanged())
+  readonly posts: Posts
+  readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
+  tcpPort = 0
+  #nextId = 1
+
+  constructor(options: DoorOptions) {
+    this.about = options.about
+    this.fleet = options.fleet
+    this.password = options.password
+    this.allowFlush = options.allowFlush
+    this.isLoading = options.isLoading ?? (() => false)
+    this.driver = options.driver
+    const { valueBytesMax, post, memoryBytes, log } = options
+    this.memoryBytes = memoryBytes
+    this.clientsMax = options.clientsMax ?? CLIENTS_MAX
+    const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
+    this.backlogs = { replies: { taken: 0, max }, commands: { taken: 0, max } }
+    this.disconnects = new ThrottledLog(log)
+    this.scriptLog = new ThrottledLog(log)
+    this.refusals = new RefusalLog(log)
+    this.posts = new Posts({
+      send: post,
+      channels: () => this.subscriptions.channels,
+      patterns: () => this.subscriptions.patterns,
+      shards: () => this.subscriptions.shards,
+      deliver: (channel, text, way) => this.subscriptions.deliver(channel, text, way),
+    })
+    this.limits = {
+      arguments: ARGUMENTS_MAX,
+      argumentBytes: valueBytesMax,
+      bytes: REQUEST_BYTES_MAX,
+    }
+  }
+
+  nextId(): number {
+    return this.#nextId++
+  }
+
+  enter(client: Caller): void {
+    this.stats.connections++
+    this.clients.set(client.id, client)
+  }
+
+  leave(client: Caller): void {
+    this.clients.delete(client.id)
+  }
+}

@@ -1,0 +1,49 @@
+/** The roster in words: for `members`, `doctor` and `fleet status`. */
+import type { Invitation, NamedPeer, RosterMember, RosterSummary } from '../api/roster.ts'
+import { count, span } from './quantities.ts'
+
+const NAMED_MAX = 10
+
+/** `total`: how many there are, if the list is cut. */
+export function namesOf(some: readonly Pick<NamedPeer, 'name'>[], total = some.length): string {
+  const names = some.slice(0, NAMED_MAX).map(({ name }) => name)
+  return names.join(', ') + (total > names.length ? ` and ${total - names.length} more` : '')
+}
+
+export function ticketState({ usesLeft, expiresAt }: Invitation, now: number): string {
+  const uses = usesLeft === 1 ? '' : `${count(usesLeft, 'use')} left, `
+  return `${uses}expires in ${span(expiresAt - now)}`
+}
+
+export function memberState({ joined, unconfirmed }: RosterMember): string {
+  if (!joined) return 'listed, but has not joined'
+  return unconfirmed === 0 ? 'member' : `has not confirmed ${count(unconfirmed, 'removal')}`
+}
+
+/** One text for each kind that has entries. */
+export function rosterFacts({ invited, removed, pending, counts }: RosterSummary, now: number) {
+  const tickets = invited.map((one) => ({ name: `${one.name} (${ticketState(one, now)})` }))
+  const fact = (title: string, some: readonly { name: string }[], total?: number): string[] =>
+    some.length === 0 ? [] : [`${title}: ${namesOf(some, total)}`]
+  return {
+    invited: fact('invited', tickets, counts.invited),
+    removed: fact('removed', removed, counts.removed),
+    notJoined: fact(
+      'not joined yet',
+      pending.filter(({ joined }) => !joined),
+    ),
+    unconfirmed: fact(
+      'removal not confirmed by',
+      pending.filter(({ unconfirmed }) => unconfirmed > 0),
+    ),
+  }
+}
+
+export function rosterLines(roster: RosterSummary, now: number): string[] {
+  const facts = Object.values(rosterFacts(roster, now)).flat()
+  return [
+    '',
+    `roster: ${count(roster.counts.members, 'member')}`,
+    ...facts.map((one) => `  ${one}`),
+  ]
+}

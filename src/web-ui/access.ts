@@ -1,0 +1,49 @@
+/**
+ * The token that the page sends with each request. It is kept in `localStorage`, which belongs to one origin, port included.
+ * A cookie would go to every other server on 127.0.0.1 as well.
+ */
+import type { Session } from '../api/web-ui.ts'
+
+const ITEM = 'hearsay-token'
+
+/** For a browser that forbids storage. It lasts until the page is loaded again. */
+let unstored: string | undefined
+
+/** Exchanges the token of the link, which may work only once, and removes it from the address. */
+export async function enter(): Promise<void> {
+  const given = new URLSearchParams(location.search).get('token')
+  if (given === null) return
+  history.replaceState(null, '', `/${location.hash}`)
+  try {
+    const response = await fetch('/session', { method: 'POST', headers: bearer(given) })
+    if (response.ok) store(((await response.json()) as Session).token)
+  } catch {
+    // The next request fails too, and the page shows why.
+  }
+}
+
+/** Read each time: another tab may have opened the link of a later run. */
+export function authorization(): Record<string, string> {
+  const token = unstored ?? stored()
+  return token === null ? {} : bearer(token)
+}
+
+function bearer(token: string): Record<string, string> {
+  return { authorization: `Bearer ${token}` }
+}
+
+function store(token: string): void {
+  try {
+    localStorage.setItem(ITEM, token)
+  } catch {
+    unstored = token
+  }
+}
+
+function stored(): string | null {
+  try {
+    return localStorage.getItem(ITEM)
+  } catch {
+    return null
+  }
+}

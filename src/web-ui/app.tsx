@@ -1,0 +1,95 @@
+/** The frame of the page: the daemon's name, the two views, and what to do when nobody answers. */
+import { useEffect } from 'preact/hooks'
+import type { Access } from '../api/web-ui.ts'
+import type { Member, Status } from '../api/daemon.ts'
+import { span } from '../text/quantities.ts'
+import { FleetView } from './fleet.tsx'
+import { addressOf, useNow, usePlace, usePolled } from './hooks.ts'
+import type { Place, Polled } from './hooks.ts'
+import { MapView } from './map.tsx'
+import { askJson, LOST, NO_ACCESS } from './server.ts'
+import { Sign } from './signs.tsx'
+
+const EVERY_MS = 1_000
+const ACCESS_EVERY_MS = 10_000
+
+const askStatus = (): Promise<Status> => askJson('/v1/status')
+const askAccess = (): Promise<Access> => askJson('/access')
+const askMembers = async (): Promise<Member[]> =>
+  (await askJson<{ members: Member[] }>('/v1/members')).members
+
+export function App() {
+  const status = usePolled(askStatus, EVERY_MS)
+  const members = usePolled(askMembers, EVERY_MS)
+  // Polled, because the next run of the command may have other flags.
+  const readOnly = usePolled(askAccess, ACCESS_EVERY_MS).value?.readOnly === true
+  const [place, go] = usePlace()
+  const name = status.value?.name
+  useEffect(() => {
+    document.title = name === undefined ? 'hearsay' : `${name} · hearsay`
+  }, [name])
+  return (
+    <>
+      <header class="top">
+        <h1>
+          hearsay <span class="daemon">{name}</span>
+        </h1>
+        <nav>
+          <Tab place={{ view: 'fleet', prefix: '' }} current={place}>
+            Fleet
+          </Tab>
+          <Tab place={{ view: 'map', prefix: '' }} current={place}>
+            Map
+          </Tab>
+        </nav>
+        {readOnly && <span class="tag">read-only</span>}
+      </header>
+      <Outage status={status} />
+      <main class={`${status.failure === undefined ? '' : 'stale'} ${readOnly ? 'read-only' : ''}`}>
+        {place.view === 'map' ? (
+          <MapView place={place} go={go} status={status.value} members={members.value ?? []} />
+        ) : (
+          status.value !== undefined &&
+          members.value !== undefined && (
+            <FleetView
+              status={status.value}
+              members={members.value}
+              isOld={status.failure !== undefined}
+            />
+          )
+        )}
+      </main>
+    </>
+  )
+}
+
+function Tab({ place, current, children }: { place: Place; current: Place; children: string }) {
+  const isCurrent = place.view === current.view
+  return (
+    <a href={addressOf(place)} aria-current={isCurrent ? 'page' : undefined}>
+      {children}
+    </a>
+  )
+}
+
+/** What is shown below is old then. */
+function Outage({ status: { failure, at } }: { status: Polled<Status> }) {
+  const now = useNow()
+  if (failure === undefined) return null
+  const age = at === undefined ? '' : ` What you see is from ${span(now - at)} ago.`
+  const [title, help] =
+    failure.code === LOST
+      ? ['The page has lost its server', `${failure.message} Start it again, and open its link.`]
+      : failure.code === NO_ACCESS
+        ? ['This page has no access', `Open the link that "hearsay web" has printed.`]
+        : ['The daemon does not answer', `${failure.message.replace(/\.$/, '')}.`]
+  return (
+    <div class="outage" role="alert">
+      <Sign level="bad" />
+      <p>
+        <strong>{title}.</strong> {help}
+        {age}
+      </p>
+    </div>
+  )
+}

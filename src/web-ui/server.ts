@@ -1,0 +1,156 @@
+/** Requests to the page's server, and the bytes of keys in them. Keys are percent-encoded wherever they are not shown. */
+import type { Changes, Finding, Rows } from '../api/web-ui.ts'
+import type { Operation } from '../api/daemon.ts'
+import { authorization } from './access.ts'
+
+export class Refused extends Error {
+  override readonly name = 'Refused'
+  readonly code: string
+
+  constructor(code: string, message: string) {
+    super(message)
+    this.code = code
+  }
+}
+
+/** The command has ended, or the machine cannot be reached. */
+export const LOST = 'LOST'
+/** The page was opened without the link. */
+export const NO_ACCESS = 'NO_ACCESS'
+
+async function ask(path: string, options: RequestInit = {}): Promise<Response> {
+  const response = await fetch(path, { ...options, headers: authorization() }).catch(
+    (cause: unknown) => {
+      if (options.signal?.aborted === true) throw cause
+      throw new Refused(LOST, 'The command "hearsay web" has ended, or cannot be reached.')
+    },
+  )
+  if (response.ok) return response
+  const text = await response.text()
+  if (response.status === 403) throw new Refused(NO_ACCESS, text)
+  throw refusalOf(text, response.status)
+}
+
+function refusalOf(text: string, status: number): Refused {
+  try {
+    const { code, message } = JSON.parse(text) as { code: string; message: string }
+    return new Refused(code, message)
+  } catch {
+    return new Refused('BAD_REQUEST', `The server answered HTTP ${status}.`)
+  }
+}
+
+export async function askJson<T>(path: string, signal?: AbortSignal): Promise<T> {
+  const response = await ask(path, signal === undefined ? {} : { signal })
+  return (await response.json()) as T
+}
+
+/** `search`: plain text that the keys contain. If it is empty, the rows are those of the folder. */
+export function rows(
+  prefix: string,
+  search: string,
+  after: string | undefined,
+  signal: AbortSignal,
+): Promise<Rows> {
+  const from = after === undefined ? '' : `&after=${after}`
+  return askJson(`/rows?prefix=${prefix}&search=${encodeText(search)}${from}`, signal)
+}
+
+export function findings(): Promise<Finding[]> {
+  return askJson('/doctor')
+}
+
+/** Lines of JSON as they arrive. Leaving the loop ends the request. */
+export async function* lines<T>(path: string, signal?: AbortSignal): AsyncGenerator<T> {
+  const ended = new AbortController()
+  const signals = signal === undefined ? [ended.signal] : [ended.signal, signal]
+  const response = await ask(path, { signal: AbortSignal.any(signals) })
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
+  let rest = ''
+  try {
+    for (;;) {
+      const { value, done } = await reader.read()
+      if (done) return
+      const parts = (rest + value).split('\n')
+      rest = parts.pop() ?? ''
+      for (const part of parts) if (part !== '') yield JSON.parse(part) as T
+    }
+  } finally {
+    ended.abort()
+  }
+}
+
+export function changes(prefix: string, signal: AbortSignal): AsyncGenerator<Changes> {
+  return lines(`/changes?prefix=${prefix}`, signal)
+}
+
+export async function exists(key: string): Promise<boolean> {
+  try {
+    await askJson(`/key?key=${key}`)
+    return true
+  } catch (error) {
+    if (error instanceof Refused && error.code === 'NOT_FOUND') return false
+    throw error
+  }
+}
+
+/** A write as the daemon reads it (`control/format/mutation-json.ts`), but with the key percent-encoded. */
+export interface Change {
+  op: Operation['op']
+  key: string
+  value?: string
+  valueBase64?: string
+  field?: string
+  fieldBase64?: string
+  member?: string
+  memberBase64?: string
+  by?: string
+  expiresAt?: number
+  token?: string
+}
+
+/** All of them, or none. */
+export async function write(...operations: Change[]): Promise<void> {
+  const body = operations.map(({ key, ...rest }) =>
+    JSON.stringify({ ...rest, keyBase64: base64(bytesOf(key)) }),
+  )
+  await ask('/v1/batch', { method: 'POST', body: body.join('\n') })
+}
+
+const UNRESERVED = /[\w.~-]/
+
+export function encode(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => {
+    const character = String.fromCharCode(byte)
+    if (UNRESERVED.test(character)) return character
+    return `%${byte.toString(16).toUpperCase().padStart(2, '0')}`
+  }).join('')
+}
+
+export function encodeText(text: string): string {
+  return encode(new TextEncoder().encode(text))
+}
+
+export function bytesOf(encoded: string): Uint8Array {
+  const parts = encoded.match(/%[0-9a-f]{2}|[^]/gi) ?? []
+  return Uint8Array.from(parts, (part) =>
+    part.length === 3 ? Number.parseInt(part.slice(1), 16) : part.charCodeAt(0),
+  )
+}
+
+/** For people. What is no text stays percent-encoded. */
+export function textOf(encoded: string): string {
+  try {
+    return decodeURIComponent(encoded)
+  } catch {
+    return encoded
+  }
+}
+
+function base64(bytes: Uint8Array): string {
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
+}
+
+export function bytesOfBase64(text: string): Uint8Array {
+  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0))
+}

@@ -1,0 +1,104 @@
+/** Which peer gets the next chunk. */
+import assert from 'node:assert/strict'
+
+import type { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
+import { Budget } from '../../../src/core/anti-entropy/budget.ts'
+import { PullScheduler } from '../../../src/core/anti-entropy/pull-scheduler.ts'
+import { SETTINGS } from '../../support/fleet.ts'
+
+const CHUNK_BYTES = 1_000
+const KEYS = 10
+const SESSIONS_MAX = 4
+
+/** Every peer that pulls from it asks again as soon as it has its answer. */
+function newAnswerer(name: string, served: string[], chunks = Infinity, keys = KEYS): Answerer {
+  let left = chunks
+  const one = {
+    servedAs: 0,
+    pulling: true,
+    get waits() {
+      return left > 0
+    },
+    sendChunk() {
+      served.push(name)
+      left--
+      return { bytes: CHUNK_BYTES, keys }
+    },
+  }
+  return one as unknown as Answerer
+}
+
+function budgetOf(bytesPerSecond: number): Budget {
+  return new Budget({ ...SETTINGS.repair, bytesPerSecond }, 0)
+}
+
+describe('core: scheduler of the pulling peers', () => {
+  it('no peer is kept waiting by one that asks again and again, even if the budget is always spent (seed 756905)', () => {
+    const served: string[] = []
+    const answerers = ['a', 'b', 'c'].map((name) => newAnswerer(name, served))
+    const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => answerers)
+    for (let mono = 0; served.length < 9; mono = scheduler.dueAt()) scheduler.serve(mono)
+    assert.equal(served.join(''), 'abcabcabc')
+  })
+
+  it('a call sends one chunk, and the next one is due at once', () => {
+    const served: string[] = []
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [
+      newAnswerer('a', served),
+    ])
+    scheduler.serve(5)
+    assert.equal(served.length, 1)
+    assert.equal(scheduler.dueAt(), 5)
+  })
+
+  it('the next one waits for a moment while clients read or write here', () => {
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [newAnswerer('a', [])])
+    const pauseAt = (mono: number): number => {
+      scheduler.serve(mono)
+      return scheduler.dueAt() - mono
+    }
+    scheduler.client(1_000)
+    assert.ok(pauseAt(1_001) > 0)
+    assert.ok(pauseAt(1_100) > 0)
+    assert.equal(pauseAt(2_000), 0)
+    scheduler.client(2_001)
+    assert.ok(scheduler.dueAt() > 2_000)
+  })
+
+  it('during reads and writes, the wait grows with the number of keys that were sent', () => {
+    const pauseAfter = (keys: number): number => {
+      const answerers = [newAnswerer('a', [], 1, keys), newAnswerer('b', [])]
+      const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
+      scheduler.client(1_000)
+      scheduler.serve(1_000)
+      return scheduler.dueAt() - 1_000
+    }
+    assert.ok(pauseAfter(100) > 2 * pauseAfter(10))
+    assert.ok(pauseAfter(0) > 0)
+  })
+
+  it('nothing is due when nobody waits', () => {
+    const served: string[] = []
+    const answerers = [newAnswerer('a', served, 2)]
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
+    for (let call = 0; call < 3; call++) scheduler.serve(0)
+    assert.equal(served.length, 2)
+    assert.equal(scheduler.dueAt(), Infinity)
+  })
+
+  it('while the budget is overdrawn, no more pulls begin than can get a second chunk in time', () => {
+    const budget = budgetOf(CHUNK_BYTES / 2)
+    const answerers: Answerer[] = []
+    const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => answerers)
+    const pulls = (): number => {
+      answerers.length = 0
+      while (scheduler.mayBegin(0)) answerers.push(newAnswerer('a', []))
+      return answerers.length
+    }
+    assert.equal(pulls(), SESSIONS_MAX)
+    budget.spend(1e9)
+    const overdrawn = pulls()
+    assert.ok(overdrawn > 0)
+    assert.ok(overdrawn * budget.readyAt() < SETTINGS.repair.sessionTimeout)
+  })
+})

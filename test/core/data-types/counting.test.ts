@@ -1,0 +1,378 @@
+/** Counters, hashes and sets in simulated fleets: what the engine does with them, and what peers may not do to them. */
+import assert from 'node:assert/strict'
+import { cellName } from '../../../src/core/data-types/cells/cells.ts'
+import {
+  bytesOf,
+  countsOf,
+  entriesOf,
+  kindOf,
+  readCell,
+  viewOf,
+} from '../../../src/core/data-types/read/reading.ts'
+import { lifeOf } from '../../../src/core/data-types/format1/expiry.ts'
+import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import { laneId, MEMORY_MS, NO_TALLY } from '../../../src/core/data-types/counter/shards.ts'
+import type { Lane } from '../../../src/core/data-types/counter/shards.ts'
+import { KIND_PART } from '../../../src/core/map/item.ts'
+import {
+  addMember,
+  increment,
+  removeCell,
+  removeKey,
+  setField,
+  setLife,
+} from '../../../src/core/data-types/write/writing.ts'
+import { binary, Fleet } from '../../support/fleet.ts'
+import { stateOf } from '../../support/fleet-text.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const KEY = binary('likes')
+const MINUTE_MS = 60_000
+
+function valueOf(fleet: Fleet, node: SimNode, name = KEY): string | undefined {
+  const cell = readCell(node.live.replica.siblings(name), fleet.now(node).wall)
+  return cell && Buffer.from(bytesOf(cell)).toString()
+}
+
+function agree(fleet: Fleet): void {
+  fleet.pass(50)
+  const isEqual = (): boolean => new Set(fleet.nodes.map(stateOf)).size === 1
+  assert.ok(fleet.until(isEqual, 10 * MINUTE_MS), 'the fleet agrees')
+}
+
+function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes: 2 })
+  const [a, b] = fleet.nodes
+  fleet.startAll()
+  agree(fleet)
+  return { fleet, a: a!, b: b! }
+}
+
+describe('a counter', () => {
+  it('gives each of the increments that share a commit a number of its own', () => {
+    const { fleet, a, b } = twoNodes()
+    const given = Array.from({ length: 16 }, () =>
+      fleet.command(a, (draft) => increment(draft, KEY, 1n)),
+    )
+    agree(fleet)
+    assert.deepEqual(
+      given.flat(),
+      Array.from({ length: 16 }, (_, i) => BigInt(i + 1)),
+    )
+    assert.equal(valueOf(fleet, b), '16')
+  })
+
+  it('is exact after a cut in which both sides counted, and one of them set it back', () => {
+    const { fleet, a, b } = twoNodes()
+    fleet.command(a, (draft) => increment(draft, KEY, 10n))
+    agree(fleet)
+    fleet.cut(a, b)
+    fleet.command(a, (draft) => increment(draft, KEY, 5n))
+    fleet.write(b, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
+    fleet.command(b, (draft) => increment(draft, KEY, 1n))
+    fleet.pass(MINUTE_MS)
+    fleet.heal()
+    agree(fleet)
+    for (const node of fleet.nodes) assert.equal(valueOf(fleet, node), '106')
+  })
+
+  it('keeps what one daemon counted where a peer has lost it and shows a later increment', () => {
+    const { fleet, a, b } = twoNodes()
+    fleet.settings.repair.removalsMax = 0
+    fleet.command(a, (draft) => increment(draft, KEY, 7n))
+    agree(fleet)
+    // Like an error in memory: the item disappears, but the context still says that it was seen.
+    for (const item of b.live.replica.siblings(KEY)) b.live.replica.remove(item)
+    fleet.command(b, (draft) => increment(draft, KEY, 1n))
+    fleet.pass(10 * MINUTE_MS)
+    assert.equal(valueOf(fleet, a), '8')
+  })
+
+  it('stays small over a thousand restarts of its daemon in a year', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const [node] = fleet.nodes as [SimNode]
+    // Nothing expires here, and a year has a million purges.
+    fleet.settings.expiry.purgeInterval = MEMORY_MS
+    fleet.startAll()
+    for (let i = 0; i < 1_000; i++) {
+      // Later than the doubt about the clock after each start.
+      fleet.pass(MEMORY_MS / 20)
+      fleet.command(node, (draft) => increment(draft, KEY, 1n))
+      fleet.pass(1_000)
+      fleet.crash(node)
+      fleet.restart(node)
+    }
+    assert.equal(valueOf(fleet, node), '1000')
+    const items = node.live.replica.siblings(KEY)
+    const lanes = items.map((item) => countsOf(item).plus.size)
+    assert.ok(items.length === 1 && lanes[0]! <= 42, `${items.length} items, ${lanes.join()} lanes`)
+  })
+})
+
+describe('a counter whose daemon counts before its clock was compared', () => {
+  /** Alone, it trusts its clock ten minutes after the start. */
+  function aloneNode(): { fleet: Fleet; node: SimNode } {
+    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    fleet.settings.expiry.purgeInterval = MEMORY_MS
+    fleet.startAll()
+    return { fleet, node: fleet.nodes[0]! }
+  }
+
+  it('is exact weeks later, also if it was reset and counted on', () => {
+    const { fleet, node } = aloneNode()
+    fleet.command(node, (draft) => increment(draft, KEY, 5n))
+    fleet.write(node, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
+    fleet.pass(20 * MINUTE_MS)
+    fleet.command(node, (draft) => increment(draft, KEY, 2n))
+    for (let week = 1; week <= 5; week++) {
+      fleet.pass(MEMORY_MS)
+      fleet.crash(node)
+      fleet.restart(node)
+      fleet.pass(20 * MINUTE_MS)
+      fleet.command(node, (draft) => increment(draft, KEY, 1n))
+      fleet.pass(1_000)
+      assert.equal(valueOf(fleet, node), String(102 + week))
+    }
+  })
+
+  it('stays small if it counts at no other time', () => {
+    const { fleet, node } = aloneNode()
+    for (let i = 0; i < 100; i++) {
+      fleet.command(node, (draft) => increment(draft, KEY, 1n))
+      fleet.pass(MEMORY_MS / 5)
+      fleet.crash(node)
+      fleet.restart(node)
+    }
+    assert.equal(valueOf(fleet, node), '100')
+    const lanes = node.live.replica.siblings(KEY).map((item) => countsOf(item).plus.size)
+    assert.ok(lanes.length === 1 && lanes[0]! <= 12, `${lanes.join()} lanes`)
+  })
+
+  it('refuses to count long before it is too large to be read', () => {
+    const { fleet, node } = aloneNode()
+    const peer = fleet.command(node, (draft) => draft.peer)[0]!
+    const run = (i: number): Lane => {
+      const actor = `${String(i).padStart(8, '0')}${peer}`
+      return { actor, start: 1, at: 1, sum: 1n, ms: Infinity }
+    }
+    const lanes = Array.from({ length: 4_096 }, (_, i) => run(i))
+    const plus = new Map(lanes.map((lane) => [laneId(lane), lane]))
+    fleet.command(node, (draft) => {
+      draft.replace(KEY, { kind: KIND_PART, counts: { plus, minus: NO_TALLY } })
+    })
+    const refused = fleet.command(node, (draft) => {
+      assert.throws(() => increment(draft, KEY, 1n), /4096 times/)
+      return draft.mark()
+    })
+    fleet.pass(1_000)
+    assert.deepEqual(refused, [0])
+    assert.equal(valueOf(fleet, node), '4096')
+  })
+})
+
+describe('a key with a life', () => {
+  it('keeps what a daemon added that restarts just after the life became longer elsewhere', () => {
+    const { fleet, a, b } = twoNodes()
+    const { wall } = fleet.now(a)
+    fleet.command(a, (draft) => addMember(draft, KEY, 'x'))
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + 2 * MINUTE_MS, {}))
+    agree(fleet)
+    fleet.cut(a, b)
+    fleet.command(b, (draft) => addMember(draft, KEY, 'late'))
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + 60 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    fleet.heal()
+    const until = (): number => lifeOf(viewOf(b.live.replica), KEY)?.until ?? 0
+    assert.ok(fleet.until(() => until() === wall + 60 * MINUTE_MS, MINUTE_MS))
+    fleet.crash(b, b.disk.batches)
+    fleet.restart(b)
+    fleet.pass(10 * MINUTE_MS)
+    for (const node of [a, b]) {
+      const cell = node.live.replica.siblings(cellName(KEY, 'm', 'late'))
+      assert.ok(readCell(cell, fleet.now(node).wall) !== undefined)
+    }
+  })
+
+  it('is told to watchers when its life ends, though its cells last a little longer', () => {
+    const { fleet, a } = twoNodes()
+    fleet.command(a, (draft) => addMember(draft, KEY, 'x'))
+    const until = fleet.now(a).wall + 10 * MINUTE_MS
+    fleet.command(a, (draft) => setLife(draft, KEY, until, {}))
+    fleet.pass(MINUTE_MS)
+    const told: number[] = []
+    fleet.observers.push({
+      after: (node, _event, effects) => {
+        if (node !== a) return
+        for (const effect of effects) {
+          if (effect.type !== 'changed' || ![...effect.keys].includes(KEY)) continue
+          told.push(fleet.now(a).wall)
+        }
+      },
+    })
+    fleet.pass(20 * MINUTE_MS)
+    assert.equal(told.length, 1)
+    assert.ok(Math.abs(told[0]! - until) < 1_000)
+    assert.equal(kindOf(viewOf(a.live.replica), KEY, fleet.now(a).wall), undefined)
+  })
+
+  it('takes what was added by who did not know of its end with it, and leaves nothing', () => {
+    const { fleet, a, b } = twoNodes()
+    fleet.command(a, (draft) => setField(draft, KEY, 'a', new Uint8Array(1)))
+    agree(fleet)
+    fleet.cut(a, b)
+    fleet.command(b, (draft) => setField(draft, KEY, 'b', new Uint8Array(1)))
+    const until = fleet.now(a).wall + MINUTE_MS
+    fleet.command(a, (draft) => setLife(draft, KEY, until, {}))
+    fleet.pass(MINUTE_MS / 2)
+    fleet.heal()
+    fleet.pass(60 * MINUTE_MS)
+    for (const node of fleet.nodes) assert.equal(node.live.replica.size, 0)
+  })
+})
+
+describe('a set of very many members', () => {
+  it('is deleted in several commits, and its last one answers', () => {
+    const { fleet, a, b } = twoNodes()
+    const members = Array.from({ length: 3_500 }, (_, i) => String(i))
+    fleet.command(
+      a,
+      (draft) => {
+        for (const member of members) addMember(draft, KEY, member)
+      },
+      true,
+    )
+    agree(fleet)
+    const view = viewOf(b.live.replica)
+    assert.equal([...entriesOf(view, KEY, 'm', fleet.now(b).wall)].length, members.length)
+    const heads = a.live.actor
+    assert.ok(heads !== undefined)
+    fleet.write(a, [{ op: 'delete', key: KEY }])
+    agree(fleet)
+    assert.equal(b.live.replica.size, 0)
+  })
+
+  it('is not in the way of the next set of its name when it has expired', () => {
+    const { fleet, a, b } = twoNodes()
+    const members = Array.from({ length: 3_500 }, (_, i) => String(i))
+    const add = (draft: Draft): void => {
+      for (const member of members) addMember(draft, KEY, member)
+    }
+    fleet.command(a, add, true)
+    const until = fleet.now(a).wall + MINUTE_MS
+    const progress = {}
+    fleet.command(a, (draft) => setLife(draft, KEY, until, progress))
+    agree(fleet)
+    // In a cut, another daemon may make its life longer. So the members stay until they expire.
+    fleet.pass(1.1 * MINUTE_MS)
+    fleet.command(a, (draft) => addMember(draft, KEY, 'new'))
+    agree(fleet)
+    // Daemons look once whether they have to write any of them again.
+    fleet.pass(10_000)
+    for (const node of [a, b]) {
+      const { replica } = node.live
+      assert.ok(replica.size > members.length)
+      const siblings = replica.siblings.bind(replica)
+      let reads = 0
+      replica.siblings = (name) => {
+        reads++
+        return siblings(name)
+      }
+      fleet.command(node, (draft) => addMember(draft, KEY, node.id))
+      fleet.pass(1_000)
+      const shown = [...entriesOf(viewOf(replica), KEY, 'm', fleet.now(node).wall)]
+      assert.ok(shown.length < 4)
+      assert.ok(reads < 100, `${reads} reads`)
+    }
+  })
+
+  it('is added by many commands in one commit', () => {
+    const { fleet, a } = twoNodes()
+    for (let i = 0; i < 30; i++) {
+      fleet.command(a, (draft) => {
+        for (let j = 0; j < 500; j++) addMember(draft, KEY, `${i} ${j}`)
+      })
+    }
+    assert.ok(fleet.until(() => a.live.replica.size === 15_000, MINUTE_MS))
+  })
+
+  it('is deleted with more counted fields than one commit can change', () => {
+    const { fleet, a, b } = twoNodes()
+    const count = (draft: Draft): void => {
+      for (let i = 0; i < 2_500; i++) increment(draft, KEY, 1n, String(i))
+    }
+    fleet.command(a, count, true)
+    agree(fleet)
+    const done = fleet.command(a, (draft) => removeKey(draft, KEY))
+    agree(fleet)
+    assert.equal(done.length, 1)
+    for (const node of [a, b]) {
+      assert.equal(kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall), undefined)
+    }
+  })
+
+  it('keeps a member that is added while its life is made longer', () => {
+    const { fleet, a, b } = twoNodes()
+    const add = (draft: Draft): void => {
+      for (let i = 0; i < 3_500; i++) addMember(draft, KEY, String(i))
+    }
+    fleet.command(a, add, true)
+    const { wall } = fleet.now(a)
+    const [first, second] = [{}, {}]
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + MINUTE_MS, first))
+    agree(fleet)
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + 60 * MINUTE_MS, second))
+    fleet.command(a, (draft) => addMember(draft, KEY, '!'))
+    fleet.pass(5 * MINUTE_MS)
+    for (const node of [a, b]) {
+      const { replica } = node.live
+      const cell = replica.siblings(cellName(KEY, 'm', '!'))
+      assert.ok(readCell(cell, fleet.now(node).wall) !== undefined)
+    }
+  })
+
+  it('has the last of two strings that were put in its place', () => {
+    const { fleet, a, b } = twoNodes()
+    const fill = (draft: Draft): void => {
+      for (let i = 0; i < 2_500; i++) setField(draft, KEY, String(i), Buffer.from('v'))
+    }
+    fleet.command(a, fill, true)
+    agree(fleet)
+    const put = (value: string) => ({ op: 'put' as const, key: KEY, value: Buffer.from(value) })
+    fleet.write(a, [put('x')])
+    assert.ok(fleet.until(() => valueOf(fleet, a) === 'x', MINUTE_MS))
+    // Two writes in one are done in one commit, so nothing is left for the first one to remove.
+    fleet.write(a, [put('y'), { ...put('y'), key: binary('other') }])
+    agree(fleet)
+    for (const node of [a, b]) assert.equal(valueOf(fleet, node), 'y')
+  })
+
+  it('shows a member once that was removed and added again in one commit', () => {
+    const { fleet, a } = twoNodes()
+    fleet.command(a, (draft) => addMember(draft, KEY, 'm'))
+    agree(fleet)
+    // The next two wait for the commit of this one, and share the one after it.
+    fleet.command(a, (draft) => addMember(draft, KEY, 'n'))
+    fleet.command(a, (draft) => removeCell(draft, KEY, 'm', 'm'))
+    const seen = fleet.command(a, (draft) => {
+      addMember(draft, KEY, 'm')
+      return [...draft.cells(KEY, 'm')].length
+    })
+    agree(fleet)
+    assert.deepEqual(seen, [2])
+  })
+
+  it('refuses a whole write that is too large for one commit, and writes nothing of it', () => {
+    const { fleet, a } = twoNodes()
+    const written = fleet.command(
+      a,
+      (draft) => {
+        for (let i = 0; i <= 10_000; i++) addMember(draft, KEY, String(i))
+      },
+      true,
+    )
+    fleet.pass(1_000)
+    assert.deepEqual(written, [])
+    assert.equal(a.live.replica.siblings(cellName(KEY, 'm', '0')).length, 0)
+    fleet.command(a, (draft) => removeKey(draft, KEY))
+  })
+})

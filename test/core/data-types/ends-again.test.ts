@@ -1,0 +1,108 @@
+/** Keys that get a new end again and again, as sessions and limits do. */
+import assert from 'node:assert/strict'
+import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  increment,
+  removeKey,
+  setField,
+  setLife,
+  setString,
+} from '../../../src/core/data-types/write/writing.ts'
+import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
+import { binary, Fleet } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const [KEY, LIMIT] = [binary('session'), binary('limit')]
+const MINUTE_MS = 60_000
+const VALUE = Uint8Array.of(1)
+
+function expire(fleet: Fleet, node: SimNode, key: string, ms: number): void {
+  const { wall } = fleet.now(node)
+  const progress = {}
+  fleet.command(node, (draft) => setLife(draft, key, ms === 0 ? 0 : wall + ms, progress))
+}
+
+function membersOf(fleet: Fleet, node: SimNode): string[] {
+  const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  return Array.from(entries, ({ field }) => field)
+}
+
+function started(nodes: number): { fleet: Fleet; a: SimNode; b: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes })
+  fleet.startAll()
+  fleet.pass(5_000)
+  const [a, b = a] = fleet.nodes
+  return { fleet, a: a!, b: b! }
+}
+
+const KINDS: Record<string, (draft: Draft) => unknown> = {
+  string: (draft) => setString(draft, KEY, VALUE, 0, {}),
+  counter: (draft) => increment(draft, KEY, 1n),
+  hash: (draft) => setField(draft, KEY, 'name', VALUE),
+  set: (draft) => addMember(draft, KEY, 'anna'),
+}
+
+describe('a key that gets its end again', () => {
+  for (const [kind, write] of Object.entries(KINDS)) {
+    it(`on two daemons at the same moment does not grow: ${kind}`, () => {
+      const { fleet, a } = started(2)
+      fleet.command(a, write)
+      fleet.pass(1_000)
+      const sizes = Array.from({ length: 12 }, () => {
+        for (const node of fleet.nodes) expire(fleet, node, KEY, 60 * MINUTE_MS)
+        fleet.pass(50 * MINUTE_MS)
+        return a.live.replica.size
+      })
+      assert.ok(Math.max(...sizes) <= 5, `numbers of items: ${sizes.join()}`)
+    })
+  }
+
+  for (const ms of [60 * MINUTE_MS, 0]) {
+    it(`${ms === 0 ? 'loses it' : 'lives on'} although the old one passes before all its cells are written`, () => {
+      const { fleet, a } = started(1)
+      fleet.command(a, (draft) => {
+        for (let at = 0; at < 3_000; at++) addMember(draft, KEY, String(at))
+      })
+      fleet.pass(1_000)
+      expire(fleet, a, KEY, 1_000)
+      fleet.pass(995)
+      expire(fleet, a, KEY, ms)
+      fleet.pass(MINUTE_MS)
+      assert.equal(membersOf(fleet, a).length, 3_000)
+    })
+  }
+
+  it('each second does not keep others from living as long as their keys', () => {
+    const { fleet, a, b } = started(2)
+    const count = (seconds: number): void => {
+      for (let second = 0; second < seconds; second++) {
+        fleet.command(b, (draft) => increment(draft, LIMIT, 1n))
+        expire(fleet, b, LIMIT, MINUTE_MS)
+        fleet.pass(1_000)
+      }
+    }
+    fleet.command(a, (draft) => addMember(draft, KEY, 'old'))
+    expire(fleet, a, KEY, 5 * MINUTE_MS)
+    count(5)
+    fleet.cut(a, b)
+    expire(fleet, a, KEY, 180 * MINUTE_MS)
+    fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+    count(10)
+    fleet.heal()
+    count(12 * 60)
+    for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
+  })
+
+  it('leaves nothing for longer than some days when it is deleted', () => {
+    const { fleet, a } = started(1)
+    fleet.command(a, (draft) => addMember(draft, KEY, 'anna'))
+    expire(fleet, a, KEY, 10 * MEMORY_MS)
+    fleet.command(a, (draft) => removeKey(draft, KEY))
+    fleet.pass(1_000)
+    const expiries = Array.from(a.live.replica.fromKey(''), ({ expiry }) => expiry)
+    const { wall } = fleet.now(a)
+    assert.ok(expiries.every((expiry) => expiry > 0 && expiry <= wall + MEMORY_MS))
+  })
+})

@@ -1,0 +1,59 @@
+/** Watchers that were away hear that a key has expired, although its cells exist for longer. */
+import assert from 'node:assert/strict'
+
+import { addMember, setLife } from '../../../src/core/data-types/write/writing.ts'
+import type { Told } from '../../../src/core/map/missed.ts'
+import { binary, Fleet } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const KEY = binary('visitors')
+const HOUR_MS = 3_600_000
+
+function withLife(): { fleet: Fleet; node: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes: 1 })
+  const [node] = fleet.nodes as [SimNode]
+  fleet.startAll()
+  fleet.command(node, (draft) => addMember(draft, KEY, 'x'))
+  fleet.command(node, (draft) => setLife(draft, KEY, fleet.now(node).wall + HOUR_MS, {}))
+  fleet.pass(1_000)
+  return { fleet, node }
+}
+
+function missed(node: SimNode, told: Told): string[] {
+  const found = node.live.missedSince(told)
+  assert.ok(found?.isAll)
+  return [...found.keys]
+}
+
+describe('the end of a key', () => {
+  it('is told to who was away then, also after a restart', () => {
+    const { fleet, node } = withLife()
+    const before = node.live.told
+    fleet.pass(HOUR_MS / 2)
+    assert.deepEqual(missed(node, before), [])
+    fleet.pass(HOUR_MS / 2)
+    assert.deepEqual(missed(node, before), [KEY])
+    const after = node.live.told
+    assert.deepEqual(missed(node, after), [])
+    fleet.restart(node)
+    assert.deepEqual(missed(node, before), [KEY])
+    assert.deepEqual(missed(node, after), [])
+  })
+
+  it('is taken back where the clock is set back', () => {
+    const { fleet, node } = withLife()
+    const told: string[] = []
+    node.wallAhead = 2 * HOUR_MS
+    fleet.pass(60_000)
+    const before = node.live.told
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const effect of effects) if (effect.type === 'changed') told.push(...effect.keys)
+      },
+    })
+    node.wallAhead = 0
+    fleet.pass(60_000)
+    assert.ok(told.includes(KEY))
+    assert.ok(missed(node, before).includes(KEY))
+  })
+})

@@ -1,0 +1,380 @@
+/** What a new life of a key does to the earlier one, which another daemon may have made longer in a cut. */
+import assert from 'node:assert/strict'
+import { cellName } from '../../../src/core/data-types/cells/cells.ts'
+import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import { writesAsCommand } from '../../../src/core/data-types/write/plain-writes.ts'
+import {
+  bytesOf,
+  entriesOf,
+  kindOf,
+  readCellOf,
+  viewOf,
+} from '../../../src/core/data-types/read/reading.ts'
+import { shownOf } from '../../../src/core/data-types/read/shown.ts'
+import {
+  addMember,
+  increment,
+  removeCell,
+  removeKey,
+  setField,
+  setLife,
+  setString,
+} from '../../../src/core/data-types/write/writing.ts'
+import type { Item } from '../../../src/core/map/item.ts'
+import { binary, Fleet } from '../../support/fleet.ts'
+import { stateOf } from '../../support/fleet-text.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const KEY = binary('online')
+const MINUTE_MS = 60_000
+
+function membersOf(fleet: Fleet, node: SimNode): string[] {
+  const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  return Array.from(entries, ({ field }) => field)
+}
+
+function agree(fleet: Fleet): void {
+  fleet.pass(50)
+  const isEqual = (): boolean => new Set(fleet.nodes.map(stateOf)).size === 1
+  assert.ok(fleet.until(isEqual, 10 * MINUTE_MS), 'the fleet agrees')
+}
+
+/** Two nodes that are cut off from each other, after both know a member, and the ends that its key was given (minutes). */
+function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNode; wall: number } {
+  const fleet = new Fleet({ seed: 1, nodes: 2 })
+  const [a, b] = fleet.nodes as [SimNode, SimNode]
+  fleet.startAll()
+  agree(fleet)
+  const { wall } = fleet.now(a)
+  fleet.command(a, (draft) => addMember(draft, KEY, 'old'))
+  for (const end of ends) {
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + end * MINUTE_MS, {}))
+  }
+  agree(fleet)
+  fleet.cut(a, b)
+  return { fleet, a, b, wall }
+}
+
+describe('a key that expires on one side of a cut, and lives longer on the other', () => {
+  for (const [what, ends] of [
+    ['was renewed', [2]],
+    ['was made shorter and then longer', [60, 2]],
+  ] as const) {
+    it(`keeps its members, and what the other side added after its end, if its life ${what}`, () => {
+      const { fleet, a, b, wall } = cutAfter(ends)
+      fleet.command(a, (draft) => setLife(draft, KEY, wall + 2.5 * MINUTE_MS, {}))
+      fleet.pass(2.1 * MINUTE_MS)
+      fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+      fleet.pass(1_000)
+      assert.deepEqual(membersOf(fleet, b), ['new'])
+      fleet.heal()
+      agree(fleet)
+      for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
+    })
+  }
+
+  it('keeps them when the shorter of two ends is purged', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    fleet.command(a, (draft) => addMember(draft, KEY, 'old'))
+    agree(fleet)
+    fleet.cut(a, b)
+    const { wall } = fleet.now(a)
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    fleet.command(b, (draft) => setLife(draft, KEY, wall + 120 * MINUTE_MS, {}))
+    fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+    fleet.pass(1_000)
+    fleet.heal()
+    fleet.pass(60 * MINUTE_MS)
+    for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
+  })
+
+  /** After the end of the longer life, and of everything that it has left. */
+  function assertStays(fleet: Fleet, members: readonly string[]): void {
+    fleet.heal()
+    agree(fleet)
+    for (const minutes of [0, 15, 240]) {
+      fleet.pass(minutes * MINUTE_MS)
+      for (const node of fleet.nodes) {
+        const missing = members.filter((one) => !membersOf(fleet, node).includes(one))
+        assert.deepEqual(missing, [], `after ${minutes} minutes`)
+      }
+    }
+  }
+
+  for (const [when, minutes] of [
+    ['soon', 2.1],
+    ['when the cells of the earlier life have expired, too', 4],
+  ] as const) {
+    it(`keeps for ever what was added after its end without an expiry, ${when}`, () => {
+      const { fleet, a, b, wall } = cutAfter([2])
+      fleet.command(a, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+      fleet.pass(minutes * MINUTE_MS)
+      fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+      fleet.pass(1_000)
+      assertStays(fleet, ['new'])
+    })
+  }
+
+  it('keeps for ever what one side persisted, and what the other added after its end', () => {
+    const { fleet, a, b } = cutAfter([2])
+    fleet.command(a, (draft) => setLife(draft, KEY, 0, {}))
+    fleet.pass(2.1 * MINUTE_MS)
+    fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+    fleet.command(b, (draft) => setLife(draft, KEY, fleet.now(b).wall + MINUTE_MS, {}))
+    fleet.pass(1_000)
+    assertStays(fleet, ['old', 'new'])
+  })
+
+  it('keeps for ever what one side persisted while the other made its life longer', () => {
+    const { fleet, a, b, wall } = cutAfter([2])
+    fleet.command(a, (draft) => setLife(draft, KEY, 0, {}))
+    fleet.pass(1_000)
+    fleet.command(b, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    assertStays(fleet, ['old'])
+  })
+
+  for (const [when, minutes] of [
+    ['before its end', 1],
+    ['after its end', 2.1],
+  ] as const) {
+    for (const life of [0, 60]) {
+      it(`keeps a string that was put there ${when}${life === 0 ? '' : ' for longer'}`, () => {
+        const { fleet, a, b, wall } = cutAfter([2])
+        fleet.command(a, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+        fleet.pass(minutes * MINUTE_MS)
+        const value = Buffer.from('x')
+        const expiry = life === 0 ? 0 : fleet.now(b).wall + life * MINUTE_MS
+        fleet.write(b, [{ op: 'put', key: KEY, value, expiry }])
+        fleet.pass(1_000)
+        fleet.heal()
+        agree(fleet)
+        fleet.pass(40 * MINUTE_MS)
+        for (const node of [a, b]) {
+          const { wall: now } = fleet.now(node)
+          const shown = readCellOf(viewOf(node.live.replica), KEY, KEY, now)
+          assert.deepEqual(shown && bytesOf(shown), new Uint8Array(value))
+        }
+      })
+    }
+  }
+
+  it('keeps for ever what was added after a delete, where the deleted key has expired', () => {
+    const { fleet, a, wall } = cutAfter([2])
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + 3 * MINUTE_MS, {}))
+    fleet.command(a, (draft) => removeKey(draft, KEY))
+    fleet.pass(1_000)
+    assert.equal(a.live.replica.keys, 0)
+    fleet.command(a, (draft) => addMember(draft, KEY, 'new'))
+    fleet.pass(4 * MINUTE_MS)
+    assertStays(fleet, ['new'])
+  })
+
+  it('leaves nothing of a set of which each side removed one member', () => {
+    const { fleet, a, b } = cutAfter([2])
+    fleet.heal()
+    fleet.command(a, (draft) => addMember(draft, KEY, 'new'))
+    fleet.command(a, (draft) => setLife(draft, KEY, 0, {}))
+    agree(fleet)
+    fleet.cut(a, b)
+    fleet.command(a, (draft) => removeCell(draft, KEY, 'm', 'old'))
+    fleet.command(b, (draft) => removeCell(draft, KEY, 'm', 'new'))
+    fleet.pass(1_000)
+    fleet.heal()
+    agree(fleet)
+    fleet.pass(5_000)
+    for (const node of [a, b]) assert.equal(node.live.replica.keys, 0)
+    fleet.pass(30 * MINUTE_MS)
+    for (const node of [a, b]) assert.equal(node.live.replica.size, 0)
+  })
+
+  it('shows no members of earlier lives that ended on both sides', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    agree(fleet)
+    fleet.cut(a, b)
+    for (const [node, minutes] of [
+      [a, 2],
+      [b, 3],
+    ] as const) {
+      fleet.command(node, (draft) => addMember(draft, KEY, `old of ${node.id}`))
+      const until = fleet.now(node).wall + minutes * MINUTE_MS
+      fleet.command(node, (draft) => setLife(draft, KEY, until, {}))
+    }
+    fleet.pass(3 * MINUTE_MS + 1)
+    // Members of both lives have not expired yet on their own.
+    for (const node of [a, b]) fleet.command(node, (draft) => addMember(draft, KEY, node.id))
+    fleet.pass(1_000)
+    fleet.heal()
+    agree(fleet)
+    for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), [a.id, b.id])
+  })
+
+  it('keeps a counter that had an expiry before its end was made shorter', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    agree(fleet)
+    const { wall } = fleet.now(a)
+    fleet.command(a, (draft) => setString(draft, KEY, Buffer.from('5'), wall + 100 * MINUTE_MS, {}))
+    fleet.command(a, (draft) => increment(draft, KEY, 1n))
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+    agree(fleet)
+    fleet.cut(a, b)
+    fleet.command(b, (draft) => setLife(draft, KEY, wall + 50 * MINUTE_MS, {}))
+    fleet.pass(20 * MINUTE_MS)
+    fleet.command(a, (draft) => increment(draft, KEY, 1n))
+    fleet.pass(1_000)
+    fleet.heal()
+    agree(fleet)
+    for (const node of [a, b]) {
+      const { wall: now } = fleet.now(node)
+      assert.equal(readCellOf(viewOf(node.live.replica), KEY, KEY, now)?.number, 7n)
+    }
+  })
+
+  for (const [when, minutes] of [
+    ['just now', 3],
+    ['and was purged', 30],
+  ] as const) {
+    it(`keeps its members where the next life has ended, too, ${when}`, () => {
+      const { fleet, a, b, wall } = cutAfter([120, 2])
+      fleet.command(a, (draft) => setLife(draft, KEY, wall + 60 * MINUTE_MS, {}))
+      fleet.pass(2.1 * MINUTE_MS)
+      fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+      fleet.command(b, (draft) => setLife(draft, KEY, wall + 4 * MINUTE_MS, {}))
+      fleet.pass(minutes * MINUTE_MS)
+      const kinds = (): unknown[] =>
+        fleet.nodes.map((node) => kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall))
+      assert.deepEqual(kinds(), ['set', undefined])
+      fleet.heal()
+      agree(fleet)
+      assert.deepEqual(kinds(), ['set', 'set'])
+      for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['old'])
+      fleet.pass(240 * MINUTE_MS)
+      for (const node of [a, b]) assert.equal(node.live.replica.size, 0)
+    })
+  }
+
+  it('does not believe an end that is no end', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const [node] = fleet.nodes as [SimNode]
+    fleet.startAll()
+    fleet.command(node, (draft) => addMember(draft, KEY, 'old'))
+    for (const value of ['x', '1;2;3;4', ';NaN', '9'.repeat(200_000), `;;${'1,'.repeat(2_000)}`]) {
+      fleet.command(node, (draft) =>
+        draft.replace(cellName(KEY, 't'), { value: Buffer.from(value) }),
+      )
+      fleet.command(node, (draft) => addMember(draft, KEY, 'new'))
+      fleet.pass(1_000)
+      assert.deepEqual(membersOf(fleet, node), ['new', 'old'], value.slice(0, 10))
+    }
+  })
+})
+
+describe('a key that has expired', () => {
+  function oneNode(): { fleet: Fleet; node: SimNode } {
+    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    fleet.startAll()
+    return { fleet, node: fleet.nodes[0]! }
+  }
+
+  it('shows only the latest of very many lives', () => {
+    const { fleet, node } = oneNode()
+    for (let life = 0; life < 400; life++) {
+      fleet.command(node, (draft) => addMember(draft, KEY, String(life)))
+      fleet.pass(100)
+      assert.deepEqual(membersOf(fleet, node), [String(life)])
+      const { wall } = fleet.now(node)
+      for (const end of [wall + 60 * MINUTE_MS, wall + 1]) {
+        fleet.command(node, (draft) => setLife(draft, KEY, end, {}))
+      }
+      fleet.pass(100)
+    }
+  })
+
+  for (const observed of [undefined, []]) {
+    it(`tells the dot of a string that is put there${observed ? ' with a version token' : ''}`, () => {
+      const { fleet, node } = oneNode()
+      fleet.command(node, (draft) => setField(draft, KEY, 'city', Buffer.from('Bern')))
+      const { wall } = fleet.now(node)
+      fleet.command(node, (draft) => setLife(draft, KEY, wall + MINUTE_MS, {}))
+      fleet.pass(1.1 * MINUTE_MS)
+      const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
+      const [results] = fleet.command(
+        node,
+        writesAsCommand([observed ? { ...put, observed } : put]),
+      )
+      fleet.pass(1_000)
+      const [{ actor, counter }] = node.live.replica.siblings(KEY) as [Item]
+      assert.deepEqual(results?.[0]?.dot, { actor, counter })
+      assert.equal(kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall), 'string')
+    })
+  }
+
+  it('shows when its next life was written, and not the earlier one', () => {
+    const { fleet, node } = oneNode()
+    fleet.command(node, (draft) => addMember(draft, KEY, 'a'))
+    const until = fleet.now(node).wall + MINUTE_MS
+    fleet.command(node, (draft) => setLife(draft, KEY, until, {}))
+    fleet.pass(1.1 * MINUTE_MS)
+    const { wall } = fleet.now(node)
+    fleet.command(node, (draft) => addMember(draft, KEY, 'b'))
+    fleet.pass(1_000)
+    const [set] = shownOf(node.live.replica, KEY, fleet.now(node).wall)
+    assert.equal(set?.item.ms, wall)
+  })
+
+  it('gives its end to no other key after a delete with a version token', () => {
+    const { fleet, node } = oneNode()
+    fleet.command(node, (draft) => increment(draft, KEY, 1n))
+    const until = fleet.now(node).wall + MINUTE_MS
+    fleet.command(node, (draft) => setString(draft, KEY, Buffer.from('x'), until, {}))
+    fleet.pass(1_000)
+    const observed = node.live.replica.siblings(KEY)
+    fleet.command(node, writesAsCommand([{ op: 'delete', key: KEY, observed }]))
+    fleet.command(node, (draft) => addMember(draft, KEY, 'new'))
+    fleet.pass(2 * MINUTE_MS)
+    assert.deepEqual(membersOf(fleet, node), ['new'])
+  })
+})
+
+describe('a large key whose life becomes longer elsewhere', () => {
+  it('is checked in steps', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    agree(fleet)
+    const { wall } = fleet.now(a)
+    const members = Array.from({ length: 5_000 }, (_, i) => String(i))
+    const add = (draft: Draft): void => {
+      for (const member of members) addMember(draft, KEY, member)
+    }
+    fleet.command(b, add, true)
+    const progress = {}
+    fleet.command(b, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, progress))
+    agree(fleet)
+    const { replica } = b.live
+    const siblings = replica.siblings.bind(replica)
+    let reads = 0
+    let most = 0
+    replica.siblings = (name) => {
+      reads++
+      return siblings(name)
+    }
+    const after = (node: SimNode): void => {
+      if (node === b) most = Math.max(most, reads)
+      reads = 0
+    }
+    // Not long enough to be written again by the one that makes it longer.
+    fleet.command(a, (draft) => setLife(draft, KEY, wall + 11 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    fleet.observers.push({ after })
+    fleet.pass(10_000)
+    assert.ok(most > 1_000 && most < 2 * members.length, `${most} reads in one step`)
+  })
+})

@@ -1,0 +1,144 @@
+/** What a key is while commands change it, and how much is read to know it. */
+import assert from 'node:assert/strict'
+import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
+import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import { entriesInOrder, entriesOf, kindOf } from '../../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  removeCell,
+  setField,
+  setLife,
+} from '../../../src/core/data-types/write/writing.ts'
+import { binary, Fleet } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/fleet.ts'
+import { Seeded } from '../../support/seeded.ts'
+
+const KEY = binary('online')
+const LIFE_MS = 20_000
+
+const addMembers =
+  (names: readonly string[]) =>
+  (draft: Draft): void => {
+    for (const name of names) addMember(draft, KEY, name)
+  }
+
+const addFields =
+  (names: readonly string[]) =>
+  (draft: Draft): void => {
+    for (const name of names) setField(draft, KEY, name, new Uint8Array(1))
+  }
+
+/** A node whose key has expired. What it had is hidden. */
+function expired(had: (draft: Draft) => void): { fleet: Fleet; node: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes: 1 })
+  const [node] = fleet.nodes as [SimNode]
+  fleet.startAll()
+  fleet.command(node, had)
+  fleet.pass(1_000)
+  fleet.command(node, (draft) => setLife(draft, KEY, draft.wall + LIFE_MS, {}))
+  fleet.pass(LIFE_MS + 1_000)
+  return { fleet, node }
+}
+
+/** How many cells and items a command reads. */
+function readsOf(draft: Draft, run: () => void): number {
+  let reads = 0
+  const siblings = draft.siblings.bind(draft)
+  draft.siblings = (name) => {
+    reads++
+    return siblings(name)
+  }
+  const { committed } = draft
+  const fromKey = committed.fromKey.bind(committed)
+  committed.fromKey = function* (name) {
+    for (const item of fromKey(name)) {
+      reads++
+      yield item
+    }
+  }
+  run()
+  committed.fromKey = fromKey
+  return reads
+}
+
+describe('the kind of a key', () => {
+  const members = Array.from({ length: 900 }, (_, at) => `member ${at}`)
+
+  for (const [what, had] of [
+    ['had nothing before', () => undefined],
+    ['was a set when it expired', addMembers(['a', 'z'])],
+    ['was a hash when it expired', addFields(members)],
+  ] as const) {
+    it(`is known at once, however many members a command removes, if the key ${what}`, () => {
+      const { fleet, node } = expired(had)
+      fleet.command(node, addMembers(members))
+      fleet.pass(1_000)
+      const [reads] = fleet.command(node, (draft) =>
+        readsOf(draft, () => {
+          for (const member of members) assert.ok(removeCell(draft, KEY, 'm', member))
+          for (const member of members) assert.ok(!removeCell(draft, KEY, 'm', `no ${member}`))
+        }),
+      )
+      assert.ok(reads! < 50 * members.length, `${reads} reads`)
+    })
+  }
+
+  it('is right after each step of commands that add, remove and are refused', () => {
+    const { fleet, node } = expired(addMembers(['b', 'earlier', 'n']))
+    const random = new Seeded(1)
+    const seen = new Set<string | undefined>()
+    const members = Array.from('abcdefgh')
+    const step = (draft: Draft): void => {
+      const member = random.pick(members)
+      if (random.chance(0.4)) addMember(draft, KEY, member)
+      else if (random.chance(0.1)) setLife(draft, KEY, draft.wall + 100 * LIFE_MS, {})
+      else removeCell(draft, KEY, 'm', member)
+      const isThere = entriesOf(draft, KEY, 'm', draft.wall).next().done !== true
+      const kind = kindOf(draft, KEY, draft.wall)
+      assert.equal(kind, isThere ? 'set' : undefined)
+      seen.add(kind)
+    }
+    for (let count = 0; count < 300; count++) {
+      fleet.command(node, (draft) => {
+        for (let steps = random.int(1, 12); steps > 0; steps--) step(draft)
+        if (random.chance(0.3)) throw new RefusedWrite('BAD_ARGUMENT', 'refused')
+      })
+      if (random.chance(0.5)) fleet.pass(100)
+    }
+    assert.equal(seen.size, 2)
+  })
+})
+
+describe('the members of a set while a write adds some', () => {
+  const membersAfter = (draft: Draft, after?: string) =>
+    entriesInOrder(draft, KEY, 'm', draft.wall, after)
+
+  function withSaved<T>(members: readonly string[], command: (draft: Draft) => T): T | undefined {
+    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const [node] = fleet.nodes as [SimNode]
+    fleet.startAll()
+    fleet.command(node, addMembers(members))
+    fleet.pass(1_000)
+    return fleet.command(node, command)[0]
+  }
+
+  it('come in order, from wherever a scan goes on', () => {
+    const found = withSaved(['b', 'e', 'f'], (draft) => {
+      addMembers(['g', 'd', 'a', 'c', 'b'])(draft)
+      removeCell(draft, KEY, 'm', 'e')
+      return [undefined, 'c', 'g'].map((after) =>
+        Array.from(membersAfter(draft, after), ({ field }) => field).join(''),
+      )
+    })
+    assert.deepEqual(found, ['abcdfg', 'dfg', ''])
+  })
+
+  it('are read only as far as a scan goes', () => {
+    const saved = Array.from({ length: 1_000 }, (_, n) => `m${n}`)
+    const reads = withSaved(saved, (draft) => {
+      addMember(draft, KEY, 'new')
+      return readsOf(draft, () => membersAfter(draft).next())
+    })
+    assert.ok(reads! < 50, `${reads} reads`)
+  })
+})

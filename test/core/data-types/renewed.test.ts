@@ -1,0 +1,106 @@
+/** What daemons write again by themselves, or because the life of a key changes, is no change of its fields for watchers. */
+import assert from 'node:assert/strict'
+import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
+import {
+  addMember,
+  increment,
+  removeKey,
+  setLife,
+} from '../../../src/core/data-types/write/writing.ts'
+import type { Told } from '../../../src/core/map/missed.ts'
+import { binary, Fleet } from '../../support/fleet.ts'
+import { stateOf } from '../../support/fleet-text.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const KEY = binary('key')
+const HOUR_MS = 3_600_000
+
+function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode; told: Map<SimNode, string[]> } {
+  const fleet = new Fleet({ seed: 1, nodes: 2 })
+  const [a, b] = fleet.nodes as [SimNode, SimNode]
+  const told = new Map<SimNode, string[]>(fleet.nodes.map((node) => [node, []]))
+  fleet.observers.push({
+    after: (node, _event, effects) => {
+      for (const effect of effects) {
+        if (effect.type !== 'changed') continue
+        // A watcher gets each key of a user once for all its cells.
+        told.get(node)!.push(...new Set(Array.from(effect.keys, keyOfCell)))
+      }
+    },
+  })
+  fleet.startAll()
+  fleet.pass(1_000)
+  return { fleet, a, b, told }
+}
+
+function agree(fleet: Fleet): void {
+  fleet.pass(50)
+  assert.ok(fleet.until(() => new Set(fleet.nodes.map(stateOf)).size === 1, HOUR_MS))
+}
+
+/** All keys that a watcher missed which knew only this. */
+function missed(node: SimNode, since: Told): string[] {
+  const keys = new Set<string>()
+  for (let told = since; ;) {
+    const step = node.live.missedSince(told)
+    assert.ok(step !== undefined, 'the log knows the state')
+    for (const name of step.keys) keys.add(keyOfCell(name))
+    if (step.isAll) return [...keys]
+    told = step.told
+  }
+}
+
+describe('what is written again', () => {
+  it('by tidying is not told to watchers, except to those that do not know the value yet', () => {
+    const { fleet, a, b, told } = twoNodes()
+    const first = b.live.told
+    fleet.command(b, (draft) => increment(draft, KEY, 3n))
+    agree(fleet)
+    fleet.cut(a, b)
+    fleet.command(b, (draft) => increment(draft, KEY, 1n))
+    fleet.command(a, (draft) => removeKey(draft, KEY))
+    fleet.heal()
+    agree(fleet)
+    for (const keys of told.values()) keys.length = 0
+    const [before, known] = [b.live.replica.siblings(KEY), b.live.told]
+    fleet.pass(3 * HOUR_MS)
+    agree(fleet)
+    assert.notDeepEqual(b.live.replica.siblings(KEY), before, 'its part repeats the reset')
+    for (const keys of told.values()) assert.deepEqual(keys, [])
+    assert.deepEqual(missed(b, known), [])
+    assert.deepEqual(missed(b, first), [KEY])
+  })
+
+  it('for the end of a large key is told once, on every daemon', () => {
+    const { fleet, a, told } = twoNodes()
+    fleet.command(
+      a,
+      (draft) => {
+        for (let i = 0; i < 2_500; i++) addMember(draft, KEY, String(i))
+      },
+      true,
+    )
+    agree(fleet)
+    const known = fleet.nodes.map((node) => node.live.told)
+    for (const until of [fleet.now(a).wall + HOUR_MS, 0]) {
+      for (const keys of told.values()) keys.length = 0
+      const progress = {}
+      fleet.command(a, (draft) => setLife(draft, KEY, until, progress))
+      agree(fleet)
+      for (const keys of told.values()) assert.deepEqual(keys, [KEY])
+    }
+    for (const [index, node] of fleet.nodes.entries()) {
+      assert.deepEqual(missed(node, known[index]!), [KEY])
+    }
+  })
+
+  it('is nothing when what has expired is purged', () => {
+    const { fleet, a, told } = twoNodes()
+    const expiry = fleet.now(a).wall + 1_000
+    fleet.write(a, [{ op: 'put', key: KEY, value: new Uint8Array(1), expiry }])
+    agree(fleet)
+    fleet.pass(HOUR_MS)
+    assert.equal(a.live.replica.size, 0)
+    for (const keys of told.values()) assert.deepEqual(keys, [KEY, KEY], 'its put and its end')
+  })
+})

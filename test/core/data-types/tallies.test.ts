@@ -1,0 +1,91 @@
+/** The counts of a counter, as they are stored and sent. */
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { fromBinary } from '../../../src/core/dots/bytes.ts'
+import { includes, join, laneId, NO_TALLY } from '../../../src/core/data-types/counter/shards.ts'
+import { decodeCounts, encodeCounts } from '../../../src/core/data-types/counter/shard-codec.ts'
+import type { Lane, Tally } from '../../../src/core/data-types/counter/shards.ts'
+import { Tallies } from '../../../src/core/wire/messages.ts'
+
+describe('tallies in an item', () => {
+  const actor = 'a'.repeat(16)
+  const edges = [
+    0n,
+    1n,
+    2n ** 30n + 1n,
+    2n ** 31n - 1n,
+    2n ** 32n,
+    2n ** 53n,
+    3n * 2n ** 60n,
+    2n ** 63n - 1n,
+  ]
+
+  for (const sum of [...edges, ...edges.map((edge) => -edge), -(2n ** 63n)]) {
+    it(`keep a total of ${sum}`, () => {
+      const lane = { actor, start: 1, at: 2, sum, ms: 3 }
+      const counts = { plus: new Map([[laneId(lane), lane]]), minus: NO_TALLY }
+      const read = decodeCounts(encodeCounts(counts, actor), actor)
+      assert.deepEqual(read?.plus.get(laneId(lane)), lane)
+    })
+  }
+
+  it('have the bytes that messages.proto describes', () => {
+    const own = { actor, start: 1, at: 2 ** 40, sum: 5n, ms: Infinity }
+    const past = { actor: 'p'.repeat(8), start: 0, at: 7, sum: -3n, ms: 9 }
+    const counts = { plus: new Map([[laneId(own), own]]), minus: new Map([[laneId(past), past]]) }
+    const expected = Tallies.encode({
+      plus: [{ start: 1, at: 2 ** 40, sum: 10n, ms: 0 }],
+      minus: [{ actor: fromBinary(past.actor), start: 0, at: 7, sum: 5n, ms: 9 }],
+    })
+    assert.deepEqual([...encodeCounts(counts, actor)], [...expected])
+  })
+})
+
+describe('the join of tallies', () => {
+  const peers = ['p'.repeat(8), 'q'.repeat(8)]
+  /** What a lane says depends on its name and `at` alone, as with real runs: time goes on within a run. */
+  const run = fc.record({
+    peer: fc.constantFrom(...peers),
+    start: fc.integer({ min: 1, max: 3 }),
+    more: fc.integer({ min: 0, max: 6 }),
+  })
+  const lane = run.map(({ peer, start, more }): Lane => {
+    const at = start + more
+    return { actor: `run ${start}..${peer}`, start, at, sum: BigInt(at * at), ms: 10 * at }
+  })
+  const past = fc
+    .record({ peer: fc.constantFrom(...peers), at: fc.integer({ min: 0, max: 100 }) })
+    .map(({ peer, at }): Lane => ({ actor: peer, start: 0, at, sum: BigInt(7 * at), ms: Infinity }))
+  const tally = fc
+    .array(fc.oneof({ weight: 5, arbitrary: lane }, past), { maxLength: 8 })
+    .map((lanes) => {
+      const all = new Map(lanes.map((one) => [laneId(one), one]))
+      return join(all, all)
+    })
+  const shown = (one: Tally): string[] =>
+    Array.from(one, ([id, { at, sum }]) => `${id} ${at} ${sum}`).sort()
+
+  it('is the same in any order, in parts and twice', () => {
+    fc.assert(
+      fc.property(tally, tally, tally, (a, b, c) => {
+        const all = shown(join(a, b, c))
+        assert.deepEqual(shown(join(c, b, a)), all)
+        assert.deepEqual(shown(join(join(a, b), c)), all)
+        assert.deepEqual(shown(join(a, join(b, c))), all)
+        assert.deepEqual(shown(join(join(a, b, c), b, a)), all)
+      }),
+      { seed: 1, numRuns: 2_000 },
+    )
+  })
+
+  it('includes both sides, and nothing that is already known changes it', () => {
+    fc.assert(
+      fc.property(tally, tally, (a, b) => {
+        const both = join(a, b)
+        assert.ok(includes(both, a) && includes(both, b))
+        if (includes(a, b)) assert.deepEqual(shown(both), shown(a))
+      }),
+      { seed: 2, numRuns: 2_000 },
+    )
+  })
+})

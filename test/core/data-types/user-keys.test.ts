@@ -1,0 +1,205 @@
+/** Keys of users in a map of cells: in order, each once, counted, and with their size. */
+import assert from 'node:assert/strict'
+import { keyOfCell, parseCell } from '../../../src/core/data-types/cells/cells.ts'
+import { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import type { KeyKind } from '../../../src/core/data-types/read/reading.ts'
+import {
+  entriesOf,
+  isTrace,
+  kindOf,
+  readCellOf,
+  viewOf,
+} from '../../../src/core/data-types/read/reading.ts'
+import { shownOf } from '../../../src/core/data-types/read/shown.ts'
+import { DATABASES, keysFrom, sizeOfKey } from '../../../src/core/data-types/cells/user-keys.ts'
+import {
+  addMember,
+  increment,
+  removeCell,
+  removeKey,
+  setField,
+  setLife,
+  setString,
+} from '../../../src/core/data-types/write/writing.ts'
+import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
+import { Change } from '../../../src/core/map/change.ts'
+import { Replica } from '../../../src/core/map/replica.ts'
+import { quickHash } from '../../support/quick-hash.ts'
+import { Seeded } from '../../support/seeded.ts'
+
+const NOW = 1_800_000_000_000
+const LIMITS = { valueBytes: 1_000, siblings: 64 }
+const VALUE = Buffer.from('1')
+
+class World {
+  readonly replica = new Replica(quickHash)
+  readonly #writers = ['a', 'b'].map((name) => ({ actor: name.repeat(16), head: 0 }))
+
+  do(command: (draft: Draft) => unknown, wall = NOW): void {
+    const change = new Change(this.replica)
+    const clock = { wall, clockInDoubt: false, latest: wall }
+    const writer = this.#writers.reverse()[0]!
+    const host = { change, writer, ...clock, hash: quickHash, limits: LIMITS }
+    const draft = new Draft({ ...host, isWhole: false })
+    command(draft)
+    draft.apply()
+    change.apply()
+  }
+
+  /** As who walks through all cells finds them. */
+  naive(from: string): string[] {
+    const keys = new Set(Array.from(this.replica.fromKey(''), ({ key }) => keyOfCell(key)))
+    return [...keys]
+      .filter((key) => key >= from && (from.startsWith(DATABASES) || !key.startsWith(DATABASES)))
+      .sort((a, b) => (a < b ? -1 : 1))
+  }
+}
+
+/** As who reads all cells finds it. */
+function naiveKind(draft: Draft, key: string): KeyKind | undefined {
+  const value = readCellOf(draft, key, key, NOW)
+  if (value !== undefined) return value.number === undefined ? 'string' : 'counter'
+  if ([...entriesOf(draft, key, 'f', NOW)].length > 0) return 'hash'
+  return [...entriesOf(draft, key, 'm', NOW)].length > 0 ? 'set' : undefined
+}
+
+const KINDS = [
+  (draft: Draft, key: string) => setString(draft, key, VALUE, 0, {}),
+  (draft: Draft, key: string) => increment(draft, key, 1n),
+  (draft: Draft, key: string, part: string) => setField(draft, key, part, VALUE),
+  (draft: Draft, key: string, part: string) => increment(draft, key, 1n, part),
+  (draft: Draft, key: string, part: string) => addMember(draft, key, part),
+  (draft: Draft, key: string, part: string) => removeCell(draft, key, 'f', part),
+  (draft: Draft, key: string, part: string) => removeCell(draft, key, 'm', part),
+  (draft: Draft, key: string) => removeKey(draft, key),
+  (draft: Draft, key: string) => setLife(draft, key, NOW + 1_000, {}),
+]
+
+function someText(random: Seeded, length: number): string {
+  const letters = ['\0', '\x01', '\xff', 'a', 'f', 'g', 'm', 't', 'u']
+  return Array.from({ length }, () => letters[Math.floor(random.float() * letters.length)]!).join(
+    '',
+  )
+}
+
+describe('keys of users', () => {
+  it('are listed in order from any place, each once, and counted, whatever bytes they have', () => {
+    for (let seed = 1; seed <= 12; seed++) {
+      const random = new Seeded(seed)
+      const world = new World()
+      const prefixes = ['', '', '\0\xffx', DATABASES]
+      const some = Array.from({ length: 12 }, () => {
+        const prefix = prefixes[Math.floor(random.float() * prefixes.length)]!
+        return prefix + someText(random, 1 + Math.floor(random.float() * 3))
+      })
+      const keys = some.filter((key) => parseCell(key) === undefined)
+      for (let step = 0; step < 80; step++) {
+        const key = keys[Math.floor(random.float() * keys.length)]!
+        const command = KINDS[Math.floor(random.float() * KINDS.length)]!
+        const part = someText(random, Math.floor(random.float() * 3))
+        try {
+          world.do((draft) => {
+            command(draft, key, part)
+            assert.equal(kindOf(draft, key, NOW), naiveKind(draft, key), `seed ${seed}`)
+          })
+        } catch (error) {
+          assert.equal((error as { refusal: { code: string } }).refusal.code, 'WRONG_KIND')
+        }
+      }
+      const loaded = new Replica(quickHash)
+      loaded.load([...world.replica.fromDot('', 0)])
+      for (const replica of [world.replica, loaded]) {
+        for (const from of ['', DATABASES, ...keys, ...keys.map((key) => `${key}\0`)]) {
+          assert.deepEqual([...keysFrom(replica, from)], world.naive(from), `seed ${seed}`)
+        }
+        const there = [...replica.fromKey('')].filter((item) => !isTrace(item))
+        const all = new Set(there.map(({ key }) => keyOfCell(key)))
+        assert.equal(replica.keys, all.size, `seed ${seed}`)
+        for (const key of keys) {
+          for (const letter of ['f', 'm'] as const) {
+            for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + MEMORY_MS, NOW]) {
+              const entries = [...entriesOf(viewOf(replica), key, letter, wall)]
+              assert.equal(sizeOfKey(replica, key, letter, wall), entries.length, `seed ${seed}`)
+            }
+          }
+        }
+      }
+    }
+  })
+
+  it('are counted without reading each member, also when they expire and when their fields are counters', () => {
+    const world = new World()
+    for (let i = 0; i < 100; i++) {
+      world.do((draft) => addMember(draft, 's', String(i)))
+      world.do((draft) => increment(draft, 'h', 1n, String(i)))
+      world.do((draft) => increment(draft, 'h', 1n, String(i)))
+    }
+    for (const key of ['s', 'h']) world.do((draft) => setLife(draft, key, NOW + 1_000, {}))
+    let reads = 0
+    const siblings = world.replica.siblings.bind(world.replica)
+    world.replica.siblings = (key) => {
+      reads++
+      return siblings(key)
+    }
+    assert.equal(sizeOfKey(world.replica, 's', 'm', NOW), 100)
+    assert.equal(sizeOfKey(world.replica, 'h', 'f', NOW), 100)
+    assert.ok(reads < 10, `${reads} cells were read`)
+  })
+
+  it('have a kind that is known without a look at the counters that were deleted in them', () => {
+    const world = new World()
+    for (let i = 0; i < 100; i++) {
+      for (const key of ['gone', 'there']) {
+        world.do((draft) => increment(draft, key, 1n, String(i)))
+        world.do((draft) => removeCell(draft, key, 'f', String(i)))
+      }
+    }
+    world.do((draft) => increment(draft, 'there', 1n, 'x'))
+    let reads = 0
+    const siblings = world.replica.siblings.bind(world.replica)
+    world.replica.siblings = (key) => {
+      reads++
+      return siblings(key)
+    }
+    for (const [key, kind] of [
+      ['gone', undefined],
+      ['there', 'hash'],
+    ] as const) {
+      assert.equal(kindOf(viewOf(world.replica), key, NOW), kind)
+      world.do((draft) => assert.equal(kindOf(draft, key, NOW), kind))
+      // Each of these sees the ones before it in the same write.
+      world.do((draft) => {
+        for (const field of ['x', 'y', 'z']) increment(draft, key, 1n, field)
+        assert.equal(kindOf(draft, key, NOW), 'hash')
+      })
+    }
+    assert.ok(reads < 100, `${reads} cells were read`)
+  })
+
+  it('are shown with their kind, and with all kinds that met on them', () => {
+    const one = new World()
+    const shown = (key: string, wall = NOW) =>
+      shownOf(one.replica, key, wall).map(({ kind, value, size }) => {
+        const text = Buffer.from(value).toString()
+        return size === undefined ? `${kind} ${text}` : `${kind} of ${size}`
+      })
+    one.do((draft) => increment(draft, 'n', 5n))
+    one.do((draft) => setString(draft, 's', Buffer.from('7'), 0, {}))
+    one.do((draft) => increment(draft, 's', 5n))
+    one.do((draft) => setField(draft, 'h', 'a', VALUE))
+    one.do((draft) => increment(draft, 'h', 5n, 'b'))
+    one.do((draft) => addMember(draft, 'm', 'a'))
+    assert.deepEqual(shown('n'), ['counter 5'])
+    assert.deepEqual(shown('s'), ['counter 12'])
+    assert.deepEqual(shown('h'), ['hash of 2'])
+    assert.deepEqual(shown('m'), ['set of 1'])
+    one.do((draft) => removeCell(draft, 'h', 'f', 'b'))
+    assert.deepEqual(shown('h'), ['hash of 1'])
+    one.do((draft) => removeKey(draft, 'n'))
+    assert.deepEqual(shown('n'), [])
+    one.do((draft) => setLife(draft, 'm', NOW + 10, {}))
+    assert.deepEqual(shown('m'), ['set of 1'])
+    assert.deepEqual(shown('m', NOW + 10), [])
+    assert.deepEqual(shown('\0\xffm\0ma'), [], 'a cell is no key')
+  })
+})
