@@ -364,16 +364,16 @@ export function settingsSchema(base: PathBase) {
 
 export type Settings = NonNullable<z.output<ReturnType<typeof settingsSchema>>>
 
-interface Shaped {
-  unwrap(): { shape?: Record<string, Shaped> }
+interface AggregateReply {
+  unwrap(): { shape?: Record<string, AggregateReply> }
 }
 
 /** Every setting, as the path of its keys. */
 export function knobPaths(): string[][] {
-  const walk = (node: Shaped, at: string[]): string[][] => {
+  const walk = (node: AggregateReply, at: string[]): string[][] => {
     const shape = node.unwrap().shape
     if (shape === undefined) return [at]
     return Object.entries(shape).flatMap(([key, child]) => walk(child, [...at, key]))
   }
-  return walk(settingsSchema({ dir: '/', home: '/' }) as unknown as Shaped, [])
+  return walk(settingsSchema({ dir: '/', home: '/' }) as unknown as AggregateReply, [])
 }

@@ -73,13 +73,13 @@ export class Engine extends EngineView {
 
   /** Monotonic time when a `tick` is due. */
   deadline(): number {
-    const { broadcasts, links, purge, tidier, keyEnds } = this.#parts
+    const { broadcasts, links, purge, compactor, keyEnds } = this.#parts
     const now = this.#host.now()
     this.#dueAt = Math.min(
       broadcasts.deadline(),
       links.deadline(),
       purge.deadline(now),
-      tidier.deadline(),
+      compactor.deadline(),
       keyEnds.deadline(now),
     )
     return this.#dueAt
@@ -155,13 +155,13 @@ export class Engine extends EngineView {
 
   /** What the time alone brings, and then the next commit if none is in progress. */
   #advance(now: Now): void {
-    const { tidier, keyEnds, purge, clock, links, completeness, format, own } = this.#parts
-    tidier.run(now)
+    const { compactor, keyEnds, purge, clock, links, completeness, format, own } = this.#parts
+    compactor.run(now)
     const over = keyEnds.over(now)
     if (over.size > 0) this.#changed(over)
     purge.run(now, clock.state(now).doubt, {
       mono: () => this.#host.now().mono,
-      keeps: (item) => tidier.keeps(item, this.#host.now()),
+      keeps: (item) => compactor.keeps(item, this.#host.now()),
       submit: this.#host.submit,
       changed: (keys) => this.#changed(keys),
     })
@@ -188,7 +188,7 @@ export class Engine extends EngineView {
   #onCommitted(now: Now): void {
     const { change } = this.#host.commits
     if (change === undefined) return
-    const { replica, trust, links, tidier, keyEnds, completeness, format } = this.#parts
+    const { replica, trust, links, compactor, keyEnds, completeness, format } = this.#parts
     const keys = change.keysChanged(keyEnds.toldUntil)
     const before = replica.format
     links.collector.committing(change)
@@ -197,7 +197,7 @@ export class Engine extends EngineView {
     replica.changes.committed()
     trust.removed(change.removed)
     for (const { answerer } of links.peers.values()) answerer.removed(change.removed)
-    tidier.committed(change, now)
+    compactor.committed(change, now)
     keyEnds.committed(change)
     links.collector.committed(change)
     this.#host.count('commits', 1)

@@ -10,7 +10,7 @@ import type {
   PeerFreshness,
   Target,
 } from './answers.ts'
-import type { Told } from './map/missed.ts'
+import type { WatchPosition } from './map/missed.ts'
 import type { Command } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/raw-batch.ts'
@@ -82,7 +82,7 @@ export type CoreEffect =
   | { type: 'disconnect'; peer: string; reason: string; retryMs: number }
   | { type: 'written'; id: number; outcome: WriteOutcome }
   /** Keys whose visible state may have changed. `told`: what watchers know when they know these. */
-  | { type: 'changed'; keys: Iterable<string>; told: Told }
+  | { type: 'changed'; keys: Iterable<string>; told: WatchPosition }
   | { type: 'commanded'; id: number; outcome: CommandOutcome }
   /** `isLinked`: the peer has said hello. Otherwise its link has ended. */
   | { type: 'greeted'; id: number; isLinked: boolean }

@@ -13,7 +13,7 @@ import { invariant } from './invariant.ts'
 import { attempt } from './data-types/write/attempt.ts'
 import type { Attempt } from './data-types/write/attempt.ts'
 import type { Command } from './data-types/write/transaction.ts'
-import { needsDraft, writesAsCommand } from './data-types/write/plain-writes.ts'
+import { needsTransaction, writesAsCommand } from './data-types/write/plain-writes.ts'
 import type { Change } from './map/change.ts'
 import type { Dot } from './map/item.ts'
 import type { Replica } from './map/replica.ts'
@@ -100,7 +100,7 @@ export class LocalWrites {
       bytes,
       run: (change) => {
         // One that has begun goes on as it began: it may have written its value already.
-        if (command === undefined && !needsDraft(change, mutations)) {
+        if (command === undefined && !needsTransaction(change, mutations)) {
           return this.#writePlain(change, mutations)
         }
         command ??= writesAsCommand(mutations)

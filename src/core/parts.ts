@@ -4,7 +4,7 @@ import { Broadcasts } from './gossip/broadcasts.ts'
 import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
 import { KeyEnds } from './expiry/key-deadlines.ts'
-import { Tidier } from './data-types/compaction/compactor.ts'
+import { Compactor } from './data-types/compaction/compactor.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
 import { NO_HISTORY } from './map/record-layout.ts'
@@ -31,7 +31,7 @@ export interface EngineParts {
   identity: MapIdentity | undefined
   writes: LocalWrites
   format: FormatSwitch
-  tidier: Tidier
+  compactor: Compactor
   keyEnds: KeyEnds
   purge: Purge
   links: PeerLinks
@@ -95,7 +95,7 @@ export function connectParts(
     peer: toBinary(options.peerHash),
     submit: (command: Command<unknown>) => writes.tidy(command),
   }
-  const tidier = new Tidier(tidied, now())
+  const compactor = new Compactor(tidied, now())
   const links: PeerLinks = new PeerLinks({
     ...shared,
     identity,
@@ -132,7 +132,7 @@ export function connectParts(
     trust,
     writes,
     format,
-    tidier,
+    compactor,
     keyEnds: new KeyEnds(replica, now()),
     purge: new Purge(replica, settings.expiry, now()),
     links,

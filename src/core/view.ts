@@ -3,7 +3,7 @@ import type { ActorId } from './dots/bytes.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
 import type { EngineHost } from './host.ts'
 import { missedSince } from './map/missed.ts'
-import type { Missed, Told } from './map/missed.ts'
+import type { Missed, WatchPosition } from './map/missed.ts'
 import type { Meta } from './map/record-layout.ts'
 import { boundAt, compareBounds } from './map/replica.ts'
 import type { EngineParts } from './parts.ts'
@@ -149,7 +149,7 @@ export class EngineView {
   }
 
   /** What watchers have been told by now. */
-  get told(): Told {
+  get told(): WatchPosition {
     const { purge, keyEnds, replica } = this.#parts
     const { wall } = this.#host.now()
     const items = purge.toldBefore
@@ -161,7 +161,7 @@ export class EngineView {
   }
 
   /** Some of the changes since; undefined if they are not known, or not any more. */
-  missedSince(told: Told): Missed | undefined {
+  missedSince(told: WatchPosition): Missed | undefined {
     return missedSince(this.#parts.replica, this.#parts.keyEnds, told, this.told)
   }
 }

@@ -19,7 +19,7 @@ import type { Cluster } from './engine/cluster.ts'
 import { everySecond } from './every-second.ts'
 import { awaitFormation, formationOf } from './members/formation.ts'
 import { greet } from './members/greet.ts'
-import { Health, storeAilment } from './health/health.ts'
+import { Health, storeProblem } from './health/health.ts'
 import { HourWatch } from './health/last-hour.ts'
 import type { Facts } from './health/last-hour.ts'
 import { FleetMembership } from './members/membership.ts'
@@ -294,7 +294,7 @@ export class RunningDaemon implements Daemon {
   }
 
   ailment(): string | undefined {
-    return storeAilment(storeState(this.#driver))
+    return storeProblem(storeState(this.#driver))
   }
 
   peers(): PeerStatus[] {

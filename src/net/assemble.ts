@@ -17,12 +17,12 @@ import { Payloads } from './gossip/payloads.ts'
 import { PEERS_PROTOCOL, PeerExchange } from './discovery/peer-exchange.ts'
 import type { Running, TransportHost } from './running.ts'
 import { GIVEN_UP_FOR_MS } from './link/surplus-links.ts'
-import { Tellings } from './discovery/exchange-schedule.ts'
+import { ExchangeSchedule } from './discovery/exchange-schedule.ts'
 import type { PeerId, TransportHandlers } from './transport.ts'
 
 /** The parts do not listen or dial yet. */
 export async function assemble(host: TransportHost, handlers: TransportHandlers): Promise<Running> {
-  const { self, options, tuning, counters, gate, own, contacts, log } = host
+  const { self, options, tuning, counters, gate, own, dialFailures, log } = host
   const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
   const { privateKey, listen, announce = [], topic } = options
   const { encrypters } = gate
@@ -83,17 +83,17 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     learned: (peers) => dialler.learned(peers),
     leaving: (peer) => {
       dialler.pause(peer, GIVEN_UP_FOR_MS)
-      contacts.parted(peer)
+      dialFailures.parted(peer)
     },
   })
-  const tellings = new Tellings({
+  const exchangeSchedule = new ExchangeSchedule({
     exchange: tuning.exchangePeers ? exchange : undefined,
     neighbours: linkedPeers,
     log,
   })
   const silent = (forMs: number): Connection[] => links.silent(node.getConnections(), forMs)
   const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (ms) => links.checkLiveness(ms))
-  const overLinks = { links, exchange, tellings, keepAlive }
+  const overLinks = { links, exchange, exchangeSchedule, keepAlive }
   const lan = searched(host, node, dialler)
   return {
     node,

@@ -13,7 +13,7 @@ const SLICE_MS_MAX = 1_000
 const LATE_MS = 500
 
 /** Calls `expired` after `ms` awake milliseconds, unless the returned function is called before. */
-export function patientTimeout(ms: number, expired: () => void): () => void {
+export function awakeTimeout(ms: number, expired: () => void): () => void {
   let leftMs = ms
   let timer: NodeJS.Timeout
   const wait = (): void => {
@@ -33,12 +33,12 @@ export function patientTimeout(ms: number, expired: () => void): () => void {
  * A signal that aborts with a TimeoutError after `ms` awake milliseconds, or when `until` aborts. The caller must call
  * `clear`.
  */
-export function patientSignal(
+export function timeoutSignal(
   ms: number,
   until?: AbortSignal,
 ): { signal: AbortSignal; clear: () => void } {
   const controller = new AbortController()
-  const cancel = patientTimeout(ms, () =>
+  const cancel = awakeTimeout(ms, () =>
     controller.abort(new DOMException('no answer in time', 'TimeoutError')),
   )
   const end = (): void => controller.abort(until?.reason)

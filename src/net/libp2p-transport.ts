@@ -18,10 +18,10 @@ import { parseAddress } from './address/addresses.ts'
 import { assemble, listen } from './assemble.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import { connectFailed, listenFailed } from './dial/connect-errors.ts'
-import { Contacts } from './dial/dial-failures.ts'
+import { DialFailures } from './dial/dial-failures.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import { dialLink } from './dial/dial-link.ts'
-import type { FleetTransport, Libp2pTransportOptions, Told } from './fleet-transport.ts'
+import type { FleetTransport, Libp2pTransportOptions, PeerReport } from './fleet-transport.ts'
 import { FleetGate } from './admission/gate.ts'
 import { OwnHandshakes } from './admission/own-handshakes.ts'
 import type { Running, TransportHost } from './running.ts'
@@ -61,7 +61,7 @@ class Libp2pTransport implements FleetTransport {
       options,
       tuning: { ...TUNING_DEFAULTS, ...options.tuning },
       counters,
-      contacts: new Contacts(options.bootstrap, isKnown),
+      dialFailures: new DialFailures(options.bootstrap, isKnown),
       own: new OwnHandshakes({
         nonce: nonce.toString('hex'),
         log,
@@ -138,7 +138,7 @@ class Libp2pTransport implements FleetTransport {
   }
 
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
-    this.#host.contacts.refused(peer, reason)
+    this.#host.dialFailures.refused(peer, reason)
     this.#running?.dialler.pause(peer, retryAfterMs)
     this.#running?.links.hangUp(peer, reason)
   }
@@ -157,7 +157,7 @@ class Libp2pTransport implements FleetTransport {
 
   admit(secrets: AdmissionSecret[]): PeerId[] {
     const ended = this.#host.gate.replaceSecrets(secrets)
-    this.#running?.tellings.tellAll()
+    this.#running?.exchangeSchedule.tellAll()
     this.#running?.dialler.afresh()
     return ended
   }
@@ -185,12 +185,12 @@ class Libp2pTransport implements FleetTransport {
     if (running === undefined) return false
     const linked = running.links.isUp(peer)
     const known = running.book.forget(peer)
-    this.#host.contacts.forget(peer)
+    this.#host.dialFailures.forget(peer)
     if (linked) running.links.hangUp(peer, 'an operator forgot it')
     return linked || known
   }
 
-  toldOf(): ReadonlyMap<PeerId, Told> {
+  toldOf(): ReadonlyMap<PeerId, PeerReport> {
     return this.#running?.exchange.toldOf() ?? new Map()
   }
 
@@ -203,15 +203,18 @@ class Libp2pTransport implements FleetTransport {
   }
 
   failures(): Failure[] {
-    const { contacts, own } = this.#host
-    const ofAddresses = contacts.failures().filter(({ address = '' }) => !own.isOwn(address))
+    const { dialFailures, own } = this.#host
+    const ofAddresses = dialFailures.failures().filter(({ address = '' }) => !own.isOwn(address))
     return [...ofAddresses, ...(this.#running?.bootstrap.failedNames() ?? [])]
   }
 
   wasTried(address: string): boolean {
-    const { contacts } = this.#host
+    const { dialFailures } = this.#host
     const endpoints = this.#running?.bootstrap.addressesOf(address)
-    return contacts.wasTried(address) || endpoints?.every((one) => contacts.wasTried(one)) === true
+    return (
+      dialFailures.wasTried(address) ||
+      endpoints?.every((one) => dialFailures.wasTried(one)) === true
+    )
   }
 
   counters(): TransportCounters {
@@ -224,7 +227,7 @@ class Libp2pTransport implements FleetTransport {
     if (running === undefined) return
     this.#running = undefined
     this.#upkeep?.stop()
-    running.tellings.stop()
+    running.exchangeSchedule.stop()
     running.keepAlive.stop()
     running.bootstrap.stop()
     running.dialler.stop()
@@ -244,12 +247,12 @@ class Libp2pTransport implements FleetTransport {
         this.#host.tuning.dialTimeoutMs,
         this.#closing.signal,
       )
-      this.#host.contacts.reached(addresses, peer)
+      this.#host.dialFailures.reached(addresses, peer)
       this.#running?.bootstrap.reached(addresses[0] ?? '', peer)
       return peer
     } catch (error) {
       this.#host.counters.dialsFailed++
-      this.#host.contacts.failed(addresses, error)
+      this.#host.dialFailures.failed(addresses, error)
       this.#running?.bootstrap.failed(addresses[0] ?? '', error)
       throw error
     }

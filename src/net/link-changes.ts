@@ -25,27 +25,27 @@ export class LinkChanges implements LinksEvents {
     const { met, told } = addressesOf(answer)
     running?.book.saw(answer.peerId.toString(), met, told)
     // Only now can others be told where it is.
-    running?.tellings.tellAllSoon()
+    running?.exchangeSchedule.tellAllSoon()
   }
 
   up(peer: PeerId, connection: Connection): void {
     const running = this.#host.running()
     if (running === undefined) return
     running.book.saw(peer, [])
-    this.#host.contacts.reached([], peer)
+    this.#host.dialFailures.reached([], peer)
     running.exchange.linked(peer)
     const address = String(connection.remoteAddr)
     this.#host.log.info({ peer, address }, 'peer connected')
     this.#host.guard('linkUp', () => this.#handlers.linkUp(peer, address))
-    void running.tellings.tell(peer)
+    void running.exchangeSchedule.tell(peer)
   }
 
   down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void {
     const running = this.#host.running()
     running?.dialler.linkDown(peer, stable)
     running?.bootstrap.linkDown(peer)
-    running?.exchange.gone(peer, !this.#host.contacts.hasFailure(peer))
-    running?.tellings.tellAllSoon()
+    running?.exchange.gone(peer, !this.#host.dialFailures.hasFailure(peer))
+    running?.exchangeSchedule.tellAllSoon()
     this.#host.log.info({ peer, reason }, 'peer disconnected')
     // A link may end during a call of `send` or `disconnect`. Handlers must not be called from there.
     queueMicrotask(() => {

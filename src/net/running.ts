@@ -1,7 +1,7 @@
 /** What the parts of a transport share: what exists always, and what exists only while it runs. */
 import type { AddressBook } from './address/address-book.ts'
 import type { Bootstrap } from './dial/bootstrap.ts'
-import type { Contacts } from './dial/dial-failures.ts'
+import type { DialFailures } from './dial/dial-failures.ts'
 import type { Dialler } from './dial/dialler.ts'
 import type { Discovery } from './discovery/mdns.ts'
 import type { Libp2pTransportOptions } from './fleet-transport.ts'
@@ -14,7 +14,7 @@ import type { Node } from './libp2p/node.ts'
 import type { OwnHandshakes } from './admission/own-handshakes.ts'
 import type { Payloads } from './gossip/payloads.ts'
 import type { PeerExchange } from './discovery/peer-exchange.ts'
-import type { Tellings } from './discovery/exchange-schedule.ts'
+import type { ExchangeSchedule } from './discovery/exchange-schedule.ts'
 import type { PeerId, TransportCounters, TransportHandlers } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
 
@@ -27,7 +27,7 @@ export interface Running {
   bootstrap: Bootstrap
   book: AddressBook
   exchange: PeerExchange
-  tellings: Tellings
+  exchangeSchedule: ExchangeSchedule
   discovery: Discovery | undefined
   handlers: TransportHandlers
   keepAlive: KeepAlive
@@ -40,7 +40,7 @@ export interface TransportHost {
   counters: TransportCounters
   gate: FleetGate
   own: OwnHandshakes
-  contacts: Contacts
+  dialFailures: DialFailures
   log: Log
   /** Undefined until the parts are connected, and from the moment of `close`. Then no handler is called. */
   running(): Running | undefined

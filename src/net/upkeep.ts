@@ -16,7 +16,7 @@ export class Upkeep {
     this.#timers = [
       setInterval(() => this.#watchGossip(), tuning.watchdogIntervalMs),
       setInterval(() => void this.#sweep(), tuning.sweepIntervalMs),
-      setInterval(() => running.tellings.tellAll(), tuning.exchangeIntervalMs),
+      setInterval(() => running.exchangeSchedule.tellAll(), tuning.exchangeIntervalMs),
       setInterval(() => this.#giveUpSurplus(), tuning.surplusIntervalMs),
     ]
   }
@@ -56,7 +56,7 @@ export class Upkeep {
   }
 
   #giveUpSurplus(): void {
-    const { self, contacts, counters, tuning } = this.#host
-    counters.linksGivenUp += giveUpSurplus(self, { ...this.#running, contacts }, tuning)
+    const { self, dialFailures, counters, tuning } = this.#host
+    counters.linksGivenUp += giveUpSurplus(self, { ...this.#running, dialFailures }, tuning)
   }
 }

@@ -7,10 +7,10 @@ import { Cursors } from './db/cursors.ts'
 import type { Budget, RequestLimits } from './resp/parser.ts'
 import { KeyspaceEvents } from './pubsub/keyspace-events.ts'
 import { KeyCounts } from './db/key-counts.ts'
-import { lookAt } from './db/read-view.ts'
+import { committedView } from './db/read-view.ts'
 import type { Password } from './connection/password.ts'
 import type { MapPort } from './db/port.ts'
-import { Posts } from './pubsub/messages.ts'
+import { FleetMessages } from './pubsub/messages.ts'
 import { RefusalLog } from './monitoring/refusals.ts'
 import { Scripts } from './scripts/scripts.ts'
 import { Stats } from './monitoring/stats.ts'
@@ -33,7 +33,7 @@ const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
 /** The same as a share of the daemon's memory, if that is less. */
 const BACKLOG_SHARE = 1 / 16
 
-export interface DoorOptions {
+export interface ServerStateOptions {
   driver: MapPort
   password: Password | undefined
   allowFlush: boolean
@@ -51,8 +51,8 @@ export interface DoorOptions {
   about: { name: string; version: string; peerId: string }
 }
 
-export class Door implements Shared {
-  readonly about: DoorOptions['about']
+export class ServerState implements Shared {
+  readonly about: ServerStateOptions['about']
   readonly fleet: Fleet
   readonly password: Password | undefined
   readonly allowFlush: boolean
@@ -64,9 +64,9 @@ export class Door implements Shared {
   readonly accessEvents = new AccessEvents((channel, text) =>
     this.subscriptions.deliver(channel, text),
   )
-  readonly claims = new Claims(() => lookAt(this.driver.map, Date.now()))
+  readonly claims = new Claims(() => committedView(this.driver.map, Date.now()))
   readonly scripts = new Scripts()
-  readonly keyCounts = new KeyCounts(() => lookAt(this.driver.map, Date.now()))
+  readonly keyCounts = new KeyCounts(() => committedView(this.driver.map, Date.now()))
   readonly commands = COMMANDS
   readonly cursors = new Cursors()
   readonly clients = new Map<number, Caller>()
@@ -77,13 +77,13 @@ export class Door implements Shared {
   readonly disconnects: ThrottledLog
   readonly scriptLog: ThrottledLog
   readonly refusals: RefusalLog
-  readonly subscriptions = new Subscriptions(() => this.posts.audienceChanged())
-  readonly posts: Posts
+  readonly subscriptions = new Subscriptions(() => this.messages.audienceChanged())
+  readonly messages: FleetMessages
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
   tcpPort = 0
   #nextId = 1
 
-  constructor(options: DoorOptions) {
+  constructor(options: ServerStateOptions) {
     this.about = options.about
     this.fleet = options.fleet
     this.password = options.password
@@ -98,7 +98,7 @@ export class Door implements Shared {
     this.disconnects = new ThrottledLog(log)
     this.scriptLog = new ThrottledLog(log)
     this.refusals = new RefusalLog(log)
-    this.posts = new Posts({
+    this.messages = new FleetMessages({
       send: post,
       channels: () => this.subscriptions.channels,
       patterns: () => this.subscriptions.patterns,

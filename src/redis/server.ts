@@ -15,9 +15,9 @@ import type { TcpAddress } from '../listeners/tcp.ts'
 import type { Log } from '../log.ts'
 import type { RedisStatus } from '../api/status.ts'
 import { Connection } from './connection/connection.ts'
-import { Door } from './server-state.ts'
-import type { DoorOptions } from './server-state.ts'
-import { lookAt } from './db/read-view.ts'
+import { ServerState } from './server-state.ts'
+import type { ServerStateOptions } from './server-state.ts'
+import { committedView } from './db/read-view.ts'
 import { PasswordFile } from './connection/password.ts'
 import { createTlsServer, tlsFilesOf } from './connection/tls.ts'
 import { redisStatusOf } from './monitoring/status.ts'
@@ -31,7 +31,7 @@ const UNENCRYPTED =
 const TOO_MANY = '-ERR max number of clients reached\r\n'
 
 export interface RedisServerOptions extends Pick<
-  DoorOptions,
+  ServerStateOptions,
   'driver' | 'fleet' | 'about' | 'post' | 'memoryBytes' | 'clientsMax'
 > {
   config: Pick<DaemonConfig, 'redis' | 'socket' | 'extraSockets' | 'limits'>
@@ -67,7 +67,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const tls = tlsFilesOf(redis)
   const password =
     redis.passwordFile === undefined ? undefined : new PasswordFile(redis.passwordFile, log)
-  const door = new Door({
+  const serverState = new ServerState({
     driver: options.driver,
     fleet: options.fleet,
     about: options.about,
@@ -84,8 +84,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const accepting =
     (rights: { needsPassword: boolean; isReadOnly?: boolean }) =>
     (socket: Socket): void => {
-      if (connections.size >= door.clientsMax) {
-        door.stats.rejectedConnections++
+      if (connections.size >= serverState.clientsMax) {
+        serverState.stats.rejectedConnections++
         refuse(socket)
         return
       }
@@ -94,7 +94,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       const { remoteAddress, remotePort } = socket
       const address = remoteAddress === undefined ? 'unix:0' : `${remoteAddress}:${remotePort}`
       const about = { address, ...rights, ...(stallMs && { stallMs }) }
-      const connection = new Connection(socket, door, about)
+      const connection = new Connection(socket, serverState, about)
       connections.set(socket, connection)
       socket.on('close', () => connections.delete(socket))
       if (rights.needsPassword && redis.allowRemote === true)
@@ -107,7 +107,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const tcpServer = (): Server => {
     if (tls === undefined) return serverFor({ needsPassword: true })
     const server = createTlsServer(tls, log, accepting({ needsPassword: true }))
-    server.maxConnections = 2 * door.clientsMax
+    server.maxConnections = 2 * serverState.clientsMax
     return server.on('connection', (wire) => {
       wires.add(wire.once('close', () => wires.delete(wire)))
     })
@@ -121,8 +121,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     }, CLOSE_GRACE_MS)
     await Promise.all(closed)
     clearTimeout(cut)
-    door.posts.stop()
-    door.scripts.stop()
+    serverState.messages.stop()
+    serverState.scripts.stop()
   }
   try {
     const socket = await openSocket(serverFor({ needsPassword: false }), config, log)
@@ -135,21 +135,21 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     }
     if (tcp !== undefined) {
       const server = tcpServer()
-      door.tcpPort = await listenOnPort(server, tcp)
+      serverState.tcpPort = await listenOnPort(server, tcp)
       servers.push(server)
       if (!tcp.isLoopback && tls === undefined) log.warn({}, UNENCRYPTED)
     }
-    const where = { socket: socket?.path, port: tcp && door.tcpPort }
+    const where = { socket: socket?.path, port: tcp && serverState.tcpPort }
     if ((socket ?? tcp) !== undefined) log.info(where, 'open for Redis clients')
     return {
       ...where,
-      receive: (author, bytes) => door.posts.receive(author, bytes),
+      receive: (author, bytes) => serverState.messages.receive(author, bytes),
       changed: (names) => {
-        door.events.changed(names, () => lookAt(door.driver.map, Date.now()))
-        door.claims.changed(names)
+        serverState.events.changed(names, () => committedView(serverState.driver.map, Date.now()))
+        serverState.claims.changed(names)
       },
-      status: () => redisStatusOf(door),
-      met: () => door.posts.audienceChanged(MET_MS),
+      status: () => redisStatusOf(serverState),
+      met: () => serverState.messages.audienceChanged(MET_MS),
       reloadPassword: () => {
         if (password === undefined) return
         password.reload()
@@ -212,6 +212,6 @@ function tcpOf(redis: NonNullable<DaemonConfig['redis']>): TcpAddress | undefine
 /** A client on another machine may vanish without a word, and a stranger must not keep the place of a client. */
 function superviseRemote(socket: Socket, connection: Connection, authMs: number): void {
   socket.setKeepAlive(true, KEEP_ALIVE_MS)
-  const deadline = setTimeout(() => connection.isKnown || socket.destroy(), authMs)
+  const deadline = setTimeout(() => connection.isAuthenticated || socket.destroy(), authMs)
   socket.once('close', () => clearTimeout(deadline))
 }

@@ -2,7 +2,7 @@
 import type { MessageStream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { encode } from 'it-length-prefixed'
-import { patientSignal } from '../net/deadlines.ts'
+import { timeoutSignal } from '../net/deadlines.ts'
 import { MESSAGE_BYTES_MAX, MESSAGE_MS } from './limits.ts'
 
 export interface Channel {
@@ -34,7 +34,7 @@ export class StreamChannel implements Channel {
 
   async receive(): Promise<Uint8Array> {
     this.deadline?.throwIfAborted()
-    const { signal, clear } = patientSignal(MESSAGE_MS, this.deadline)
+    const { signal, clear } = timeoutSignal(MESSAGE_MS, this.deadline)
     return (await this.#messages.read({ signal }).finally(clear)).subarray()
   }
 

@@ -15,7 +15,7 @@ import { tableFault } from './table-check.ts'
 const TABLE = /^(\d+)\.(?:ldb|sst)$/
 const READ_BY_LEVELDB = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+|CURRENT)$/
 
-interface Told {
+interface ReadListener {
   /** A file cannot be read. */
   unreadable(what: string, error: unknown): void
   /** A table, or the list of tables, is damaged. */
@@ -26,7 +26,7 @@ interface Told {
  * Yields the number of bytes that were read since the last time. Tables that are in no list do not belong to the store, and
  * are skipped.
  */
-export async function* readPlainly(directory: string, told: Told): AsyncGenerator<number> {
+export async function* readPlainly(directory: string, told: ReadListener): AsyncGenerator<number> {
   const listed = await listedTables(directory, told)
   for (const name of await readdir(directory)) {
     if (!READ_BY_LEVELDB.test(name)) continue
@@ -58,7 +58,7 @@ export async function* readPlainly(directory: string, told: Told): AsyncGenerato
  */
 async function listedTables(
   directory: string,
-  told: Told,
+  told: ReadListener,
 ): Promise<ReadonlyMap<number, number> | undefined> {
   let name = 'CURRENT'
   try {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { importedOfObject, isImportable } from '../../src/control/format/import-json.ts'
 import type { JsonObject } from '../../src/control/format/json.ts'
-import { remaking } from '../../src/control/format/restore-operations.ts'
+import { restoreOperations } from '../../src/control/format/restore-operations.ts'
 import { utf8 } from '../support/control.ts'
 
 const [key, a, b, none] = [utf8('k'), utf8('a'), utf8('b'), new Uint8Array(0)]
@@ -127,7 +127,7 @@ describe('control: an import', () => {
 
   it('does not bring back the members that a string hides', () => {
     assert.equal(
-      remaking(key, { kind: 'register', value: a, members: [b], continued: false }),
+      restoreOperations(key, { kind: 'register', value: a, members: [b], continued: false }),
       undefined,
     )
   })

@@ -60,8 +60,8 @@ describe('the driver of the core', () => {
     const driver = await drivers.start('a', transport, await drivers.dataDirectory())
     const mistake = new TypeError('a mistake')
     const add = (key: string, fails = false): Promise<unknown> =>
-      driver.command((draft) => {
-        draft.replace(binary(key), {})
+      driver.command((txn) => {
+        txn.replace(binary(key), {})
         if (fails) throw mistake
       })
     for (const isBusy of [false, true]) {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock } from 'node:test'
-import { freeBytes, Health, storeAilment } from '../../src/daemon/health/health.ts'
+import { freeBytes, Health, storeProblem } from '../../src/daemon/health/health.ts'
 import { PeerWatch } from '../../src/daemon/health/peer-watch.ts'
 import type { PeerStatus } from '../../src/api/daemon.ts'
 import { peer } from '../support/status-fixture.ts'
@@ -153,10 +153,10 @@ describe('the watch over peers', () => {
 
 describe('the reason why a daemon cannot do its work', () => {
   it('is a store that failed or does not answer, but not a slow one', () => {
-    assert.equal(storeAilment({}), undefined)
-    assert.equal(storeAilment({ commitMs: 9_999 }), undefined)
-    assert.equal(storeAilment({ failing: 'no space' }), 'the store has failed: no space')
-    assert.match(storeAilment({ commitMs: 10_000 }) ?? '', /not finished a write for 10 seconds/)
+    assert.equal(storeProblem({}), undefined)
+    assert.equal(storeProblem({ commitMs: 9_999 }), undefined)
+    assert.equal(storeProblem({ failing: 'no space' }), 'the store has failed: no space')
+    assert.match(storeProblem({ commitMs: 10_000 }) ?? '', /not finished a write for 10 seconds/)
   })
 
   it('knows the free space on a disk', async () => {

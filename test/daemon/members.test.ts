@@ -8,7 +8,7 @@ import { mock } from 'node:test'
 import type { LinkedMember } from '../../src/daemon/members/member-states.ts'
 import { Members } from '../../src/daemon/members/members.ts'
 import { nowOfProcess } from '../../src/daemon/now.ts'
-import type { FleetTransport, Told } from '../../src/net/fleet-transport.ts'
+import type { FleetTransport, PeerReport } from '../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { listOptions } from '../support/member-lists.ts'
 import { NOW, peer as linkedPeer } from '../support/status-fixture.ts'
@@ -24,7 +24,7 @@ describe('what a daemon remembers of the members', () => {
   let log: CollectedLog
   let world: {
     linked: LinkedMember[]
-    told: Map<string, Told>
+    told: Map<string, PeerReport>
     book: Set<string>
     atAddress: string | undefined
   }

@@ -25,12 +25,12 @@ describe('the map for readers', () => {
   beforeEach(async () => {
     driver = await drivers.open({ options: { ...engineOptions(), peerHash: peerHash('a') } })
     await driver.write(['k', 'k1', 'k2'].map((key) => ({ op: 'put', key })))
-    await driver.command((draft) => {
+    await driver.command((txn) => {
       for (const name of ['x', 'y', 'z']) {
-        setField(draft, 'hash', name, utf8(name.toUpperCase()))
-        addMember(draft, 'set', name)
+        setField(txn, 'hash', name, utf8(name.toUpperCase()))
+        addMember(txn, 'set', name)
       }
-      for (const key of ['hash', 'set']) setLife(draft, key, NOW + 100, {})
+      for (const key of ['hash', 'set']) setLife(txn, key, NOW + 100, {})
     })
   })
 

@@ -37,7 +37,7 @@ import { decodeToken, encodeToken } from '../../src/daemon/data/token.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { endpointOf, isPeerId, isUsable } from '../../src/net/address/addresses.ts'
 import { encodeFrame, FrameAssembler, splitFrames } from '../../src/net/link/frames.ts'
-import { decodeTelling } from '../../src/net/discovery/peer-exchange.ts'
+import { decodeExchangeMessage } from '../../src/net/discovery/peer-exchange.ts'
 import { hash } from '../support/fleet.ts'
 import { listOptions } from '../support/member-lists.ts'
 import type { Seeded } from '../support/seeded.ts'
@@ -384,17 +384,17 @@ const SPLITTING_ERRORS = new Set([
 function tellingTarget(): Target {
   const peer = '12D3KooWGRwaHWPNdunu89DZG3r7c2CvHS1qHfqBQ1kbJY9EykZQ'
   const addresses = [`/ip4/192.0.2.1/tcp/7400/p2p/${peer}`, '/dns4/host.example/tcp/7400']
-  const tellings = [
+  const exchangeSchedule = [
     { links: 0, accepts: [], peers: [] },
     { links: 3, accepts: ['e96ed4c29821abf5'], leaving: true, peers: [{ peer, addresses }] },
   ]
   return {
     name: 'telling',
-    samples: tellings.map((telling) => Buffer.from(JSON.stringify(telling))),
+    samples: exchangeSchedule.map((telling) => Buffer.from(JSON.stringify(telling))),
     mutate: mutateText,
     run: (input) => {
       try {
-        for (const told of decodeTelling(input).peers) {
+        for (const told of decodeExchangeMessage(input).peers) {
           isPeerId(told.peer)
           told.addresses.filter(isUsable).map(endpointOf)
         }

@@ -101,7 +101,7 @@ describe('a daemon that is still syncing', function () {
     const { sync } = await start({ redis: { loadingUntilReady: true } })
     const client = world.client(redisSocket())
     for (const [name, { does, arity }] of Object.entries(COMMANDS)) {
-      if (does === 'talk' && name !== 'ping') continue
+      if (does === 'connection' && name !== 'ping') continue
       const words = [name, ...Array<string>(Math.abs(arity) - 1).fill('1')]
       assert.match(shown(await client.ask(...words)), /^-LOADING /, name)
     }

@@ -43,24 +43,24 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     file: 'data-types/write/writing.js',
     find: `        progress.hasRecords = true;`,
     replace: `        progress.hasRecords = true;
-        for (const item of draft.siblings(key)) if (item.generation !== undefined && !item.hasTallies && unexpired(draft, key, draft.wall)(item))
-            draft.mutate(key, [item], { value: item.value(), after: item, lifetime: { generation: item.generation, deadline } });`,
+        for (const item of txn.siblings(key)) if (item.generation !== undefined && !item.hasTallies && unexpired(txn, key, txn.wall)(item))
+            txn.mutate(key, [item], { value: item.value(), after: item, lifetime: { generation: item.generation, deadline } });`,
   },
   {
     name: 'E2 all',
     what: 'EXPIRE is only for one of the visible generations',
     world,
     file: 'data-types/write/writing.js',
-    find: `of shownGenerations(draft, key, draft.wall).keys()) {`,
-    replace: `of [joined(draft, key, true).generation]) {`,
+    find: `of shownGenerations(txn, key, txn.wall).keys()) {`,
+    replace: `of [joined(txn, key, true).generation]) {`,
   },
   {
     name: 'E2 replace',
     what: 'a record does not replace those that it saw',
     world,
     file: 'data-types/write/writing.js',
-    find: `draft.replace(recordName(key, lifetime.generation), {`,
-    replace: `draft.mutate(recordName(key, lifetime.generation), [], {`,
+    find: `txn.replace(recordName(key, lifetime.generation), {`,
+    replace: `txn.mutate(recordName(key, lifetime.generation), [], {`,
   },
   {
     name: 'E3',
@@ -83,8 +83,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'DEL leaves a key alone that has expired',
     world,
     file: 'data-types/write/writing.js',
-    find: `    const wasThere = kindOf(draft, key, draft.wall) !== undefined;`,
-    replace: `    const wasThere = kindOf(draft, key, draft.wall) !== undefined;
+    find: `    const wasThere = kindOf(txn, key, txn.wall) !== undefined;`,
+    replace: `    const wasThere = kindOf(txn, key, txn.wall) !== undefined;
     if (!wasThere) return false;`,
   },
   {
@@ -92,17 +92,17 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'SET leaves a string alone that has expired',
     world,
     file: 'data-types/write/writing.js',
-    find: `observed ?? draft.siblings(key));`,
-    replace: `observed ?? replaced(draft, key, key));`,
+    find: `observed ?? txn.siblings(key));`,
+    replace: `observed ?? replaced(txn, key, key));`,
   },
   {
     name: 'E4 member',
     what: 'HDEL and SREM leave alone what has expired',
     world,
     file: 'data-types/write/writing.js',
-    find: `    clearCell(draft, key, name);
+    find: `    clearCell(txn, key, name);
     return wasThere;`,
-    replace: `    if (wasThere) clearCell(draft, key, name);
+    replace: `    if (wasThere) clearCell(txn, key, name);
     return wasThere;`,
   },
   {
@@ -118,7 +118,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'an increment takes the trace of a reset into its generation',
     world,
     file: 'data-types/write/writing.js',
-    find: `(draft.format === 1 || !isTrace(item))`,
+    find: `(txn.format === 1 || !isTombstone(item))`,
     replace: `true`,
   },
   {
@@ -126,7 +126,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'an increment takes earlier ones into its generation',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `return hasPast(own, draft.wall) ? items`,
+    find: `return hasPast(own, txn.wall) ? items`,
     replace: `return true ? items`,
   },
   {
@@ -241,8 +241,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'expiry/gc/deleting.js',
     find: `    for (const item of items)
-        draft.mutate(name, [item]);`,
-    replace: `    draft.mutate(name, items);`,
+        txn.mutate(name, [item]);`,
+    replace: `    txn.mutate(name, items);`,
   },
   {
     name: 'E11',
@@ -297,7 +297,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'EXPIRE does not convert a key with an old TTL',
     world,
     file: 'data-types/write/writing.js',
-    find: `        convertTimed(draft, key, deadline, progress);`,
+    find: `        convertTimed(txn, key, deadline, progress);`,
     replace: `        ;`,
   },
 ]

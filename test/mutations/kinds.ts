@@ -10,10 +10,10 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/format1/writing.js',
     find: `    const minus = together(shown.map(countsOf)).plus;
-    const counts = { plus: NO_TALLY, minus };
+    const counts = { plus: NO_SHARDS, minus };
     const hasLife`,
-    replace: `    const minus = NO_TALLY;
-    const counts = { plus: NO_TALLY, minus };
+    replace: `    const minus = NO_SHARDS;
+    const counts = { plus: NO_SHARDS, minus };
     const hasLife`,
   },
   {
@@ -22,9 +22,9 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/format1/writing.js',
     find: `    if (minus.size === 0)
-        return draft.mutate(name, items);`,
+        return txn.mutate(name, items);`,
     replace: `    if (minus.size >= 0)
-        return draft.mutate(name, items);`,
+        return txn.mutate(name, items);`,
   },
   {
     name: 'K2',
@@ -40,38 +40,38 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/counter/own-counts.js',
     find: `const minus = only(counts.minus, peer);`,
-    replace: `const minus = NO_TALLY;`,
+    replace: `const minus = NO_SHARDS;`,
   },
   {
     name: 'K3 tidy',
     what: 'what lacks a reset is left so when the trace of the reset goes',
     world,
     file: 'data-types/compaction/compaction.js',
-    find: `if (draft.clockInDoubt)`,
-    replace: `if (draft.wall > 0)`,
+    find: `if (txn.clockInDoubt)`,
+    replace: `if (txn.wall > 0)`,
   },
   {
     name: 'K4',
     what: 'a run begins with what earlier runs had counted, and takes the place of their lanes',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `    const plus = new Map(only(counts.plus, peer)).set(laneId(lane), lane);`,
+    find: `    const plus = new Map(only(counts.plus, peer)).set(laneId(shard), shard);`,
     replace: `    if (!isOpen) {
         for (const { sum } of only(counts.plus, peer).values())
-            lane.sum += sum;
-        return { plus: new Map([[laneId(lane), lane]]), minus: only(counts.minus, peer) };
+            shard.sum += sum;
+        return { plus: new Map([[laneId(shard), shard]]), minus: only(counts.minus, peer) };
     }
-    const plus = new Map(only(counts.plus, peer)).set(laneId(lane), lane);`,
+    const plus = new Map(only(counts.plus, peer)).set(laneId(shard), shard);`,
   },
   {
     name: 'K5',
     what: 'all runs of a daemon go on with one total',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `        if (lane.actor !== actor)
+    find: `        if (shard.actor !== actor)
             continue;
-        if (at === lane.at)`,
-    replace: `        if (lane.start !== 0)`,
+        if (at === shard.at)`,
+    replace: `        if (shard.start !== 0)`,
     also: [
       {
         file: 'data-types/counter/own-counts.js',
@@ -112,7 +112,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a run goes on with whatever total it sees of itself',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `if (at === lane.at)`,
+    find: `if (at === shard.at)`,
     replace: `if (at !== 0)`,
   },
   {
@@ -120,16 +120,16 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'to add a member that is there writes nothing',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    draft.mutate(name, itemsOf(draft, name), { expiry });`,
+    find: `    txn.mutate(name, itemsOf(txn, name), { expiry });`,
     replace: `    if (isNew)
-        draft.mutate(name, itemsOf(draft, name), { expiry });`,
+        txn.mutate(name, itemsOf(txn, name), { expiry });`,
   },
   {
     name: 'K9',
     what: 'cells whose writers did not know of the end of their key stay',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `(isVisible(item, draft.wall) && !withName(item, names))`,
+    find: `(isVisible(item, txn.wall) && !withName(item, names))`,
     replace: `false`,
   },
   {
@@ -138,15 +138,15 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/format1/expiry-writes.js',
     find: `if (over.length > LIVES_MAX)`,
-    replace: `if (draft.wall > 0)`,
+    replace: `if (txn.wall > 0)`,
   },
   {
     name: 'K9 begins',
     what: 'a new life does not say that it has no end',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `writeEnd(draft, key, { until: 0, goesOn: [], over: [...lives] });`,
-    replace: `writeEnd(draft, key, { goesOn: [], over: [...lives] }, Math.max(...lives));`,
+    find: `writeEnd(txn, key, { until: 0, goesOn: [], over: [...lives] });`,
+    replace: `writeEnd(txn, key, { goesOn: [], over: [...lives] }, Math.max(...lives));`,
   },
   {
     name: 'K9 longest',

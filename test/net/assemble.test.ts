@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { decode, encode } from 'it-length-prefixed'
 import { assemble } from '../../src/net/assemble.ts'
-import { Contacts } from '../../src/net/dial/dial-failures.ts'
+import { DialFailures } from '../../src/net/dial/dial-failures.ts'
 import { dialLink } from '../../src/net/dial/dial-link.ts'
 import type { Libp2pTransportOptions } from '../../src/net/fleet-transport.ts'
 import { encodeFrame } from '../../src/net/link/frames.ts'
 import { FleetGate } from '../../src/net/admission/gate.ts'
 import { LINK_PROTOCOL } from '../../src/net/link/link.ts'
 import { OwnHandshakes } from '../../src/net/admission/own-handshakes.ts'
-import { decodeTelling, PEERS_PROTOCOL } from '../../src/net/discovery/peer-exchange.ts'
+import { decodeExchangeMessage, PEERS_PROTOCOL } from '../../src/net/discovery/peer-exchange.ts'
 import type { Running, TransportHost } from '../../src/net/running.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
@@ -36,9 +36,9 @@ const RARELY = {
   sweepIntervalMs: HOUR_MS,
 }
 
-function tellingsOn(line: MemoryConnection): ReturnType<typeof decodeTelling>[] {
+function tellingsOn(line: MemoryConnection): ReturnType<typeof decodeExchangeMessage>[] {
   const frames = line.opened(PEERS_PROTOCOL).flatMap(({ arrived }) => [...decode(arrived)])
-  return frames.map((frame) => decodeTelling(frame.subarray()))
+  return frames.map((frame) => decodeExchangeMessage(frame.subarray()))
 }
 
 describe('the parts of a transport', () => {
@@ -86,7 +86,7 @@ describe('the parts of a transport', () => {
         log,
       }),
       own: new OwnHandshakes({ nonce: '01', log, duplicate() {} }),
-      contacts: new Contacts([], () => true),
+      dialFailures: new DialFailures([], () => true),
       running: () => running,
       dial: (addresses) => new Promise(() => dialled.push(...addresses)),
       guard: (_name, call) => call(),
@@ -139,11 +139,11 @@ describe('the parts of a transport', () => {
   }
 
   const failures = (): string[] =>
-    host.contacts.failures().map(({ peer, kind }) => `${kind} ${peer}`)
+    host.dialFailures.failures().map(({ peer, kind }) => `${kind} ${peer}`)
 
   it('tell the handlers and the log of a link, and remember its peer', async () => {
     await start()
-    host.contacts.refused(B, 'earlier')
+    host.dialFailures.refused(B, 'earlier')
     const line = connect(B)
     const { far } = await peerOpens(line)
     far.send(encodeFrame('control', true, Uint8Array.of(7)))
@@ -187,18 +187,18 @@ describe('the parts of a transport', () => {
   it('do not repeat a telling that was sent early, and send none after the stop', async () => {
     await start()
     const b = await link(B)
-    running.tellings.tellAll()
+    running.exchangeSchedule.tellAll()
     await time.pass(5_000)
     assert.equal(tellingsOn(b).length, 2, 'one for the link, and the early one')
-    running.tellings.tellAllSoon()
-    running.tellings.stop()
+    running.exchangeSchedule.tellAllSoon()
+    running.exchangeSchedule.stop()
     await time.pass(5_000)
     assert.equal(tellingsOn(b).length, 2, 'a telling after the stop')
   })
 
   it('plan no telling for a change after the stop', async () => {
     await start()
-    running.tellings.stop()
+    running.exchangeSchedule.stop()
     const b = await link(B)
     await time.pass(5_000)
     assert.equal(tellingsOn(b).length, 1, 'only the one for the link')

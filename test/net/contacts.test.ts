@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import { Contacts } from '../../src/net/dial/dial-failures.ts'
+import { DialFailures } from '../../src/net/dial/dial-failures.ts'
 import { peerId } from './peer-ids.ts'
 
 const ADDRESS = '/ip4/10.0.0.5/tcp/4001'
@@ -10,7 +10,7 @@ const refusal = new Error('connect ECONNREFUSED')
 
 describe('contacts', () => {
   it('remember a limited number of failures, the latest', () => {
-    const contacts = new Contacts([], () => true)
+    const contacts = new DialFailures([], () => true)
     for (let count = 0; count < 5000; count++) contacts.refused(`p${count}`, 'no')
     const peers = contacts.failures().map(({ peer }) => peer)
     assert.ok(peers.length < 5000, 'all of them are kept')
@@ -18,7 +18,7 @@ describe('contacts', () => {
   })
 
   it('say nothing of an address that only an operator has tried', () => {
-    const contacts = new Contacts([ADDRESS], () => false)
+    const contacts = new DialFailures([ADDRESS], () => false)
     const other = '/ip4/10.0.0.6/tcp/4001'
     for (const address of [ADDRESS, other]) contacts.failed([address], refusal)
     assert.deepEqual(
@@ -31,7 +31,7 @@ describe('contacts', () => {
 
   it('know the peer that answered at an address, until it is forgotten', async () => {
     const peer = String(peerIdFromPrivateKey(await generateKeyPair('Ed25519')))
-    const contacts = new Contacts([ADDRESS], () => false)
+    const contacts = new DialFailures([ADDRESS], () => false)
     contacts.failed([ADDRESS], refusal)
     contacts.reached([ADDRESS], peer)
     assert.deepEqual(contacts.failures(), [])
@@ -46,7 +46,7 @@ describe('contacts', () => {
   })
 
   it('keep 2048 failures, and count a repeated one as new', () => {
-    const contacts = new Contacts([], () => true)
+    const contacts = new DialFailures([], () => true)
     for (let count = 0; count < 2048; count++) contacts.refused(`p${count}`, 'no')
     for (const peer of ['p0', 'new']) contacts.parted(peer)
     assert.deepEqual(
@@ -57,7 +57,7 @@ describe('contacts', () => {
 
   it('note the failure of a known peer at any address, and none of a stranger', () => {
     const [known, stranger] = [peerId(1), peerId(2)]
-    const contacts = new Contacts([], (peer) => peer === known)
+    const contacts = new DialFailures([], (peer) => peer === known)
     for (const peer of [known, stranger]) contacts.failed([`${ADDRESS}/p2p/${peer}`], refusal)
     assert.deepEqual(
       contacts.failures().map(({ peer }) => peer),
@@ -69,7 +69,7 @@ describe('contacts', () => {
   })
 
   it('keep what they know of an address when another peer is forgotten', () => {
-    const contacts = new Contacts([ADDRESS], () => false)
+    const contacts = new DialFailures([ADDRESS], () => false)
     contacts.reached([ADDRESS], 'stays')
     contacts.forget('goes')
     assert.ok(contacts.wasTried(ADDRESS))
@@ -78,7 +78,7 @@ describe('contacts', () => {
   })
 
   it('remember no more than 2048 attempts', () => {
-    const contacts = new Contacts([], () => false)
+    const contacts = new DialFailures([], () => false)
     contacts.failed([ADDRESS], refusal)
     for (let count = 1; count < 2048; count++) contacts.reached([], `p${count}`)
     assert.ok(contacts.wasTried(ADDRESS))

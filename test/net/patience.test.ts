@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { getEventListeners, once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
-import { patientSignal, patientTimeout } from '../../src/net/deadlines.ts'
+import { timeoutSignal, awakeTimeout } from '../../src/net/deadlines.ts'
 import { Proxy } from './libp2p-support.ts'
 import { libp2pWorld, TEST_TUNING, until } from '../contract/libp2p-world.ts'
 import type { Libp2pWorld } from '../contract/libp2p-world.ts'
@@ -17,16 +17,16 @@ function stall(ms: number): void {
 describe('patience', () => {
   it('ends in time without a stall, and not earlier', async () => {
     const begun = performance.now()
-    await new Promise<void>((resolve) => patientTimeout(60, resolve))
+    await new Promise<void>((resolve) => awakeTimeout(60, resolve))
     // Timers count whole milliseconds.
     assert.ok(performance.now() - begun >= 59)
   })
 
   it('does not end when it was cancelled', async () => {
     let expired = false
-    const cancel = patientTimeout(20, () => (expired = true))
+    const cancel = awakeTimeout(20, () => (expired = true))
     cancel()
-    await new Promise<void>((resolve) => patientTimeout(60, resolve))
+    await new Promise<void>((resolve) => awakeTimeout(60, resolve))
     assert.equal(expired, false)
   })
 
@@ -38,7 +38,7 @@ describe('patience', () => {
     socket.on('data', () => order.push('answer'))
     await once(socket, 'connect')
     const patient = new Promise<void>((resolve) =>
-      patientTimeout(100, () => {
+      awakeTimeout(100, () => {
         order.push('patient')
         resolve()
       }),
@@ -52,12 +52,12 @@ describe('patience', () => {
   })
 
   it('a signal aborts with a TimeoutError, but not after it was cleared', async () => {
-    const first = patientSignal(20)
-    const second = patientSignal(20)
+    const first = timeoutSignal(20)
+    const second = timeoutSignal(20)
     second.clear()
     await once(first.signal, 'abort')
     assert.equal((first.signal.reason as Error).name, 'TimeoutError')
-    await new Promise<void>((resolve) => patientTimeout(60, resolve))
+    await new Promise<void>((resolve) => awakeTimeout(60, resolve))
     assert.equal(second.signal.aborted, false)
   })
 })
@@ -71,7 +71,7 @@ describe('a patient signal', () => {
     [60_000, 2_500],
   ] as const) {
     it(`of 2500 ms has ${leftMs} ms left if its first second ends ${lateMs} ms late`, async () => {
-      const { signal } = patientSignal(2_500)
+      const { signal } = timeoutSignal(2_500)
       time.stall(1_000 + lateMs)
       await time.pass(leftMs - 1)
       assert.ok(!signal.aborted, 'it ends too early')
@@ -82,7 +82,7 @@ describe('a patient signal', () => {
 
   it('aborts with another signal, and leaves no listener on that', () => {
     const closing = new AbortController()
-    const { signal, clear } = patientSignal(1_000, closing.signal)
+    const { signal, clear } = timeoutSignal(1_000, closing.signal)
     closing.abort('stopping')
     clear()
     assert.deepEqual([signal.reason, getEventListeners(closing.signal, 'abort')], ['stopping', []])

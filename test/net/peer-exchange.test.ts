@@ -7,7 +7,7 @@ import { decode, encode } from 'it-length-prefixed'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { AddressBook, TOLD_ADDRESSES_MAX } from '../../src/net/address/address-book.ts'
 import {
-  decodeTelling,
+  decodeExchangeMessage,
   PeerExchange,
   PEERS_PROTOCOL,
 } from '../../src/net/discovery/peer-exchange.ts'
@@ -25,7 +25,7 @@ describe('what a peer tells of others', () => {
   let book: AddressBook
   let neighbours: string[]
   let excluded: string
-  let told: ReturnType<typeof decodeTelling>[]
+  let told: ReturnType<typeof decodeExchangeMessage>[]
   let exchange: PeerExchange
 
   /** A connection to a peer at this address. What is sent over it is noted. */
@@ -33,7 +33,7 @@ describe('what a peer tells of others', () => {
     const stream = Object.assign(new EventTarget(), {
       writeStatus: 'writable',
       send: (bytes: Uint8ArrayList) => {
-        for (const one of decode([bytes])) told.push(decodeTelling(one.subarray()))
+        for (const one of decode([bytes])) told.push(decodeExchangeMessage(one.subarray()))
         return true
       },
       close: () => Promise.resolve(),
@@ -176,7 +176,7 @@ describe('what a peer hears of others', () => {
     const { arrived, far } = line.opened(PEERS_PROTOCOL).at(-1)!
     assert.equal(far.remoteWriteStatus, 'closed')
     const [frame] = decode(arrived)
-    const { lost, lostElsewhere } = decodeTelling(frame!.subarray())
+    const { lost, lostElsewhere } = decodeExchangeMessage(frame!.subarray())
     return { lost, lostElsewhere }
   }
 
@@ -252,7 +252,7 @@ describe('what a peer hears of others', () => {
       send: (bytes: Uint8ArrayList) => {
         for (const one of decode([bytes])) {
           told.push(
-            decodeTelling(one.subarray())
+            decodeExchangeMessage(one.subarray())
               .peers.map(({ peer }) => peer)
               .sort(),
           )

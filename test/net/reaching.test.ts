@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import type { Connection } from '@libp2p/interface'
-import { firstOf } from '../../src/net/dial/happy-eyeballs.ts'
+import { happyEyeballs } from '../../src/net/dial/happy-eyeballs.ts'
 import type { Attempt } from '../../src/net/dial/happy-eyeballs.ts'
 import { hostsOf, reach } from '../../src/net/dial/reach.ts'
 import type { Resolve } from '../../src/net/dial/reach.ts'
@@ -27,7 +27,7 @@ describe('reaching a peer', () => {
       signal.addEventListener('abort', () => given.push(address))
       return silence(signal)
     }
-    assert.equal(await firstOf([...silent, 'right'], attempt, never), 'right')
+    assert.equal(await happyEyeballs([...silent, 'right'], attempt, never), 'right')
     assert.deepEqual(given, silent)
   })
 
@@ -38,7 +38,7 @@ describe('reaching a peer', () => {
       return Promise.resolve(address)
     }
     const dial = new AbortController()
-    await firstOf(['a', 'b'], attempt, dial.signal)
+    await happyEyeballs(['a', 'b'], attempt, dial.signal)
     dial.abort()
     assert.equal(winner?.aborted, false)
   })
@@ -49,7 +49,7 @@ describe('reaching a peer', () => {
       tried.push(address)
       return Promise.reject(new Error(`${address} refuses`))
     }
-    await assert.rejects(firstOf(['a', 'b'], attempt, never), (error) => {
+    await assert.rejects(happyEyeballs(['a', 'b'], attempt, never), (error) => {
       assert.ok(error instanceof AggregateError)
       assert.deepEqual(error.errors.map(String), ['Error: a refuses', 'Error: b refuses'])
       return true
@@ -59,7 +59,7 @@ describe('reaching a peer', () => {
 
   it('ends with its signal, and reports that', async () => {
     const signal = AbortSignal.timeout(20)
-    const failure = firstOf(['a'], (_address, own) => silence(own), signal)
+    const failure = happyEyeballs(['a'], (_address, own) => silence(own), signal)
     await assert.rejects(failure, (error) => {
       assert.ok(error instanceof AggregateError)
       assert.equal((error.errors[0] as Error).name, 'TimeoutError')
@@ -68,7 +68,7 @@ describe('reaching a peer', () => {
   })
 
   it('fails at once if its signal has aborted already', async () => {
-    const failure = firstOf(['a'], (_address, own) => silence(own), AbortSignal.abort())
+    const failure = happyEyeballs(['a'], (_address, own) => silence(own), AbortSignal.abort())
     assert.equal(await stateOf(failure), 'no address leads to the peer')
   })
 
@@ -180,7 +180,7 @@ describe('the attempts to reach a peer at three addresses', () => {
 
   it('end with their signal, also one that is slow to stop', async () => {
     let answer = (): void => undefined
-    const slow = firstOf(
+    const slow = happyEyeballs(
       ['a'],
       (_address, _signal, answered) => new Promise(() => (answer = answered)),
       stop.signal,

@@ -55,7 +55,7 @@ describe('the upkeep of a transport', () => {
           return { reopened: 2, hopeless: done.hungUp.length === 0 ? [String(here)] : [] }
         },
       },
-      tellings: { tellAll: () => done.told++ },
+      exchangeSchedule: { tellAll: () => done.told++ },
     } as unknown as Running
     const counters = zeroCounters()
     const tuning = { ...TUNING_DEFAULTS, ...SOON }

@@ -26,10 +26,10 @@ describe('bounds of a real daemon', function () {
   this.timeout(600_000)
   const fleet = useFleet()
 
-  type Door = (daemon: TestDaemon, key: Uint8Array, value: Uint8Array) => Promise<string>
+  type ServerState = (daemon: TestDaemon, key: Uint8Array, value: Uint8Array) => Promise<string>
 
   /** Each of them puts, and returns the code of the refusal, or `done`. */
-  const doors: Record<string, Door> = {
+  const doors: Record<string, ServerState> = {
     'PUT of a key': async ({ client }, key, value) => {
       return client.put(key, value).then(
         () => 'done',

@@ -1,7 +1,7 @@
 /** Answers leave in the order of their commands. */
 import assert from 'node:assert/strict'
 import { Answers } from '../../src/redis/connection/answers.ts'
-import { Output, shaped } from '../../src/redis/resp/reply.ts'
+import { Output, aggregate } from '../../src/redis/resp/reply.ts'
 
 describe('answers to a Redis client', () => {
   it('are sent as soon as all before them are ready', () => {
@@ -21,7 +21,7 @@ describe('answers to a Redis client', () => {
   it('count the memory of a message only while it waits', () => {
     const answers = new Answers(new Output(), () => undefined)
     const answer = answers.reserve(3)
-    answers.addMessage(shaped('push', ['x'.repeat(1000)]), 3)
+    answers.addMessage(aggregate('push', ['x'.repeat(1000)]), 3)
     assert.ok(answers.messageBytes > 1000, `${answers.messageBytes} bytes are counted`)
     answer(null)
     assert.equal(answers.messageBytes, 0, 'bytes that are still counted')

@@ -50,7 +50,7 @@ describe('questions of Redis clients about the fleet', () => {
     await client.say('HSET h f early')
     redis.clock.tick(1)
     const value = Buffer.from('late')
-    await redis.driver.command((draft) => draft.mutate(cellName('h', 'f', 'f'), [], { value }))
+    await redis.driver.command((txn) => txn.mutate(cellName('h', 'f', 'f'), [], { value }))
     assert.equal(await client.say('HGET h f; HEARSAY.SIBLINGS h f'), '"late"; *["late" "early"]')
   })
 

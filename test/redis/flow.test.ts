@@ -1,6 +1,6 @@
 /** How fast a connection reads and answers, what it holds meanwhile, and how it ends. */
 import assert from 'node:assert/strict'
-import type { Door } from '../../src/redis/server-state.ts'
+import type { ServerState } from '../../src/redis/server-state.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'
 
@@ -34,7 +34,7 @@ describe('the flow of a Redis connection', () => {
 
   describe('with a client that does not read', () => {
     /** 4 MiB of replies and 4 MiB of commands for all clients, and half of that for one. */
-    const smallDoor = (password?: string): Door =>
+    const smallDoor = (password?: string): ServerState =>
       redis.anotherDoor({ memoryBytes: 64 * MIB, password })
 
     /** Sends numbered commands with large replies, as long as they are read. */

@@ -1,6 +1,10 @@
 /** Commands are read from bytes, however they are cut, and within bounds. */
 import assert from 'node:assert/strict'
-import { ProtocolFault, RequestParser, STRANGER_LIMITS } from '../../src/redis/resp/parser.ts'
+import {
+  ProtocolFault,
+  RequestParser,
+  UNAUTHENTICATED_LIMITS,
+} from '../../src/redis/resp/parser.ts'
 import type { RequestLimits } from '../../src/redis/resp/parser.ts'
 import { encodeCommand } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -98,8 +102,8 @@ describe('the parser of Redis commands', () => {
   for (const [most, limits, sent, fault] of [
     [1024 ** 2, { ...LIMITS, arguments: Infinity }, (n) => `*${n}\r\n`, 'invalid multibulk length'],
     [512 * 1024 ** 2, LIMITS, (n) => `*1\r\n$${n}\r\n`, 'invalid bulk length'],
-    [10, STRANGER_LIMITS, (n) => `*${n}\r\n`, 'unauthenticated multibulk length'],
-    [16_384, STRANGER_LIMITS, (n) => `*1\r\n$${n}\r\n`, 'unauthenticated bulk length'],
+    [10, UNAUTHENTICATED_LIMITS, (n) => `*${n}\r\n`, 'unauthenticated multibulk length'],
+    [16_384, UNAUTHENTICATED_LIMITS, (n) => `*1\r\n$${n}\r\n`, 'unauthenticated bulk length'],
     [65_536, LIMITS, (n) => `\n${'x'.repeat(n)}\n`, 'too big inline request'],
     [65_536, LIMITS, (n) => `*1\r\n$${'0'.repeat(n)}`, 'too big bulk count string'],
   ] satisfies [number, RequestLimits, (n: number) => string, string][]) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
 import { Post } from '../../src/core/wire/messages.ts'
-import { Posts } from '../../src/redis/pubsub/messages.ts'
+import { FleetMessages } from '../../src/redis/pubsub/messages.ts'
 import { GOSSIP_BYTES_MAX } from '../../src/net/transport.ts'
 import type { RedisServer } from '../../src/redis/server.ts'
 import { until } from '../support/control.ts'
@@ -86,27 +86,27 @@ describe('messages between daemons', () => {
 
   it('leave room on the connections for the map', () => {
     let bytes = 0
-    const posts = new Posts({ ...nobody, send: (post) => (bytes += post.length) })
+    const messages = new FleetMessages({ ...nobody, send: (post) => (bytes += post.length) })
     // The limit is for each second, and another second may begin meanwhile.
-    for (let count = 0; count < 500; count++) posts.say('news', 'x'.repeat(60_000))
-    posts.stop()
-    const { sent, dropped } = posts.counters
+    for (let count = 0; count < 500; count++) messages.say('news', 'x'.repeat(60_000))
+    messages.stop()
+    const { sent, dropped } = messages.counters
     assert.equal(sent + dropped, 500)
     assert.ok(bytes < 20_000_000, `${bytes} bytes were sent at once`)
   })
 
   it('go to nobody at a daemon that has not said for long that somebody listens', () => {
-    const posts = new Posts({ ...nobody, send: () => undefined })
+    const messages = new FleetMessages({ ...nobody, send: () => undefined })
     const audience = {
       channels: [{ name: Buffer.from('news'), count: 2 }],
       patterns: [],
       shards: [],
     }
-    posts.receive('a', Post.encode({ said: [], audience }))
+    messages.receive('a', Post.encode({ said: [], audience }))
     const now = performance.now.bind(performance)
     try {
       performance.now = () => now() + 60_000
-      assert.equal(posts.reached('news'), 0)
+      assert.equal(messages.reached('news'), 0)
     } finally {
       performance.now = now
     }
@@ -114,19 +114,19 @@ describe('messages between daemons', () => {
 
   it('begin with the news that nobody listens, because the run before may have ended without a word', async () => {
     const sent: Uint8Array[] = []
-    const posts = new Posts({ ...nobody, send: (bytes) => sent.push(bytes) })
-    const other = new Posts({ ...nobody, send: () => undefined })
+    const messages = new FleetMessages({ ...nobody, send: (bytes) => sent.push(bytes) })
+    const other = new FleetMessages({ ...nobody, send: () => undefined })
     const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [], shards: [] }
     other.receive('a', Post.encode({ said: [], audience: before }))
     assert.equal(other.reached('news'), 2)
-    posts.audienceChanged(0)
+    messages.audienceChanged(0)
     await until('it is told', () => sent.length === 1)
     other.receive('a', sent[0]!)
     assert.equal(other.reached('news'), 0)
-    posts.audienceChanged(0)
+    messages.audienceChanged(0)
     await new Promise((resolve) => setTimeout(resolve, 10))
     assert.equal(sent.length, 1)
-    posts.stop()
+    messages.stop()
     other.stop()
   })
 })
@@ -153,7 +153,12 @@ describe('the posts of one daemon', () => {
       )
     }
     return {
-      posts: new Posts({ ...nobody, channels: () => channels, patterns: () => patterns, send }),
+      messages: new FleetMessages({
+        ...nobody,
+        channels: () => channels,
+        patterns: () => patterns,
+        send,
+      }),
       sent,
     }
   }
@@ -171,51 +176,51 @@ describe('the posts of one daemon', () => {
   }
 
   it('join the messages of one turn, as far as they fit', async () => {
-    const { posts, sent } = daemon()
-    for (const channel of 'abcde') posts.say(channel, 'x'.repeat(25_000))
+    const { messages, sent } = daemon()
+    for (const channel of 'abcde') messages.say(channel, 'x'.repeat(25_000))
     await turn()
     assert.deepEqual(sent, ['0 ms: messages [a b]', '0 ms: messages [c d]', '0 ms: messages [e]'])
   })
 
   it('fit into gossip with very many short names', () => {
     const names = Array.from({ length: 8000 }, (_, at) => `channel${at}`)
-    const { posts, sent } = daemon(new Map(names.map((name) => [name, 1])))
-    posts.audienceChanged()
+    const { messages, sent } = daemon(new Map(names.map((name) => [name, 1])))
+    messages.audienceChanged()
     clock.tick(20)
     assert.match(sent.splice(0).join(), /^20 ms: listeners \[channel0 channel1 /)
-    for (const name of names) posts.say(name, '')
-    posts.stop()
+    for (const name of names) messages.say(name, '')
+    messages.stop()
     assert.deepEqual(sent.join().match(/channel\d+/g), names)
   })
 
   it('drop messages above 8 MiB until the next second', () => {
-    const { posts } = daemon()
+    const { messages } = daemon()
     // With its channel and its frame, each has 32 KiB.
-    const say = () => posts.say('a', 'x'.repeat(32 * 1024 - 17))
+    const say = () => messages.say('a', 'x'.repeat(32 * 1024 - 17))
     clock.tick(1000)
     for (let count = 0; count < 256; count++) say()
     clock.tick(999)
     say()
-    assert.deepEqual(posts.counters, { sent: 256, received: 0, dropped: 1 })
+    assert.deepEqual(messages.counters, { sent: 256, received: 0, dropped: 1 })
     clock.tick(1)
     say()
-    posts.stop()
-    assert.deepEqual(posts.counters, { sent: 257, received: 0, dropped: 1 })
+    messages.stop()
+    assert.deepEqual(messages.counters, { sent: 257, received: 0, dropped: 1 })
   })
 
   it('name the listeners soon after a change, and every 5 seconds while there are some', () => {
     const channels = new Map([['a', 1]])
-    const { posts, sent } = daemon(channels)
-    posts.audienceChanged(1000)
-    posts.audienceChanged()
+    const { messages, sent } = daemon(channels)
+    messages.audienceChanged(1000)
+    messages.audienceChanged()
     clock.tick(10)
-    posts.audienceChanged()
+    messages.audienceChanged()
     clock.tick(5990)
     channels.clear()
-    posts.audienceChanged()
+    messages.audienceChanged()
     clock.tick(20)
     assert.equal(clock.countTimers(), 0, 'timers without a listener')
-    posts.stop()
+    messages.stop()
     assert.deepEqual(sent, [
       '20 ms: listeners [a]',
       '5020 ms: listeners [a]',
@@ -225,11 +230,11 @@ describe('the posts of one daemon', () => {
 
   it('name new listeners after a time without any', () => {
     const names = new Map<string, number>()
-    const { posts, sent } = daemon(names, names)
-    posts.audienceChanged()
+    const { messages, sent } = daemon(names, names)
+    messages.audienceChanged()
     clock.tick(100)
     names.set('a', 1)
-    posts.audienceChanged()
+    messages.audienceChanged()
     clock.tick(5020)
     assert.deepEqual(sent, [
       '20 ms: listeners []',
@@ -239,33 +244,33 @@ describe('the posts of one daemon', () => {
   })
 
   it('end with the waiting messages, and with the news that nobody listens', () => {
-    const { posts, sent } = daemon(new Map([['a', 1]]))
-    posts.audienceChanged(1000)
-    posts.say('b', 'bye')
-    posts.stop()
-    posts.audienceChanged()
+    const { messages, sent } = daemon(new Map([['a', 1]]))
+    messages.audienceChanged(1000)
+    messages.say('b', 'bye')
+    messages.stop()
+    messages.audienceChanged()
     clock.tick(10_000)
     assert.deepEqual(sent, ['0 ms: messages [b]', '0 ms: listeners []'])
   })
 
   it('count the listeners of each other daemon for 17.5 seconds', () => {
-    const { posts } = daemon()
-    posts.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
+    const { messages } = daemon()
+    messages.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
     clock.tick(17_500)
-    posts.receive('c', listeners({ news: 4 }, { 'x*': 8 }))
-    assert.deepEqual([...posts.elsewhere('channels')], [['news', 5]])
-    assert.deepEqual(Object.fromEntries(posts.elsewhere('patterns')), { 'n*': 2, 'x*': 8 })
-    assert.equal(posts.reached('news'), 7, 'listeners')
+    messages.receive('c', listeners({ news: 4 }, { 'x*': 8 }))
+    assert.deepEqual([...messages.elsewhere('channels')], [['news', 5]])
+    assert.deepEqual(Object.fromEntries(messages.elsewhere('patterns')), { 'n*': 2, 'x*': 8 })
+    assert.equal(messages.reached('news'), 7, 'listeners')
     clock.tick(1)
-    assert.equal(posts.reached('news'), 4, 'listeners')
+    assert.equal(messages.reached('news'), 4, 'listeners')
   })
 
   it('remember the 10,000 latest daemons that have listeners', () => {
-    const { posts } = daemon()
+    const { messages } = daemon()
     const news = listeners({ news: 1 })
-    posts.receive('oldest', listeners({ old: 1 }))
-    for (let count = 0; count < 10_000; count++) posts.receive(`daemon ${count}`, news)
-    posts.receive('without listeners', listeners({}))
-    assert.deepEqual([...posts.elsewhere('channels')], [['news', 10_000]])
+    messages.receive('oldest', listeners({ old: 1 }))
+    for (let count = 0; count < 10_000; count++) messages.receive(`daemon ${count}`, news)
+    messages.receive('without listeners', listeners({}))
+    assert.deepEqual([...messages.elsewhere('channels')], [['news', 10_000]])
   })
 })

@@ -1,6 +1,6 @@
 /** Channels and patterns, as their subscribers see them. */
 import assert from 'node:assert/strict'
-import type { Door } from '../../src/redis/server-state.ts'
+import type { ServerState } from '../../src/redis/server-state.ts'
 import { dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 
@@ -60,8 +60,10 @@ describe('Redis subscribers', () => {
   })
 
   it('are counted at another daemon soon after each change, and get its messages', async () => {
-    const here: Door = redis.anotherDoor({ post: (bytes) => there.posts.receive('here', bytes) })
-    const there = redis.anotherDoor({ post: (bytes) => here.posts.receive('there', bytes) })
+    const here: ServerState = redis.anotherDoor({
+      post: (bytes) => there.messages.receive('here', bytes),
+    })
+    const there = redis.anotherDoor({ post: (bytes) => here.messages.receive('there', bytes) })
     const [client, listener] = [redis.client(here), redis.client(there)]
     await redis.client(here).say('SUBSCRIBE a')
     for (const [change, counts, messages] of [

@@ -1,6 +1,6 @@
 /** The bytes of each kind of reply, for old and for new clients. */
 import assert from 'node:assert/strict'
-import { Failure, OK, Output, shaped, spoken } from '../../src/redis/resp/reply.ts'
+import { Failure, OK, Output, aggregate, multiReply } from '../../src/redis/resp/reply.ts'
 import type { Protocol, Reply } from '../../src/redis/resp/reply.ts'
 import { Seeded } from '../support/seeded.ts'
 
@@ -13,19 +13,19 @@ function written(reply: Reply, protocol: Protocol): string {
 describe('replies', () => {
   const cases: [Reply, string, string][] = [
     [null, '$-1\r\n', '_\r\n'],
-    [shaped('none', []), '*-1\r\n', '_\r\n'],
-    [shaped('map', ['a', 1]), '*2\r\n$1\r\na\r\n:1\r\n', '%1\r\n$1\r\na\r\n:1\r\n'],
-    [shaped('set', ['a']), '*1\r\n$1\r\na\r\n', '~1\r\n$1\r\na\r\n'],
+    [aggregate('none', []), '*-1\r\n', '_\r\n'],
+    [aggregate('map', ['a', 1]), '*2\r\n$1\r\na\r\n:1\r\n', '%1\r\n$1\r\na\r\n:1\r\n'],
+    [aggregate('set', ['a']), '*1\r\n$1\r\na\r\n', '~1\r\n$1\r\na\r\n'],
     [
-      shaped('pairs', ['a', 'b']),
+      aggregate('pairs', ['a', 'b']),
       '*2\r\n$1\r\na\r\n$1\r\nb\r\n',
       '*1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n',
     ],
-    [shaped('push', ['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
-    [shaped('text', ['ab']), '$2\r\nab\r\n', '=6\r\ntxt:ab\r\n'],
+    [aggregate('push', ['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
+    [aggregate('text', ['ab']), '$2\r\nab\r\n', '=6\r\ntxt:ab\r\n'],
     [OK, '+OK\r\n', '+OK\r\n'],
     [new Failure('ERR a\r\nb'), '-ERR a  b\r\n', '-ERR a  b\r\n'],
-    [spoken(3, [null, 1]), '_\r\n:1\r\n', '_\r\n:1\r\n'],
+    [multiReply(3, [null, 1]), '_\r\n:1\r\n', '_\r\n:1\r\n'],
     [[1n, 'x\xff'], '*2\r\n:1\r\n$2\r\nx\xff\r\n', '*2\r\n:1\r\n$2\r\nx\xff\r\n'],
   ]
   for (const [reply, two, three] of cases) {

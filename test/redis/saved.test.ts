@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
 import type { Question } from '../../src/core/asking.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
-import { Saved } from '../../src/redis/connection/replica-acks.ts'
+import { ReplicaAcks } from '../../src/redis/connection/replica-acks.ts'
 import { stoppedClock } from '../support/redis-memory.ts'
 
 /** More than are asked for each by itself. */
@@ -39,7 +39,7 @@ describe('what a Redis client has written', () => {
 
   it('is asked for with pauses, because each question is a commit', async () => {
     const { core, driver } = peerThatHasAllFrom(Infinity)
-    const saved = new Saved()
+    const saved = new ReplicaAcks()
     saved.add(dots, [])
     clock.tick(1000)
     assert.deepEqual(await outcomeOf(saved.on(driver, 1, 700, () => false)), { peers: 0, ms: 700 })
@@ -51,7 +51,7 @@ describe('what a Redis client has written', () => {
 
   it('is asked for until it is there', async () => {
     const { core, driver } = peerThatHasAllFrom(2)
-    const saved = new Saved()
+    const saved = new ReplicaAcks()
     saved.add(dots, [])
     assert.deepEqual(await outcomeOf(saved.on(driver, 1, 60_000, () => false)), {
       peers: 1,
@@ -62,7 +62,7 @@ describe('what a Redis client has written', () => {
 
   it('is not asked for again when the client has left', async () => {
     const { driver } = peerThatHasAllFrom(Infinity)
-    assert.deepEqual(await outcomeOf(new Saved().on(driver, 1, 5000, () => true)), {
+    assert.deepEqual(await outcomeOf(new ReplicaAcks().on(driver, 1, 5000, () => true)), {
       peers: 0,
       ms: 0,
     })
@@ -70,7 +70,7 @@ describe('what a Redis client has written', () => {
 
   it('is named in the question up to 1,024 changes, and no question takes more than a minute', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
-    const saved = new Saved()
+    const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.on(driver, 1, Infinity, () => false))
     saved.add(dots.slice(0, 500), dots.slice(1000, 1010))
     saved.add(dots.slice(500, 1000), dots.slice(1010, 1024))
@@ -90,7 +90,7 @@ describe('what a Redis client has written', () => {
 
   it('stays confirmed after a command that changes nothing', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
-    const saved = new Saved()
+    const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.on(driver, 1, 100, () => false))
     saved.add(dots.slice(0, 1), dots.slice(1))
     await wait()

@@ -86,8 +86,8 @@ class CountingFleet {
     this.#counted = new Map()
     const value = new Uint8Array([48])
     if (this.#random.chance(0.5)) this.#fleet.write(node, [{ op: 'put', key: COUNTER, value }])
-    else this.#fleet.command(node, (draft) => removeKey(draft, COUNTER))
-    this.#fleet.command(node, (draft) => removeCell(draft, HASH, 'f', FIELD))
+    else this.#fleet.command(node, (txn) => removeKey(txn, COUNTER))
+    this.#fleet.command(node, (txn) => removeCell(txn, HASH, 'f', FIELD))
     // It must be durable: a crash would undo it.
     this.#fleet.pass(1_000)
   }
@@ -107,7 +107,7 @@ class CountingFleet {
       const member = String(this.#ids)
       const name = cellName(SET, 'm', member)
       this.#members.set(this.#ids, { name, by: 0, isAnswered: false })
-      this.#ask(node, (draft) => addMember(draft, SET, member))
+      this.#ask(node, (txn) => addMember(txn, SET, member))
     }
   }
 
@@ -115,7 +115,7 @@ class CountingFleet {
     const by = this.#random.int(1, 5)
     this.#counted.set(this.#ids, { name, by, isAnswered: false })
     const key = field === undefined ? name : HASH
-    this.#ask(node, (draft) => increment(draft, key, BigInt(by), field))
+    this.#ask(node, (txn) => increment(txn, key, BigInt(by), field))
   }
 
   #ask(node: SimNode, run: Command<unknown>): void {

@@ -6,7 +6,7 @@
  * when the fleet agrees, and hours later, whatever the other side did.
  */
 import { cellName } from '../../src/core/data-types/cells/cells.ts'
-import type { Draft } from '../../src/core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../src/core/data-types/write/transaction.ts'
 import { entriesOf, kindOf, readCellOf, viewOf } from '../../src/core/data-types/read/reading.ts'
 import { isOver, lifeOf } from '../../src/core/data-types/format1/expiry.ts'
 import {
@@ -143,11 +143,11 @@ class LivingFleet {
       this.#setLife(node, key, 0)
       side.expireAt(0)
     } else if (x < 0.85 || key === COUNTER) {
-      this.#do(node, `delete ${key}`, (draft) => removeKey(draft, key))
+      this.#do(node, `delete ${key}`, (txn) => removeKey(txn, key))
       side.clear()
     } else {
       const letter = key === SET ? 'm' : 'f'
-      this.#do(node, `remove ${key} ${name}`, (draft) => removeCell(draft, key, letter, name))
+      this.#do(node, `remove ${key} ${name}`, (txn) => removeCell(txn, key, letter, name))
       side.held.delete(name)
       if (side.held.size === 0) side.clear()
     }
@@ -157,21 +157,21 @@ class LivingFleet {
   #add(node: SimNode, key: string, name: string): string {
     const counts = key === COUNTER || (key === HASH && name === NAMES[0])
     const written = counts ? COUNTS : name
-    this.#do(node, `add ${key} ${written}`, (draft) => {
-      if (key === COUNTER) increment(draft, key, 1n)
-      else if (counts) increment(draft, key, 1n, COUNTS)
-      else if (key === HASH) setField(draft, key, name, new Uint8Array(1))
-      else addMember(draft, key, name)
+    this.#do(node, `add ${key} ${written}`, (txn) => {
+      if (key === COUNTER) increment(txn, key, 1n)
+      else if (counts) increment(txn, key, 1n, COUNTS)
+      else if (key === HASH) setField(txn, key, name, new Uint8Array(1))
+      else addMember(txn, key, name)
     })
     return written
   }
 
   #setLife(node: SimNode, key: string, minutes: number): void {
     const until = minutes === 0 ? 0 : this.#fleet.now(node).wall + minutes * MINUTE_MS
-    this.#do(node, `expire ${key} in ${minutes}`, (draft) => setLife(draft, key, until, {}))
+    this.#do(node, `expire ${key} in ${minutes}`, (txn) => setLife(txn, key, until, {}))
   }
 
-  #do(node: SimNode, what: string, run: (draft: Draft) => unknown): void {
+  #do(node: SimNode, what: string, run: (txn: WriteTransaction) => unknown): void {
     this.#log.push(`${(this.#fleet.time / MINUTE_MS).toFixed(2)} ${node.id} ${what}`)
     this.#fleet.command(node, run)
     this.#fleet.pass(50)

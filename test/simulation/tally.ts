@@ -2,7 +2,7 @@
 import type { RunResult } from './run.ts'
 import type { Scenario } from './scenario.ts'
 
-export interface Tally {
+export interface Shards {
   runs: number
   /** Runs that were repeated, to compare the hashes of all their events. */
   repeated: number
@@ -23,7 +23,7 @@ export interface Tally {
   steps: Record<string, number>
 }
 
-export function emptyTally(): Tally {
+export function emptyTally(): Shards {
   return {
     runs: 0,
     repeated: 0,
@@ -45,7 +45,7 @@ export function emptyTally(): Tally {
 
 const HEAVY_NODES_MIN = 30
 
-export function tallyOf({ world }: Scenario, result: RunResult): Tally {
+export function tallyOf({ world }: Scenario, result: RunResult): Shards {
   return {
     ...emptyTally(),
     ...result,
@@ -57,9 +57,9 @@ export function tallyOf({ world }: Scenario, result: RunResult): Tally {
   }
 }
 
-export function add(a: Tally, b: Tally): Tally {
+export function add(a: Shards, b: Shards): Shards {
   const sum = emptyTally()
-  for (const key of Object.keys(sum) as (keyof Tally)[]) {
+  for (const key of Object.keys(sum) as (keyof Shards)[]) {
     const [one, other] = [a[key], b[key]]
     if (typeof one === 'object' && typeof other === 'object') {
       Object.assign(sum, { [key]: addCounts(one, other) })

@@ -195,8 +195,8 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
   command<T>(node: SimNode, run: Command<T>, isWhole = false): T[] {
     const values: T[] = []
     const id = ++this.#ids
-    const keeping: Command<void> = (draft) => {
-      values.push(run(draft))
+    const keeping: Command<void> = (txn) => {
+      values.push(run(txn))
     }
     this.dispatch(node, { type: 'command', id, run: keeping, bytes: 0, isWhole })
     return values

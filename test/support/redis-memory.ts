@@ -5,9 +5,9 @@ import type { Clock } from '@sinonjs/fake-timers'
 import type { Format } from '../../src/core/map/item.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { Connection } from '../../src/redis/connection/connection.ts'
-import { Door } from '../../src/redis/server-state.ts'
-import type { DoorOptions } from '../../src/redis/server-state.ts'
-import { lookAt } from '../../src/redis/db/read-view.ts'
+import { ServerState } from '../../src/redis/server-state.ts'
+import type { ServerStateOptions } from '../../src/redis/server-state.ts'
+import { committedView } from '../../src/redis/db/read-view.ts'
 import type { DataDirectory } from '../../src/store/data-dir.ts'
 import { CollectedLog } from './collected-log.ts'
 import { Drivers } from './driver.ts'
@@ -74,7 +74,7 @@ export class MemoryClient {
   readonly connection: Connection
   readonly #settle: () => Promise<void>
 
-  constructor(door: Door, settle: () => Promise<void>) {
+  constructor(door: ServerState, settle: () => Promise<void>) {
     const options = { address: 'unix:0', needsPassword: door.password !== undefined }
     this.connection = new Connection(this.socket as unknown as Socket, door, options)
     this.#settle = settle
@@ -109,7 +109,7 @@ export class MemoryRedis {
   clock!: Clock
   driver!: CoreDriver
   /** It tells the keyspace events of the map. */
-  door!: Door
+  door!: ServerState
   /** Of all doors. */
   log!: CollectedLog
   commits = 0
@@ -140,7 +140,7 @@ export class MemoryRedis {
     const data = { path: '/nonexistent', isNew: true, store, inFormat } as unknown as DataDirectory
     const transport = liveNetwork().transport('a')
     this.driver = await this.#drivers.start('a', transport, data, undefined, (names) =>
-      this.door.events.changed(names, () => lookAt(this.driver.map, Date.now())),
+      this.door.events.changed(names, () => committedView(this.driver.map, Date.now())),
     )
     this.driver.map.format = format
     this.door = this.anotherDoor()
@@ -161,9 +161,11 @@ export class MemoryRedis {
   anotherDoor({
     password,
     ...options
-  }: Partial<Omit<DoorOptions, 'password'>> & { password?: string | undefined } = {}): Door {
+  }: Partial<Omit<ServerStateOptions, 'password'>> & {
+    password?: string | undefined
+  } = {}): ServerState {
     const unknown = () => Promise.reject(new Error('this test has no fleet'))
-    return new Door({
+    return new ServerState({
       driver: this.driver,
       password: password === undefined ? undefined : { accepts: (given) => given === password },
       allowFlush: true,

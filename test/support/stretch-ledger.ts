@@ -15,9 +15,9 @@ export interface Stretch {
   count: number
 }
 
-interface Line<Tally> extends Stretch {
+interface Line<Shards> extends Stretch {
   code: string
-  tally: Tally
+  tally: Shards
 }
 
 const CODE_CHARACTERS = 16
@@ -35,19 +35,19 @@ export function codeHash(root: string, files: Readonly<Record<string, RegExp>>):
   return hash.digest('hex').slice(0, CODE_CHARACTERS)
 }
 
-export class StretchLedger<Tally> {
+export class StretchLedger<Shards> {
   readonly #file: string | undefined
   readonly #code: string
-  readonly #add: (a: Tally, b: Tally) => Tally
+  readonly #add: (a: Shards, b: Shards) => Shards
   #done: Intervals = intervals.EMPTY
-  tally: Tally
+  tally: Shards
 
   /** Without a file nothing is kept. */
   constructor(
     file: string | undefined,
     code: string,
-    empty: Tally,
-    add: (a: Tally, b: Tally) => Tally,
+    empty: Shards,
+    add: (a: Shards, b: Shards) => Shards,
   ) {
     this.#file = file
     this.#code = code
@@ -61,9 +61,9 @@ export class StretchLedger<Tally> {
 
   /** If the search was killed while it wrote a line, that line is ignored. */
   #read(text: string): void {
-    let line: Line<Tally>
+    let line: Line<Shards>
     try {
-      line = JSON.parse(text) as Line<Tally>
+      line = JSON.parse(text) as Line<Shards>
     } catch {
       return
     }
@@ -71,7 +71,7 @@ export class StretchLedger<Tally> {
     this.#take(line, line.tally)
   }
 
-  #take({ from, count }: Stretch, tally: Tally): void {
+  #take({ from, count }: Stretch, tally: Shards): void {
     this.#done = intervals.addRange(this.#done, from, from + count - 1)
     this.tally = this.#add(this.tally, tally)
   }
@@ -86,10 +86,10 @@ export class StretchLedger<Tally> {
     return stretches
   }
 
-  passed({ from, count }: Stretch, tally: Tally): void {
+  passed({ from, count }: Stretch, tally: Shards): void {
     this.#take({ from, count }, tally)
     if (this.#file === undefined) return
-    const line: Line<Tally> = { code: this.#code, from, count, tally }
+    const line: Line<Shards> = { code: this.#code, from, count, tally }
     appendFileSync(this.#file, `${JSON.stringify(line)}\n`)
   }
 }

@@ -6,7 +6,7 @@
  */
 import { CsvError, parse } from 'csv-parse/sync'
 
-import { remaking } from '../../control/format/restore-operations.ts'
+import { restoreOperations } from '../../control/format/restore-operations.ts'
 import { count } from '../../text/quantities.ts'
 import { BadLine, badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
@@ -278,7 +278,7 @@ function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): File
             field: fieldNames[index]!,
             value: Buffer.from(cells[at] ?? ''),
           }))
-          return remaking(key, { kind: 'hash', value, fields, continued: false })!
+          return restoreOperations(key, { kind: 'hash', value, fields, continued: false })!
         },
       },
     }

@@ -1,7 +1,7 @@
 /** Writes values of a backup again through the daemon, as if a person had typed them. */
 import type { ControlClient } from '../../control/client/client.ts'
-import { remaking } from '../../control/format/restore-operations.ts'
-import type { Remade } from '../../control/format/restore-operations.ts'
+import { restoreOperations } from '../../control/format/restore-operations.ts'
+import type { Restorable } from '../../control/format/restore-operations.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { valuesOf } from '../../core/data-types/write/add-sibling.ts'
 import { isOfKinds, keyOfCell } from '../../core/data-types/cells/cells.ts'
@@ -110,12 +110,12 @@ function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey>
     const [first] = siblings
     if (first === undefined) continue
     const whole = { ...first, kind: shown[0]!.kind, continued: false }
-    const operations = remaking(key, { ...whole, ...partsOf(replica, name) })
+    const operations = restoreOperations(key, { ...whole, ...partsOf(replica, name) })
     yield { line: ++line, key: { key, siblings, ...(operations && { operations }) } }
   }
 }
 
-function partsOf(replica: Replica, key: string): Pick<Remade, 'fields' | 'members'> {
+function partsOf(replica: Replica, key: string): Pick<Restorable, 'fields' | 'members'> {
   const view = viewOf(replica)
   const now = Date.now()
   const members = Array.from(entriesOf(view, key, 'm', now), ({ field }) => fromBinary(field))

@@ -12,7 +12,7 @@ import {
   required,
 } from './json.ts'
 import type { JsonObject } from './json.ts'
-import { remaking } from './restore-operations.ts'
+import { restoreOperations } from './restore-operations.ts'
 
 /** Several values are written as siblings. */
 export interface ImportedKey {
@@ -63,7 +63,7 @@ export function importedOfObject(object: JsonObject): ImportedKey & { missing: n
     const key = required(object, 'key')
     const missing = Math.max(0, Number(object.siblingCount ?? 1) - 1)
     const siblings = [importedValue(object)]
-    return { key, siblings, missing, ...remadeOf(key, object, object) }
+    return { key, siblings, missing, ...restorableOf(key, object, object) }
   }
   refuseUnknownFields(object, ENTRY_FIELDS)
   const key = required(object, 'key')
@@ -76,12 +76,12 @@ export function importedOfObject(object: JsonObject): ImportedKey & { missing: n
     refuseUnknownFields(one, SIBLING_FIELDS)
     return importedValue(one)
   })
-  const remade = remadeOf(key, objectOf(siblings[0], 'a sibling'), object)
+  const remade = restorableOf(key, objectOf(siblings[0], 'a sibling'), object)
   return { key, siblings: values, missing: 0, ...remade }
 }
 
 /** `shown`: the visible value of the key. `entry`: the object with its fields or members. */
-function remadeOf(
+function restorableOf(
   key: Uint8Array,
   shown: JsonObject,
   entry: JsonObject,
@@ -94,7 +94,7 @@ function remadeOf(
   const whole = { kind, value, ...askedExpiryOf(shown), fields, members, continued }
   const isWhole = kind === 'hash' || kind === 'set'
   // Only an export has the contents of a hash or a set.
-  const operations = remaking(key, whole) ?? (isWhole ? [] : undefined)
+  const operations = restoreOperations(key, whole) ?? (isWhole ? [] : undefined)
   if (operations === undefined) return {}
   return { operations, ...(continued ? { continued } : {}) }
 }

@@ -1,7 +1,7 @@
 /** The writes that create a counter, a hash or a set again, as it is in an export or a backup. */
 import type { Operation, SiblingView } from '../../api/daemon.ts'
 
-export interface Remade {
+export interface Restorable {
   kind: SiblingView['kind']
   value: Uint8Array
   expiresAt?: number
@@ -13,7 +13,7 @@ export interface Remade {
 }
 
 /** Replaces what the key has. Undefined for kinds that are created by writing their values. */
-export function remaking(key: Uint8Array, whole: Remade): Operation[] | undefined {
+export function restoreOperations(key: Uint8Array, whole: Restorable): Operation[] | undefined {
   const { kind, value, expiresAt, fields = [], members = [], continued } = whole
   const life = expiresAt === undefined ? {} : { expiresAt }
   if (kind === 'counter') {

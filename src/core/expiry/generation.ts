@@ -14,7 +14,7 @@ import { ACTOR_BYTES } from '../dots/dot.ts'
 import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { cellName, isOfKinds, parseCell } from '../data-types/cells/cells.ts'
-import { isTrace } from '../data-types/counter/item-counts.ts'
+import { isTombstone } from '../data-types/counter/item-counts.ts'
 
 export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)
 
@@ -73,7 +73,7 @@ export class CellCounts {
   }
 
   count(item: Item, letter: 'f' | 'm', by: 1 | -1): void {
-    if (isTrace(item)) this.traces += by
+    if (isTombstone(item)) this.traces += by
     else if (item.generation !== undefined) this[letter] += by
     else {
       this.old += by

@@ -32,7 +32,7 @@ export class KeyEnds {
   constructor(replica: Replica, { wall }: Now) {
     this.#replica = replica
     this.#toldUntil = Math.floor(wall)
-    for (const key of replica.census.names()) this.#look(key)
+    for (const key of replica.cellCounts.names()) this.#look(key)
   }
 
   get toldUntil(): number {

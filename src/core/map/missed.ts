@@ -8,7 +8,7 @@ import type { Bound, Replica } from './replica.ts'
 const STEP_KEYS = 1024
 
 /** What a watcher has been told: all commits up to a state of the map, and all expiries before a place. */
-export interface Told {
+export interface WatchPosition {
   state: string
   expiredBefore: Bound
 }
@@ -17,7 +17,7 @@ export interface Missed {
   /** Some keys that have changed, or all of them. Each may have changed back. */
   keys: Set<string>
   /** What a watcher has been told when it knows these keys. */
-  told: Told
+  told: WatchPosition
   isAll: boolean
 }
 
@@ -25,8 +25,8 @@ export interface Missed {
 export function missedSince(
   replica: Replica,
   keyEnds: KeyEnds,
-  told: Told,
-  now: Told,
+  told: WatchPosition,
+  now: WatchPosition,
 ): Missed | undefined {
   const changed = replica.changes.since(told.state, replica, STEP_KEYS)
   if (changed === undefined) return undefined

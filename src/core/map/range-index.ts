@@ -46,7 +46,7 @@ const SLOTS_STEP = 8
 
 const EMPTY_SUM: Sum = { count: 0, lanes: [0, 0, 0, 0] }
 
-class Tally implements Laned {
+class Shards implements Laned {
   count = 0
   lane0 = 0
   lane1 = 0
@@ -55,7 +55,7 @@ class Tally implements Laned {
 }
 
 /** Its tally counts the items in or below it. */
-class Node<T> extends Tally {
+class Node<T> extends Shards {
   /** Items of a leaf, or the least items of an inner node's children. The first `length` are in use. */
   slots: T[]
   /** Undefined in a leaf. */
@@ -227,7 +227,7 @@ export class RangeIndex<T> implements Iterable<T> {
   /** Count and lanes of the items at or above `lower` and below `upper`. */
   sum(lower?: ItemBound<T>, upper?: ItemBound<T>): Sum {
     const high = upper === undefined ? this.root : this.#below(upper)
-    const low = lower === undefined ? new Tally() : this.#below(lower)
+    const low = lower === undefined ? new Shards() : this.#below(lower)
     // If the bounds cross, there is nothing between them.
     if (low.count >= high.count) return EMPTY_SUM
     return {
@@ -242,8 +242,8 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** Count and lanes of the items below the bound. */
-  #below(bound: ItemBound<T>): Tally {
-    const tally = new Tally()
+  #below(bound: ItemBound<T>): Shards {
+    const tally = new Shards()
     let node = this.root
     for (;;) {
       const below = countBelow(node, bound, 0)
@@ -260,29 +260,29 @@ export class RangeIndex<T> implements Iterable<T> {
     }
   }
 
-  #addSlot(tally: Tally, node: Node<T>, i: number): void {
+  #addSlot(tally: Shards, node: Node<T>, i: number): void {
     if (node.children !== undefined) addTally(tally, node.children[i]!)
     else this.#addItem(tally, node.slots[i]!)
   }
 
-  #subtractSlot(tally: Tally, node: Node<T>, i: number): void {
+  #subtractSlot(tally: Shards, node: Node<T>, i: number): void {
     if (node.children !== undefined) subtractTally(tally, node.children[i]!)
     else this.#subtractItem(tally, node.slots[i]!)
   }
 
-  #addItem(tally: Tally, item: T): void {
+  #addItem(tally: Shards, item: T): void {
     tally.count++
     if (this.#lanes) addLanes(tally, item as Laned)
   }
 
-  #subtractItem(tally: Tally, item: T): void {
+  #subtractItem(tally: Shards, item: T): void {
     tally.count--
     if (this.#lanes) subtractLanes(tally, item as Laned)
   }
 
   /** Calculates the tally of a node again from its slots. */
   #retally(node: Node<T>): void {
-    const tally = new Tally()
+    const tally = new Shards()
     for (let i = 0; i < node.length; i++) this.#addSlot(tally, node, i)
     node.count = tally.count
     node.lane0 = tally.lane0
@@ -482,26 +482,26 @@ function evenRuns(length: number): [start: number, end: number][] {
   ])
 }
 
-function addLanes(tally: Tally, by: Laned): void {
+function addLanes(tally: Shards, by: Laned): void {
   tally.lane0 = (tally.lane0 + by.lane0) | 0
   tally.lane1 = (tally.lane1 + by.lane1) | 0
   tally.lane2 = (tally.lane2 + by.lane2) | 0
   tally.lane3 = (tally.lane3 + by.lane3) | 0
 }
 
-function subtractLanes(tally: Tally, by: Laned): void {
+function subtractLanes(tally: Shards, by: Laned): void {
   tally.lane0 = (tally.lane0 - by.lane0) | 0
   tally.lane1 = (tally.lane1 - by.lane1) | 0
   tally.lane2 = (tally.lane2 - by.lane2) | 0
   tally.lane3 = (tally.lane3 - by.lane3) | 0
 }
 
-function addTally(tally: Tally, by: Tally): void {
+function addTally(tally: Shards, by: Shards): void {
   tally.count += by.count
   addLanes(tally, by)
 }
 
-function subtractTally(tally: Tally, by: Tally): void {
+function subtractTally(tally: Shards, by: Shards): void {
   tally.count -= by.count
   subtractLanes(tally, by)
 }

@@ -16,9 +16,9 @@ import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
 import { isOfKinds, isRecordName } from '../data-types/cells/cells.ts'
-import { Census } from '../data-types/cells/cell-counts.ts'
+import { CellCounter } from '../data-types/cells/cell-counts.ts'
 import { GenerationIndex } from '../expiry/generation-index.ts'
-import { isTrace } from '../data-types/counter/item-counts.ts'
+import { isTombstone } from '../data-types/counter/item-counts.ts'
 import { compareDots, compareStamps, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { MemoryBound } from './memory-bound.ts'
@@ -93,7 +93,7 @@ export class Replica {
   readonly hearsay = new HearsayDots()
   readonly dropped = new Dropped()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
-  readonly census = new Census()
+  readonly cellCounts = new CellCounter()
   readonly generations = new GenerationIndex(this)
   /** The format in which this replica writes (`self/format.ts`). It reads both. */
   format: Format = 1
@@ -146,7 +146,7 @@ export class Replica {
 
   /** Keys with at least one held item. One with many cells is one. */
   get keys(): number {
-    return this.#names - this.census.cells + this.census.keys - this.#doubled
+    return this.#names - this.cellCounts.cells + this.cellCounts.keys - this.#doubled
   }
 
   held(actor: ActorId, counter: number): Item | undefined {
@@ -244,7 +244,7 @@ export class Replica {
     }
     this.settle()
     this.#doubled = 0
-    for (const key of this.census.names()) if (this.#holds(key)) this.#doubled++
+    for (const key of this.cellCounts.names()) if (this.#holds(key)) this.#doubled++
   }
 
   /** Only for `Change`. */
@@ -319,15 +319,15 @@ export class Replica {
     this.#countGeneration(item, 1)
     if (isRecordName(key)) return
     const traces = this.#traces.get(key) ?? 0
-    if (isTrace(item)) {
+    if (isTombstone(item)) {
       this.#traces.set(key, traces + 1)
-      if (traces === 0 && before > 0) this.census.trace(key, 1)
+      if (traces === 0 && before > 0) this.cellCounts.trace(key, 1)
       return
     }
     const isFirst = before === traces
     if (isFirst) this.#names++
-    const owner = this.census.add(item, isFirst)
-    if (isFirst && traces > 0) this.census.trace(key, 1)
+    const owner = this.cellCounts.add(item, isFirst)
+    if (isFirst && traces > 0) this.cellCounts.trace(key, 1)
     if (owner !== undefined ? this.#holds(owner) : isFirst && this.#hasCells(key)) this.#doubled++
   }
 
@@ -339,16 +339,16 @@ export class Replica {
     this.#countGeneration(item, -1)
     if (isRecordName(key)) return
     const traces = this.#traces.get(key) ?? 0
-    if (isTrace(item)) {
+    if (isTombstone(item)) {
       if (traces === 1) this.#traces.delete(key)
       else this.#traces.set(key, traces - 1)
-      if (traces === 1 && before > 1) this.census.trace(key, -1)
+      if (traces === 1 && before > 1) this.cellCounts.trace(key, -1)
       return
     }
     const isLast = before - 1 === traces
     if (isLast) this.#names--
-    if (isLast && traces > 0) this.census.trace(key, -1)
-    const owner = this.census.remove(item, isLast)
+    if (isLast && traces > 0) this.cellCounts.trace(key, -1)
+    const owner = this.cellCounts.remove(item, isLast)
     if (owner !== undefined ? this.#holds(owner) : isLast && this.#hasCells(key)) this.#doubled--
   }
 
@@ -358,7 +358,7 @@ export class Replica {
   }
 
   #hasCells(key: string): boolean {
-    return this.census.keys > 0 && this.census.of(key) !== undefined
+    return this.cellCounts.keys > 0 && this.cellCounts.of(key) !== undefined
   }
 
   #shareActor(item: Item): void {

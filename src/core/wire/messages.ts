@@ -341,8 +341,8 @@ export namespace Envelope {
 }
 
 export interface Tallies {
-  plus: Lane[]
-  minus: Lane[]
+  plus: Shard[]
+  minus: Shard[]
 }
 
 export namespace Tallies {
@@ -358,14 +358,14 @@ export namespace Tallies {
         if (obj.plus != null && obj.plus.length > 0) {
           for (const value of obj.plus) {
             w.uint32(10)
-            Lane.codec().encode(value, w)
+            Shard.codec().encode(value, w)
           }
         }
 
         if (obj.minus != null && obj.minus.length > 0) {
           for (const value of obj.minus) {
             w.uint32(18)
-            Lane.codec().encode(value, w)
+            Shard.codec().encode(value, w)
           }
         }
 
@@ -389,7 +389,7 @@ export namespace Tallies {
                 throw new MaxLengthError('Decode error - repeated field "plus" had too many elements')
               }
 
-              obj.plus.push(Lane.codec().decode(reader, reader.uint32(), {
+              obj.plus.push(Shard.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.plus$
               }))
               break
@@ -399,7 +399,7 @@ export namespace Tallies {
                 throw new MaxLengthError('Decode error - repeated field "minus" had too many elements')
               }
 
-              obj.minus.push(Lane.codec().decode(reader, reader.uint32(), {
+              obj.minus.push(Shard.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.minus$
               }))
               break
@@ -429,7 +429,7 @@ export namespace Tallies {
                 throw new MaxLengthError('Streaming decode error - repeated field "plus" had too many elements')
               }
 
-              for (const evt of Lane.codec().stream(reader, reader.uint32(), `${prefix}.plus[]`, {
+              for (const evt of Shard.codec().stream(reader, reader.uint32(), `${prefix}.plus[]`, {
                 limits: opts.limits?.plus$
               })) {
                 yield {
@@ -447,7 +447,7 @@ export namespace Tallies {
                 throw new MaxLengthError('Streaming decode error - repeated field "minus" had too many elements')
               }
 
-              for (const evt of Lane.codec().stream(reader, reader.uint32(), `${prefix}.minus[]`, {
+              for (const evt of Shard.codec().stream(reader, reader.uint32(), `${prefix}.minus[]`, {
                 limits: opts.limits?.minus$
               })) {
                 yield {
@@ -545,7 +545,7 @@ export namespace Tallies {
   }
 }
 
-export interface Lane {
+export interface Shard {
   actor?: Uint8Array<ArrayBuffer>
   start: number
   at: number
@@ -553,12 +553,12 @@ export interface Lane {
   ms: number
 }
 
-export namespace Lane {
-  let _codec: Codec<Lane>
+export namespace Shard {
+  let _codec: Codec<Shard>
 
-  export const codec = (): Codec<Lane> => {
+  export const codec = (): Codec<Shard> => {
     if (_codec == null) {
-      _codec = message<Lane>((obj, w, opts = {}) => {
+      _codec = message<Shard>((obj, w, opts = {}) => {
         if (opts.lengthDelimited !== false) {
           w.fork()
         }
@@ -687,41 +687,41 @@ export namespace Lane {
     return _codec
   }
 
-  export interface LaneActorFieldEvent {
+  export interface ShardActorFieldEvent {
     field: '$.actor'
     value: Uint8Array<ArrayBuffer>
   }
 
-  export interface LaneStartFieldEvent {
+  export interface ShardStartFieldEvent {
     field: '$.start'
     value: number
   }
 
-  export interface LaneAtFieldEvent {
+  export interface ShardAtFieldEvent {
     field: '$.at'
     value: number
   }
 
-  export interface LaneSumFieldEvent {
+  export interface ShardSumFieldEvent {
     field: '$.sum'
     value: bigint
   }
 
-  export interface LaneMsFieldEvent {
+  export interface ShardMsFieldEvent {
     field: '$.ms'
     value: number
   }
 
-  export function encode (obj: Partial<Lane>): Uint8Array<ArrayBuffer> {
-    return encodeMessage(obj, Lane.codec())
+  export function encode (obj: Partial<Shard>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, Shard.codec())
   }
 
-  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Lane>): Lane {
-    return decodeMessage(buf, Lane.codec(), opts)
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Shard>): Shard {
+    return decodeMessage(buf, Shard.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Lane>): Generator<LaneActorFieldEvent | LaneStartFieldEvent | LaneAtFieldEvent | LaneSumFieldEvent | LaneMsFieldEvent> {
-    return streamMessage(buf, Lane.codec(), opts)
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Shard>): Generator<ShardActorFieldEvent | ShardStartFieldEvent | ShardAtFieldEvent | ShardSumFieldEvent | ShardMsFieldEvent> {
+    return streamMessage(buf, Shard.codec(), opts)
   }
 }
 

@@ -2,7 +2,7 @@
 import { toBinary } from '../../core/dots/bytes.ts'
 import { addToField } from '../../core/data-types/write/add-sibling.ts'
 import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
-import type { Command, Draft } from '../../core/data-types/write/transaction.ts'
+import type { Command, WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { writesAsCommand } from '../../core/data-types/write/plain-writes.ts'
 import {
   addMember,
@@ -55,11 +55,11 @@ export function operating(
     isPlain(mutation) ? plainStep(local(mutation), limits) : kindStep(mutation, limits),
   )
   const done: Operated[] = []
-  return (draft) => {
+  return (txn) => {
     while (done.length < steps.length) {
-      const before = draft.mark()
-      const result = named(done.length + 1, steps.length, () => steps[done.length]!(draft))
-      done.push({ ...result, ...draft.since(before) })
+      const before = txn.mark()
+      const result = named(done.length + 1, steps.length, () => steps[done.length]!(txn))
+      done.push({ ...result, ...txn.since(before) })
     }
     return done
   }
@@ -77,9 +77,9 @@ function named<T>(number: number, count: number, run: () => T): T {
 
 function plainStep(mutation: LocalMutation, limits: WriteLimits): Command<Step> {
   const command = writesAsCommand([mutation])
-  return (draft) => {
+  return (txn) => {
     check(mutation, limits)
-    const { held, dot } = command(draft)[0]!
+    const { held, dot } = command(txn)[0]!
     return { held, foundNothing: dot === undefined }
   }
 }
@@ -88,9 +88,9 @@ function kindStep(mutation: KindMutation, limits: WriteLimits): Command<Step> {
   const key = toBinary(mutation.key)
   // What has been done of it when it goes on in the next commit.
   const progress = {}
-  return (draft) => {
+  return (txn) => {
     check({ op: 'delete', key }, limits)
-    return operate(draft, key, mutation, progress)
+    return operate(txn, key, mutation, progress)
   }
 }
 
@@ -99,29 +99,34 @@ function check(mutation: LocalMutation, limits: WriteLimits): void {
   if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
 }
 
-function operate(draft: Draft, key: string, mutation: KindMutation, progress: object): Step {
+function operate(
+  txn: WriteTransaction,
+  key: string,
+  mutation: KindMutation,
+  progress: object,
+): Step {
   switch (mutation.op) {
     case 'incr':
-      return { value: String(increment(draft, key, mutation.by ?? 1n)) }
+      return { value: String(increment(txn, key, mutation.by ?? 1n)) }
     case 'hincr':
-      return { value: String(increment(draft, key, mutation.by ?? 1n, toBinary(mutation.field))) }
+      return { value: String(increment(txn, key, mutation.by ?? 1n, toBinary(mutation.field))) }
     case 'hset': {
       const { value, beside = false, anySiblings = false } = mutation
       const field = toBinary(mutation.field)
-      if (beside) return { added: addToField(draft, key, field, { value, anySiblings }) }
-      return { added: setField(draft, key, field, value) }
+      if (beside) return { added: addToField(txn, key, field, { value, anySiblings }) }
+      return { added: setField(txn, key, field, value) }
     }
     case 'sadd':
-      return { added: addMember(draft, key, toBinary(mutation.member)) }
+      return { added: addMember(txn, key, toBinary(mutation.member)) }
     case 'hdel':
-      return { foundNothing: !removeCell(draft, key, 'f', toBinary(mutation.field)) }
+      return { foundNothing: !removeCell(txn, key, 'f', toBinary(mutation.field)) }
     case 'srem':
-      return { foundNothing: !removeCell(draft, key, 'm', toBinary(mutation.member)) }
+      return { foundNothing: !removeCell(txn, key, 'm', toBinary(mutation.member)) }
     case 'expire':
-      return { foundNothing: !setLife(draft, key, Math.floor(mutation.expiresAt), progress) }
+      return { foundNothing: !setLife(txn, key, Math.floor(mutation.expiresAt), progress) }
     case 'persist':
     default:
-      setLife(draft, key, 0, progress)
+      setLife(txn, key, 0, progress)
       return {}
   }
 }

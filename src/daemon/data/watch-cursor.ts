@@ -4,12 +4,12 @@
  */
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { STATE_BYTES } from '../../core/map/change-entry.ts'
-import type { Told } from '../../core/map/missed.ts'
+import type { WatchPosition } from '../../core/map/missed.ts'
 import { boundAt, compareBounds } from '../../core/map/replica.ts'
 
 const MS_BYTES = 6
 
-export function encodeCursor({ state, expiredBefore }: Told): string {
+export function encodeCursor({ state, expiredBefore }: WatchPosition): string {
   const bytes = Buffer.alloc(STATE_BYTES + MS_BYTES)
   bytes.set(fromBinary(state))
   bytes.writeUIntBE(expiredBefore.ms, STATE_BYTES, MS_BYTES)
@@ -17,7 +17,7 @@ export function encodeCursor({ state, expiredBefore }: Told): string {
 }
 
 /** Undefined for what is no cursor. `now`: what watchers have been told by now. */
-export function decodeCursor(cursor: string, now: Told): Told | undefined {
+export function decodeCursor(cursor: string, now: WatchPosition): WatchPosition | undefined {
   const bytes = Buffer.from(cursor, 'base64url')
   if (bytes.length !== STATE_BYTES + MS_BYTES) return undefined
   const state = toBinary(bytes.subarray(0, STATE_BYTES))

@@ -14,7 +14,7 @@ import { setImmediate } from 'node:timers/promises'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { keyOfCell } from '../../core/data-types/cells/cells.ts'
 import { DATABASES } from '../../core/data-types/cells/user-keys.ts'
-import type { Missed, Told } from '../../core/map/missed.ts'
+import type { Missed, WatchPosition } from '../../core/map/missed.ts'
 import type { EntryView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { decodeCursor, encodeCursor } from './watch-cursor.ts'
@@ -30,8 +30,8 @@ export interface WatchersHost {
   /** A key as it is now. */
   read(key: string): EntryView | undefined
   /** What watchers know by now. */
-  told(): Told
-  missedSince(told: Told): Missed | undefined
+  told(): WatchPosition
+  missedSince(told: WatchPosition): Missed | undefined
   /** Keys in their order, from the first one at or after `key`. */
   keysFrom(key: string): Iterable<string>
 }
@@ -41,12 +41,12 @@ class Watcher {
   /** It continues from a cursor, and gets new cursors. */
   readonly follows: boolean
   /** Keys to send, each with what the reader knew before it changed; no such knowledge while it gets the whole map. */
-  readonly pending = new Map<string, Told | undefined>()
+  readonly pending = new Map<string, WatchPosition | undefined>()
   /** Whether it gets changes directly. If not, it knows what `told` says as soon as it has read all pending keys. */
   isLive = true
-  told: Told | undefined
+  told: WatchPosition | undefined
   /** For the whole map: where to continue, and what the reader knows at its end. */
-  whole: { from: string; told: Told } | undefined
+  whole: { from: string; told: WatchPosition } | undefined
   /** Why it must end: the reader cannot get what it has missed. */
   failure: HearsayError | undefined
   /** Whether it wants a notice when it has received everything. */
@@ -72,7 +72,7 @@ export class Watchers {
   readonly #host: WatchersHost
   readonly #watchers = new Set<Watcher>()
   /** What a watcher knows that gets changes directly and has no pending keys. */
-  #told: Told | undefined
+  #told: WatchPosition | undefined
   #changes = 0
   #isClosed = false
 
@@ -87,7 +87,7 @@ export class Watchers {
   }
 
   /** `told`: what a reader knows after these changes. */
-  changed(keys: Iterable<string>, told: Told): void {
+  changed(keys: Iterable<string>, told: WatchPosition): void {
     if (this.#watchers.size === 0) return
     const before = this.#told
     this.#told = told
@@ -221,7 +221,7 @@ export class Watchers {
     return this.#next(watcher)
   }
 
-  #tellWhole(watcher: Watcher, whole: { from: string; told: Told }): undefined {
+  #tellWhole(watcher: Watcher, whole: { from: string; told: WatchPosition }): undefined {
     for (const key of this.#host.keysFrom(whole.from)) {
       if (!isOf(watcher, key)) break
       watcher.pending.set(key, undefined)
@@ -234,7 +234,7 @@ export class Watchers {
     watcher.told = whole.told
   }
 
-  #note(watcher: Watcher, key: string, before: Told | undefined): void {
+  #note(watcher: Watcher, key: string, before: WatchPosition | undefined): void {
     if (watcher.failure !== undefined || !watcher.isLive) return
     if (!watcher.pending.has(key)) watcher.pending.set(key, before)
     if (watcher.pending.size <= this.#keysMax) return

@@ -1,7 +1,7 @@
 /** Writes of clients: what the core is given, and what it answers. */
 import { toBinary } from '../../core/dots/bytes.ts'
 import type { Target } from '../../core/answers.ts'
-import type { DraftedResult } from '../../core/data-types/write/plain-writes.ts'
+import type { TransactionResult } from '../../core/data-types/write/plain-writes.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { LocalMutation, LocalResult, WriteLimits } from '../../core/map/writes.ts'
 import type { Mutation, Operation, Written } from '../../api/daemon.ts'
@@ -42,7 +42,7 @@ async function writePlain(
   mutations: readonly Mutation[],
   waits: Waits,
 ): Promise<Written[]> {
-  const results: (LocalResult & Partial<DraftedResult>)[] = await driver.write(
+  const results: (LocalResult & Partial<TransactionResult>)[] = await driver.write(
     mutations.map(localMutation),
   )
   const all = results.map((result, index) => {
@@ -63,7 +63,7 @@ function plainView(key: string, result: LocalResult): Written {
   return dot === undefined ? { token, superseded } : { dot: dotView(dot), token, superseded }
 }
 
-function togetherOf(results: readonly (LocalResult & Partial<DraftedResult>)[]): Target {
+function togetherOf(results: readonly (LocalResult & Partial<TransactionResult>)[]): Target {
   return {
     dots: results.flatMap(({ dot, dots = dot === undefined ? [] : [dot] }) => dots),
     gone: results.flatMap(({ removed }) => removed),

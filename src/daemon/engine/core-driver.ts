@@ -8,7 +8,7 @@ import type { Answer, Question } from '../../core/asking.ts'
 import type { Engine } from '../../core/engine.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import type { Command } from '../../core/data-types/write/transaction.ts'
-import type { Told } from '../../core/map/missed.ts'
+import type { WatchPosition } from '../../core/map/missed.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
 import type { EngineOptions } from '../../core/settings.ts'
@@ -48,7 +48,7 @@ export interface CoreDriverHost {
   }
   transport: Transport
   log: Log
-  changed(keys: Iterable<string>, told: Told): void
+  changed(keys: Iterable<string>, told: WatchPosition): void
   /** The map was read again from the store, which may have more than what was told. */
   reread(): void
   fatal(error: HearsayError): void

@@ -74,11 +74,11 @@ export class Requests {
         else reject(mistake ?? this.#host.refused(outcome.refusal))
       }
       // Others share the commit. To them a mistake in this command is one more refusal.
-      const refusing: Command<T> = (draft) => {
+      const refusing: Command<T> = (txn) => {
         try {
-          return run(draft)
+          return run(txn)
         } catch (error) {
-          if (isOfDraft(error)) throw error
+          if (isUncommitted(error)) throw error
           mistake = error instanceof Error ? error : new Error(String(error))
           throw new RefusedWrite('BAD_ARGUMENT', mistake.message)
         }
@@ -145,6 +145,6 @@ export class Requests {
 }
 
 /** What a command throws to tell the core how to go on. */
-function isOfDraft(error: unknown): boolean {
+function isUncommitted(error: unknown): boolean {
   return error instanceof RefusedWrite || error instanceof Unfinished || error instanceof Again
 }

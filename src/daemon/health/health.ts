@@ -102,7 +102,7 @@ export async function freeBytes(dir: string): Promise<number> {
 }
 
 /** Why the store does not work, in words. */
-export function storeAilment(store: { failing?: string; commitMs?: number }): string | undefined {
+export function storeProblem(store: { failing?: string; commitMs?: number }): string | undefined {
   if (store.failing !== undefined) return `the store has failed: ${store.failing}`
   const { commitMs = 0 } = store
   if (commitMs < COMMIT_PATIENCE_MS) return undefined

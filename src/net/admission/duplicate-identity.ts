@@ -26,7 +26,7 @@ const RETRY_MS = 60_000
 /** How long a copy may take to read that it must end. */
 const LEAVE_MS = 5_000
 
-export interface CopiesHost {
+export interface DuplicateIdentityHost {
   /** The open connections to a peer. */
   open(peer: PeerId): Connection[]
   /** A connection may carry the link. */
@@ -43,13 +43,13 @@ export interface CopiesHost {
  * Decides which of two processes is linked. The connection of the new one is *set aside* until it is known whether the linked
  * process still runs.
  */
-export class Copies {
-  readonly #host: CopiesHost
+export class DuplicateIdentity {
+  readonly #host: DuplicateIdentityHost
   readonly #processes = new Processes()
   /** Connections that are set aside, with the function that takes the stream of the peer. */
   readonly #aside = new WeakMap<Connection, (stream: Stream) => void>()
 
-  constructor(host: CopiesHost) {
+  constructor(host: DuplicateIdentityHost) {
     this.#host = host
   }
 

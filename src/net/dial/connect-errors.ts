@@ -76,8 +76,8 @@ export function failureOf(error: unknown): { kind: FailureKind; reason: string }
   const messages = messagesOf(error)
   // A peer may have many addresses, and some lead to other machines, as those of containers do. They are not the reason why
   // it cannot be reached.
-  const telling = messages.filter((message) => !ELSEWHERE.test(message))
-  const text = (telling.length > 0 ? telling : messages).join('; ')
+  const exchangeMessage = messages.filter((message) => !ELSEWHERE.test(message))
+  const text = (exchangeMessage.length > 0 ? exchangeMessage : messages).join('; ')
   const [, reason = text, kind = 'unreachable'] =
     CAUSES.find(([pattern]) => pattern.test(text)) ?? []
   return { kind, reason }

@@ -26,7 +26,7 @@ export interface Failure {
 /** More than an address book has; the oldest are forgotten first. */
 const FAILURES_MAX = 2048
 
-export class Contacts {
+export class DialFailures {
   readonly #failures = new Map<string, Failure>()
   /** The peer that answered at an address without a peer id. */
   readonly #peers = new Map<string, PeerId>()

@@ -5,7 +5,7 @@ import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, parseAddress } from '../address/addresses.ts'
 import type { Links } from '../link/links.ts'
 import type { Node } from '../libp2p/node.ts'
-import { patientSignal } from '../deadlines.ts'
+import { timeoutSignal } from '../deadlines.ts'
 import { reach } from './reach.ts'
 import type { PeerId } from '../transport.ts'
 
@@ -44,7 +44,7 @@ async function connect(
   const named = parseAddress(addresses[0] ?? '').peer
   const open = named === undefined ? undefined : openConnection(node, named)
   if (open !== undefined) return open
-  const { signal, clear } = patientSignal(timeoutMs, closing)
+  const { signal, clear } = timeoutSignal(timeoutMs, closing)
   const dial = node.services.wires.dial
   const { address, connection } = await reach(dial, addresses, signal).finally(clear)
   book.saw(connection.remotePeer.toString(), [endpointOf(address)])

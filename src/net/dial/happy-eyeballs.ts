@@ -15,7 +15,7 @@ const NEXT_AFTER_ANSWER_MS = 2_000
 export type Attempt<T> = (address: string, signal: AbortSignal, answered: () => void) => Promise<T>
 
 /** Rejects with an AggregateError of all reasons when no address is left, or when `signal` is aborted. */
-export async function firstOf<T>(
+export async function happyEyeballs<T>(
   addresses: readonly string[],
   attempt: Attempt<T>,
   signal: AbortSignal,

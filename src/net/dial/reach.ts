@@ -8,7 +8,7 @@ import { lookup } from 'node:dns/promises'
 import type { LookupAddress } from 'node:dns'
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { firstOf } from './happy-eyeballs.ts'
+import { happyEyeballs } from './happy-eyeballs.ts'
 import type { Attempt } from './happy-eyeballs.ts'
 import type { Wires } from '../libp2p/wires.ts'
 
@@ -40,9 +40,9 @@ export function reach(
       return dial(multiaddr(address), { signal: own, onProgress, host })
     }
     const hosts = await hostsOf(address, resolve)
-    return { address, connection: await firstOf(hosts, to, until, answered) }
+    return { address, connection: await happyEyeballs(hosts, to, until, answered) }
   }
-  return firstOf(addresses, toAddress, signal)
+  return happyEyeballs(addresses, toAddress, signal)
 }
 
 /** IP addresses. IPv4 first for `/dns4`, and IPv6 first for `/dns6`. But the others, too, because some names have only those. */

@@ -6,19 +6,19 @@ import type { PeerId } from '../transport.ts'
 /** Links change in bursts. One round of tellings covers a whole burst. */
 const TELL_AFTER_MS = 1_000
 
-export interface TellingsHost {
+export interface ExchangeScheduleHost {
   /** Absent if nobody is told. */
   exchange: PeerExchange | undefined
   neighbours(): PeerId[]
   log: Log
 }
 
-export class Tellings {
-  readonly #host: TellingsHost
+export class ExchangeSchedule {
+  readonly #host: ExchangeScheduleHost
   #timer: NodeJS.Timeout | undefined
   #isStopped = false
 
-  constructor(host: TellingsHost) {
+  constructor(host: ExchangeScheduleHost) {
     this.#host = host
   }
 

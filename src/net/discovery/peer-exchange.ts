@@ -3,7 +3,7 @@
  * it.
  *
  * When a link is up, and later now and then, each side opens a stream of PEERS_PROTOCOL, writes one length-prefixed JSON
- * object (`Telling`), and closes it. There is no answer. The content is only a hint: it goes into the address book as a
+ * object (`ExchangeMessage`), and closes it. There is no answer. The content is only a hint: it goes into the address book as a
  * hint, and the peer at such an address must still be admitted and have the right peer id. A wrong telling is dropped.
  * Unknown fields come from a later version, and are ignored.
  *
@@ -25,7 +25,7 @@ import * as z from 'zod'
 import { TOLD_ADDRESSES_MAX } from '../address/address-book.ts'
 import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, isLoopback, isPeerId, isUsable } from '../address/addresses.ts'
-import type { About, MemberView, Told } from '../fleet-transport.ts'
+import type { About, MemberView, PeerReport } from '../fleet-transport.ts'
 import { shuffled } from './neighbourhood.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { PeerId } from '../transport.ts'
@@ -51,7 +51,7 @@ const LINK_EXPECTED_MS = 60_000
 
 const Lost = z.array(z.string().max(PEER_ID_LENGTH_MAX)).max(LOST_MAX).optional()
 
-const Telling = z.object({
+const ExchangeMessage = z.object({
   links: z.number().int().nonnegative(),
   accepts: z.array(z.string().max(LABEL_LENGTH_MAX)).max(LABELS_MAX),
   leaving: z.boolean().optional(),
@@ -72,7 +72,7 @@ const Telling = z.object({
   memberList: z.boolean().optional(),
 })
 
-type Telling = z.infer<typeof Telling>
+type ExchangeMessage = z.infer<typeof ExchangeMessage>
 
 export interface ExchangeDeps {
   self: PeerId
@@ -93,7 +93,7 @@ export interface ExchangeDeps {
 export class PeerExchange {
   readonly #deps: ExchangeDeps
   /** The latest telling of each linked peer, with its monotonic time. */
-  readonly #told = new Map<PeerId, Telling & { at: number }>()
+  readonly #told = new Map<PeerId, ExchangeMessage & { at: number }>()
   /** Peers whose links here were lost, with the monotonic time. */
   readonly #lost = new Map<PeerId, number>()
   /** What each linked peer was told: of each other peer, and under the empty name everything else. */
@@ -113,8 +113,8 @@ export class PeerExchange {
   }
 
   /** All peers with which a linked peer without a member list says that it is linked. */
-  toldOf(): Map<PeerId, Told> {
-    const others = new Map<PeerId, Told>()
+  toldOf(): Map<PeerId, PeerReport> {
+    const others = new Map<PeerId, PeerReport>()
     for (const { peers, at, memberList } of this.#told.values()) {
       if (this.#tellsChanges(memberList)) continue
       for (const { peer, name, release } of peers) {
@@ -156,7 +156,7 @@ export class PeerExchange {
     const sent = this.#sent.get(peer) ?? new Map<string, string>()
     this.#sent.set(peer, sent)
     const isDelta = this.#tellsChanges(this.#told.get(peer)?.memberList)
-    const isNews = (one: Telling['peers'][number]): boolean =>
+    const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
       one.addresses.length > 0 && sent.get(one.peer) !== textOf(one)
     const all = this.#peersFor(peer, neighbours, connection)
     const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
@@ -169,8 +169,8 @@ export class PeerExchange {
     }
     const restText = JSON.stringify(rest)
     if (isDelta && peers.length === 0 && sent.get('') === restText) return
-    const telling: Telling = { ...rest, peers }
-    await write(connection, new TextEncoder().encode(JSON.stringify(telling)))
+    const exchangeMessage: ExchangeMessage = { ...rest, peers }
+    await write(connection, new TextEncoder().encode(JSON.stringify(exchangeMessage)))
     const linked = new Set(neighbours)
     for (const other of sent.keys()) if (!linked.has(other)) sent.delete(other)
     for (const one of peers) sent.set(one.peer, textOf(one))
@@ -193,7 +193,7 @@ export class PeerExchange {
    * In a large fleet each telling has another part of the peers. A peer that cannot be dialled is named as well, because it
    * is there.
    */
-  #peersFor(peer: PeerId, neighbours: PeerId[], connection: Connection): Telling['peers'] {
+  #peersFor(peer: PeerId, neighbours: PeerId[], connection: Connection): ExchangeMessage['peers'] {
     const { about, allows, book } = this.#deps
     const local = isLoopback(String(connection.remoteAddr))
     const list = neighbours
@@ -209,13 +209,15 @@ export class PeerExchange {
     return shuffled(list, Math.random)
   }
 
-  #lostFor(neighbours: PeerId[]): Pick<Telling, 'lost' | 'lostElsewhere'> {
+  #lostFor(neighbours: PeerId[]): Pick<ExchangeMessage, 'lost' | 'lostElsewhere'> {
     for (const peer of this.#lost.keys()) {
       if (this.#deps.book.get(peer) === undefined) this.#lost.delete(peer)
     }
     const told = this.toldOf()
     const lost = [...this.#lost].filter(([peer, at]) => (told.get(peer)?.at ?? 0) < at)
-    const elsewhere = new Set([...this.#told.values()].flatMap((telling) => telling.lost ?? []))
+    const elsewhere = new Set(
+      [...this.#told.values()].flatMap((exchangeMessage) => exchangeMessage.lost ?? []),
+    )
     for (const peer of [...neighbours, ...told.keys(), ...this.#lost.keys()]) elsewhere.delete(peer)
     const some = (peers: PeerId[]): PeerId[] =>
       peers.filter((peer) => this.#deps.members?.isReachable(peer) !== true).slice(-LOST_MAX)
@@ -224,28 +226,31 @@ export class PeerExchange {
 
   /** Takes the telling of a stream. Call it in the handler of the stream, before its first `await`. */
   async receive(stream: Stream, from: PeerId): Promise<void> {
-    const telling = await readTelling(stream)
-    if (telling === undefined) return
+    const exchangeMessage = await readExchangeMessage(stream)
+    if (exchangeMessage === undefined) return
     // The first telling may arrive before the link is up on this side. What it says about others can be used anyway, and a
     // peer that tells only changes does not repeat it.
-    if (this.#deps.connectionTo(from) !== undefined || this.#tellsChanges(telling.memberList)) {
-      this.#told.set(from, { ...telling, at: performance.now() })
+    if (
+      this.#deps.connectionTo(from) !== undefined ||
+      this.#tellsChanges(exchangeMessage.memberList)
+    ) {
+      this.#told.set(from, { ...exchangeMessage, at: performance.now() })
     }
     const news: PeerId[] = []
-    for (const { peer, addresses } of telling.peers) {
+    for (const { peer, addresses } of exchangeMessage.peers) {
       const usable = addresses.filter(isUsable).map(endpointOf)
       if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
       if (this.#deps.allows(peer) && this.#deps.book.told(peer, usable)) news.push(peer)
     }
     if (news.length > 0) this.#deps.learned(news)
-    if (telling.leaving !== true) return
+    if (exchangeMessage.leaving !== true) return
     // The link may have ended before this was read.
     this.#lost.delete(from)
     this.#deps.leaving(from)
   }
 }
 
-function textOf({ addresses }: Telling['peers'][number]): string {
+function textOf({ addresses }: ExchangeMessage['peers'][number]): string {
   return addresses.toSorted().join()
 }
 
@@ -269,16 +274,16 @@ async function write(connection: Connection, bytes: Uint8Array): Promise<void> {
 }
 
 /** Throws SyntaxError or ZodError. */
-export function decodeTelling(bytes: Uint8Array): Telling {
-  return Telling.parse(JSON.parse(new TextDecoder().decode(bytes)))
+export function decodeExchangeMessage(bytes: Uint8Array): ExchangeMessage {
+  return ExchangeMessage.parse(JSON.parse(new TextDecoder().decode(bytes)))
 }
 
-async function readTelling(stream: Stream): Promise<Telling | undefined> {
+async function readExchangeMessage(stream: Stream): Promise<ExchangeMessage | undefined> {
   const source = read(stream)
   const timer = setTimeout(() => stream.abort(new Error('no telling in time')), DEADLINE_MS)
   try {
     for await (const bytes of decode(source, { maxDataLength: TELLING_BYTES_MAX })) {
-      return decodeTelling(bytes.subarray())
+      return decodeExchangeMessage(bytes.subarray())
     }
     return undefined
   } finally {

@@ -10,7 +10,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { Connection } from '@libp2p/interface'
-import { patientSignal } from '../deadlines.ts'
+import { timeoutSignal } from '../deadlines.ts'
 import { read } from '../libp2p/streams.ts'
 
 /** The ping of libp2p: the peer returns the bytes. */
@@ -66,7 +66,7 @@ export class KeepAlive {
 
 /** Rejects if no answer comes in time. */
 export async function ping(connection: Connection, withinMs: number): Promise<void> {
-  const { signal, clear } = patientSignal(withinMs)
+  const { signal, clear } = timeoutSignal(withinMs)
   try {
     const stream = await connection.newStream(PING_PROTOCOL, { signal })
     const abort = (): void => stream.abort(signal.reason as Error)

@@ -232,7 +232,9 @@ export class Gossip extends GossipStreams {
   }
 
   /** The same for posts. */
-  subscribeToPosts(take: (author: string, bytes: Uint8Array, from: string) => GossipVerdict): void {
+  subscribeToMessages(
+    take: (author: string, bytes: Uint8Array, from: string) => GossipVerdict,
+  ): void {
     const topic = postsOf(this.#topic)
     this.#gossipsub.topicValidators.set(topic, (source, message) => {
       if (message.type !== 'signed') return TopicValidatorResult.Reject

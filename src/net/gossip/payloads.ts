@@ -29,7 +29,7 @@ export class Payloads {
       this.#take(author, from, bytes, () => handlers.gossip(author, bytes, from)),
     )
     if (handlers.post === undefined) return
-    gossip.subscribeToPosts((author, bytes, from) =>
+    gossip.subscribeToMessages((author, bytes, from) =>
       this.#take(author, from, bytes, () => handlers.post?.(author, bytes, from) ?? 'ignore'),
     )
   }

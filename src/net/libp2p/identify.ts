@@ -8,7 +8,7 @@
 import type { Identify } from '@libp2p/identify'
 import type { Connection, IdentifyResult, Libp2p } from '@libp2p/interface'
 import { endpointOf, hostOf, isLoopback, isUsable } from '../address/addresses.ts'
-import { patientSignal } from '../deadlines.ts'
+import { timeoutSignal } from '../deadlines.ts'
 
 type Asking = Libp2p<{ identify: Identify }>
 
@@ -38,7 +38,7 @@ export function addressesOf({ listenAddrs, connection }: IdentifyResult): {
 async function ask(node: Asking, connection: Connection): Promise<void> {
   let againMs = AGAIN_MS_MIN
   while (connection.status === 'open') {
-    const { signal, clear } = patientSignal(ANSWER_MS)
+    const { signal, clear } = timeoutSignal(ANSWER_MS)
     try {
       await node.services.identify.identify(connection, { signal })
       return

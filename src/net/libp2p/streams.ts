@@ -7,7 +7,7 @@
 import type { Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
-import { patientTimeout } from '../deadlines.ts'
+import { awakeTimeout } from '../deadlines.ts'
 
 /** Above the first number a reader asks the peer to pause, and below the second to continue, bytes: a quarter of the window. */
 const READ_HIGH_BYTES = 256 * 1024
@@ -40,7 +40,7 @@ function drained(stream: Stream, stallMs: number): Promise<void> {
     const onDrain = (): void => finish()
     const onClose = (event: StreamCloseEvent): void =>
       finish(event.error ?? new Error('the stream closed'))
-    const cancel = patientTimeout(stallMs, () =>
+    const cancel = awakeTimeout(stallMs, () =>
       finish(new HearsayError('TIMEOUT', `the peer took nothing for ${stallMs / 1000} seconds`)),
     )
     stream.addEventListener('drain', onDrain)

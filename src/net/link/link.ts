@@ -25,7 +25,7 @@ import {
   violation as badFrame,
 } from './frames.ts'
 import type { Ack } from './frames.ts'
-import { patientSignal, patientTimeout } from '../deadlines.ts'
+import { timeoutSignal, awakeTimeout } from '../deadlines.ts'
 import { SendQueue } from './send-queue.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { Lane, TransportCounters } from '../transport.ts'
@@ -78,7 +78,7 @@ export class Link {
   #inbound: Stream | undefined
   #received: ReturnType<typeof read> | undefined
   #writing = false
-  #telling = false
+  #exchangeMessage = false
   #upAt = 0
   #connectedAt = 0
   /** Monotonic times of the last frame, and of the last frame or gossip. */
@@ -99,7 +99,7 @@ export class Link {
     this.#tuning = tuning
     this.#counters = counters
     this.#events = events
-    this.#cancelWait = patientTimeout(tuning.linkSetupMs, () =>
+    this.#cancelWait = awakeTimeout(tuning.linkSetupMs, () =>
       this.end('the peer did not open its side of the link'),
     )
   }
@@ -125,7 +125,7 @@ export class Link {
 
   /** Whether something was queued in this turn of the event loop, so that it cannot have been sent yet. */
   get isTelling(): boolean {
-    return this.#state === 'up' && this.#telling
+    return this.#state === 'up' && this.#exchangeMessage
   }
 
   /** For how long the peer had been silent, if the link has ended for that. */
@@ -148,7 +148,7 @@ export class Link {
   }
 
   async #openOutbound(): Promise<void> {
-    const { signal, clear } = patientSignal(this.#tuning.linkSetupMs)
+    const { signal, clear } = timeoutSignal(this.#tuning.linkSetupMs)
     const protocols = this.#inbound?.protocol ?? LINK_PROTOCOLS
     const stream = await this.connection.newStream(protocols, { signal }).finally(clear)
     if (this.#state === 'down') {
@@ -293,9 +293,9 @@ export class Link {
   /** Queues a message. False if there is no room or the link is not up. */
   send(lane: Lane, bytes: Uint8Array): boolean {
     if (this.#state !== 'up' || !this.#queue.push(lane, bytes)) return false
-    if (!this.#telling) {
-      this.#telling = true
-      queueMicrotask(() => (this.#telling = false))
+    if (!this.#exchangeMessage) {
+      this.#exchangeMessage = true
+      queueMicrotask(() => (this.#exchangeMessage = false))
     }
     this.#startWriting()
     return true
@@ -330,7 +330,7 @@ export class Link {
   leave(reason: string, withinMs: number, left: () => void): void {
     this.#state = 'leaving'
     this.#left = left
-    this.#cancelWait = patientTimeout(withinMs, () => this.end(reason))
+    this.#cancelWait = awakeTimeout(withinMs, () => this.end(reason))
     this.#acks?.detector.stop()
     this.#startWriting()
     this.#events.down(reason, false)

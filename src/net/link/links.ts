@@ -8,12 +8,12 @@
  * `admission/duplicate-identity.ts`: what happens when another process with the same peer id connects.
  */
 import type { Connection, Stream } from '@libp2p/interface'
-import { Copies } from '../admission/duplicate-identity.ts'
+import { DuplicateIdentity } from '../admission/duplicate-identity.ts'
 import { PING_PROTOCOL } from '../failure-detection/keep-alive.ts'
 import { Link, LINK_PROTOCOLS } from './link.ts'
 import type { LinkTuning } from './link.ts'
 import type { Log } from '../../log.ts'
-import { patientTimeout } from '../deadlines.ts'
+import { awakeTimeout } from '../deadlines.ts'
 import type { Lane, PeerId, TransportCounters } from '../transport.ts'
 
 export interface LinksTuning extends LinkTuning {
@@ -72,7 +72,7 @@ export class Links {
   readonly #peers = new Map<PeerId, PeerState>()
   /** Connections that stay open only until the peer has read the last messages. */
   readonly #leaving = new WeakSet<Connection>()
-  readonly #copies: Copies
+  readonly #copies: DuplicateIdentity
   /** Monotonic times. A connection itself knows only the wall clock, which may be set in between. */
   readonly #openedAt = new WeakMap<Connection, number>()
   #closed = false
@@ -92,7 +92,7 @@ export class Links {
     this.#counters = options.counters
     this.#events = options.events
     this.#log = options.log
-    this.#copies = new Copies({
+    this.#copies = new DuplicateIdentity({
       open: (peer) => this.#open(peer),
       take: (peer, connection) => this.#take(peer, connection),
       streamOpened: (stream, connection) => this.streamOpened(stream, connection),
@@ -162,7 +162,7 @@ export class Links {
           reject(error)
         },
       }
-      const cancel = patientTimeout(this.#tuning.linkSetupMs, () => {
+      const cancel = awakeTimeout(this.#tuning.linkSetupMs, () => {
         state.waiters.delete(waiter)
         reject(new Error(`no link within ${this.#tuning.linkSetupMs / 1000} seconds`))
       })
@@ -359,7 +359,7 @@ export class Links {
     state.cancelWait()
     // Longer than the leader's last backoff.
     const delayMs = this.#tuning.linkSetupMs + this.#tuning.reopenMs * 2 ** REOPEN_ATTEMPTS_MAX
-    state.cancelWait = patientTimeout(delayMs, () => {
+    state.cancelWait = awakeTimeout(delayMs, () => {
       if (state.link === undefined) this.abortConnections(peer, 'the peer opened no link')
     })
   }

@@ -1,10 +1,10 @@
 /** Gives up links when there are more than necessary; `neighbourhood.ts` says which. */
-import type { Contacts } from '../dial/dial-failures.ts'
+import type { DialFailures } from '../dial/dial-failures.ts'
 import type { Dialler } from '../dial/dialler.ts'
 import type { Links } from './links.ts'
 import { surplus } from '../discovery/neighbourhood.ts'
 import type { PeerExchange } from '../discovery/peer-exchange.ts'
-import type { Tellings } from '../discovery/exchange-schedule.ts'
+import type { ExchangeSchedule } from '../discovery/exchange-schedule.ts'
 import type { PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 
@@ -15,14 +15,14 @@ export interface SurplusParts {
   links: Links
   dialler: Dialler
   exchange: PeerExchange
-  tellings: Tellings
-  contacts: Contacts
+  exchangeSchedule: ExchangeSchedule
+  dialFailures: DialFailures
 }
 
 /** Returns how many links are given up. Their peers are told first, so that they connect to others for a while. */
 export function giveUpSurplus(
   self: PeerId,
-  { links, dialler, exchange, tellings, contacts }: SurplusParts,
+  { links, dialler, exchange, exchangeSchedule, dialFailures }: SurplusParts,
   { linksWanted: wanted, linksMax: max, linkSparedMs: sparedMs }: Libp2pTransportTuning,
 ): number {
   const views = [...links.entries()].map(([peer, { upAt }]) => ({
@@ -34,8 +34,8 @@ export function giveUpSurplus(
   const given = surplus(self, views, bounds, performance.now(), Math.random)
   for (const peer of given) {
     dialler.pause(peer, GIVEN_UP_FOR_MS)
-    void tellings.tell(peer, true).then(() => {
-      contacts.parted(peer)
+    void exchangeSchedule.tell(peer, true).then(() => {
+      dialFailures.parted(peer)
       links.hangUp(peer, 'there are links enough')
     })
   }

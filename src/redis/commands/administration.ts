@@ -1,12 +1,12 @@
 /** Commands for operators and monitors: CONFIG, SLOWLOG, LATENCY and MODULE LIST. */
 import { DATABASE_COUNT } from '../../core/data-types/cells/databases.ts'
 import { Arguments, wrongNumber } from './arguments.ts'
-import { talk } from './command.ts'
+import { connectionCommand } from './command.ts'
 import type { Caller, Commands, Shared } from './command.ts'
 import { globOf } from '../resp/glob.ts'
 import { EVICTION_POLICY } from './info.ts'
 import { Refusal } from '../monitoring/refusals.ts'
-import { Failure, OK, shaped } from '../resp/reply.ts'
+import { Failure, OK, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 const SLOW_ENTRIES_MAX = 10_000
@@ -60,7 +60,7 @@ const CHANGEABLE = Object.keys(SETTINGS).filter((name) => 'set' in SETTINGS[name
 function configGet({ shared }: Caller, args: Arguments): Reply {
   const patterns = args.texts(2).map((pattern) => globOf(pattern.toLowerCase()))
   const names = Object.keys(SETTINGS).filter((name) => patterns.some((matches) => matches(name)))
-  return shaped(
+  return aggregate(
     'map',
     names.flatMap((name) => [name, String(SETTINGS[name]!.get(shared))]),
   )
@@ -107,20 +107,23 @@ function histogram({ shared }: Caller, args: Arguments): Reply {
       count === 0 ? [] : [2 ** at, (calls += count)],
     )
     if (calls > 0)
-      items.push(name, shaped('map', ['calls', calls, 'histogram_usec', shaped('map', steps)]))
+      items.push(
+        name,
+        aggregate('map', ['calls', calls, 'histogram_usec', aggregate('map', steps)]),
+      )
   }
-  return shaped('map', items)
+  return aggregate('map', items)
 }
 
 /** They count the commands that were sent before them. */
 const WAITS = { waits: true }
 
 export const ADMINISTRATION: Commands = {
-  'config|get': talk(-3, configGet),
-  'config|set': talk(-4, configSet),
-  'slowlog|get': talk(-2, slowlogGet, WAITS),
-  'slowlog|len': talk(2, ({ shared }) => shared.stats.byCommand.slow.length, WAITS),
-  'slowlog|reset': talk(
+  'config|get': connectionCommand(-3, configGet),
+  'config|set': connectionCommand(-4, configSet),
+  'slowlog|get': connectionCommand(-2, slowlogGet, WAITS),
+  'slowlog|len': connectionCommand(2, ({ shared }) => shared.stats.byCommand.slow.length, WAITS),
+  'slowlog|reset': connectionCommand(
     2,
     ({ shared }) => {
       shared.stats.byCommand.slow.length = 0
@@ -128,8 +131,8 @@ export const ADMINISTRATION: Commands = {
     },
     WAITS,
   ),
-  'latency|histogram': talk(-2, histogram, WAITS),
-  'module|list': talk(2, () => []),
+  'latency|histogram': connectionCommand(-2, histogram, WAITS),
+  'module|list': connectionCommand(2, () => []),
   // There is no latency monitor. Redis answers so while its own is off, which is its default.
-  'latency|latest': talk(2, () => []),
+  'latency|latest': connectionCommand(2, () => []),
 }

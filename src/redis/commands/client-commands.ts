@@ -1,9 +1,9 @@
 /** CLIENT: a client's own connection, and those of the others at this daemon. */
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { talk } from './command.ts'
+import { connectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
-import { Failure, OK, shaped } from '../resp/reply.ts'
+import { Failure, OK, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 type Filter = (client: Caller) => boolean
@@ -67,7 +67,7 @@ function list({ shared }: Caller, args: Arguments): Reply {
     const ids = args.texts(3).map((_, at) => args.integer(3 + at, 'ERR Invalid client ID'))
     clients = ids.flatMap((id) => shared.clients.get(id) ?? [])
   } else if (args.length !== 2) throw new Failure(SYNTAX)
-  return shaped('text', [clients.map(lineOf).join('')])
+  return aggregate('text', [clients.map(lineOf).join('')])
 }
 
 function filterAt(args: Arguments, at: number): Filter {
@@ -115,16 +115,16 @@ function reply(client: Caller, args: Arguments): Reply {
 }
 
 export const CLIENT_COMMANDS: Commands = {
-  'client|id': talk(2, (client) => client.id),
-  'client|getname': talk(2, (client) => (client.name === '' ? null : client.name)),
-  'client|setname': talk(3, (client, args) => {
+  'client|id': connectionCommand(2, (client) => client.id),
+  'client|getname': connectionCommand(2, (client) => (client.name === '' ? null : client.name)),
+  'client|setname': connectionCommand(3, (client, args) => {
     client.name = checkedName(args.text(2))
     return OK
   }),
-  'client|setinfo': talk(4, setInfo),
-  'client|info': talk(2, (client) => shaped('text', [lineOf(client)])),
-  'client|list': talk(-2, list),
-  'client|kill': talk(-3, kill),
+  'client|setinfo': connectionCommand(4, setInfo),
+  'client|info': connectionCommand(2, (client) => aggregate('text', [lineOf(client)])),
+  'client|list': connectionCommand(-2, list),
+  'client|kill': connectionCommand(-3, kill),
   // In a transaction it would leave a hole in the reply to EXEC.
-  'client|reply': talk(3, reply, { isAlone: true }),
+  'client|reply': connectionCommand(3, reply, { isAlone: true }),
 }

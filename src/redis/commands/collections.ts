@@ -6,7 +6,7 @@ import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
 import { read, write } from './command.ts'
 import type { ReadCommand, WriteCommand } from './command.ts'
 import { sizeIn } from '../db/read-view.ts'
-import type { Look } from '../db/read-view.ts'
+import type { ReadView } from '../db/read-view.ts'
 import type { Cursors } from '../db/cursors.ts'
 import { globOf } from '../resp/glob.ts'
 import { Failure } from '../resp/reply.ts'
@@ -21,12 +21,12 @@ const KINDS = { f: 'hash', m: 'set' } as const
 type Letter = keyof typeof KINDS
 
 /** None if the key does not exist. Throws WRONGTYPE for a key of another kind. */
-export function entriesAt(look: Look, key: string, letter: Letter): Iterable<Entry> {
-  return isKind(look, key, KINDS[letter]) ? entriesInOrder(look, key, letter, look.wall) : []
+export function entriesAt(view: ReadView, key: string, letter: Letter): Iterable<Entry> {
+  return isKind(view, key, KINDS[letter]) ? entriesInOrder(view, key, letter, view.wall) : []
 }
 
-export function sizeAt(look: Look, key: string, letter: Letter): number {
-  return isKind(look, key, KINDS[letter]) ? sizeIn(look, key, letter) : 0
+export function sizeAt(view: ReadView, key: string, letter: Letter): number {
+  return isKind(view, key, KINDS[letter]) ? sizeIn(view, key, letter) : 0
 }
 
 /** HDEL and SREM. */
@@ -34,13 +34,13 @@ export function removing(letter: Letter, event: string): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.target(1)
     const fields = args.texts(2)
-    return (draft) => {
+    return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
-      isKind(draft, key, KINDS[letter])
+      isKind(txn, key, KINDS[letter])
       let removed = 0
-      for (const field of fields) if (removeCell(draft, key, letter, field)) removed++
+      for (const field of fields) if (removeCell(txn, key, letter, field)) removed++
       if (removed > 0) notify(event, key)
-      if (removed > 0 && !isThere(draft, key)) notify('del', key)
+      if (removed > 0 && !isThere(txn, key)) notify('del', key)
       return removed
     }
   })
@@ -79,7 +79,7 @@ export function cursorAt(args: Arguments, at: number): string {
 
 /** HSCAN and SSCAN. */
 export function scanEntries(
-  look: Look,
+  view: ReadView,
   args: Arguments,
   cursors: Cursors,
   letter: Letter,
@@ -89,11 +89,11 @@ export function scanEntries(
   const of = `${letter}${key}`
   const cursor = cursorAt(args, 2)
   const { count, matches } = scanOptions(args, 3)
-  if (!isKind(look, key, KINDS[letter])) return ['0', []]
+  if (!isKind(view, key, KINDS[letter])) return ['0', []]
   const after = cursors.after(cursor, of)
   const found: Reply[] = []
   let seen = 0
-  for (const entry of entriesInOrder(look, key, letter, look.wall, after)) {
+  for (const entry of entriesInOrder(view, key, letter, view.wall, after)) {
     if (matches(entry.field)) found.push(...show(entry))
     if (++seen >= count) return [cursors.add(of, entry.field), found]
   }
@@ -108,25 +108,25 @@ export function choosing(
   show: (chosen: Entry[], args: Arguments) => Reply,
   countsMax: number,
 ): ReadCommand {
-  return read(-2, (look, args) => {
+  return read(-2, (view, args) => {
     if (args.length === 2) {
-      const [one] = randomEntries(look, args.key(1), letter, 1)
+      const [one] = randomEntries(view, args.key(1), letter, 1)
       return one?.field ?? null
     }
     const count = args.integer(2, NOT_AN_INTEGER)
     if (args.length > countsMax) throw new Failure(SYNTAX)
     if (Math.abs(count) > Number.MAX_SAFE_INTEGER / 2) throw new Failure(COUNT_OUT_OF_RANGE)
-    return show(randomEntries(look, args.key(1), letter, count), args)
+    return show(randomEntries(view, args.key(1), letter, count), args)
   })
 }
 
 /** Different ones; with a negative count, ones that may repeat. Throws WRONGTYPE for a key of another kind. */
-export function randomEntries(look: Look, key: string, letter: Letter, count: number): Entry[] {
-  if (!isKind(look, key, KINDS[letter])) return []
+export function randomEntries(view: ReadView, key: string, letter: Letter, count: number): Entry[] {
+  if (!isKind(view, key, KINDS[letter])) return []
   if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
-  const sample = sampleEntries(look, key, letter, { count: Math.abs(count), mayRepeat: count < 0 })
+  const sample = sampleEntries(view, key, letter, { count: Math.abs(count), mayRepeat: count < 0 })
   if (sample !== undefined) return sample
-  const entries = [...entriesAt(look, key, letter)]
+  const entries = [...entriesAt(view, key, letter)]
   return count >= 0 ? chosenOf(entries, count) : drawnOf(entries, -count)
 }
 

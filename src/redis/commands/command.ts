@@ -1,23 +1,23 @@
 /** The description of a command: how many words it needs, and what it does. */
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import type { Daemon } from '../../api/daemon.ts'
 import type { AccessEvents } from '../pubsub/access-events.ts'
 import type { Arguments } from './arguments.ts'
 import type { Cursors } from '../db/cursors.ts'
 import type { KeyspaceEvents, Notify } from '../pubsub/keyspace-events.ts'
 import type { KeyCounts } from '../db/key-counts.ts'
-import type { WholeLook } from '../db/read-view.ts'
+import type { IndexedView } from '../db/read-view.ts'
 import type { Budget } from '../resp/parser.ts'
 import type { Password } from '../connection/password.ts'
 import type { MapPort } from '../db/port.ts'
-import type { Posts } from '../pubsub/messages.ts'
+import type { FleetMessages } from '../pubsub/messages.ts'
 import type { Protocol, Reply } from '../resp/reply.ts'
 import type { Scripts } from '../scripts/scripts.ts'
 import type { Stats } from '../monitoring/stats.ts'
 import type { Subscriptions, Way } from '../pubsub/subscriptions.ts'
 
 /** Called again if it throws `Unfinished` (`core/data-types/write/transaction.ts`). */
-export type Write = (draft: Draft) => Reply
+export type Write = (txn: WriteTransaction) => Reply
 
 /** The daemon, as far as commands ask about other daemons. */
 export type Fleet = Pick<Daemon, 'status'> & { waits: Pick<Daemon['waits'], 'converged'> }
@@ -32,7 +32,7 @@ export interface Shared {
   readonly commands: Commands
   readonly clients: ReadonlyMap<number, Caller>
   readonly subscriptions: Subscriptions
-  readonly posts: Posts
+  readonly messages: FleetMessages
   readonly events: KeyspaceEvents
   readonly accessEvents: AccessEvents
   readonly claims: { add(key: string, value: Uint8Array): void }
@@ -72,7 +72,7 @@ export interface Caller {
   database: number
   protocol: Protocol
   /** Has given the password, or needs none. */
-  isKnown: boolean
+  isAuthenticated: boolean
   tell(reply: Reply): void
   push(words: readonly Reply[]): void
   unsubscribe(way: Way, name: string): void
@@ -105,13 +105,13 @@ interface Common {
 
 export interface ReadCommand extends Common {
   readonly does: 'read'
-  readonly run: (look: WholeLook, args: Arguments) => Reply
+  readonly run: (view: IndexedView, args: Arguments) => Reply
 }
 
 /** Reads many keys in steps. Others get their turn at each `yield`. */
-export interface SurveyCommand extends Common {
-  readonly does: 'survey'
-  readonly run: (look: WholeLook, args: Arguments, cursors: Cursors) => Generator<void, Reply>
+export interface ScanCommand extends Common {
+  readonly does: 'scan'
+  readonly run: (view: IndexedView, args: Arguments, cursors: Cursors) => Generator<void, Reply>
 }
 
 export interface WriteCommand extends Common {
@@ -121,8 +121,8 @@ export interface WriteCommand extends Common {
 }
 
 /** Concerns the connection or the daemon. */
-export interface ClientCommand extends Common {
-  readonly does: 'talk'
+export interface ConnectionCommand extends Common {
+  readonly does: 'connection'
   /** `undefined` where it has told the client itself. A promise only where it is alone, or the caller `mayWait`. */
   readonly run: (caller: Caller, args: Arguments) => Reply | Promise<Reply> | undefined
   /** Refused inside MULTI. */
@@ -144,7 +144,7 @@ export interface ScriptCommand extends Common {
   readonly isReadOnly: boolean
 }
 
-export type Command = ReadCommand | SurveyCommand | WriteCommand | ClientCommand | ScriptCommand
+export type Command = ReadCommand | ScanCommand | WriteCommand | ConnectionCommand | ScriptCommand
 export type Commands = Readonly<Record<string, Command>>
 
 export function hasArity({ arity }: Command, words: number): boolean {
@@ -163,8 +163,8 @@ export function read(
   return { does: 'read', arity, keys, run }
 }
 
-export function survey(arity: number, run: SurveyCommand['run']): SurveyCommand {
-  return { does: 'survey', arity, keys: NO_KEYS, run }
+export function scanCommand(arity: number, run: ScanCommand['run']): ScanCommand {
+  return { does: 'scan', arity, keys: NO_KEYS, run }
 }
 
 export function write(
@@ -175,20 +175,33 @@ export function write(
   return { does: 'write', arity, keys, prepare }
 }
 
-type TalkOptions = Pick<ClientCommand, 'isAlone' | 'waits' | 'isOfMap' | 'inScript' | 'foresee'>
+type ConnectionCommandOptions = Pick<
+  ConnectionCommand,
+  'isAlone' | 'waits' | 'isOfMap' | 'inScript' | 'foresee'
+>
 
 export const IN_SCRIPT = { inScript: true }
 
-export function talk(
+export function connectionCommand(
   arity: number,
-  run: ClientCommand['run'],
+  run: ConnectionCommand['run'],
   {
     isAlone = false,
     waits = false,
     isOfMap = false,
     inScript = false,
     foresee,
-  }: Partial<TalkOptions> = {},
-): ClientCommand {
-  return { does: 'talk', arity, keys: NO_KEYS, run, isAlone, waits, isOfMap, inScript, foresee }
+  }: Partial<ConnectionCommandOptions> = {},
+): ConnectionCommand {
+  return {
+    does: 'connection',
+    arity,
+    keys: NO_KEYS,
+    run,
+    isAlone,
+    waits,
+    isOfMap,
+    inScript,
+    foresee,
+  }
 }

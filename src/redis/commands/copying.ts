@@ -1,6 +1,6 @@
 /** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
 import { Unfinished } from '../../core/data-types/write/transaction.ts'
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { cellName } from '../../core/data-types/cells/cells.ts'
 import { bytesOf, kindOf, readCellOf } from '../../core/data-types/read/reading.ts'
 import {
@@ -23,13 +23,13 @@ import type { Reply } from '../resp/reply.ts'
 import { bytesAt, endOf, isThere } from '../db/values.ts'
 
 /** Called again if it throws `Unfinished`. */
-type Step = (draft: Draft) => void
+type Step = (txn: WriteTransaction) => void
 
 /** Deletes a key once: what is put in its place must stay when the command is called again. */
 function emptying(key: string): Step {
   let isEmpty = false
-  return (draft) => {
-    if (!isEmpty) removeKey(draft, key)
+  return (txn) => {
+    if (!isEmpty) removeKey(txn, key)
     isEmpty = true
   }
 }
@@ -41,29 +41,29 @@ function emptying(key: string): Step {
 function transferring(from: string, to: string, takesAway: boolean): Step {
   const empty = emptying(to)
   let cells: Step | undefined
-  return (draft) => {
-    empty(draft)
-    cells ??= transferringCells(draft, from, to, takesAway)
-    if (cells !== undefined) return cells(draft)
-    const value = bytesAt(draft, from)
+  return (txn) => {
+    empty(txn)
+    cells ??= transferringCells(txn, from, to, takesAway)
+    if (cells !== undefined) return cells(txn)
+    const value = bytesAt(txn, from)
     if (value === null) return
-    setString(draft, to, value, endOf(draft, from), {})
-    if (takesAway) removeKey(draft, from)
+    setString(txn, to, value, endOf(txn, from), {})
+    if (takesAway) removeKey(txn, from)
   }
 }
 
 /** Undefined if the key has none. */
 function transferringCells(
-  draft: Draft,
+  txn: WriteTransaction,
   from: string,
   to: string,
   takesAway: boolean,
 ): Step | undefined {
-  const kind = kindOf(draft, from, draft.wall)
+  const kind = kindOf(txn, from, txn.wall)
   if (kind !== 'hash' && kind !== 'set') return undefined
   const letter = kind === 'hash' ? 'f' : 'm'
-  const fields = Array.from(entriesAt(draft, from, letter), ({ field }) => field)
-  const until = endOf(draft, from)
+  const fields = Array.from(entriesAt(txn, from, letter), ({ field }) => field)
+  const until = endOf(txn, from)
   const progress = {}
   let hasEnd = until === 0
   return putting(fields, (now, field) => {
@@ -78,37 +78,40 @@ function transferringCells(
   })
 }
 
-function putting(fields: readonly string[], put: (draft: Draft, field: string) => void): Step {
+function putting(
+  fields: readonly string[],
+  put: (txn: WriteTransaction, field: string) => void,
+): Step {
   let at = 0
-  return (draft) => {
+  return (txn) => {
     for (; at < fields.length; at++) {
-      if (draft.isFull) throw new Unfinished()
-      put(draft, fields[at]!)
+      if (txn.isFull) throw new Unfinished()
+      put(txn, fields[at]!)
     }
   }
 }
 
 /** Replaces a key by a set. */
 export function storing(key: string, members: readonly string[]): Step {
-  const put = putting(members, (draft, member) => addMember(draft, key, member))
+  const put = putting(members, (txn, member) => addMember(txn, key, member))
   const empty = emptying(key)
-  return (draft) => {
-    empty(draft)
-    put(draft)
+  return (txn) => {
+    empty(txn)
+    put(txn)
   }
 }
 
 function renaming(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {
   const [from, to] = [args.target(1), args.target(2)]
   let transfer: Step | undefined
-  return (draft) => {
+  return (txn) => {
     if (transfer === undefined) {
-      if (!isThere(draft, from)) throw new Failure('ERR no such key')
-      if (needsNew && isThere(draft, to)) return 0
+      if (!isThere(txn, from)) throw new Failure('ERR no such key')
+      if (needsNew && isThere(txn, to)) return 0
       if (from === to) return isRenamed
       transfer = transferring(from, to, true)
     }
-    transfer(draft)
+    transfer(txn)
     notify('rename_from', from)
     notify('rename_to', to)
     return isRenamed
@@ -137,12 +140,12 @@ function copying(args: Arguments, notify: Notify): Write {
   const [from, to] = [args.target(1), coreKey(database, args.text(2))]
   if (from === to) throw new Failure('ERR source and destination objects are the same')
   let transfer: Step | undefined
-  return (draft) => {
+  return (txn) => {
     if (transfer === undefined) {
-      if (!isThere(draft, from) || (!replaces && isThere(draft, to))) return 0
+      if (!isThere(txn, from) || (!replaces && isThere(txn, to))) return 0
       transfer = transferring(from, to, false)
     }
-    transfer(draft)
+    transfer(txn)
     notify('copy_to', to)
     return 1
   }

@@ -1,11 +1,11 @@
 /** When keys expire: the options that commands share, and the EXPIRE family. */
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { removeKey, setLife } from '../../core/data-types/write/writing.ts'
 import type { Arguments } from './arguments.ts'
 import { read, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import type { Look } from '../db/read-view.ts'
+import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
 import { endOf, isThere } from '../db/values.ts'
 
@@ -106,24 +106,24 @@ function expire(name: string, unit: Unit): WriteCommand {
     const key = args.target(1)
     const endFor = readExpire(args, name, unit)
     let goesOn: Write | undefined
-    return (draft) => {
-      if (goesOn !== undefined) return goesOn(draft)
-      const end = endFor(endOf(draft, key), draft.wall)
+    return (txn) => {
+      if (goesOn !== undefined) return goesOn(txn)
+      const end = endFor(endOf(txn, key), txn.wall)
       if (end === undefined) return 0
-      if (!isThere(draft, key)) {
+      if (!isThere(txn, key)) {
         // As DEL does: elsewhere, an expired key may have been extended.
-        if (end <= draft.wall) removeKey(draft, key)
+        if (end <= txn.wall) removeKey(txn, key)
         return 0
       }
-      goesOn = end <= draft.wall ? removing(key, notify) : living(key, end, notify)
-      return goesOn(draft)
+      goesOn = end <= txn.wall ? removing(key, notify) : living(key, end, notify)
+      return goesOn(txn)
     }
   })
 }
 
 function removing(key: string, notify: Notify): Write {
-  return (draft) => {
-    removeKey(draft, key)
+  return (txn) => {
+    removeKey(txn, key)
     notify('del', key)
     return 1
   }
@@ -131,8 +131,8 @@ function removing(key: string, notify: Notify): Write {
 
 function living(key: string, end: number, notify: Notify): Write {
   const progress = {}
-  return (draft) => {
-    setLife(draft, key, end, progress)
+  return (txn) => {
+    setLife(txn, key, end, progress)
     notify(end === 0 ? 'persist' : 'expire', key)
     return 1
   }
@@ -141,24 +141,24 @@ function living(key: string, end: number, notify: Notify): Write {
 /** EXPIRE, PERSIST as part of another command. */
 export function changeLife(key: string, end: End | undefined, notify: Notify): Write {
   let goesOn: Write | undefined
-  return (draft) => {
+  return (txn) => {
     if (goesOn === undefined) {
-      const until = end?.(draft.wall) ?? 0
-      if (until === 0 && endOf(draft, key) === 0) return 0
-      const isOver = until !== 0 && until <= draft.wall
+      const until = end?.(txn.wall) ?? 0
+      if (until === 0 && endOf(txn, key) === 0) return 0
+      const isOver = until !== 0 && until <= txn.wall
       goesOn = isOver ? removing(key, notify) : living(key, until, notify)
     }
-    return goesOn(draft)
+    return goesOn(txn)
   }
 }
 
 /** TTL and similar commands: -2 if the key does not exist, -1 if it has no expiry. */
 function left(show: (end: number, wall: number) => number): ReadCommand {
-  return read(2, (look: Look, args) => {
+  return read(2, (view: ReadView, args) => {
     const key = args.key(1)
-    if (!isThere(look, key)) return -2
-    const end = endOf(look, key)
-    return end === 0 ? -1 : show(end, look.wall)
+    if (!isThere(view, key)) return -2
+    const end = endOf(view, key)
+    return end === 0 ? -1 : show(end, view.wall)
   })
 }
 
@@ -174,6 +174,6 @@ export const EXPIRY: Commands = {
   persist: write(2, (args, notify) => {
     const key = args.target(1)
     const persist = changeLife(key, undefined, notify)
-    return (draft: Draft) => (isThere(draft, key) ? persist(draft) : 0)
+    return (txn: WriteTransaction) => (isThere(txn, key) ? persist(txn) : 0)
   }),
 }

@@ -5,10 +5,10 @@ import { unexpiredIn } from '../../core/expiry/expiring.ts'
 import { shownOfCell } from '../../core/data-types/read/shown.ts'
 import { askUntil } from '../../control/client/ask-until.ts'
 import type { Arguments } from './arguments.ts'
-import { read, talk } from './command.ts'
+import { read, connectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
-import type { Look } from '../db/read-view.ts'
-import { Failure, shaped } from '../resp/reply.ts'
+import type { ReadView } from '../db/read-view.ts'
+import { Failure, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { isKind, stringAt } from '../db/values.ts'
 
@@ -24,7 +24,7 @@ async function status({ shared }: Caller): Promise<Reply> {
     missing: members?.missing ?? 0,
     behind,
   }
-  return shaped('map', Object.entries(fields).flat())
+  return aggregate('map', Object.entries(fields).flat())
 }
 
 /** Without a time it asks once. */
@@ -43,18 +43,18 @@ async function converged(client: Caller, args: Arguments): Promise<Reply> {
 }
 
 /** The one that GET or HGET shows comes first. */
-function siblings(look: Look, args: Arguments): Reply {
+function siblings(view: ReadView, args: Arguments): Reply {
   const key = args.key(1)
   const isField = args.length > 2
-  const isHere = isField ? isKind(look, key, 'hash') : stringAt(look, key) !== undefined
+  const isHere = isField ? isKind(view, key, 'hash') : stringAt(view, key) !== undefined
   if (!isHere) return []
   const name = isField ? cellName(key, 'f', args.text(2)) : key
-  const items = unexpiredIn(look, key, name, look.wall)
-  return shownOfCell(items, look.wall).map(({ value }) => value)
+  const items = unexpiredIn(view, key, name, view.wall)
+  return shownOfCell(items, view.wall).map(({ value }) => value)
 }
 
 export const FLEET: Commands = {
-  'hearsay.status': talk(1, status, { isAlone: true }),
-  'hearsay.converged': talk(-1, converged, { isAlone: true, waits: true }),
+  'hearsay.status': connectionCommand(1, status, { isAlone: true }),
+  'hearsay.converged': connectionCommand(-1, converged, { isAlone: true, waits: true }),
   'hearsay.siblings': read(-2, siblings),
 }

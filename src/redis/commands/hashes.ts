@@ -1,6 +1,6 @@
 /** Hashes. */
 import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { cellName } from '../../core/data-types/cells/cells.ts'
 import { bytesOf, readCellOf } from '../../core/data-types/read/reading.ts'
 import { increment, setField } from '../../core/data-types/write/writing.ts'
@@ -8,17 +8,17 @@ import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
 import { choosing, entriesAt, removing, scanEntries, sizeAt } from './collections.ts'
 import type { Entry } from './collections.ts'
-import { read, survey, write } from './command.ts'
+import { read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import type { Look } from '../db/read-view.ts'
-import { Failure, OK, shaped } from '../resp/reply.ts'
+import type { ReadView } from '../db/read-view.ts'
+import { Failure, OK, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { isKind } from '../db/values.ts'
 
-function fieldAt(look: Look, key: string, field: string): Uint8Array | null {
-  if (!isKind(look, key, 'hash')) return null
-  const value = readCellOf(look, key, cellName(key, 'f', field), look.wall)
+function fieldAt(view: ReadView, key: string, field: string): Uint8Array | null {
+  if (!isKind(view, key, 'hash')) return null
+  const value = readCellOf(view, key, cellName(key, 'f', field), view.wall)
   return value === undefined ? null : bytesOf(value)
 }
 
@@ -27,18 +27,18 @@ function setFields(args: Arguments, notify: Notify, name: string, reply?: Reply)
   const key = args.target(1)
   let at = 2
   let added = 0
-  return (draft) => {
+  return (txn) => {
     for (; at < args.length; at += 2) {
-      if (setField(draft, key, args.text(at), args.bytes(at + 1))) added++
+      if (setField(txn, key, args.text(at), args.bytes(at + 1))) added++
     }
     notify('hset', key)
     return reply ?? added
   }
 }
 
-function incrementField(draft: Draft, key: string, by: bigint, field: string): bigint {
+function incrementField(txn: WriteTransaction, key: string, by: bigint, field: string): bigint {
   try {
-    return increment(draft, key, by, field)
+    return increment(txn, key, by, field)
   } catch (error) {
     const isText = error instanceof RefusedWrite && error.refusal.code === 'NOT_AN_INTEGER'
     throw isText ? new Failure('ERR hash value is not an integer') : error
@@ -52,49 +52,49 @@ export const HASHES: Commands = {
   hmset: write(-4, (args, notify) => setFields(args, notify, 'hmset', OK)),
   hsetnx: write(4, (args, notify) => {
     const [key, field, value] = [args.target(1), args.text(2), args.bytes(3)]
-    return (draft) => {
-      if (fieldAt(draft, key, field) !== null) return 0
-      setField(draft, key, field, value)
+    return (txn) => {
+      if (fieldAt(txn, key, field) !== null) return 0
+      setField(txn, key, field, value)
       notify('hset', key)
       return 1
     }
   }),
   hincrby: write(4, (args, notify) => {
     const [key, field, by] = [args.target(1), args.text(2), args.bigint(3)]
-    return (draft) => {
-      const sum = incrementField(draft, key, by, field)
+    return (txn) => {
+      const sum = incrementField(txn, key, by, field)
       notify('hincrby', key)
       return sum
     }
   }),
   hdel: removing('f', 'hdel'),
-  hget: read(3, (look, args) => fieldAt(look, args.key(1), args.text(2))),
-  hmget: read(-3, (look, args) => {
+  hget: read(3, (view, args) => fieldAt(view, args.key(1), args.text(2))),
+  hmget: read(-3, (view, args) => {
     const key = args.key(1)
-    return args.texts(2).map((field) => fieldAt(look, key, field))
+    return args.texts(2).map((field) => fieldAt(view, key, field))
   }),
-  hexists: read(3, (look, args) => (fieldAt(look, args.key(1), args.text(2)) === null ? 0 : 1)),
-  hstrlen: read(3, (look, args) => fieldAt(look, args.key(1), args.text(2))?.length ?? 0),
-  hlen: read(2, (look, args) => sizeAt(look, args.key(1), 'f')),
-  hgetall: read(2, (look, args) =>
-    shaped('map', Array.from(entriesAt(look, args.key(1), 'f'), pair).flat()),
+  hexists: read(3, (view, args) => (fieldAt(view, args.key(1), args.text(2)) === null ? 0 : 1)),
+  hstrlen: read(3, (view, args) => fieldAt(view, args.key(1), args.text(2))?.length ?? 0),
+  hlen: read(2, (view, args) => sizeAt(view, args.key(1), 'f')),
+  hgetall: read(2, (view, args) =>
+    aggregate('map', Array.from(entriesAt(view, args.key(1), 'f'), pair).flat()),
   ),
-  hkeys: read(2, (look, args) =>
-    Array.from(entriesAt(look, args.key(1), 'f'), ({ field }) => field),
+  hkeys: read(2, (view, args) =>
+    Array.from(entriesAt(view, args.key(1), 'f'), ({ field }) => field),
   ),
-  hvals: read(2, (look, args) =>
-    Array.from(entriesAt(look, args.key(1), 'f'), ({ value }) => bytesOf(value)),
+  hvals: read(2, (view, args) =>
+    Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => bytesOf(value)),
   ),
   // oxlint-disable-next-line require-yield -- one page is one step
-  hscan: survey(-3, function* (look, args, cursors) {
-    return scanEntries(look, args, cursors, 'f', pair)
+  hscan: scanCommand(-3, function* (view, args, cursors) {
+    return scanEntries(view, args, cursors, 'f', pair)
   }),
   hrandfield: choosing(
     'f',
     (chosen, args) => {
       if (args.length === 3) return chosen.map(({ field }) => field)
       if (args.word(3) !== 'WITHVALUES') throw new Failure(SYNTAX)
-      return shaped('pairs', chosen.flatMap(pair))
+      return aggregate('pairs', chosen.flatMap(pair))
     },
     4,
   ),

@@ -3,7 +3,7 @@ import { arch, release, type } from 'node:os'
 import { endsWithin } from '../../ends-within.ts'
 import type { Arguments } from './arguments.ts'
 import type { Caller, Shared } from './command.ts'
-import { shaped } from '../resp/reply.ts'
+import { aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 /** The version that libraries see. Replies and errors are those of this version. */
@@ -49,7 +49,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     }
   },
   Persistence: ({ isLoading }) => ({ loading: isLoading() ? 1 : 0, aof_enabled: 1 }),
-  Stats: ({ stats, subscriptions, posts }) => ({
+  Stats: ({ stats, subscriptions, messages }) => ({
     total_connections_received: stats.connections,
     total_commands_processed: stats.commands,
     total_net_input_bytes: stats.inputBytes,
@@ -62,9 +62,9 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     pubsubshard_channels: subscriptions.shards.size,
     pubsub_patterns: subscriptions.patternCount,
     total_error_replies: stats.errorReplies,
-    hearsay_messages_sent: posts.counters.sent,
-    hearsay_messages_received: posts.counters.received,
-    hearsay_messages_dropped: posts.counters.dropped,
+    hearsay_messages_sent: messages.counters.sent,
+    hearsay_messages_received: messages.counters.received,
+    hearsay_messages_dropped: messages.counters.dropped,
   }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
   CPU: () => {
@@ -109,7 +109,7 @@ export function info({ shared, mayWait }: Caller, args: Arguments): Reply | Prom
         ([name]) => (isPlain && name !== 'Commandstats') || isAll || names.has(name.toLowerCase()),
       )
       .map(([name, section]) => textOf(name, section(shared)))
-    return shaped('text', [sections.join('\r\n')])
+    return aggregate('text', [sections.join('\r\n')])
   }
   const wantsKeys = isAll || names.has('keyspace')
   const counting = isPlain || wantsKeys ? shared.keyCounts.refresh() : undefined

@@ -1,7 +1,7 @@
 /** Channels: messages that go to everybody who listens, on all machines, and are kept nowhere. */
 import type { Arguments } from './arguments.ts'
-import { IN_SCRIPT, talk } from './command.ts'
-import type { Caller, ClientCommand, Commands } from './command.ts'
+import { IN_SCRIPT, connectionCommand } from './command.ts'
+import type { Caller, ConnectionCommand, Commands } from './command.ts'
 import { globOf } from '../resp/glob.ts'
 import { MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
 import { Refusal } from '../monitoring/refusals.ts'
@@ -14,8 +14,8 @@ function countOf({ listens }: Caller, way: Way): number {
 }
 
 /** Each name gets an answer of its own. */
-function subscribing(word: string, way: Way): ClientCommand {
-  return talk(-2, (client, args) => {
+function subscribing(word: string, way: Way): ConnectionCommand {
+  return connectionCommand(-2, (client, args) => {
     const { subscriptions } = client.shared
     for (const name of args.texts(1)) {
       client.listens[way].add(name)
@@ -27,8 +27,8 @@ function subscribing(word: string, way: Way): ClientCommand {
   })
 }
 
-function unsubscribing(word: string, way: Way): ClientCommand {
-  return talk(-1, (client, args) => {
+function unsubscribing(word: string, way: Way): ConnectionCommand {
+  return connectionCommand(-1, (client, args) => {
     const names = args.length > 1 ? args.texts(1) : [...client.listens[way]]
     for (const name of names) {
       client.unsubscribe(way, name)
@@ -39,7 +39,7 @@ function unsubscribing(word: string, way: Way): ClientCommand {
   })
 }
 
-function publishing(way: ChannelWay): ClientCommand {
+function publishing(way: ChannelWay): ConnectionCommand {
   const foresee = ({ shared }: Caller, args: Arguments): number => {
     const bytes = args.bytes(1).length + args.bytes(2).length
     if (bytes > MESSAGE_BYTES_MAX) {
@@ -47,40 +47,40 @@ function publishing(way: ChannelWay): ClientCommand {
       throw new Refusal(message)
     }
     const channel = args.text(1)
-    return shared.subscriptions.reached(channel, way) + shared.posts.reached(channel, way)
+    return shared.subscriptions.reached(channel, way) + shared.messages.reached(channel, way)
   }
   const publish = (client: Caller, args: Arguments): Reply => {
     const reached = foresee(client, args)
     const [channel, text] = [args.text(1), args.text(2)]
-    client.shared.posts.say(channel, text, way)
+    client.shared.messages.say(channel, text, way)
     client.shared.subscriptions.deliver(channel, text, way)
     return reached
   }
   // Whoever hears it reads what was written before it.
-  return talk(3, publish, { waits: true, inScript: true, foresee })
+  return connectionCommand(3, publish, { waits: true, inScript: true, foresee })
 }
 
 function sum({ shared }: Caller, of: Way): Map<string, number> {
   const all = new Map(shared.subscriptions[of])
-  for (const [name, count] of shared.posts.elsewhere(of))
+  for (const [name, count] of shared.messages.elsewhere(of))
     all.set(name, (all.get(name) ?? 0) + count)
   return all
 }
 
-function listing(way: ChannelWay): ClientCommand {
+function listing(way: ChannelWay): ConnectionCommand {
   const list = (client: Caller, args: Arguments): Reply => {
     const matches = args.length > 2 ? globOf(args.text(2)) : () => true
     return [...sum(client, way).keys()].filter(matches)
   }
-  return talk(-2, list, IN_SCRIPT)
+  return connectionCommand(-2, list, IN_SCRIPT)
 }
 
-function counting(way: ChannelWay): ClientCommand {
+function counting(way: ChannelWay): ConnectionCommand {
   const count = (client: Caller, args: Arguments): Reply => {
     const counts = sum(client, way)
     return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
   }
-  return talk(-2, count, IN_SCRIPT)
+  return connectionCommand(-2, count, IN_SCRIPT)
 }
 
 export const PUBSUB: Commands = {
@@ -96,5 +96,5 @@ export const PUBSUB: Commands = {
   'pubsub|shardchannels': listing('shards'),
   'pubsub|numsub': counting('channels'),
   'pubsub|shardnumsub': counting('shards'),
-  'pubsub|numpat': talk(2, (client) => sum(client, 'patterns').size, IN_SCRIPT),
+  'pubsub|numpat': connectionCommand(2, (client) => sum(client, 'patterns').size, IN_SCRIPT),
 }

@@ -2,11 +2,11 @@
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
 import { checkedName } from './client-commands.ts'
-import { ALL_KEYS, IN_SCRIPT, talk } from './command.ts'
+import { ALL_KEYS, IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, Command, Commands } from './command.ts'
 import { info, REDIS_VERSION } from './info.ts'
 import { Refusal } from '../monitoring/refusals.ts'
-import { Failure, OK, shaped, Status } from '../resp/reply.ts'
+import { Failure, OK, aggregate, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 const PONG = new Status('PONG')
@@ -21,7 +21,7 @@ function authenticate(client: Caller, user: string, password: string): void {
   const wanted = client.shared.password
   const isRight = wanted === undefined || wanted.accepts(password)
   if (user !== 'default' || !isRight) throw new Refusal(WRONG_PASSWORD)
-  client.isKnown = true
+  client.isAuthenticated = true
 }
 
 function auth(client: Caller, args: Arguments): Reply {
@@ -48,12 +48,12 @@ function hello(client: Caller, args: Arguments): Reply {
     else throw new Failure(`ERR Syntax error in HELLO option '${args.text(at)}'`)
   }
   if (login !== undefined) authenticate(client, ...login)
-  if (!client.isKnown) throw new Refusal(HELLO_FIRST)
+  if (!client.isAuthenticated) throw new Refusal(HELLO_FIRST)
   if (name !== undefined) client.name = name
   client.protocol = protocol
   const fields = { server: 'redis', version: REDIS_VERSION, proto: protocol, id: client.id }
   const rest = { mode: 'standalone', role: 'master', modules: [] }
-  return shaped('map', Object.entries({ ...fields, ...rest }).flat())
+  return aggregate('map', Object.entries({ ...fields, ...rest }).flat())
 }
 
 function select(client: Caller, args: Arguments): Reply {
@@ -79,7 +79,7 @@ function wait(client: Caller, args: Arguments): Reply | Promise<Reply> {
 function flagsOf(command: Command): string[] {
   if (command.does === 'script')
     return [command.isReadOnly ? 'readonly' : 'write', 'noscript', 'movablekeys']
-  return command.does === 'write' ? ['write'] : command.does === 'talk' ? [] : ['readonly']
+  return command.does === 'write' ? ['write'] : command.does === 'connection' ? [] : ['readonly']
 }
 
 function describe(name: string, command: Command): Reply {
@@ -91,7 +91,7 @@ function commandInfo(client: Caller, names: readonly string[]): Reply {
   const { commands } = client.shared
   return names.map((name) => {
     const command = Object.hasOwn(commands, name.toLowerCase()) && commands[name.toLowerCase()]
-    return !command ? shaped('none', []) : describe(name.toLowerCase(), command)
+    return !command ? aggregate('none', []) : describe(name.toLowerCase(), command)
   })
 }
 
@@ -105,7 +105,7 @@ const namesOf = ({ shared }: Caller): string[] =>
   Object.keys(shared.commands).filter((name) => !name.includes('|'))
 
 export const SESSION: Commands = {
-  ping: talk(
+  ping: connectionCommand(
     -1,
     (client, args) => {
       if (args.length > 2) throw wrongNumber('ping')
@@ -116,39 +116,42 @@ export const SESSION: Commands = {
     },
     IN_SCRIPT,
   ),
-  echo: talk(2, (_client, args) => args.bytes(1), IN_SCRIPT),
-  auth: talk(-2, auth),
-  hello: talk(-1, hello),
-  select: talk(2, select, { isOfMap: true, inScript: true }),
-  quit: talk(-1, (client) => {
+  echo: connectionCommand(2, (_client, args) => args.bytes(1), IN_SCRIPT),
+  auth: connectionCommand(-2, auth),
+  hello: connectionCommand(-1, hello),
+  select: connectionCommand(2, select, { isOfMap: true, inScript: true }),
+  quit: connectionCommand(-1, (client) => {
     client.end()
     return OK
   }),
-  reset: talk(1, reset),
-  time: talk(1, time, IN_SCRIPT),
-  wait: talk(3, wait, { waits: true }),
-  info: talk(-1, info, { waits: true, inScript: true }),
-  command: talk(-1, (client) => commandInfo(client, namesOf(client))),
-  'command|count': talk(2, (client) => namesOf(client).length),
-  'command|info': talk(-2, (client, args) =>
+  reset: connectionCommand(1, reset),
+  time: connectionCommand(1, time, IN_SCRIPT),
+  wait: connectionCommand(3, wait, { waits: true }),
+  info: connectionCommand(-1, info, { waits: true, inScript: true }),
+  command: connectionCommand(-1, (client) => commandInfo(client, namesOf(client))),
+  'command|count': connectionCommand(2, (client) => namesOf(client).length),
+  'command|info': connectionCommand(-2, (client, args) =>
     commandInfo(client, args.length === 2 ? namesOf(client) : args.texts(2)),
   ),
-  'command|docs': talk(-2, () => shaped('map', [])),
+  'command|docs': connectionCommand(-2, () => aggregate('map', [])),
   // Clients for clusters ask, and give up when they read this.
-  cluster: talk(-2, () => new Refusal('ERR This instance has cluster support disabled')),
-  multi: talk(1, (client) => {
+  cluster: connectionCommand(
+    -2,
+    () => new Refusal('ERR This instance has cluster support disabled'),
+  ),
+  multi: connectionCommand(1, (client) => {
     if (client.queued !== undefined) throw new Failure('ERR MULTI calls can not be nested')
     client.begin()
     return OK
   }),
-  exec: talk(1, (client) => client.commit()),
-  discard: talk(1, (client) => {
+  exec: connectionCommand(1, (client) => client.commit()),
+  discard: connectionCommand(1, (client) => {
     if (client.queued === undefined) throw new Failure('ERR DISCARD without MULTI')
     client.discard()
     return OK
   }),
   watch: {
-    ...talk(
+    ...connectionCommand(
       -2,
       (client, args) => {
         if (client.queued !== undefined) {
@@ -161,7 +164,7 @@ export const SESSION: Commands = {
     ),
     keys: ALL_KEYS,
   },
-  unwatch: talk(1, (client) => {
+  unwatch: connectionCommand(1, (client) => {
     client.unwatch()
     return OK
   }),

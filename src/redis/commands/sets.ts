@@ -1,26 +1,26 @@
 /** Sets. */
 import { cellName } from '../../core/data-types/cells/cells.ts'
 import { readCellOf } from '../../core/data-types/read/reading.ts'
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { addMember, removeCell } from '../../core/data-types/write/writing.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { choosing, entriesAt, randomEntries, removing, scanEntries, sizeAt } from './collections.ts'
-import { ALL_KEYS, read, survey, write } from './command.ts'
+import { ALL_KEYS, read, scanCommand, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import { storing as storingSet } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import type { Look } from '../db/read-view.ts'
-import { Failure, shaped } from '../resp/reply.ts'
+import type { ReadView } from '../db/read-view.ts'
+import { Failure, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { isKind, isThere } from '../db/values.ts'
 
-function membersAt(look: Look, key: string): string[] {
-  return Array.from(entriesAt(look, key, 'm'), ({ field }) => field)
+function membersAt(view: ReadView, key: string): string[] {
+  return Array.from(entriesAt(view, key, 'm'), ({ field }) => field)
 }
 
-function hasMember(look: Look, key: string, member: string): number {
-  return readCellOf(look, key, cellName(key, 'm', member), look.wall) === undefined ? 0 : 1
+function hasMember(view: ReadView, key: string, member: string): number {
+  return readCellOf(view, key, cellName(key, 'm', member), view.wall) === undefined ? 0 : 1
 }
 
 /** Makes one set of several. */
@@ -32,20 +32,20 @@ interface Members extends Iterable<string> {
   has(member: string): boolean
 }
 
-function combined(combine: Combine, look: Look, keys: readonly string[]): string[] {
+function combined(combine: Combine, view: ReadView, keys: readonly string[]): string[] {
   const sets = keys.map((key): Members => {
-    const size = sizeAt(look, key, 'm')
+    const size = sizeAt(view, key, 'm')
     return {
       size,
-      has: (member) => size > 0 && hasMember(look, key, member) === 1,
-      [Symbol.iterator]: () => membersAt(look, key).values(),
+      has: (member) => size > 0 && hasMember(view, key, member) === 1,
+      [Symbol.iterator]: () => membersAt(view, key).values(),
     }
   })
   return Array.from(combine(sets))
 }
 
 function combining(combine: Combine): ReadCommand {
-  return read(-2, (look, args) => shaped('set', combined(combine, look, args.keys())), ALL_KEYS)
+  return read(-2, (view, args) => aggregate('set', combined(combine, view, args.keys())), ALL_KEYS)
 }
 
 function storing(combine: Combine, event: string): WriteCommand {
@@ -54,15 +54,15 @@ function storing(combine: Combine, event: string): WriteCommand {
     (args, notify) => {
       const [target, keys] = [args.target(1), args.keys(2)]
       let members: string[] | undefined
-      let put: (draft: Draft) => void
+      let put: (txn: WriteTransaction) => void
       let wasThere = false
-      return (draft) => {
+      return (txn) => {
         if (members === undefined) {
-          members = combined(combine, draft, keys)
-          wasThere = isThere(draft, target)
+          members = combined(combine, txn, keys)
+          wasThere = isThere(txn, target)
           put = storingSet(target, members)
         }
-        put(draft)
+        put(txn)
         notify(members.length > 0 ? event : wasThere ? 'del' : undefined, target)
         return members.length
       }
@@ -80,7 +80,7 @@ const inFirstAlone: Combine = ([first = [], ...others]) =>
 const inAny: Combine = (sets) => new Set(sets.flatMap((set) => [...set]))
 
 /** SINTERCARD. */
-function countCommon(look: Look, args: Arguments): Reply {
+function countCommon(view: ReadView, args: Arguments): Reply {
   const count = args.integer(1, 'ERR numkeys should be greater than 0')
   if (count < 1) throw new Failure('ERR numkeys should be greater than 0')
   if (count > args.length - 2) {
@@ -92,22 +92,22 @@ function countCommon(look: Look, args: Arguments): Reply {
     limit = args.integer(at + 1, "ERR LIMIT can't be negative")
     if (limit < 0) throw new Failure("ERR LIMIT can't be negative")
   }
-  const { length } = combined(inAll, look, args.keys(2).slice(0, count))
+  const { length } = combined(inAll, view, args.keys(2).slice(0, count))
   return limit === 0 ? length : Math.min(limit, length)
 }
 
 function smove(args: Arguments, notify: Notify): Write {
   const [from, to, member] = [args.target(1), args.target(2), args.text(3)]
-  return (draft) => {
-    if (!isThere(draft, from)) return 0
-    for (const key of [from, to]) isKind(draft, key, 'set')
-    if (hasMember(draft, from, member) === 0) return 0
+  return (txn) => {
+    if (!isThere(txn, from)) return 0
+    for (const key of [from, to]) isKind(txn, key, 'set')
+    if (hasMember(txn, from, member) === 0) return 0
     if (from === to) return 1
     // First, because it may have to be called again.
-    const isNew = addMember(draft, to, member)
-    removeCell(draft, from, 'm', member)
+    const isNew = addMember(txn, to, member)
+    removeCell(txn, from, 'm', member)
     notify('srem', from)
-    if (!isThere(draft, from)) notify('del', from)
+    if (!isThere(txn, from)) notify('del', from)
     notify(isNew ? 'sadd' : undefined, to)
     return 1
   }
@@ -120,12 +120,12 @@ function spop(args: Arguments, notify: Notify): Write {
   const key = args.target(1)
   const count = args.length === 3 ? args.integer(2, POSITIVE) : undefined
   if (count !== undefined && count < 0) throw new Failure(POSITIVE)
-  return (draft) => {
-    const chosen = randomEntries(draft, key, 'm', count ?? 1).map(({ field }) => field)
-    for (const member of chosen) removeCell(draft, key, 'm', member)
+  return (txn) => {
+    const chosen = randomEntries(txn, key, 'm', count ?? 1).map(({ field }) => field)
+    for (const member of chosen) removeCell(txn, key, 'm', member)
     if (chosen.length > 0) notify('spop', key)
-    if (chosen.length > 0 && !isThere(draft, key)) notify('del', key)
-    const reply: Reply = count === undefined ? (chosen[0] ?? null) : shaped('set', chosen)
+    if (chosen.length > 0 && !isThere(txn, key)) notify('del', key)
+    const reply: Reply = count === undefined ? (chosen[0] ?? null) : aggregate('set', chosen)
     return reply
   }
 }
@@ -136,28 +136,28 @@ export const SETS: Commands = {
     const members = args.texts(2)
     let at = 0
     let added = 0
-    return (draft) => {
-      for (; at < members.length; at++) if (addMember(draft, key, members[at]!)) added++
+    return (txn) => {
+      for (; at < members.length; at++) if (addMember(txn, key, members[at]!)) added++
       notify(added > 0 ? 'sadd' : undefined, key)
       return added
     }
   }),
   srem: removing('m', 'srem'),
   spop: write(-2, spop),
-  smembers: read(2, (look, args) => shaped('set', membersAt(look, args.key(1)))),
-  sismember: read(3, (look, args) => {
+  smembers: read(2, (view, args) => aggregate('set', membersAt(view, args.key(1)))),
+  sismember: read(3, (view, args) => {
     const key = args.key(1)
-    return isKind(look, key, 'set') ? hasMember(look, key, args.text(2)) : 0
+    return isKind(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
   }),
-  smismember: read(-3, (look, args) => {
+  smismember: read(-3, (view, args) => {
     const key = args.key(1)
-    const isSet = isKind(look, key, 'set')
-    return args.texts(2).map((member) => (isSet ? hasMember(look, key, member) : 0))
+    const isSet = isKind(view, key, 'set')
+    return args.texts(2).map((member) => (isSet ? hasMember(view, key, member) : 0))
   }),
-  scard: read(2, (look, args) => sizeAt(look, args.key(1), 'm')),
+  scard: read(2, (view, args) => sizeAt(view, args.key(1), 'm')),
   // oxlint-disable-next-line require-yield -- one page is one step
-  sscan: survey(-3, function* (look, args, cursors) {
-    return scanEntries(look, args, cursors, 'm', ({ field }) => [field])
+  sscan: scanCommand(-3, function* (view, args, cursors) {
+    return scanEntries(view, args, cursors, 'm', ({ field }) => [field])
   }),
   srandmember: choosing('m', (chosen) => chosen.map(({ field }) => field), 3),
   smove: write(4, smove, [1, 2, 1]),

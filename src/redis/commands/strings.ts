@@ -1,5 +1,5 @@
 /** Strings and counters. */
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { VALUE_BYTES_MAX } from '../../control/format/limits.ts'
 import { increment, removeKey, setString } from '../../core/data-types/write/writing.ts'
 import type { Until } from '../../core/data-types/write/writing.ts'
@@ -10,7 +10,7 @@ import type { Commands, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import { changeLife, endOfNew, UNITS } from './expiry.ts'
 import type { End, EndOption } from './expiry.ts'
-import type { Look } from '../db/read-view.ts'
+import type { ReadView } from '../db/read-view.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -57,17 +57,17 @@ function setting(
 ): Write {
   const progress = {}
   let decided: { until: Until; reply: Reply } | undefined
-  return (draft) => {
+  return (txn) => {
     if (decided === undefined) {
-      const before = gets === true ? bytesAt(draft, key) : null
-      const isMet = needs === undefined || isThere(draft, key) === (needs === 'key')
+      const before = gets === true ? bytesAt(txn, key) : null
+      const isMet = needs === undefined || isThere(txn, key) === (needs === 'key')
       if (!isMet) return before
-      const until = end?.(draft.wall) ?? (keepsEnd === true ? 'keep' : 0)
+      const until = end?.(txn.wall) ?? (keepsEnd === true ? 'keep' : 0)
       decided = { until, reply: gets === true ? before : OK }
     }
     const { until, reply } = decided
-    if (until !== 'keep' && until !== 0 && until <= draft.wall) removeKey(draft, key)
-    else setString(draft, key, value, until, progress)
+    if (until !== 'keep' && until !== 0 && until <= txn.wall) removeKey(txn, key)
+    else setString(txn, key, value, until, progress)
     notify('set', key)
     if (end !== undefined) notify('expire', key)
     return reply
@@ -81,8 +81,8 @@ function setWithEnd(name: string, unit: 'EX' | 'PX'): WriteCommand {
   })
 }
 
-function count(draft: Draft, key: string, by: bigint, notify: Notify): Reply {
-  const sum = increment(draft, key, by)
+function count(txn: WriteTransaction, key: string, by: bigint, notify: Notify): Reply {
+  const sum = increment(txn, key, by)
   notify('incrby', key)
   return sum
 }
@@ -91,7 +91,7 @@ function counting(by: (args: Arguments) => bigint, arity: number): WriteCommand 
   return write(arity, (args, notify) => {
     const key = args.target(1)
     const step = by(args)
-    return (draft) => count(draft, key, step, notify)
+    return (txn) => count(txn, key, step, notify)
   })
 }
 
@@ -104,9 +104,9 @@ function rangeOf(value: Uint8Array, from: number, to: number): Uint8Array {
   return first > last ? value.subarray(0, 0) : value.subarray(first, last + 1)
 }
 
-function getrange(look: Look, args: Arguments): Uint8Array {
+function getrange(view: ReadView, args: Arguments): Uint8Array {
   const [from, to] = [args.integer(2), args.integer(3)]
-  return rangeOf(bytesAt(look, args.key(1)) ?? NOTHING, from, to)
+  return rangeOf(bytesAt(view, args.key(1)) ?? NOTHING, from, to)
 }
 
 function decrement(args: Arguments): bigint {
@@ -122,8 +122,8 @@ function mset(args: Arguments, notify: Notify, name = 'mset'): Write {
     writes.push(setting(args.target(at), args.bytes(at + 1), {}, notify))
   }
   let at = 0
-  return (draft) => {
-    for (; at < writes.length; at++) writes[at]!(draft)
+  return (txn) => {
+    for (; at < writes.length; at++) writes[at]!(txn)
     return OK
   }
 }
@@ -132,9 +132,9 @@ function msetnx(args: Arguments, notify: Notify): Write {
   const set = mset(args, notify, 'msetnx')
   const keys = Array.from({ length: args.length / 2 - 0.5 }, (_, at) => args.key(2 * at + 1))
   let isNew: boolean | undefined
-  return (draft) => {
-    isNew ??= !keys.some((key) => isThere(draft, key))
-    if (isNew) set(draft)
+  return (txn) => {
+    isNew ??= !keys.some((key) => isThere(txn, key))
+    if (isNew) set(txn)
     return isNew ? 1 : 0
   }
 }
@@ -164,14 +164,14 @@ function changing(
 ): Write {
   const progress = {}
   let next: Uint8Array | undefined
-  return (draft) => {
+  return (txn) => {
     if (next === undefined) {
-      const old = bytesAt(draft, key) ?? NOTHING
+      const old = bytesAt(txn, key) ?? NOTHING
       const value = change(old)
       if (value === old) return old.length
       next = value
     }
-    setString(draft, key, next, 'keep', progress)
+    setString(txn, key, next, 'keep', progress)
     notify(event, key)
     return next.length
   }
@@ -192,8 +192,8 @@ function getex(args: Arguments, notify: Notify): Write {
   }
   let value: Uint8Array | null | undefined
   let change: Write | undefined
-  return (draft) => {
-    value ??= bytesAt(draft, key)
+  return (txn) => {
+    value ??= bytesAt(txn, key)
     if (value === null || word === undefined) return value
     // Redis looks at the number only if there is a value.
     change ??= changeLife(
@@ -201,19 +201,19 @@ function getex(args: Arguments, notify: Notify): Write {
       unit && endOfNew(args, { unit, at: args.length - 1 }, 'getex'),
       notify,
     )
-    change(draft)
+    change(txn)
     return value
   }
 }
 
 export const STRINGS: Commands = {
-  get: read(2, (look, args) => bytesAt(look, args.key(1))),
+  get: read(2, (view, args) => bytesAt(view, args.key(1))),
   mget: read(
     -2,
-    (look, args) =>
+    (view, args) =>
       args.keys().map((key) => {
         try {
-          return bytesAt(look, key)
+          return bytesAt(view, key)
         } catch (error) {
           if (error instanceof Failure) return null
           throw error
@@ -221,7 +221,7 @@ export const STRINGS: Commands = {
       }),
     ALL_KEYS,
   ),
-  strlen: read(2, (look, args) => bytesAt(look, args.key(1))?.length ?? 0),
+  strlen: read(2, (view, args) => bytesAt(view, args.key(1))?.length ?? 0),
   getrange: read(4, getrange),
   substr: read(4, getrange),
   set: write(-3, (args, notify) =>
@@ -231,7 +231,7 @@ export const STRINGS: Commands = {
   psetex: setWithEnd('psetex', 'PX'),
   setnx: write(3, (args, notify) => {
     const set = setting(args.target(1), args.bytes(2), { needs: 'no key' }, notify)
-    return (draft) => (set(draft) === OK ? 1 : 0)
+    return (txn) => (set(txn) === OK ? 1 : 0)
   }),
   getset: write(3, (args, notify) =>
     setting(args.target(1), args.bytes(2), { gets: true }, notify),
@@ -239,10 +239,10 @@ export const STRINGS: Commands = {
   getdel: write(2, (args, notify) => {
     const key = args.target(1)
     let value: Uint8Array | null | undefined
-    return (draft) => {
-      value ??= bytesAt(draft, key)
+    return (txn) => {
+      value ??= bytesAt(txn, key)
       // Also if it has expired here: elsewhere it may have been extended.
-      removeKey(draft, key)
+      removeKey(txn, key)
       if (value === null) return null
       notify('del', key)
       return value

@@ -1,6 +1,6 @@
 /**
  * What a client may send on a read-only socket, and while the daemon is loading. Both are lists of what is allowed, so a new
- * command is refused until it is added. Commands that `read` or `survey` need no entry: they get no way to write. Nor do scripts:
+ * command is refused until it is added. Commands that `read` or `scanCommand` need no entry: they get no way to write. Nor do scripts:
  * each command that they call is checked.
  */
 import type { Command } from '../commands/command.ts'
@@ -76,7 +76,7 @@ const WHILE_LOADING = new Set([
 ])
 
 export function readOnlyRefusal(name: string, { does }: Command): Failure | undefined {
-  if (does === 'read' || does === 'survey' || does === 'script' || READ_ONLY.has(name))
+  if (does === 'read' || does === 'scan' || does === 'script' || READ_ONLY.has(name))
     return undefined
   return new Refusal(
     `NOPERM this user has no permissions to run the '${name}' command: the socket is read-only`,

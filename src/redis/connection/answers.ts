@@ -1,5 +1,5 @@
 /** Sends answers in the order of their commands, whichever is ready first. */
-import type { Output, Protocol, Reply, Shaped } from '../resp/reply.ts'
+import type { Output, Protocol, Reply, AggregateReply } from '../resp/reply.ts'
 
 interface Slot {
   protocol: Protocol
@@ -42,7 +42,7 @@ export class Answers {
     else this.#slots.push({ protocol, reply })
   }
 
-  addMessage(message: Shaped, protocol: Protocol): void {
+  addMessage(message: AggregateReply, protocol: Protocol): void {
     if (this.waiting === 0) return this.#output.add(message, protocol)
     let bytes = MESSAGE_BYTES
     for (const word of message.items) if (typeof word === 'string') bytes += word.length

@@ -2,27 +2,27 @@
 import { Answers } from './answers.ts'
 import { BLOCKING } from '../monitoring/command-stats.ts'
 import type { Caller } from '../commands/command.ts'
-import type { Door } from '../server-state.ts'
+import type { ServerState } from '../server-state.ts'
 import { failureOrThrow } from './failures.ts'
-import { lookAt } from '../db/read-view.ts'
+import { committedView } from '../db/read-view.ts'
 import { Refusal } from '../monitoring/refusals.ts'
-import { Failure, shaped, spoken } from '../resp/reply.ts'
+import { Failure, aggregate, multiReply } from '../resp/reply.ts'
 import type { Output, Protocol, Reply } from '../resp/reply.ts'
-import { Saved } from './replica-acks.ts'
+import { ReplicaAcks } from './replica-acks.ts'
 import { WAYS } from '../pubsub/subscriptions.ts'
 import type { Way } from '../pubsub/subscriptions.ts'
 import { Transaction, Watches } from './transaction.ts'
 import { Writes } from './writes.ts'
 
 /** Puts out no bytes. */
-const NO_REPLY = spoken(2, [])
+const NO_REPLY = multiReply(2, [])
 
 export interface ClientHost {
   output: Output
   address: string
   localAddress: string
   /** No password is needed, or it was given. */
-  isKnown: boolean
+  isAuthenticated: boolean
   isReadOnly: boolean
   /** Runs the commands that wait for EXEC. */
   commit(): Promise<Reply> | Reply
@@ -40,14 +40,14 @@ export interface ClientHost {
 
 export class Client implements Caller {
   readonly id: number
-  readonly shared: Door
+  readonly shared: ServerState
   readonly #host: ClientHost
   readonly since = Date.now()
   readonly watches = new Watches()
   database = 0
   protocol: Protocol = 2
   name = ''
-  isKnown: boolean
+  isAuthenticated: boolean
   transaction: Transaction | undefined
   readonly listens = {
     channels: new Set<string>(),
@@ -59,20 +59,20 @@ export class Client implements Caller {
   #replies: 'ON' | 'OFF' | 'SKIP' = 'ON'
   /** The latest command gets no reply. */
   #isMuted = false
-  readonly #saved = new Saved()
+  readonly #saved = new ReplicaAcks()
   latest = ''
   readonly #answers: Answers
   readonly writes: Writes
   /** What the client is told by a command of a transaction: it stands at the command's place in the answer to EXEC. */
   #told: Reply[] | undefined
 
-  constructor(door: Door, host: ClientHost) {
-    this.id = door.nextId()
-    this.shared = door
+  constructor(serverState: ServerState, host: ClientHost) {
+    this.id = serverState.nextId()
+    this.shared = serverState
     this.#host = host
-    this.isKnown = host.isKnown
+    this.isAuthenticated = host.isAuthenticated
     this.#answers = new Answers(host.output, () => host.answered())
-    this.writes = new Writes(door.driver, (dots, gone) => this.#saved.add(dots, gone))
+    this.writes = new Writes(serverState.driver, (dots, gone) => this.#saved.add(dots, gone))
   }
 
   /** How many of its commands are not answered. */
@@ -108,7 +108,7 @@ export class Client implements Caller {
   /** WATCH. */
   watch(keys: readonly string[]): void {
     const replica = this.shared.driver.read()
-    this.watches.add(keys, replica, lookAt(replica, Date.now()))
+    this.watches.add(keys, replica, committedView(replica, Date.now()))
   }
 
   /** RESET: the client is like a new one. */
@@ -116,7 +116,7 @@ export class Client implements Caller {
     this.database = 0
     this.protocol = 2
     this.name = ''
-    this.isKnown = this.#host.isKnown
+    this.isAuthenticated = this.#host.isAuthenticated
     this.setReplies('ON')
     this.discard()
     this.unsubscribeAll()
@@ -224,7 +224,7 @@ export class Client implements Caller {
 
   /** A message, or the news of a subscription. CLIENT REPLY mutes neither. */
   push(words: readonly Reply[]): void {
-    const message = shaped('push', words)
+    const message = aggregate('push', words)
     if (this.#told === undefined) this.#answers.addMessage(message, this.protocol)
     else this.#told.push(message)
     this.#host.wake()

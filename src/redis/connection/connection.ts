@@ -9,9 +9,9 @@
  */
 import type { Socket } from 'node:net'
 import { Backlog } from './backlog.ts'
-import type { Door } from '../server-state.ts'
+import type { ServerState } from '../server-state.ts'
 import { Execution } from './execution.ts'
-import { ProtocolFault, RequestParser, STRANGER_LIMITS } from '../resp/parser.ts'
+import { ProtocolFault, RequestParser, UNAUTHENTICATED_LIMITS } from '../resp/parser.ts'
 import { Failure, isPooled, Output } from '../resp/reply.ts'
 
 /** Answers that are made before the first of them is sent. */
@@ -42,7 +42,7 @@ export interface ConnectionOptions {
 
 export class Connection {
   readonly #socket: Socket
-  readonly #door: Door
+  readonly #serverState: ServerState
   readonly #execution: Execution
   readonly #parser: RequestParser
   readonly #output = new Output()
@@ -61,20 +61,20 @@ export class Connection {
 
   constructor(
     socket: Socket,
-    door: Door,
+    serverState: ServerState,
     { address, needsPassword, isReadOnly = false, stallMs = STALL_MS }: ConnectionOptions,
   ) {
     this.#socket = socket
-    this.#door = door
+    this.#serverState = serverState
     this.#stallMs = stallMs
-    this.#replies = new Backlog(door.backlogs.replies)
-    this.#commands = new Backlog(door.backlogs.commands)
-    const execution = new Execution(door, {
+    this.#replies = new Backlog(serverState.backlogs.replies)
+    this.#commands = new Backlog(serverState.backlogs.commands)
+    const execution = new Execution(serverState, {
       output: this.#output,
       address,
       localAddress:
         socket.localPort === undefined ? address : `${socket.localAddress}:${socket.localPort}`,
-      isKnown: !needsPassword,
+      isAuthenticated: !needsPassword,
       isReadOnly,
       wake: () => this.#soon(),
       end: () => (this.#isEnding = true),
@@ -86,13 +86,13 @@ export class Connection {
     })
     this.#execution = execution
     const { client } = execution
-    door.enter(client)
+    serverState.enter(client)
     this.#parser = new RequestParser(
-      () => (client.isKnown ? door.limits : STRANGER_LIMITS),
-      door.input,
+      () => (client.isAuthenticated ? serverState.limits : UNAUTHENTICATED_LIMITS),
+      serverState.input,
     )
     socket.on('data', (chunk) => {
-      door.stats.inputBytes += chunk.length
+      serverState.stats.inputBytes += chunk.length
       if (this.#isEnding) return
       if (this.#commands.bytes === 0) this.#commands.keep(chunk)
       else this.#commands.copy(chunk)
@@ -114,13 +114,13 @@ export class Connection {
       this.#replies.clear()
       this.#commands.clear()
       client.unsubscribeAll()
-      door.leave(client)
+      serverState.leave(client)
     })
   }
 
   /** Has given the password, or needs none. */
-  get isKnown(): boolean {
-    return this.#execution.client.isKnown
+  get isAuthenticated(): boolean {
+    return this.#execution.client.isAuthenticated
   }
 
   /** Answers the commands in progress, and ends. */
@@ -131,13 +131,13 @@ export class Connection {
 
   /** Whether commands have to wait until the client reads. Before the password it gets no share of the budgets. */
   get #isBlocked(): boolean {
-    const mayBuffer = this.#execution.client.isKnown && this.#replies.hasRoom
+    const mayBuffer = this.#execution.client.isAuthenticated && this.#replies.hasRoom
     return this.#socket.writableNeedDrain && !mayBuffer
   }
 
   /** Whether the reading has to wait until the client reads. */
   get #isFull(): boolean {
-    const mayBuffer = this.#execution.client.isKnown && this.#commands.hasRoom
+    const mayBuffer = this.#execution.client.isAuthenticated && this.#commands.hasRoom
     return this.#isBlocked && !mayBuffer && !this.#isEnding
   }
 
@@ -211,7 +211,7 @@ export class Connection {
 
   /** Whether there were new replies. */
   #flush(): boolean {
-    this.#door.stats.outputBytes += this.#output.bytes
+    this.#serverState.stats.outputBytes += this.#output.bytes
     const pieces = this.#output.take()
     const socket = this.#socket
     const replies = this.#replies
@@ -263,7 +263,7 @@ export class Connection {
       commandBytes: this.#commands.bytes,
     }
     const message = `a Redis client was disconnected: ${REASONS[reason]}`
-    this.#door.disconnects.warn(reason, fields, message)
+    this.#serverState.disconnects.warn(reason, fields, message)
     this.#socket.destroy()
   }
 }

@@ -1,9 +1,9 @@
 /** EXEC and EVAL: several commands in one commit. */
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
 import type { ScriptCommand } from '../commands/command.ts'
-import { Failure, shaped, spoken } from '../resp/reply.ts'
+import { Failure, aggregate, multiReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { evaluate } from '../scripts/evaluation.ts'
 import type { Queued } from './transaction.ts'
@@ -14,17 +14,17 @@ export function commit(client: Client): Reply | Promise<Reply> {
   if (transaction === undefined) return new Failure('ERR EXEC without MULTI')
   client.transaction = undefined
   const isTouched = client.watches.take()
-  const { queue, bytes, isSpoiled } = transaction
-  if (isSpoiled) {
+  const { queue, bytes, isAborted } = transaction
+  if (isAborted) {
     return new Failure('EXECABORT Transaction discarded because of previous errors.')
   }
   const events = client.shared.events.begin()
   let write: WholeWrite
   /** For each command, the messages of its script. */
   const effects: (() => unknown)[][] = []
-  const run = (draft: Draft): Reply => {
-    write = new WholeWrite(client, draft, events.notify)
-    if (isTouched(draft)) return shaped('none', [])
+  const run = (txn: WriteTransaction): Reply => {
+    write = new WholeWrite(client, txn, events.notify)
+    if (isTouched(txn)) return aggregate('none', [])
     return queue.map((one, at) => {
       const reply = inside(write, one)
       effects[at] = write.afterwards.splice(0)
@@ -52,8 +52,8 @@ export async function runScript(
   const events = client.shared.events.begin()
   let write: WholeWrite
   let reply: Reply = null
-  const refusal = await client.writes.whole((draft) => {
-    write = new WholeWrite(client, draft, events.notify)
+  const refusal = await client.writes.whole((txn) => {
+    write = new WholeWrite(client, txn, events.notify)
     reply = orFailure(() => evaluate(write, command, args))
     return null
   }, args.bytesOfAll)
@@ -70,7 +70,7 @@ function inside(write: WholeWrite, { name, command, args: words }: Queued): Repl
   const args = new Arguments(words, client.database)
   write.commands.push(name)
   if (command.does === 'script') return orFailure(() => evaluate(write, command, args))
-  if (command.does !== 'talk') return write.run(command, args)
+  if (command.does !== 'connection') return write.run(command, args)
   return command.isOfMap ? orFailure(() => command.run(client, args) as Reply) : null
 }
 
@@ -83,12 +83,12 @@ function afterwards(
   return queue.map(({ name, command, args }, at) => {
     for (const effect of effects[at]!) effect()
     const told =
-      command.does !== 'talk' || command.isOfMap
+      command.does !== 'connection' || command.isOfMap
         ? [replies[at]!]
         : client.toldBy(
             () => command.run(client, new Arguments(args, client.database)) as Reply | undefined,
           )
     for (const reply of told) client.note(name, reply)
-    return spoken(client.protocol, told)
+    return multiReply(client.protocol, told)
   })
 }

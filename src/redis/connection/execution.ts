@@ -11,12 +11,12 @@ import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
 import type { Call } from '../monitoring/command-stats.ts'
 import { hasArity } from '../commands/command.ts'
-import type { Command, SurveyCommand } from '../commands/command.ts'
-import type { Door } from '../server-state.ts'
+import type { Command, ScanCommand } from '../commands/command.ts'
+import type { ServerState } from '../server-state.ts'
 import { commit, runScript } from './exec.ts'
 import { failureOrThrow } from './failures.ts'
-import { lookAt } from '../db/read-view.ts'
-import type { WholeLook } from '../db/read-view.ts'
+import { committedView } from '../db/read-view.ts'
+import type { IndexedView } from '../db/read-view.ts'
 import type { Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
 import { flushRefusal, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
@@ -49,9 +49,9 @@ const BEFORE_AUTH = new Set(['auth', 'hello', 'quit', 'reset'])
 
 export class Execution {
   readonly client: Client
-  readonly #door: Door
+  readonly #serverState: ServerState
   readonly #wake: () => void
-  #look: WholeLook | undefined
+  #view: IndexedView | undefined
   /** The latest command, until its latency is counted or left to its later reply. */
   #call: Call | undefined
   /** A command takes its time. */
@@ -60,10 +60,10 @@ export class Execution {
   #next: (() => Promise<Reply> | Reply | undefined) | undefined
 
   /** `wake` is also called when the client can continue. */
-  constructor(door: Door, host: Omit<ClientHost, 'commit' | 'answered'>) {
-    this.#door = door
+  constructor(serverState: ServerState, host: Omit<ClientHost, 'commit' | 'answered'>) {
+    this.#serverState = serverState
     this.#wake = () => host.wake()
-    this.client = new Client(door, {
+    this.client = new Client(serverState, {
       ...host,
       commit: () => commit(this.client),
       answered: () => this.#answered(),
@@ -87,7 +87,7 @@ export class Execution {
       this.#call = { name, args, began: client.activeAt }
       this.#begin(command, args)
       if (this.#next === undefined) this.#ended()
-      this.#door.stats.commands++
+      this.#serverState.stats.commands++
     } else {
       client.transaction.add(name, command, args)
       client.tell(QUEUED)
@@ -104,7 +104,7 @@ export class Execution {
       const failure = refusal instanceof Refusal ? new Refusal(message, why) : new Failure(message)
       return client.reject(name, failure)
     }
-    if (client.transaction !== undefined) client.transaction.isSpoiled = true
+    if (client.transaction !== undefined) client.transaction.isAborted = true
     client.reject(name, refusal)
   }
 
@@ -114,7 +114,7 @@ export class Execution {
     tooLarge: number | undefined,
   ): Failure | undefined {
     if (tooLarge !== undefined) {
-      const { argumentBytes } = this.#door.limits
+      const { argumentBytes } = this.#serverState.limits
       const message = `ERR an argument has ${tooLarge} bytes, at most ${argumentBytes} are taken, and fewer while much else is being sent`
       return new Refusal(message)
     }
@@ -122,7 +122,7 @@ export class Execution {
     const { client } = this
     const { name, command } = found
     if (!hasArity(command, args.length)) return wrongNumber(name)
-    if (!client.isKnown && !BEFORE_AUTH.has(name))
+    if (!client.isAuthenticated && !BEFORE_AUTH.has(name))
       return new Refusal('NOAUTH Authentication required.')
     const denied = this.#denial(found)
     if (denied !== undefined) return denied
@@ -131,10 +131,10 @@ export class Execution {
         `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
       )
     }
-    const noFlush = flushRefusal(name, this.#door)
+    const noFlush = flushRefusal(name, this.#serverState)
     if (noFlush !== undefined) return noFlush
     if (client.transaction === undefined || DISCARDING.has(name)) return undefined
-    if (command.does === 'talk' && command.isAlone) {
+    if (command.does === 'connection' && command.isAlone) {
       return new Refusal('ERR Command not allowed inside a transaction')
     }
     if (client.transaction.bytes <= QUEUED_BYTES_MAX) return undefined
@@ -144,7 +144,7 @@ export class Execution {
   #denial({ name, command }: Found): Failure | undefined {
     const { isReadOnly, transaction } = this.client
     const refusal = isReadOnly ? readOnlyRefusal(name, command) : undefined
-    if (refusal !== undefined || !this.#door.isLoading()) return refusal
+    if (refusal !== undefined || !this.#serverState.isLoading()) return refusal
     // The first daemon of a fleet syncs again when it meets a peer that has more.
     const queued = name === 'exec' ? (transaction?.queue ?? []) : []
     return loadingRefusal([name, ...queued.map((one) => one.name)])
@@ -156,29 +156,29 @@ export class Execution {
       const args = new Arguments(words, client.database)
       const { isQuiet } = client
       if (command.does === 'write') {
-        const write = new PendingWrite(command, args, this.#door)
+        const write = new PendingWrite(command, args, this.#serverState)
         return client.writes.add(write.answeredBy(this.#later()))
       }
       if (command.does === 'script') {
         return void runScript(client, command, args).then(this.#later())
       }
       if (command.does === 'read') {
-        const { lookups } = this.#door.stats
+        const { lookups } = this.#serverState.stats
         if (isQuiet) return client.tell(lookups.read(command, this.#now(), args))
         return client.writes.add(new PendingRead(command, args, lookups, this.#later()))
       }
       const run = (): Promise<Reply> | Reply | undefined =>
-        command.does === 'talk' ? command.run(client, args) : this.#survey(command, args)
-      const waits = command.does === 'survey' || command.waits
+        command.does === 'connection' ? command.run(client, args) : this.#scanCommand(command, args)
+      const waits = command.does === 'scan' || command.waits
       if (waits && !isQuiet) this.#next = run
-      else this.#talk(run)
+      else this.#connectionCommand(run)
     } catch (error) {
       client.tell(failureOrThrow(error))
     }
   }
 
   /** The next command may depend on this one: on a SELECT or HELLO in a transaction, for example. */
-  #talk(run: () => Promise<Reply> | Reply | undefined): void {
+  #connectionCommand(run: () => Promise<Reply> | Reply | undefined): void {
     try {
       const reply = run()
       if (reply instanceof Promise) this.#wait(reply)
@@ -189,7 +189,7 @@ export class Execution {
   }
 
   #ended(): void {
-    if (this.#call !== undefined) this.#door.stats.byCommand.ended(this.#call, this.client)
+    if (this.#call !== undefined) this.#serverState.stats.byCommand.ended(this.#call, this.client)
     this.#call = undefined
   }
 
@@ -198,7 +198,7 @@ export class Execution {
     this.#call = undefined
     const answer = this.client.tellLater()
     return (reply) => {
-      this.#door.stats.byCommand.ended(call, this.client)
+      this.#serverState.stats.byCommand.ended(call, this.client)
       answer(reply)
     }
   }
@@ -216,24 +216,24 @@ export class Execution {
     const next = this.#next
     if (next !== undefined && this.client.isQuiet) {
       this.#next = undefined
-      this.#talk(next)
+      this.#connectionCommand(next)
       this.#ended()
     }
     this.#wake()
   }
 
   /** The map in this turn of the event loop, in which it does not change: the commands of a pipeline share it. */
-  #now(): WholeLook {
-    if (this.#look === undefined) {
-      this.#look = lookAt(this.#door.driver.read(), Date.now())
-      queueMicrotask(() => (this.#look = undefined))
+  #now(): IndexedView {
+    if (this.#view === undefined) {
+      this.#view = committedView(this.#serverState.driver.read(), Date.now())
+      queueMicrotask(() => (this.#view = undefined))
     }
-    return this.#look
+    return this.#view
   }
 
   /** At once if it is short. */
-  #survey(command: SurveyCommand, args: Arguments): Reply | Promise<Reply> {
-    const steps = command.run(this.#now(), args, this.#door.cursors)
+  #scanCommand(command: ScanCommand, args: Arguments): Reply | Promise<Reply> {
+    const steps = command.run(this.#now(), args, this.#serverState.cursors)
     const first = steps.next()
     return first.done === true ? first.value : finish(steps)
   }

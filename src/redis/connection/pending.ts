@@ -1,10 +1,10 @@
 /** Commands of a client that wait for a commit: writes, and reads that must see them. */
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/command.ts'
 import { Creations } from '../pubsub/creations.ts'
-import type { Told } from '../pubsub/keyspace-events.ts'
-import { lookInto } from '../db/read-view.ts'
+import type { PendingEvents } from '../pubsub/keyspace-events.ts'
+import { transactionView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { Lookups } from '../monitoring/stats.ts'
@@ -16,7 +16,7 @@ export class PendingWrite implements Pending {
   readonly #command: WriteCommand
   readonly #args: Arguments
   readonly #shared: Shared
-  #told!: Told
+  #told!: PendingEvents
   #creations!: Creations
   #write!: Write
   #answer: Answer = () => undefined
@@ -45,8 +45,8 @@ export class PendingWrite implements Pending {
     return this.#args.bytesOfAll
   }
 
-  run(draft: Draft): Reply {
-    return this.#write(draft)
+  run(txn: WriteTransaction): Reply {
+    return this.#write(txn)
   }
 
   reset(): void {
@@ -80,8 +80,8 @@ export class PendingRead implements Pending {
     return this.#args.bytesOfAll
   }
 
-  run(draft: Draft): Reply {
-    return this.#lookups.read(this.#command, lookInto(draft), this.#args)
+  run(txn: WriteTransaction): Reply {
+    return this.#lookups.read(this.#command, transactionView(txn), this.#args)
   }
 
   reset(): void {

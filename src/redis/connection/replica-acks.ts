@@ -8,7 +8,7 @@ const ASKED_MS_MAX = 60_000
 /** Time between two questions. Peers that are behind answer at once, and a question for everything is a commit. */
 const ASK_AGAIN_MS = 500
 
-export class Saved {
+export class ReplicaAcks {
   #dots: Dot[] = []
   #gone: Dot[] = []
   /** There were too many mutations to ask for each: peers are asked for everything instead. */

@@ -1,10 +1,10 @@
 /** MULTI: commands that run together, after everything that was written before; and WATCH. */
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { keyOfCell } from '../../core/data-types/cells/cells.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { isThere } from '../db/values.ts'
 import type { Command } from '../commands/command.ts'
-import type { Look } from '../db/read-view.ts'
+import type { ReadView } from '../db/read-view.ts'
 
 export interface Queued {
   name: string
@@ -18,18 +18,18 @@ class Watch {
   readonly #there: readonly string[]
   readonly #state: string
 
-  constructor(keys: readonly string[], replica: Replica, look: Look) {
+  constructor(keys: readonly string[], replica: Replica, view: ReadView) {
     this.#keys = new Set(keys)
-    this.#there = keys.filter((key) => isThere(look, key))
+    this.#there = keys.filter((key) => isThere(view, key))
     this.#state = replica.changes.state
   }
 
   /** Whether one of them was written, here or elsewhere, or has expired. */
-  isTouched(draft: Draft): boolean {
+  isTouched(txn: WriteTransaction): boolean {
     return (
-      this.#isChanged(draft.namesChanged()) ||
-      this.#there.some((key) => !isThere(draft, key)) ||
-      this.#isTouchedSince(draft.committed)
+      this.#isChanged(txn.namesChanged()) ||
+      this.#there.some((key) => !isThere(txn, key)) ||
+      this.#isTouchedSince(txn.committed)
     )
   }
 
@@ -52,8 +52,8 @@ class Watch {
 export class Watches {
   #watches: Watch[] = []
 
-  add(keys: readonly string[], replica: Replica, look: Look): void {
-    this.#watches.push(new Watch(keys, replica, look))
+  add(keys: readonly string[], replica: Replica, view: ReadView): void {
+    this.#watches.push(new Watch(keys, replica, view))
   }
 
   clear(): void {
@@ -61,10 +61,10 @@ export class Watches {
   }
 
   /** For the transaction that ends them. */
-  take(): (draft: Draft) => boolean {
+  take(): (txn: WriteTransaction) => boolean {
     const watches = this.#watches
     this.#watches = []
-    return (draft) => watches.some((watch) => watch.isTouched(draft))
+    return (txn) => watches.some((watch) => watch.isTouched(txn))
   }
 }
 
@@ -72,7 +72,7 @@ export class Transaction {
   readonly queue: Queued[] = []
   bytes = 0
   /** Something was sent that is not a command, so nothing of the transaction will run. */
-  isSpoiled = false
+  isAborted = false
 
   /** Copies the words, because each may keep the whole chunk in memory in which it arrived. */
   add(name: string, command: Command, args: readonly Uint8Array[]): void {

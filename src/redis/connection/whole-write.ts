@@ -1,47 +1,47 @@
 /** Commands that share one draft and are written as a whole: those of a transaction, or of a script. */
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
-import type { ReadCommand, SurveyCommand, WriteCommand } from '../commands/command.ts'
+import type { ReadCommand, ScanCommand, WriteCommand } from '../commands/command.ts'
 import { Creations } from '../pubsub/creations.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import { failureInside } from './failures.ts'
-import { lookInto } from '../db/read-view.ts'
-import type { WholeLook } from '../db/read-view.ts'
+import { transactionView } from '../db/read-view.ts'
+import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { Budget } from '../scripts/lua.ts'
 import { Lookups } from '../monitoring/stats.ts'
 
 export class WholeWrite {
   readonly client: Client
-  readonly draft: Draft
+  readonly txn: WriteTransaction
   readonly budget: Budget
   /** What happens when the write is on the disk. So nobody hears of what did not happen. */
   readonly afterwards: (() => unknown)[] = []
   /** The names of those that have run. */
   readonly commands: string[] = []
   readonly #creations: Creations
-  readonly #look: WholeLook
+  readonly #view: IndexedView
   readonly #notify: Notify
   readonly #lookups = new Lookups()
 
-  constructor(client: Client, draft: Draft, notify: Notify) {
+  constructor(client: Client, txn: WriteTransaction, notify: Notify) {
     this.client = client
-    this.draft = draft
+    this.txn = txn
     this.budget = client.shared.scripts.budget()
-    this.#look = lookInto(draft)
+    this.#view = transactionView(txn)
     this.#notify = notify
     this.#creations = new Creations(client.shared)
   }
 
   /** Throws `RefusedWrite` if nothing may be written. Other errors are replies. */
-  run(command: ReadCommand | SurveyCommand | WriteCommand, args: Arguments): Reply {
+  run(command: ReadCommand | ScanCommand | WriteCommand, args: Arguments): Reply {
     return orFailure(() => {
-      if (command.does === 'read') return this.#lookups.read(command, this.#look, args)
-      if (command.does === 'survey')
-        return toEnd(command.run(this.#look, args, this.client.shared.cursors))
+      if (command.does === 'read') return this.#lookups.read(command, this.#view, args)
+      if (command.does === 'scan')
+        return toEnd(command.run(this.#view, args, this.client.shared.cursors))
       const write = command.prepare(args, this.#notify)
-      return this.#creations.observe(command, args, write)(this.draft)
+      return this.#creations.observe(command, args, write)(this.txn)
     })
   }
 

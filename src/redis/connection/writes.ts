@@ -5,7 +5,7 @@
  * them is refused halfway, nothing of the draft is kept, and each of them gets a draft of its own.
  */
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/write/transaction.ts'
-import type { Command, Draft } from '../../core/data-types/write/transaction.ts'
+import type { Command, WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/local-writes.ts'
 import type { Dot } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
@@ -17,7 +17,7 @@ import type { Failure, Reply } from '../resp/reply.ts'
 export interface Pending {
   /** Memory of its words while it waits. */
   readonly bytes: number
-  run(draft: Draft): Reply
+  run(txn: WriteTransaction): Reply
   /** Forgets what it has done, because that was not kept. */
   reset(): void
   answer(reply: Reply): void
@@ -49,7 +49,7 @@ export class Writes {
     if (this.#pending.length === 0) return
     const together = new Together(this.#pending)
     this.#pending = []
-    void this.#submit((draft) => together.run(draft), { bytes: together.bytes }).then((refusal) =>
+    void this.#submit((txn) => together.run(txn), { bytes: together.bytes }).then((refusal) =>
       together.answer(refusal),
     )
   }
@@ -58,7 +58,7 @@ export class Writes {
   async whole(run: Command<Reply>, bytes: number): Promise<Reply> {
     this.#send()
     let reply: Reply = null
-    const refusal = await this.#submit((draft) => (reply = run(draft)), { bytes, isWhole: true })
+    const refusal = await this.#submit((txn) => (reply = run(txn)), { bytes, isWhole: true })
     return refusal ?? reply
   }
 
@@ -69,7 +69,7 @@ export class Writes {
   ): Promise<Failure | undefined> {
     const number = this.#next++
     return this.#map
-      .command((draft) => this.#inTurn(number, run, draft), options)
+      .command((txn) => this.#inTurn(number, run, txn), options)
       .then(
         ({ dots, removed }) => {
           this.#done(dots, removed)
@@ -83,13 +83,13 @@ export class Writes {
       )
   }
 
-  #inTurn(number: number, run: Command<unknown>, draft: Draft): void {
+  #inTurn(number: number, run: Command<unknown>, txn: WriteTransaction): void {
     // Before anything else, because the next ones may run in the same commit.
     const isTurn = this.#isTurn(number)
     this.#unfinished.delete(number)
     try {
       if (!isTurn) throw new Unfinished()
-      run(draft)
+      run(txn)
     } catch (error) {
       if (error instanceof Unfinished || error instanceof Again) this.#unfinished.add(number)
       throw error
@@ -118,11 +118,11 @@ class Together {
     return bytes
   }
 
-  run(draft: Draft): void {
-    if (this.#isApart) return this.#runNext(draft)
+  run(txn: WriteTransaction): void {
+    if (this.#isApart) return this.#runNext(txn)
     try {
-      for (const one of this.#all) this.#replies.push(replyOf(one, draft))
-      draft.checkMemory()
+      for (const one of this.#all) this.#replies.push(replyOf(one, txn))
+      txn.checkMemory()
     } catch (error) {
       if (!(error instanceof Unfinished || error instanceof RefusedWrite)) throw error
       for (const one of this.#all) one.reset()
@@ -132,13 +132,13 @@ class Together {
     }
   }
 
-  #runNext(draft: Draft): void {
+  #runNext(txn: WriteTransaction): void {
     const one = this.#all[this.#replies.length]
     if (one === undefined) return
     let reply: Reply | undefined
     try {
-      reply = unlessUnfinished(() => replyOf(one, draft))
-      draft.checkMemory()
+      reply = unlessUnfinished(() => replyOf(one, txn))
+      txn.checkMemory()
     } catch (error) {
       if (!(error instanceof RefusedWrite)) throw error
       this.#replies.push(failureOf(error.refusal))
@@ -154,9 +154,9 @@ class Together {
 }
 
 /** A command that refuses before it has changed anything gets its answer, and the others go on. */
-function replyOf(one: Pending, draft: Draft): Reply {
+function replyOf(one: Pending, txn: WriteTransaction): Reply {
   try {
-    return one.run(draft)
+    return one.run(txn)
   } catch (error) {
     const failure = failureInside(error)
     if (failure === undefined) throw error

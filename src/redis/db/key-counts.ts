@@ -1,6 +1,6 @@
 /** The keys of each database, for INFO. Counting reads every key, and clients send INFO with each new connection. */
 import { DATABASE_COUNT } from '../../core/data-types/cells/databases.ts'
-import type { WholeLook } from './read-view.ts'
+import type { IndexedView } from './read-view.ts'
 import { shownKeys } from './shown-keys.ts'
 import { endOf } from './values.ts'
 
@@ -19,18 +19,18 @@ export interface KeyCount {
 export class KeyCounts {
   /** Of the databases that have keys. */
   latest: readonly KeyCount[] = []
-  readonly #look: () => WholeLook
+  readonly #view: () => IndexedView
   #counting: Promise<void> | undefined
   #reusedUntil = -Infinity
 
-  constructor(look: () => WholeLook) {
-    this.#look = look
+  constructor(view: () => IndexedView) {
+    this.#view = view
   }
 
   /** A small map is counted at once. For a large one, `latest` is new when the promise resolves. */
   refresh(): Promise<void> | undefined {
     if (this.#counting !== undefined || performance.now() < this.#reusedUntil) return this.#counting
-    const steps = countKeys(this.#look())
+    const steps = countKeys(this.#view())
     const first = steps.next()
     if (first.done === true) this.latest = first.value
     else this.#counting = this.#finish(steps)
@@ -52,20 +52,20 @@ export class KeyCounts {
   }
 }
 
-function* countKeys(look: WholeLook): Generator<void, KeyCount[]> {
+function* countKeys(view: IndexedView): Generator<void, KeyCount[]> {
   const counts: KeyCount[] = []
   for (let database = 0; database < DATABASE_COUNT; database++) {
     const count = { database, keys: 0, expires: 0, ttlMs: 0 }
-    for (const key of shownKeys(look, database)) {
+    for (const key of shownKeys(view, database)) {
       if (key === undefined) {
         yield
         continue
       }
       count.keys++
-      const end = endOf(look, key)
+      const end = endOf(view, key)
       if (end === 0) continue
       count.expires++
-      count.ttlMs += end - look.wall
+      count.ttlMs += end - view.wall
     }
     if (count.keys > 0) counts.push(count)
   }

@@ -1,6 +1,6 @@
 /** The map for commands that read: the committed state, or the state inside a write. */
 import { keyOfCell } from '../../core/data-types/cells/cells.ts'
-import type { Draft } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import { CommittedView, viewOf } from '../../core/data-types/cells/map-view.ts'
 import { entriesOf, readCellOf } from '../../core/data-types/read/reading.ts'
@@ -10,21 +10,21 @@ import type { Replica } from '../../core/map/replica.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 
 /** The map at one moment: what is committed, or a write in the making. */
-export interface Look extends MapView {
+export interface ReadView extends MapView {
   readonly wall: number
 }
 
 /** With all of its keys. */
-export interface WholeLook extends Look {
+export interface IndexedView extends ReadView {
   /** Those of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
   keysFrom(database: number, from?: string): Iterable<string>
 }
 
-export function lookAt(replica: Replica, wall: number): WholeLook {
-  return new CommittedLook(replica, wall)
+export function committedView(replica: Replica, wall: number): IndexedView {
+  return new CommittedReadView(replica, wall)
 }
 
-class CommittedLook extends CommittedView implements WholeLook {
+class CommittedReadView extends CommittedView implements IndexedView {
   readonly wall: number
 
   constructor(replica: Replica, wall: number) {
@@ -37,21 +37,21 @@ class CommittedLook extends CommittedView implements WholeLook {
   }
 }
 
-export function lookInto(draft: Draft): WholeLook {
+export function transactionView(txn: WriteTransaction): IndexedView {
   return {
-    wall: draft.wall,
-    format: draft.format,
+    wall: txn.wall,
+    format: txn.format,
     get hasKinds() {
-      return draft.hasKinds
+      return txn.hasKinds
     },
-    siblings: (name) => draft.siblings(name),
-    cells: (key, letter, after) => draft.cells(key, letter, after),
-    committed: draft.committed,
-    changed: (key, letter) => draft.changed(key, letter),
-    countChanges: (key) => draft.countChanges(key),
+    siblings: (name) => txn.siblings(name),
+    cells: (key, letter, after) => txn.cells(key, letter, after),
+    committed: txn.committed,
+    changed: (key, letter) => txn.changed(key, letter),
+    countChanges: (key) => txn.countChanges(key),
     keysFrom: (database, from = '') => {
-      const names = new Set(keysOf(draft.committed, database, from))
-      for (const name of draft.namesChanged()) {
+      const names = new Set(keysOf(txn.committed, database, from))
+      for (const name of txn.namesChanged()) {
         const key = keyOfCell(name)
         if (isOfDatabase(database, key) && key >= from) names.add(key)
       }
@@ -61,26 +61,26 @@ export function lookInto(draft: Draft): WholeLook {
 }
 
 /** The fields of a hash or the members of a set. Inside a write, it reads only the cells that differ from the committed ones. */
-export function sizeIn(look: Look, key: string, letter: 'f' | 'm'): number {
-  const { committed, wall } = look
-  if (changesTtl(look, key)) return [...entriesOf(look, key, letter, wall)].length
+export function sizeIn(view: ReadView, key: string, letter: 'f' | 'm'): number {
+  const { committed, wall } = view
+  if (changesTtl(view, key)) return [...entriesOf(view, key, letter, wall)].length
   const before = viewOf(committed)
   let size = sizeOfKey(committed, key, letter, wall)
-  for (const name of new Set(look.changed(key, letter).flatMap((names) => [...names]))) {
-    if (readCellOf(look, key, name, wall) !== undefined) size++
+  for (const name of new Set(view.changed(key, letter).flatMap((names) => [...names]))) {
+    if (readCellOf(view, key, name, wall) !== undefined) size++
     if (readCellOf(before, key, name, wall) !== undefined) size--
   }
   return size
 }
 
 /** Whether an uncommitted TTL may show or hide cells that have not changed themselves. */
-function changesTtl(look: Look, key: string): boolean {
-  if (look.changed(key, 't').some(({ size }) => size > 0)) return true
-  const deadlines = new Map(cellGenerations(look, key).map(({ id, deadline }) => [id, deadline]))
-  return look.committed.generations
+function changesTtl(view: ReadView, key: string): boolean {
+  if (view.changed(key, 't').some(({ size }) => size > 0)) return true
+  const deadlines = new Map(cellGenerations(view, key).map(({ id, deadline }) => [id, deadline]))
+  return view.committed.generations
     .withCells(key)
     .some(
-      ({ id, deadline }) => deadline > look.wall !== (deadlines.get(id) ?? deadline) > look.wall,
+      ({ id, deadline }) => deadline > view.wall !== (deadlines.get(id) ?? deadline) > view.wall,
     )
 }
 

@@ -7,7 +7,7 @@ import { readCellOf } from '../../core/data-types/read/reading.ts'
 import type { CellValue } from '../../core/data-types/read/reading.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
-import type { Look } from './read-view.ts'
+import type { ReadView } from './read-view.ts'
 import { isThere } from './values.ts'
 
 /** Draws that may fail, and further ones for each entry that is wanted. */
@@ -37,20 +37,20 @@ const below = (count: number): number => Math.floor(Math.random() * count)
 
 /** `count` visible entries of a hash or set, each as likely as any other. Undefined if it is better to read all. */
 export function sampleEntries(
-  look: Look,
+  view: ReadView,
   key: string,
   letter: 'f' | 'm',
   { count, mayRepeat }: { count: number; mayRepeat: boolean },
 ): Entry[] | undefined {
   const prefix = cellPrefix(key, letter)
-  const ranks = ranksOf(look.committed, prefix)
+  const ranks = ranksOf(view.committed, prefix)
   if (ranks.count < MISSES_MAX + MISSES_EACH * count) return undefined
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {
-    const name = drawName(look, ranks, look.changed(key, letter))
+    const name = drawName(view, ranks, view.changed(key, letter))
     const value =
-      name === undefined || drawn.has(name) ? undefined : readCellOf(look, key, name, look.wall)
+      name === undefined || drawn.has(name) ? undefined : readCellOf(view, key, name, view.wall)
     if (name === undefined || value === undefined) {
       if (++misses > MISSES_MAX + MISSES_EACH * count) return undefined
       continue
@@ -63,7 +63,7 @@ export function sampleEntries(
 
 /** Of a committed cell or an uncommitted one. Undefined where a name stands a second time, so that each has one chance. */
 function drawName(
-  { committed }: Look,
+  { committed }: ReadView,
   { first, count }: Ranks,
   changed: readonly ReadonlySet<string>[],
 ): string | undefined {
@@ -76,25 +76,25 @@ function drawName(
   for (const [index, names] of changed.entries()) {
     for (const name of names) {
       if (at-- > 0) continue
-      const isKnown =
+      const isAuthenticated =
         committed.siblings(name).length > 0 ||
         changed.slice(0, index).some((earlier) => earlier.has(name))
-      return isKnown ? undefined : name
+      return isAuthenticated ? undefined : name
     }
   }
   return undefined
 }
 
 /** A visible, committed key of a database. Among hashes and sets, a larger one is more likely. Undefined if none was drawn. */
-export function sampleKey(look: Look, database: number): string | undefined {
-  const { committed } = look
+export function sampleKey(view: ReadView, database: number): string | undefined {
+  const { committed } = view
   const prefix = prefixOf(database)
   const cells = ranksOf(committed, cellPrefix(prefix).slice(0, -1))
   const all = ranksOf(committed, prefix)
   // In database 0, the cells and the other databases stand in the middle of the strings.
   const between = database === 0 ? ranksOf(committed, CELLS) : { first: Infinity, count: 0 }
   const strings = all.count - between.count
-  const keys = strings + Math.min(cells.count, committed.census.keys)
+  const keys = strings + Math.min(cells.count, committed.cellCounts.keys)
   if (keys === 0) return undefined
   for (let misses = 0; misses < MISSES_MAX; misses++) {
     const at = below(keys)
@@ -106,7 +106,7 @@ export function sampleKey(look: Look, database: number): string | undefined {
           ? string
           : string + between.count
     const key = keyOfCell(committed.nameAtRank(rank)!)
-    if (isOfDatabase(database, key) && isThere(look, key)) return key
+    if (isOfDatabase(database, key) && isThere(view, key)) return key
   }
   return undefined
 }

@@ -1,6 +1,6 @@
 /** Walks through the keys of a database in steps, so that other clients get their turn. */
 import { prefixOf } from './databases.ts'
-import type { WholeLook } from './read-view.ts'
+import type { IndexedView } from './read-view.ts'
 import { isThere } from './values.ts'
 
 /** Keys that one step of a long command reads. */
@@ -11,7 +11,7 @@ const STEP_KEYS = 1000
  * because writes in the meantime may have moved everything.
  */
 export function* shownKeys(
-  look: WholeLook,
+  view: IndexedView,
   database: number,
   start = '',
 ): Generator<string | undefined, void> {
@@ -19,9 +19,9 @@ export function* shownKeys(
   for (let from: string | undefined = first; from !== undefined;) {
     let left = STEP_KEYS
     let last: string | undefined
-    for (const key of look.keysFrom(database, from)) {
+    for (const key of view.keysFrom(database, from)) {
       if (!key.startsWith(first)) return
-      if (isThere(look, key)) yield key
+      if (isThere(view, key)) yield key
       last = key
       if (--left === 0) break
     }

@@ -9,7 +9,7 @@ import { Arguments } from '../commands/arguments.ts'
 import type { ReadCommand } from '../commands/command.ts'
 import { databaseOf, userKey } from '../db/databases.ts'
 import { FLEET } from '../commands/fleet.ts'
-import type { WholeLook } from '../db/read-view.ts'
+import type { IndexedView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
 
 /** The latest ones are watched. */
@@ -21,15 +21,15 @@ const SIBLINGS = FLEET['hearsay.siblings'] as ReadCommand
 const hashOf = (value: Uint8Array): string => createHash('sha1').update(value).digest('binary')
 
 export class Claims {
-  readonly #look: () => WholeLook
+  readonly #view: () => IndexedView
   /** Hashes of values, by the core's keys, in two generations. */
   #young = new Map<string, string>()
   #old = new Map<string, string>()
   #count = 0
   #latest: RedisStatus['nxConflicts']['latest'] = []
 
-  constructor(look: () => WholeLook) {
-    this.#look = look
+  constructor(view: () => IndexedView) {
+    this.#view = view
   }
 
   get conflicts(): RedisStatus['nxConflicts'] {
@@ -61,7 +61,7 @@ export class Claims {
     const database = databaseOf(name)
     const words = [Buffer.alloc(0), Buffer.from(userKey(database, name), 'latin1')]
     try {
-      return SIBLINGS.run(this.#look(), new Arguments(words, database)) as Uint8Array[]
+      return SIBLINGS.run(this.#view(), new Arguments(words, database)) as Uint8Array[]
     } catch (error) {
       if (error instanceof Failure) return []
       throw error

@@ -66,7 +66,7 @@ interface Sender {
   id: number
   address: string
   name: string
-  isKnown: boolean
+  isAuthenticated: boolean
 }
 
 export class RefusalLog {
@@ -81,9 +81,9 @@ export class RefusalLog {
     return [...this.#counted.values()]
   }
 
-  note({ id, address, name, isKnown }: Sender, command: string, refusal: Refusal): void {
+  note({ id, address, name, isAuthenticated }: Sender, command: string, refusal: Refusal): void {
     // Before the password, an unknown word may be the password.
-    if (PROBES.has(command) || (!isKnown && refusal instanceof UnknownCommand)) return
+    if (PROBES.has(command) || (!isAuthenticated && refusal instanceof UnknownCommand)) return
     const shown = NAME.test(command) ? command.replace('|', ' ').toUpperCase() : '(unreadable)'
     const hasRoom = this.#counted.has(shown) || this.#counted.size < COMMANDS_COUNTED_MAX
     const label = hasRoom ? shown : '(others)'

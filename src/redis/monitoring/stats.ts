@@ -1,14 +1,14 @@
 /** What INFO counts, since the start of the daemon. */
 import type { Arguments } from '../commands/arguments.ts'
 import { CommandStats } from './command-stats.ts'
-import type { WholeLook } from '../db/read-view.ts'
+import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
 import { isThere } from '../db/values.ts'
 
 /** What is needed of a `ReadCommand`. */
 interface Read {
   readonly keys: readonly [first: number, last: number, step: number]
-  readonly run: (look: WholeLook, args: Arguments) => Reply
+  readonly run: (view: IndexedView, args: Arguments) => Reply
 }
 
 export function keyPositions(
@@ -35,15 +35,15 @@ export class Lookups {
   }
 
   /** Runs the command, and counts its keys. */
-  read(command: Read, look: WholeLook, args: Arguments): Reply {
+  read(command: Read, view: IndexedView, args: Arguments): Reply {
     let reply: Reply = null
     try {
-      reply = command.run(look, args)
+      reply = command.run(view, args)
       return reply
     } finally {
       // A value proves that its key exists. That saves the most common read a second lookup.
       if (reply instanceof Uint8Array && reply.length > 0) this.hits++
-      else this.#count(command, look, args)
+      else this.#count(command, view, args)
     }
   }
 
@@ -59,10 +59,10 @@ export class Lookups {
     else this.#onMiss(key)
   }
 
-  #count(command: Read, look: WholeLook, args: Arguments): void {
+  #count(command: Read, view: IndexedView, args: Arguments): void {
     for (const at of keyPositions(command, args)) {
       const key = args.key(at)
-      if (isThere(look, key)) this.hits++
+      if (isThere(view, key)) this.hits++
       else this.#miss(key)
     }
   }

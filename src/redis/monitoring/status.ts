@@ -1,17 +1,17 @@
 /** The part of the daemon's status about Redis clients, for `doctor` and the metrics. */
 import type { RedisStatus } from '../../api/status.ts'
-import type { Door } from '../server-state.ts'
+import type { ServerState } from '../server-state.ts'
 
 /** Powers of two of microseconds: from 64 µs to 4 s. */
 const POWERS = [6, 8, 10, 12, 14, 16, 18, 20, 22]
 
-export function redisStatusOf(door: Door): RedisStatus {
-  const { stats, commands } = door
+export function redisStatusOf(serverState: ServerState): RedisStatus {
+  const { stats, commands } = serverState
   const all = [...stats.byCommand.all]
   const kindOf = (name: string): string => {
     const { does } = commands[name]!
     if (name === 'exec') return 'transaction'
-    return does === 'survey' ? 'read' : does === 'talk' ? 'other' : does
+    return does === 'scan' ? 'read' : does === 'connection' ? 'other' : does
   }
   const latency = ['read', 'write', 'transaction', 'script', 'other'].map((kind) => {
     const own = all.filter(([name]) => kindOf(name) === kind).map(([, stat]) => stat)
@@ -25,7 +25,7 @@ export function redisStatusOf(door: Door): RedisStatus {
     }
   })
   return {
-    clients: door.clients.size,
+    clients: serverState.clients.size,
     connections: stats.connections,
     rejectedConnections: stats.rejectedConnections,
     commands: all.map(([name, { calls, failed, rejected, us }]) => ({
@@ -35,8 +35,8 @@ export function redisStatusOf(door: Door): RedisStatus {
       totalMs: us / 1000,
     })),
     latency: latency.filter(({ count }) => count > 0),
-    refused: door.refusals.all,
-    nxConflicts: door.claims.conflicts,
+    refused: serverState.refusals.all,
+    nxConflicts: serverState.claims.conflicts,
   }
 }
 

@@ -27,13 +27,13 @@ export class Creations {
     const claims = isClaim(command, args)
     if (!claims && !this.#host.accessEvents.wants('new')) return write
     let absent: number[] | undefined
-    return (draft) => {
-      absent ??= keyPositions(command, args).filter((at) => !isThere(draft, args.key(at)))
-      const reply = write(draft)
+    return (txn) => {
+      absent ??= keyPositions(command, args).filter((at) => !isThere(txn, args.key(at)))
+      const reply = write(txn)
       for (const at of absent) {
         const key = args.key(at)
         const claimed = claims ? args.bytes(at + 1) : undefined
-        if (isThere(draft, key)) this.#created.push({ key, claimed })
+        if (isThere(txn, key)) this.#created.push({ key, claimed })
       }
       return reply
     }

@@ -9,10 +9,10 @@ import type { Cell } from '../../core/data-types/cells/cells.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
 import { isOver, lifeOf, stateOf, withName } from '../../core/data-types/format1/expiry.ts'
 import type { Generation } from '../../core/expiry/generation-index.ts'
-import { isTrace, isVisible, readCellOf } from '../../core/data-types/read/reading.ts'
+import { isTombstone, isVisible, readCellOf } from '../../core/data-types/read/reading.ts'
 import type { Item } from '../../core/map/item.ts'
 import { databaseOf, userKey } from '../db/databases.ts'
-import type { Look } from '../db/read-view.ts'
+import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
 import { endOf, isThere } from '../db/values.ts'
 
@@ -43,21 +43,21 @@ const BAD_LETTER =
 export type Notify = (event: string | undefined, key: string) => void
 
 /** Events of one write, until it is on the disk. */
-export interface Told {
+export interface PendingEvents {
   notify: Notify
   /** `isDone`: they have happened. */
   end(isDone: boolean): void
 }
 
-const NOBODY: Told = { notify: () => undefined, end: () => undefined }
+const NOBODY: PendingEvents = { notify: () => undefined, end: () => undefined }
 
 export class KeyspaceEvents {
   readonly #deliver: (channel: string, text: string) => void
   #letters = new Set<string>()
-  /** Keys with events that are told by `Told`, by their number. */
+  /** Keys with events that are told by `PendingEvents`, by their number. */
   readonly #own = new Map<string, number>()
   /** Those of them that the core has named meanwhile. They may have expired before their write was answered. */
-  readonly #named = new Map<string, () => Look>()
+  readonly #named = new Map<string, () => ReadView>()
   /** The deadlines that were told as `expired`: of generations, and of TTLs of format 1. */
   readonly #toldEnds = new WeakMap<Generation | Item, number>()
 
@@ -86,7 +86,7 @@ export class KeyspaceEvents {
     return this.#letters.has('K') || this.#letters.has('E')
   }
 
-  begin(): Told {
+  begin(): PendingEvents {
     if (!this.#isOn) return NOBODY
     const events: [event: string | undefined, key: string][] = []
     return {
@@ -100,25 +100,25 @@ export class KeyspaceEvents {
           if (left === 0) this.#own.delete(key)
           else this.#own.set(key, left)
           if (isDone && event !== undefined) this.#tell(event, key)
-          const look = left === 0 ? this.#named.get(key) : undefined
-          if (look === undefined) continue
+          const view = left === 0 ? this.#named.get(key) : undefined
+          if (view === undefined) continue
           this.#named.delete(key)
-          this.#tellEnd(look(), key, undefined)
+          this.#tellEnd(view(), key, undefined)
         }
       },
     }
   }
 
   /** Names of the core whose visible state may have changed. */
-  changed(names: Iterable<string>, look: () => Look): void {
+  changed(names: Iterable<string>, view: () => ReadView): void {
     if (!this.#isOn) return
-    const now = look()
+    const now = view()
     const told = new Set<string>()
     for (const name of names) {
       const cell = parseCell(name)
       const key = cell?.key ?? name
       if (this.#own.has(key)) {
-        this.#named.set(key, look)
+        this.#named.set(key, view)
         continue
       }
       if (this.#tellEnd(now, key, cell)) continue
@@ -133,9 +133,9 @@ export class KeyspaceEvents {
   }
 
   /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
-  #tellEnd(look: Look, key: string, cell: Cell | undefined): boolean {
-    const end = endedBy(look, key, cell)
-    if (end === undefined || isThere(look, key)) return false
+  #tellEnd(view: ReadView, key: string, cell: Cell | undefined): boolean {
+    const end = endedBy(view, key, cell)
+    if (end === undefined || isThere(view, key)) return false
     const deadline = 'id' in end ? end.deadline : 0
     if (this.#toldEnds.get(end) !== deadline) this.#tell('expired', key)
     this.#toldEnds.set(end, deadline)
@@ -152,43 +152,47 @@ export class KeyspaceEvents {
 }
 
 /** The expired generation, or the TTL of format 1, that may be why the core has named a key or one of its cells. */
-function endedBy(look: Look, key: string, cell: Cell | undefined): Generation | Item | undefined {
-  const { generations } = look.committed
+function endedBy(
+  view: ReadView,
+  key: string,
+  cell: Cell | undefined,
+): Generation | Item | undefined {
+  const { generations } = view.committed
   const isOfKey = cell === undefined || cell.letter === 'e'
-  const values = look.siblings(isOfKey ? key : cellName(key, cell.letter, cell.field))
+  const values = view.siblings(isOfKey ? key : cellName(key, cell.letter, cell.field))
   const all = [
-    ...values.flatMap((item) => (isTrace(item) ? [] : (generations.of(item) ?? []))),
+    ...values.flatMap((item) => (isTombstone(item) ? [] : (generations.of(item) ?? []))),
     ...(isOfKey ? generations.withCells(key) : []),
   ]
-  const expired = all.filter(({ deadline }) => deadline <= look.wall)
+  const expired = all.filter(({ deadline }) => deadline <= view.wall)
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
-  return latest ?? (isOver(look, key, look.wall) ? lifeOf(look, key)!.item : undefined)
+  return latest ?? (isOver(view, key, view.wall) ? lifeOf(view, key)!.item : undefined)
 }
 
-function ofString(look: Look, key: string): string | undefined {
-  const value = readCellOf(look, key, key, look.wall)
+function ofString(view: ReadView, key: string): string | undefined {
+  const value = readCellOf(view, key, key, view.wall)
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
-  if (isThere(look, key)) return undefined
+  if (isThere(view, key)) return undefined
   // A deleted counter leaves a trace for a while, which is visible and shows nothing.
-  return look.siblings(key).some((item) => !isVisible(item, look.wall)) ? 'expired' : 'del'
+  return view.siblings(key).some((item) => !isVisible(item, view.wall)) ? 'expired' : 'del'
 }
 
-function ofCell(look: Look, name: string, { key, letter }: Cell): string | undefined {
+function ofCell(view: ReadView, name: string, { key, letter }: Cell): string | undefined {
   if (letter === 't' || letter === 'e') {
-    if (!isThere(look, key)) return undefined
-    return endOf(look, key) === 0 ? 'persist' : 'expire'
+    if (!isThere(view, key)) return undefined
+    return endOf(view, key) === 0 ? 'persist' : 'expire'
   }
-  const isHere = readCellOf(look, key, name, look.wall) !== undefined
-  if (!isHere && isLeftOver(look, key, name)) return undefined
+  const isHere = readCellOf(view, key, name, view.wall) !== undefined
+  if (!isHere && isLeftOver(view, key, name)) return undefined
   if (letter === 'f') return isHere ? 'hset' : 'hdel'
   return isHere ? 'sadd' : 'srem'
 }
 
 /** A cell that was hidden already has changed, so readers see nothing. */
-function isLeftOver(look: Look, key: string, name: string): boolean {
-  const items = look.siblings(name)
-  if (items.length > 0 && unexpiredIn(look, key, name, look.wall).length === 0) return true
+function isLeftOver(view: ReadView, key: string, name: string): boolean {
+  const items = view.siblings(name)
+  if (items.length > 0 && unexpiredIn(view, key, name, view.wall).length === 0) return true
   const wasHidden = (item: Item): boolean =>
-    !isVisible(item, look.wall) && withName(item, stateOf(look, key, item.expiry - 1).hidden)
+    !isVisible(item, view.wall) && withName(item, stateOf(view, key, item.expiry - 1).hidden)
   return items.length > 0 && items.every(wasHidden)
 }

@@ -29,7 +29,7 @@ interface Listeners {
   at: number
 }
 
-export interface PostsHost {
+export interface FleetMessagesHost {
   /** To all other daemons. Absent where there is no gossip. */
   send: ((bytes: Uint8Array) => void) | undefined
   channels(): Counts
@@ -38,8 +38,8 @@ export interface PostsHost {
   deliver(channel: string, text: string, way: ChannelWay): void
 }
 
-export class Posts {
-  readonly #host: PostsHost
+export class FleetMessages {
+  readonly #host: FleetMessagesHost
   readonly #daemons = new Map<string, Listeners>()
   #waiting: { channel: string; text: string; way: ChannelWay }[] = []
   #bytes = 0
@@ -51,7 +51,7 @@ export class Posts {
   #isRemembered = true
   readonly counters = { sent: 0, received: 0, dropped: 0 }
 
-  constructor(host: PostsHost) {
+  constructor(host: FleetMessagesHost) {
     this.#host = host
   }
 
@@ -183,7 +183,7 @@ function isNobody({ channels, patterns, shards }: Audience): boolean {
   return channels.length + patterns.length + shards.length === 0
 }
 
-function audienceOf(host: PostsHost): Audience {
+function audienceOf(host: FleetMessagesHost): Audience {
   let room = POST_BYTES_MAX
   const listed = (counts: Counts): Audience['channels'] => {
     const all: Audience['channels'] = []

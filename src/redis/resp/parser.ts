@@ -36,7 +36,7 @@ export interface Budget {
 }
 
 /** Before a client has given the password. */
-export const STRANGER_LIMITS: RequestLimits = {
+export const UNAUTHENTICATED_LIMITS: RequestLimits = {
   arguments: 10,
   argumentBytes: 16 * 1024,
   bytes: 64 * 1024,
@@ -144,7 +144,10 @@ export class RequestParser {
     const length = this.#number('too big bulk count string')
     if (length === undefined) return false
     if (!(length >= 0 && length <= BULK_BYTES_MAX)) throw new ProtocolFault('invalid bulk length')
-    if (this.#limits() === STRANGER_LIMITS && length > STRANGER_LIMITS.argumentBytes) {
+    if (
+      this.#limits() === UNAUTHENTICATED_LIMITS &&
+      length > UNAUTHENTICATED_LIMITS.argumentBytes
+    ) {
       throw new ProtocolFault('unauthenticated bulk length')
     }
     const isKept = this.#hasRoom(length)

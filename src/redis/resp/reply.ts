@@ -12,8 +12,8 @@ export type Reply =
   | Status
   | Failure
   | Scalar
-  | Shaped
-  | Spoken
+  | AggregateReply
+  | MultiReply
   | readonly Reply[]
 
 /** One line without line ends: `+OK`. */
@@ -42,23 +42,23 @@ export class Scalar {
 }
 
 /** A value that has its own type in RESP3, and is an array or a bulk string in RESP2. */
-export interface Shaped {
+export interface AggregateReply {
   /** `map` and `pairs` have keys and values in turn: a map, or an array of pairs. `none`: an array that does not exist. */
   readonly shape: 'map' | 'pairs' | 'set' | 'push' | 'text' | 'none'
   readonly items: readonly Reply[]
 }
 
-export function shaped(shape: Shaped['shape'], items: readonly Reply[]): Shaped {
+export function aggregate(shape: AggregateReply['shape'], items: readonly Reply[]): AggregateReply {
   return { shape, items }
 }
 
 /** What one command of a transaction has told: one reply, or several that follow each other, in the protocol of that moment. */
-export interface Spoken {
+export interface MultiReply {
   readonly protocol: Protocol
   readonly told: readonly Reply[]
 }
 
-export function spoken(protocol: Protocol, told: readonly Reply[]): Spoken {
+export function multiReply(protocol: Protocol, told: readonly Reply[]): MultiReply {
   return { protocol, told }
 }
 
@@ -106,7 +106,7 @@ export class Output {
     else if (reply instanceof Status) this.#text(`+${reply.text}\r\n`)
     else if (reply instanceof Failure) this.#text(`-${oneLine(reply.message)}\r\n`)
     else if (reply instanceof Scalar) this.#scalar(reply, protocol)
-    else if ('shape' in reply) this.#shaped(reply, protocol)
+    else if ('shape' in reply) this.#aggregate(reply, protocol)
     else if ('told' in reply) for (const one of reply.told) this.add(one, reply.protocol)
     else this.#array('*', reply.length, reply, protocol)
   }
@@ -118,7 +118,7 @@ export class Output {
     else this.#text(sign === '=' ? `=${text.length}\r\n${text}\r\n` : `${sign}${text}\r\n`)
   }
 
-  #shaped({ shape, items }: Shaped, protocol: Protocol): void {
+  #aggregate({ shape, items }: AggregateReply, protocol: Protocol): void {
     if (shape === 'none') return this.#text(protocol === 2 ? '*-1\r\n' : '_\r\n')
     if (shape === 'text') {
       const [text] = items as readonly [string]

@@ -1,6 +1,6 @@
 /** EVAL and SCRIPT. `evaluation.ts` runs a script. */
 import type { Arguments } from '../commands/arguments.ts'
-import { talk } from '../commands/command.ts'
+import { connectionCommand } from '../commands/command.ts'
 import type { Caller, Commands, ScriptCommand } from '../commands/command.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -26,18 +26,21 @@ export const SCRIPTING: Commands = {
   evalsha: script('sha'),
   eval_ro: script('source', { isReadOnly: true }),
   evalsha_ro: script('sha', { isReadOnly: true }),
-  'script|load': talk(
+  'script|load': connectionCommand(
     3,
     ({ shared }, args) => shared.scripts.add(args.bytes(2), 'load').sha,
     IN_ORDER,
   ),
-  'script|exists': talk(
+  'script|exists': connectionCommand(
     -3,
     ({ shared }, args) =>
       args.texts(2).map((sha) => (shared.scripts.find(sha.toLowerCase()) ? 1 : 0)),
     IN_ORDER,
   ),
-  'script|flush': talk(-2, flush, IN_ORDER),
+  'script|flush': connectionCommand(-2, flush, IN_ORDER),
   // The daemon reads no command while a script runs. The budget ends it instead.
-  'script|kill': talk(2, () => new Failure('NOTBUSY No scripts in execution right now.')),
+  'script|kill': connectionCommand(
+    2,
+    () => new Failure('NOTBUSY No scripts in execution right now.'),
+  ),
 }

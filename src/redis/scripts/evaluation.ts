@@ -3,7 +3,7 @@ import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
 import { readOnlyRefusal } from '../connection/access.ts'
 import { Arguments } from '../commands/arguments.ts'
 import { hasArity } from '../commands/command.ts'
-import type { ClientCommand, ScriptCommand } from '../commands/command.ts'
+import type { ConnectionCommand, ScriptCommand } from '../commands/command.ts'
 import { flushRefusal, UnknownCommand, UNSUITED } from '../monitoring/refusals.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -113,11 +113,11 @@ class Evaluation implements LuaHost {
 
   #refusal({ name, command }: Found, args: Arguments): Failure | undefined {
     if (!hasArity(command, args.length)) return new Failure(WRONG_NUMBER)
-    if (command.does === 'script' || (command.does === 'talk' && !command.inScript)) {
+    if (command.does === 'script' || (command.does === 'connection' && !command.inScript)) {
       return new Failure(NOT_ALLOWED)
     }
     const writes =
-      command.does === 'write' || (command.does === 'talk' && command.foresee !== undefined)
+      command.does === 'write' || (command.does === 'connection' && command.foresee !== undefined)
     if (writes && this.#isReadOnly) {
       return new Failure('ERR Write commands are not allowed from read-only scripts.')
     }
@@ -127,7 +127,7 @@ class Evaluation implements LuaHost {
 
   #execute({ name, command }: Found, args: Arguments): Reply {
     this.#write.commands.push(name)
-    if (command.does === 'talk') return this.#talk(name, command, args)
+    if (command.does === 'connection') return this.#connectionCommand(name, command, args)
     if (command.does === 'script') return new Failure(NOT_ALLOWED)
     const reply = this.#write.run(command, args)
     if (command.does === 'write') {
@@ -136,7 +136,7 @@ class Evaluation implements LuaHost {
     return reply
   }
 
-  #talk(name: string, command: ClientCommand, args: Arguments): Reply {
+  #connectionCommand(name: string, command: ConnectionCommand, args: Arguments): Reply {
     const { client } = this.#write
     return orFailure(() => {
       if (name === 'select') {

@@ -10,9 +10,9 @@ import {
   viewOf,
 } from '../../../src/core/data-types/read/reading.ts'
 import { lifeOf } from '../../../src/core/data-types/format1/expiry.ts'
-import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
-import { laneId, MEMORY_MS, NO_TALLY } from '../../../src/core/data-types/counter/shards.ts'
-import type { Lane } from '../../../src/core/data-types/counter/shards.ts'
+import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
+import { laneId, MEMORY_MS, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
+import type { Shard } from '../../../src/core/data-types/counter/shards.ts'
 import { KIND_PART } from '../../../src/core/map/item.ts'
 import {
   addMember,
@@ -52,7 +52,7 @@ describe('a counter', () => {
   it('gives each of the increments that share a commit a number of its own', () => {
     const { fleet, a, b } = twoNodes()
     const given = Array.from({ length: 16 }, () =>
-      fleet.command(a, (draft) => increment(draft, KEY, 1n)),
+      fleet.command(a, (txn) => increment(txn, KEY, 1n)),
     )
     agree(fleet)
     assert.deepEqual(
@@ -64,12 +64,12 @@ describe('a counter', () => {
 
   it('is exact after a cut in which both sides counted, and one of them set it back', () => {
     const { fleet, a, b } = twoNodes()
-    fleet.command(a, (draft) => increment(draft, KEY, 10n))
+    fleet.command(a, (txn) => increment(txn, KEY, 10n))
     agree(fleet)
     fleet.cut(a, b)
-    fleet.command(a, (draft) => increment(draft, KEY, 5n))
+    fleet.command(a, (txn) => increment(txn, KEY, 5n))
     fleet.write(b, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
-    fleet.command(b, (draft) => increment(draft, KEY, 1n))
+    fleet.command(b, (txn) => increment(txn, KEY, 1n))
     fleet.pass(MINUTE_MS)
     fleet.heal()
     agree(fleet)
@@ -79,11 +79,11 @@ describe('a counter', () => {
   it('keeps what one daemon counted where a peer has lost it and shows a later increment', () => {
     const { fleet, a, b } = twoNodes()
     fleet.settings.repair.removalsMax = 0
-    fleet.command(a, (draft) => increment(draft, KEY, 7n))
+    fleet.command(a, (txn) => increment(txn, KEY, 7n))
     agree(fleet)
     // Like an error in memory: the item disappears, but the context still says that it was seen.
     for (const item of b.live.replica.siblings(KEY)) b.live.replica.remove(item)
-    fleet.command(b, (draft) => increment(draft, KEY, 1n))
+    fleet.command(b, (txn) => increment(txn, KEY, 1n))
     fleet.pass(10 * MINUTE_MS)
     assert.equal(valueOf(fleet, a), '8')
   })
@@ -97,15 +97,18 @@ describe('a counter', () => {
     for (let i = 0; i < 1_000; i++) {
       // Later than the doubt about the clock after each start.
       fleet.pass(MEMORY_MS / 20)
-      fleet.command(node, (draft) => increment(draft, KEY, 1n))
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
       fleet.pass(1_000)
       fleet.crash(node)
       fleet.restart(node)
     }
     assert.equal(valueOf(fleet, node), '1000')
     const items = node.live.replica.siblings(KEY)
-    const lanes = items.map((item) => countsOf(item).plus.size)
-    assert.ok(items.length === 1 && lanes[0]! <= 42, `${items.length} items, ${lanes.join()} lanes`)
+    const shardList = items.map((item) => countsOf(item).plus.size)
+    assert.ok(
+      items.length === 1 && shardList[0]! <= 42,
+      `${items.length} items, ${shardList.join()} lanes`,
+    )
   })
 })
 
@@ -120,16 +123,16 @@ describe('a counter whose daemon counts before its clock was compared', () => {
 
   it('is exact weeks later, also if it was reset and counted on', () => {
     const { fleet, node } = aloneNode()
-    fleet.command(node, (draft) => increment(draft, KEY, 5n))
+    fleet.command(node, (txn) => increment(txn, KEY, 5n))
     fleet.write(node, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
     fleet.pass(20 * MINUTE_MS)
-    fleet.command(node, (draft) => increment(draft, KEY, 2n))
+    fleet.command(node, (txn) => increment(txn, KEY, 2n))
     for (let week = 1; week <= 5; week++) {
       fleet.pass(MEMORY_MS)
       fleet.crash(node)
       fleet.restart(node)
       fleet.pass(20 * MINUTE_MS)
-      fleet.command(node, (draft) => increment(draft, KEY, 1n))
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
       fleet.pass(1_000)
       assert.equal(valueOf(fleet, node), String(102 + week))
     }
@@ -138,31 +141,31 @@ describe('a counter whose daemon counts before its clock was compared', () => {
   it('stays small if it counts at no other time', () => {
     const { fleet, node } = aloneNode()
     for (let i = 0; i < 100; i++) {
-      fleet.command(node, (draft) => increment(draft, KEY, 1n))
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
       fleet.pass(MEMORY_MS / 5)
       fleet.crash(node)
       fleet.restart(node)
     }
     assert.equal(valueOf(fleet, node), '100')
-    const lanes = node.live.replica.siblings(KEY).map((item) => countsOf(item).plus.size)
-    assert.ok(lanes.length === 1 && lanes[0]! <= 12, `${lanes.join()} lanes`)
+    const shardList = node.live.replica.siblings(KEY).map((item) => countsOf(item).plus.size)
+    assert.ok(shardList.length === 1 && shardList[0]! <= 12, `${shardList.join()} lanes`)
   })
 
   it('refuses to count long before it is too large to be read', () => {
     const { fleet, node } = aloneNode()
-    const peer = fleet.command(node, (draft) => draft.peer)[0]!
-    const run = (i: number): Lane => {
+    const peer = fleet.command(node, (txn) => txn.peer)[0]!
+    const run = (i: number): Shard => {
       const actor = `${String(i).padStart(8, '0')}${peer}`
       return { actor, start: 1, at: 1, sum: 1n, ms: Infinity }
     }
-    const lanes = Array.from({ length: 4_096 }, (_, i) => run(i))
-    const plus = new Map(lanes.map((lane) => [laneId(lane), lane]))
-    fleet.command(node, (draft) => {
-      draft.replace(KEY, { kind: KIND_PART, counts: { plus, minus: NO_TALLY } })
+    const shardList = Array.from({ length: 4_096 }, (_, i) => run(i))
+    const plus = new Map(shardList.map((shard) => [laneId(shard), shard]))
+    fleet.command(node, (txn) => {
+      txn.replace(KEY, { kind: KIND_PART, counts: { plus, minus: NO_SHARDS } })
     })
-    const refused = fleet.command(node, (draft) => {
-      assert.throws(() => increment(draft, KEY, 1n), /4096 times/)
-      return draft.mark()
+    const refused = fleet.command(node, (txn) => {
+      assert.throws(() => increment(txn, KEY, 1n), /4096 times/)
+      return txn.mark()
     })
     fleet.pass(1_000)
     assert.deepEqual(refused, [0])
@@ -174,12 +177,12 @@ describe('a key with a life', () => {
   it('keeps what a daemon added that restarts just after the life became longer elsewhere', () => {
     const { fleet, a, b } = twoNodes()
     const { wall } = fleet.now(a)
-    fleet.command(a, (draft) => addMember(draft, KEY, 'x'))
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + 2 * MINUTE_MS, {}))
     agree(fleet)
     fleet.cut(a, b)
-    fleet.command(b, (draft) => addMember(draft, KEY, 'late'))
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + 60 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => addMember(txn, KEY, 'late'))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + 60 * MINUTE_MS, {}))
     fleet.pass(1_000)
     fleet.heal()
     const until = (): number => lifeOf(viewOf(b.live.replica), KEY)?.until ?? 0
@@ -195,9 +198,9 @@ describe('a key with a life', () => {
 
   it('is told to watchers when its life ends, though its cells last a little longer', () => {
     const { fleet, a } = twoNodes()
-    fleet.command(a, (draft) => addMember(draft, KEY, 'x'))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
     const until = fleet.now(a).wall + 10 * MINUTE_MS
-    fleet.command(a, (draft) => setLife(draft, KEY, until, {}))
+    fleet.command(a, (txn) => setLife(txn, KEY, until, {}))
     fleet.pass(MINUTE_MS)
     const told: number[] = []
     fleet.observers.push({
@@ -217,12 +220,12 @@ describe('a key with a life', () => {
 
   it('takes what was added by who did not know of its end with it, and leaves nothing', () => {
     const { fleet, a, b } = twoNodes()
-    fleet.command(a, (draft) => setField(draft, KEY, 'a', new Uint8Array(1)))
+    fleet.command(a, (txn) => setField(txn, KEY, 'a', new Uint8Array(1)))
     agree(fleet)
     fleet.cut(a, b)
-    fleet.command(b, (draft) => setField(draft, KEY, 'b', new Uint8Array(1)))
+    fleet.command(b, (txn) => setField(txn, KEY, 'b', new Uint8Array(1)))
     const until = fleet.now(a).wall + MINUTE_MS
-    fleet.command(a, (draft) => setLife(draft, KEY, until, {}))
+    fleet.command(a, (txn) => setLife(txn, KEY, until, {}))
     fleet.pass(MINUTE_MS / 2)
     fleet.heal()
     fleet.pass(60 * MINUTE_MS)
@@ -236,8 +239,8 @@ describe('a set of very many members', () => {
     const members = Array.from({ length: 3_500 }, (_, i) => String(i))
     fleet.command(
       a,
-      (draft) => {
-        for (const member of members) addMember(draft, KEY, member)
+      (txn) => {
+        for (const member of members) addMember(txn, KEY, member)
       },
       true,
     )
@@ -254,17 +257,17 @@ describe('a set of very many members', () => {
   it('is not in the way of the next set of its name when it has expired', () => {
     const { fleet, a, b } = twoNodes()
     const members = Array.from({ length: 3_500 }, (_, i) => String(i))
-    const add = (draft: Draft): void => {
-      for (const member of members) addMember(draft, KEY, member)
+    const add = (txn: WriteTransaction): void => {
+      for (const member of members) addMember(txn, KEY, member)
     }
     fleet.command(a, add, true)
     const until = fleet.now(a).wall + MINUTE_MS
     const progress = {}
-    fleet.command(a, (draft) => setLife(draft, KEY, until, progress))
+    fleet.command(a, (txn) => setLife(txn, KEY, until, progress))
     agree(fleet)
     // In a cut, another daemon may make its life longer. So the members stay until they expire.
     fleet.pass(1.1 * MINUTE_MS)
-    fleet.command(a, (draft) => addMember(draft, KEY, 'new'))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
     agree(fleet)
     // Daemons look once whether they have to write any of them again.
     fleet.pass(10_000)
@@ -277,7 +280,7 @@ describe('a set of very many members', () => {
         reads++
         return siblings(name)
       }
-      fleet.command(node, (draft) => addMember(draft, KEY, node.id))
+      fleet.command(node, (txn) => addMember(txn, KEY, node.id))
       fleet.pass(1_000)
       const shown = [...entriesOf(viewOf(replica), KEY, 'm', fleet.now(node).wall)]
       assert.ok(shown.length < 4)
@@ -288,8 +291,8 @@ describe('a set of very many members', () => {
   it('is added by many commands in one commit', () => {
     const { fleet, a } = twoNodes()
     for (let i = 0; i < 30; i++) {
-      fleet.command(a, (draft) => {
-        for (let j = 0; j < 500; j++) addMember(draft, KEY, `${i} ${j}`)
+      fleet.command(a, (txn) => {
+        for (let j = 0; j < 500; j++) addMember(txn, KEY, `${i} ${j}`)
       })
     }
     assert.ok(fleet.until(() => a.live.replica.size === 15_000, MINUTE_MS))
@@ -297,12 +300,12 @@ describe('a set of very many members', () => {
 
   it('is deleted with more counted fields than one commit can change', () => {
     const { fleet, a, b } = twoNodes()
-    const count = (draft: Draft): void => {
-      for (let i = 0; i < 2_500; i++) increment(draft, KEY, 1n, String(i))
+    const count = (txn: WriteTransaction): void => {
+      for (let i = 0; i < 2_500; i++) increment(txn, KEY, 1n, String(i))
     }
     fleet.command(a, count, true)
     agree(fleet)
-    const done = fleet.command(a, (draft) => removeKey(draft, KEY))
+    const done = fleet.command(a, (txn) => removeKey(txn, KEY))
     agree(fleet)
     assert.equal(done.length, 1)
     for (const node of [a, b]) {
@@ -312,16 +315,16 @@ describe('a set of very many members', () => {
 
   it('keeps a member that is added while its life is made longer', () => {
     const { fleet, a, b } = twoNodes()
-    const add = (draft: Draft): void => {
-      for (let i = 0; i < 3_500; i++) addMember(draft, KEY, String(i))
+    const add = (txn: WriteTransaction): void => {
+      for (let i = 0; i < 3_500; i++) addMember(txn, KEY, String(i))
     }
     fleet.command(a, add, true)
     const { wall } = fleet.now(a)
     const [first, second] = [{}, {}]
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + MINUTE_MS, first))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + MINUTE_MS, first))
     agree(fleet)
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + 60 * MINUTE_MS, second))
-    fleet.command(a, (draft) => addMember(draft, KEY, '!'))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + 60 * MINUTE_MS, second))
+    fleet.command(a, (txn) => addMember(txn, KEY, '!'))
     fleet.pass(5 * MINUTE_MS)
     for (const node of [a, b]) {
       const { replica } = node.live
@@ -332,8 +335,8 @@ describe('a set of very many members', () => {
 
   it('has the last of two strings that were put in its place', () => {
     const { fleet, a, b } = twoNodes()
-    const fill = (draft: Draft): void => {
-      for (let i = 0; i < 2_500; i++) setField(draft, KEY, String(i), Buffer.from('v'))
+    const fill = (txn: WriteTransaction): void => {
+      for (let i = 0; i < 2_500; i++) setField(txn, KEY, String(i), Buffer.from('v'))
     }
     fleet.command(a, fill, true)
     agree(fleet)
@@ -348,14 +351,14 @@ describe('a set of very many members', () => {
 
   it('shows a member once that was removed and added again in one commit', () => {
     const { fleet, a } = twoNodes()
-    fleet.command(a, (draft) => addMember(draft, KEY, 'm'))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'm'))
     agree(fleet)
     // The next two wait for the commit of this one, and share the one after it.
-    fleet.command(a, (draft) => addMember(draft, KEY, 'n'))
-    fleet.command(a, (draft) => removeCell(draft, KEY, 'm', 'm'))
-    const seen = fleet.command(a, (draft) => {
-      addMember(draft, KEY, 'm')
-      return [...draft.cells(KEY, 'm')].length
+    fleet.command(a, (txn) => addMember(txn, KEY, 'n'))
+    fleet.command(a, (txn) => removeCell(txn, KEY, 'm', 'm'))
+    const seen = fleet.command(a, (txn) => {
+      addMember(txn, KEY, 'm')
+      return [...txn.cells(KEY, 'm')].length
     })
     agree(fleet)
     assert.deepEqual(seen, [2])
@@ -365,14 +368,14 @@ describe('a set of very many members', () => {
     const { fleet, a } = twoNodes()
     const written = fleet.command(
       a,
-      (draft) => {
-        for (let i = 0; i <= 10_000; i++) addMember(draft, KEY, String(i))
+      (txn) => {
+        for (let i = 0; i <= 10_000; i++) addMember(txn, KEY, String(i))
       },
       true,
     )
     fleet.pass(1_000)
     assert.deepEqual(written, [])
     assert.equal(a.live.replica.siblings(cellName(KEY, 'm', '0')).length, 0)
-    fleet.command(a, (draft) => removeKey(draft, KEY))
+    fleet.command(a, (txn) => removeKey(txn, KEY))
   })
 })

@@ -1,6 +1,6 @@
 /** Keys that get a new end again and again, as sessions and limits do. */
 import assert from 'node:assert/strict'
-import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
@@ -21,7 +21,7 @@ const VALUE = Uint8Array.of(1)
 function expire(fleet: Fleet, node: SimNode, key: string, ms: number): void {
   const { wall } = fleet.now(node)
   const progress = {}
-  fleet.command(node, (draft) => setLife(draft, key, ms === 0 ? 0 : wall + ms, progress))
+  fleet.command(node, (txn) => setLife(txn, key, ms === 0 ? 0 : wall + ms, progress))
 }
 
 function membersOf(fleet: Fleet, node: SimNode): string[] {
@@ -37,11 +37,11 @@ function started(nodes: number): { fleet: Fleet; a: SimNode; b: SimNode } {
   return { fleet, a: a!, b: b! }
 }
 
-const KINDS: Record<string, (draft: Draft) => unknown> = {
-  string: (draft) => setString(draft, KEY, VALUE, 0, {}),
-  counter: (draft) => increment(draft, KEY, 1n),
-  hash: (draft) => setField(draft, KEY, 'name', VALUE),
-  set: (draft) => addMember(draft, KEY, 'anna'),
+const KINDS: Record<string, (txn: WriteTransaction) => unknown> = {
+  string: (txn) => setString(txn, KEY, VALUE, 0, {}),
+  counter: (txn) => increment(txn, KEY, 1n),
+  hash: (txn) => setField(txn, KEY, 'name', VALUE),
+  set: (txn) => addMember(txn, KEY, 'anna'),
 }
 
 describe('a key that gets its end again', () => {
@@ -62,8 +62,8 @@ describe('a key that gets its end again', () => {
   for (const ms of [60 * MINUTE_MS, 0]) {
     it(`${ms === 0 ? 'loses it' : 'lives on'} although the old one passes before all its cells are written`, () => {
       const { fleet, a } = started(1)
-      fleet.command(a, (draft) => {
-        for (let at = 0; at < 3_000; at++) addMember(draft, KEY, String(at))
+      fleet.command(a, (txn) => {
+        for (let at = 0; at < 3_000; at++) addMember(txn, KEY, String(at))
       })
       fleet.pass(1_000)
       expire(fleet, a, KEY, 1_000)
@@ -78,17 +78,17 @@ describe('a key that gets its end again', () => {
     const { fleet, a, b } = started(2)
     const count = (seconds: number): void => {
       for (let second = 0; second < seconds; second++) {
-        fleet.command(b, (draft) => increment(draft, LIMIT, 1n))
+        fleet.command(b, (txn) => increment(txn, LIMIT, 1n))
         expire(fleet, b, LIMIT, MINUTE_MS)
         fleet.pass(1_000)
       }
     }
-    fleet.command(a, (draft) => addMember(draft, KEY, 'old'))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
     expire(fleet, a, KEY, 5 * MINUTE_MS)
     count(5)
     fleet.cut(a, b)
     expire(fleet, a, KEY, 180 * MINUTE_MS)
-    fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+    fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
     count(10)
     fleet.heal()
     count(12 * 60)
@@ -97,9 +97,9 @@ describe('a key that gets its end again', () => {
 
   it('leaves nothing for longer than some days when it is deleted', () => {
     const { fleet, a } = started(1)
-    fleet.command(a, (draft) => addMember(draft, KEY, 'anna'))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
     expire(fleet, a, KEY, 10 * MEMORY_MS)
-    fleet.command(a, (draft) => removeKey(draft, KEY))
+    fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.pass(1_000)
     const expiries = Array.from(a.live.replica.fromKey(''), ({ expiry }) => expiry)
     const { wall } = fleet.now(a)

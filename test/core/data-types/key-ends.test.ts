@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import { addMember, setLife } from '../../../src/core/data-types/write/writing.ts'
-import type { Told } from '../../../src/core/map/missed.ts'
+import type { WatchPosition } from '../../../src/core/map/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 
@@ -13,13 +13,13 @@ function withLife(): { fleet: Fleet; node: SimNode } {
   const fleet = new Fleet({ seed: 1, nodes: 1 })
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
-  fleet.command(node, (draft) => addMember(draft, KEY, 'x'))
-  fleet.command(node, (draft) => setLife(draft, KEY, fleet.now(node).wall + HOUR_MS, {}))
+  fleet.command(node, (txn) => addMember(txn, KEY, 'x'))
+  fleet.command(node, (txn) => setLife(txn, KEY, fleet.now(node).wall + HOUR_MS, {}))
   fleet.pass(1_000)
   return { fleet, node }
 }
 
-function missed(node: SimNode, told: Told): string[] {
+function missed(node: SimNode, told: WatchPosition): string[] {
   const found = node.live.missedSince(told)
   assert.ok(found?.isAll)
   return [...found.keys]

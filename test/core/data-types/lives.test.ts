@@ -1,7 +1,7 @@
 /** What a new life of a key does to the earlier one, which another daemon may have made longer in a cut. */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
-import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { writesAsCommand } from '../../../src/core/data-types/write/plain-writes.ts'
 import {
   bytesOf,
@@ -46,9 +46,9 @@ function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNo
   fleet.startAll()
   agree(fleet)
   const { wall } = fleet.now(a)
-  fleet.command(a, (draft) => addMember(draft, KEY, 'old'))
+  fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
   for (const end of ends) {
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + end * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + end * MINUTE_MS, {}))
   }
   agree(fleet)
   fleet.cut(a, b)
@@ -62,9 +62,9 @@ describe('a key that expires on one side of a cut, and lives longer on the other
   ] as const) {
     it(`keeps its members, and what the other side added after its end, if its life ${what}`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
-      fleet.command(a, (draft) => setLife(draft, KEY, wall + 2.5 * MINUTE_MS, {}))
+      fleet.command(a, (txn) => setLife(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
-      fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+      fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
       assert.deepEqual(membersOf(fleet, b), ['new'])
       fleet.heal()
@@ -77,14 +77,14 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
-    fleet.command(a, (draft) => addMember(draft, KEY, 'old'))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
     agree(fleet)
     fleet.cut(a, b)
     const { wall } = fleet.now(a)
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + 2 * MINUTE_MS, {}))
     fleet.pass(1_000)
-    fleet.command(b, (draft) => setLife(draft, KEY, wall + 120 * MINUTE_MS, {}))
-    fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+    fleet.command(b, (txn) => setLife(txn, KEY, wall + 120 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(1_000)
     fleet.heal()
     fleet.pass(60 * MINUTE_MS)
@@ -110,9 +110,9 @@ describe('a key that expires on one side of a cut, and lives longer on the other
   ] as const) {
     it(`keeps for ever what was added after its end without an expiry, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
-      fleet.command(a, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+      fleet.command(a, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
-      fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
+      fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
       assertStays(fleet, ['new'])
     })
@@ -120,19 +120,19 @@ describe('a key that expires on one side of a cut, and lives longer on the other
 
   it('keeps for ever what one side persisted, and what the other added after its end', () => {
     const { fleet, a, b } = cutAfter([2])
-    fleet.command(a, (draft) => setLife(draft, KEY, 0, {}))
+    fleet.command(a, (txn) => setLife(txn, KEY, 0, {}))
     fleet.pass(2.1 * MINUTE_MS)
-    fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
-    fleet.command(b, (draft) => setLife(draft, KEY, fleet.now(b).wall + MINUTE_MS, {}))
+    fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+    fleet.command(b, (txn) => setLife(txn, KEY, fleet.now(b).wall + MINUTE_MS, {}))
     fleet.pass(1_000)
     assertStays(fleet, ['old', 'new'])
   })
 
   it('keeps for ever what one side persisted while the other made its life longer', () => {
     const { fleet, a, b, wall } = cutAfter([2])
-    fleet.command(a, (draft) => setLife(draft, KEY, 0, {}))
+    fleet.command(a, (txn) => setLife(txn, KEY, 0, {}))
     fleet.pass(1_000)
-    fleet.command(b, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
     fleet.pass(1_000)
     assertStays(fleet, ['old'])
   })
@@ -144,7 +144,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     for (const life of [0, 60]) {
       it(`keeps a string that was put there ${when}${life === 0 ? '' : ' for longer'}`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
-        fleet.command(a, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+        fleet.command(a, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
         fleet.pass(minutes * MINUTE_MS)
         const value = Buffer.from('x')
         const expiry = life === 0 ? 0 : fleet.now(b).wall + life * MINUTE_MS
@@ -164,11 +164,11 @@ describe('a key that expires on one side of a cut, and lives longer on the other
 
   it('keeps for ever what was added after a delete, where the deleted key has expired', () => {
     const { fleet, a, wall } = cutAfter([2])
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + 3 * MINUTE_MS, {}))
-    fleet.command(a, (draft) => removeKey(draft, KEY))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + 3 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.pass(1_000)
     assert.equal(a.live.replica.keys, 0)
-    fleet.command(a, (draft) => addMember(draft, KEY, 'new'))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(4 * MINUTE_MS)
     assertStays(fleet, ['new'])
   })
@@ -176,12 +176,12 @@ describe('a key that expires on one side of a cut, and lives longer on the other
   it('leaves nothing of a set of which each side removed one member', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.heal()
-    fleet.command(a, (draft) => addMember(draft, KEY, 'new'))
-    fleet.command(a, (draft) => setLife(draft, KEY, 0, {}))
+    fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
+    fleet.command(a, (txn) => setLife(txn, KEY, 0, {}))
     agree(fleet)
     fleet.cut(a, b)
-    fleet.command(a, (draft) => removeCell(draft, KEY, 'm', 'old'))
-    fleet.command(b, (draft) => removeCell(draft, KEY, 'm', 'new'))
+    fleet.command(a, (txn) => removeCell(txn, KEY, 'm', 'old'))
+    fleet.command(b, (txn) => removeCell(txn, KEY, 'm', 'new'))
     fleet.pass(1_000)
     fleet.heal()
     agree(fleet)
@@ -201,13 +201,13 @@ describe('a key that expires on one side of a cut, and lives longer on the other
       [a, 2],
       [b, 3],
     ] as const) {
-      fleet.command(node, (draft) => addMember(draft, KEY, `old of ${node.id}`))
+      fleet.command(node, (txn) => addMember(txn, KEY, `old of ${node.id}`))
       const until = fleet.now(node).wall + minutes * MINUTE_MS
-      fleet.command(node, (draft) => setLife(draft, KEY, until, {}))
+      fleet.command(node, (txn) => setLife(txn, KEY, until, {}))
     }
     fleet.pass(3 * MINUTE_MS + 1)
     // Members of both lives have not expired yet on their own.
-    for (const node of [a, b]) fleet.command(node, (draft) => addMember(draft, KEY, node.id))
+    for (const node of [a, b]) fleet.command(node, (txn) => addMember(txn, KEY, node.id))
     fleet.pass(1_000)
     fleet.heal()
     agree(fleet)
@@ -220,14 +220,14 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     fleet.startAll()
     agree(fleet)
     const { wall } = fleet.now(a)
-    fleet.command(a, (draft) => setString(draft, KEY, Buffer.from('5'), wall + 100 * MINUTE_MS, {}))
-    fleet.command(a, (draft) => increment(draft, KEY, 1n))
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setString(txn, KEY, Buffer.from('5'), wall + 100 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => increment(txn, KEY, 1n))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
     agree(fleet)
     fleet.cut(a, b)
-    fleet.command(b, (draft) => setLife(draft, KEY, wall + 50 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => setLife(txn, KEY, wall + 50 * MINUTE_MS, {}))
     fleet.pass(20 * MINUTE_MS)
-    fleet.command(a, (draft) => increment(draft, KEY, 1n))
+    fleet.command(a, (txn) => increment(txn, KEY, 1n))
     fleet.pass(1_000)
     fleet.heal()
     agree(fleet)
@@ -243,10 +243,10 @@ describe('a key that expires on one side of a cut, and lives longer on the other
   ] as const) {
     it(`keeps its members where the next life has ended, too, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
-      fleet.command(a, (draft) => setLife(draft, KEY, wall + 60 * MINUTE_MS, {}))
+      fleet.command(a, (txn) => setLife(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
-      fleet.command(b, (draft) => addMember(draft, KEY, 'new'))
-      fleet.command(b, (draft) => setLife(draft, KEY, wall + 4 * MINUTE_MS, {}))
+      fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+      fleet.command(b, (txn) => setLife(txn, KEY, wall + 4 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
       const kinds = (): unknown[] =>
         fleet.nodes.map((node) => kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall))
@@ -264,12 +264,10 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
-    fleet.command(node, (draft) => addMember(draft, KEY, 'old'))
+    fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
     for (const value of ['x', '1;2;3;4', ';NaN', '9'.repeat(200_000), `;;${'1,'.repeat(2_000)}`]) {
-      fleet.command(node, (draft) =>
-        draft.replace(cellName(KEY, 't'), { value: Buffer.from(value) }),
-      )
-      fleet.command(node, (draft) => addMember(draft, KEY, 'new'))
+      fleet.command(node, (txn) => txn.replace(cellName(KEY, 't'), { value: Buffer.from(value) }))
+      fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
       assert.deepEqual(membersOf(fleet, node), ['new', 'old'], value.slice(0, 10))
     }
@@ -286,12 +284,12 @@ describe('a key that has expired', () => {
   it('shows only the latest of very many lives', () => {
     const { fleet, node } = oneNode()
     for (let life = 0; life < 400; life++) {
-      fleet.command(node, (draft) => addMember(draft, KEY, String(life)))
+      fleet.command(node, (txn) => addMember(txn, KEY, String(life)))
       fleet.pass(100)
       assert.deepEqual(membersOf(fleet, node), [String(life)])
       const { wall } = fleet.now(node)
       for (const end of [wall + 60 * MINUTE_MS, wall + 1]) {
-        fleet.command(node, (draft) => setLife(draft, KEY, end, {}))
+        fleet.command(node, (txn) => setLife(txn, KEY, end, {}))
       }
       fleet.pass(100)
     }
@@ -300,9 +298,9 @@ describe('a key that has expired', () => {
   for (const observed of [undefined, []]) {
     it(`tells the dot of a string that is put there${observed ? ' with a version token' : ''}`, () => {
       const { fleet, node } = oneNode()
-      fleet.command(node, (draft) => setField(draft, KEY, 'city', Buffer.from('Bern')))
+      fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
       const { wall } = fleet.now(node)
-      fleet.command(node, (draft) => setLife(draft, KEY, wall + MINUTE_MS, {}))
+      fleet.command(node, (txn) => setLife(txn, KEY, wall + MINUTE_MS, {}))
       fleet.pass(1.1 * MINUTE_MS)
       const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
       const [results] = fleet.command(
@@ -318,12 +316,12 @@ describe('a key that has expired', () => {
 
   it('shows when its next life was written, and not the earlier one', () => {
     const { fleet, node } = oneNode()
-    fleet.command(node, (draft) => addMember(draft, KEY, 'a'))
+    fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS
-    fleet.command(node, (draft) => setLife(draft, KEY, until, {}))
+    fleet.command(node, (txn) => setLife(txn, KEY, until, {}))
     fleet.pass(1.1 * MINUTE_MS)
     const { wall } = fleet.now(node)
-    fleet.command(node, (draft) => addMember(draft, KEY, 'b'))
+    fleet.command(node, (txn) => addMember(txn, KEY, 'b'))
     fleet.pass(1_000)
     const [set] = shownOf(node.live.replica, KEY, fleet.now(node).wall)
     assert.equal(set?.item.ms, wall)
@@ -331,13 +329,13 @@ describe('a key that has expired', () => {
 
   it('gives its end to no other key after a delete with a version token', () => {
     const { fleet, node } = oneNode()
-    fleet.command(node, (draft) => increment(draft, KEY, 1n))
+    fleet.command(node, (txn) => increment(txn, KEY, 1n))
     const until = fleet.now(node).wall + MINUTE_MS
-    fleet.command(node, (draft) => setString(draft, KEY, Buffer.from('x'), until, {}))
+    fleet.command(node, (txn) => setString(txn, KEY, Buffer.from('x'), until, {}))
     fleet.pass(1_000)
     const observed = node.live.replica.siblings(KEY)
     fleet.command(node, writesAsCommand([{ op: 'delete', key: KEY, observed }]))
-    fleet.command(node, (draft) => addMember(draft, KEY, 'new'))
+    fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(2 * MINUTE_MS)
     assert.deepEqual(membersOf(fleet, node), ['new'])
   })
@@ -351,12 +349,12 @@ describe('a large key whose life becomes longer elsewhere', () => {
     agree(fleet)
     const { wall } = fleet.now(a)
     const members = Array.from({ length: 5_000 }, (_, i) => String(i))
-    const add = (draft: Draft): void => {
-      for (const member of members) addMember(draft, KEY, member)
+    const add = (txn: WriteTransaction): void => {
+      for (const member of members) addMember(txn, KEY, member)
     }
     fleet.command(b, add, true)
     const progress = {}
-    fleet.command(b, (draft) => setLife(draft, KEY, wall + 10 * MINUTE_MS, progress))
+    fleet.command(b, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, progress))
     agree(fleet)
     const { replica } = b.live
     const siblings = replica.siblings.bind(replica)
@@ -371,7 +369,7 @@ describe('a large key whose life becomes longer elsewhere', () => {
       reads = 0
     }
     // Not long enough to be written again by the one that makes it longer.
-    fleet.command(a, (draft) => setLife(draft, KEY, wall + 11 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setLife(txn, KEY, wall + 11 * MINUTE_MS, {}))
     fleet.pass(1_000)
     fleet.observers.push({ after })
     fleet.pass(10_000)

@@ -1,7 +1,7 @@
 /** What a key is while commands change it, and how much is read to know it. */
 import assert from 'node:assert/strict'
 import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
-import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { entriesInOrder, entriesOf, kindOf } from '../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
@@ -18,37 +18,37 @@ const LIFE_MS = 20_000
 
 const addMembers =
   (names: readonly string[]) =>
-  (draft: Draft): void => {
-    for (const name of names) addMember(draft, KEY, name)
+  (txn: WriteTransaction): void => {
+    for (const name of names) addMember(txn, KEY, name)
   }
 
 const addFields =
   (names: readonly string[]) =>
-  (draft: Draft): void => {
-    for (const name of names) setField(draft, KEY, name, new Uint8Array(1))
+  (txn: WriteTransaction): void => {
+    for (const name of names) setField(txn, KEY, name, new Uint8Array(1))
   }
 
 /** A node whose key has expired. What it had is hidden. */
-function expired(had: (draft: Draft) => void): { fleet: Fleet; node: SimNode } {
+function expired(had: (txn: WriteTransaction) => void): { fleet: Fleet; node: SimNode } {
   const fleet = new Fleet({ seed: 1, nodes: 1 })
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, had)
   fleet.pass(1_000)
-  fleet.command(node, (draft) => setLife(draft, KEY, draft.wall + LIFE_MS, {}))
+  fleet.command(node, (txn) => setLife(txn, KEY, txn.wall + LIFE_MS, {}))
   fleet.pass(LIFE_MS + 1_000)
   return { fleet, node }
 }
 
 /** How many cells and items a command reads. */
-function readsOf(draft: Draft, run: () => void): number {
+function readsOf(txn: WriteTransaction, run: () => void): number {
   let reads = 0
-  const siblings = draft.siblings.bind(draft)
-  draft.siblings = (name) => {
+  const siblings = txn.siblings.bind(txn)
+  txn.siblings = (name) => {
     reads++
     return siblings(name)
   }
-  const { committed } = draft
+  const { committed } = txn
   const fromKey = committed.fromKey.bind(committed)
   committed.fromKey = function* (name) {
     for (const item of fromKey(name)) {
@@ -73,10 +73,10 @@ describe('the kind of a key', () => {
       const { fleet, node } = expired(had)
       fleet.command(node, addMembers(members))
       fleet.pass(1_000)
-      const [reads] = fleet.command(node, (draft) =>
-        readsOf(draft, () => {
-          for (const member of members) assert.ok(removeCell(draft, KEY, 'm', member))
-          for (const member of members) assert.ok(!removeCell(draft, KEY, 'm', `no ${member}`))
+      const [reads] = fleet.command(node, (txn) =>
+        readsOf(txn, () => {
+          for (const member of members) assert.ok(removeCell(txn, KEY, 'm', member))
+          for (const member of members) assert.ok(!removeCell(txn, KEY, 'm', `no ${member}`))
         }),
       )
       assert.ok(reads! < 50 * members.length, `${reads} reads`)
@@ -88,19 +88,19 @@ describe('the kind of a key', () => {
     const random = new Seeded(1)
     const seen = new Set<string | undefined>()
     const members = Array.from('abcdefgh')
-    const step = (draft: Draft): void => {
+    const step = (txn: WriteTransaction): void => {
       const member = random.pick(members)
-      if (random.chance(0.4)) addMember(draft, KEY, member)
-      else if (random.chance(0.1)) setLife(draft, KEY, draft.wall + 100 * LIFE_MS, {})
-      else removeCell(draft, KEY, 'm', member)
-      const isThere = entriesOf(draft, KEY, 'm', draft.wall).next().done !== true
-      const kind = kindOf(draft, KEY, draft.wall)
+      if (random.chance(0.4)) addMember(txn, KEY, member)
+      else if (random.chance(0.1)) setLife(txn, KEY, txn.wall + 100 * LIFE_MS, {})
+      else removeCell(txn, KEY, 'm', member)
+      const isThere = entriesOf(txn, KEY, 'm', txn.wall).next().done !== true
+      const kind = kindOf(txn, KEY, txn.wall)
       assert.equal(kind, isThere ? 'set' : undefined)
       seen.add(kind)
     }
     for (let count = 0; count < 300; count++) {
-      fleet.command(node, (draft) => {
-        for (let steps = random.int(1, 12); steps > 0; steps--) step(draft)
+      fleet.command(node, (txn) => {
+        for (let steps = random.int(1, 12); steps > 0; steps--) step(txn)
         if (random.chance(0.3)) throw new RefusedWrite('BAD_ARGUMENT', 'refused')
       })
       if (random.chance(0.5)) fleet.pass(100)
@@ -110,10 +110,13 @@ describe('the kind of a key', () => {
 })
 
 describe('the members of a set while a write adds some', () => {
-  const membersAfter = (draft: Draft, after?: string) =>
-    entriesInOrder(draft, KEY, 'm', draft.wall, after)
+  const membersAfter = (txn: WriteTransaction, after?: string) =>
+    entriesInOrder(txn, KEY, 'm', txn.wall, after)
 
-  function withSaved<T>(members: readonly string[], command: (draft: Draft) => T): T | undefined {
+  function withSaved<T>(
+    members: readonly string[],
+    command: (txn: WriteTransaction) => T,
+  ): T | undefined {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
@@ -123,11 +126,11 @@ describe('the members of a set while a write adds some', () => {
   }
 
   it('come in order, from wherever a scan goes on', () => {
-    const found = withSaved(['b', 'e', 'f'], (draft) => {
-      addMembers(['g', 'd', 'a', 'c', 'b'])(draft)
-      removeCell(draft, KEY, 'm', 'e')
+    const found = withSaved(['b', 'e', 'f'], (txn) => {
+      addMembers(['g', 'd', 'a', 'c', 'b'])(txn)
+      removeCell(txn, KEY, 'm', 'e')
       return [undefined, 'c', 'g'].map((after) =>
-        Array.from(membersAfter(draft, after), ({ field }) => field).join(''),
+        Array.from(membersAfter(txn, after), ({ field }) => field).join(''),
       )
     })
     assert.deepEqual(found, ['abcdfg', 'dfg', ''])
@@ -135,9 +138,9 @@ describe('the members of a set while a write adds some', () => {
 
   it('are read only as far as a scan goes', () => {
     const saved = Array.from({ length: 1_000 }, (_, n) => `m${n}`)
-    const reads = withSaved(saved, (draft) => {
-      addMember(draft, KEY, 'new')
-      return readsOf(draft, () => membersAfter(draft).next())
+    const reads = withSaved(saved, (txn) => {
+      addMember(txn, KEY, 'new')
+      return readsOf(txn, () => membersAfter(txn).next())
     })
     assert.ok(reads! < 50, `${reads} reads`)
   })

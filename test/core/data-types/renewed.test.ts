@@ -7,7 +7,7 @@ import {
   removeKey,
   setLife,
 } from '../../../src/core/data-types/write/writing.ts'
-import type { Told } from '../../../src/core/map/missed.ts'
+import type { WatchPosition } from '../../../src/core/map/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import { stateOf } from '../../support/fleet-text.ts'
 import type { SimNode } from '../../support/fleet.ts'
@@ -39,7 +39,7 @@ function agree(fleet: Fleet): void {
 }
 
 /** All keys that a watcher missed which knew only this. */
-function missed(node: SimNode, since: Told): string[] {
+function missed(node: SimNode, since: WatchPosition): string[] {
   const keys = new Set<string>()
   for (let told = since; ;) {
     const step = node.live.missedSince(told)
@@ -54,11 +54,11 @@ describe('what is written again', () => {
   it('by tidying is not told to watchers, except to those that do not know the value yet', () => {
     const { fleet, a, b, told } = twoNodes()
     const first = b.live.told
-    fleet.command(b, (draft) => increment(draft, KEY, 3n))
+    fleet.command(b, (txn) => increment(txn, KEY, 3n))
     agree(fleet)
     fleet.cut(a, b)
-    fleet.command(b, (draft) => increment(draft, KEY, 1n))
-    fleet.command(a, (draft) => removeKey(draft, KEY))
+    fleet.command(b, (txn) => increment(txn, KEY, 1n))
+    fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.heal()
     agree(fleet)
     for (const keys of told.values()) keys.length = 0
@@ -75,8 +75,8 @@ describe('what is written again', () => {
     const { fleet, a, told } = twoNodes()
     fleet.command(
       a,
-      (draft) => {
-        for (let i = 0; i < 2_500; i++) addMember(draft, KEY, String(i))
+      (txn) => {
+        for (let i = 0; i < 2_500; i++) addMember(txn, KEY, String(i))
       },
       true,
     )
@@ -85,7 +85,7 @@ describe('what is written again', () => {
     for (const until of [fleet.now(a).wall + HOUR_MS, 0]) {
       for (const keys of told.values()) keys.length = 0
       const progress = {}
-      fleet.command(a, (draft) => setLife(draft, KEY, until, progress))
+      fleet.command(a, (txn) => setLife(txn, KEY, until, progress))
       agree(fleet)
       for (const keys of told.values()) assert.deepEqual(keys, [KEY])
     }

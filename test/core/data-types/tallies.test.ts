@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { fromBinary } from '../../../src/core/dots/bytes.ts'
-import { includes, join, laneId, NO_TALLY } from '../../../src/core/data-types/counter/shards.ts'
+import { includes, join, laneId, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
 import { decodeCounts, encodeCounts } from '../../../src/core/data-types/counter/shard-codec.ts'
-import type { Lane, Tally } from '../../../src/core/data-types/counter/shards.ts'
+import type { Shard, Shards } from '../../../src/core/data-types/counter/shards.ts'
 import { Tallies } from '../../../src/core/wire/messages.ts'
 
 describe('tallies in an item', () => {
@@ -22,10 +22,10 @@ describe('tallies in an item', () => {
 
   for (const sum of [...edges, ...edges.map((edge) => -edge), -(2n ** 63n)]) {
     it(`keep a total of ${sum}`, () => {
-      const lane = { actor, start: 1, at: 2, sum, ms: 3 }
-      const counts = { plus: new Map([[laneId(lane), lane]]), minus: NO_TALLY }
+      const shard = { actor, start: 1, at: 2, sum, ms: 3 }
+      const counts = { plus: new Map([[laneId(shard), shard]]), minus: NO_SHARDS }
       const read = decodeCounts(encodeCounts(counts, actor), actor)
-      assert.deepEqual(read?.plus.get(laneId(lane)), lane)
+      assert.deepEqual(read?.plus.get(laneId(shard)), shard)
     })
   }
 
@@ -49,25 +49,31 @@ describe('the join of tallies', () => {
     start: fc.integer({ min: 1, max: 3 }),
     more: fc.integer({ min: 0, max: 6 }),
   })
-  const lane = run.map(({ peer, start, more }): Lane => {
+  const shard = run.map(({ peer, start, more }): Shard => {
     const at = start + more
     return { actor: `run ${start}..${peer}`, start, at, sum: BigInt(at * at), ms: 10 * at }
   })
   const past = fc
     .record({ peer: fc.constantFrom(...peers), at: fc.integer({ min: 0, max: 100 }) })
-    .map(({ peer, at }): Lane => ({ actor: peer, start: 0, at, sum: BigInt(7 * at), ms: Infinity }))
-  const tally = fc
-    .array(fc.oneof({ weight: 5, arbitrary: lane }, past), { maxLength: 8 })
-    .map((lanes) => {
-      const all = new Map(lanes.map((one) => [laneId(one), one]))
+    .map(({ peer, at }): Shard => ({
+      actor: peer,
+      start: 0,
+      at,
+      sum: BigInt(7 * at),
+      ms: Infinity,
+    }))
+  const shards = fc
+    .array(fc.oneof({ weight: 5, arbitrary: shard }, past), { maxLength: 8 })
+    .map((shardList) => {
+      const all = new Map(shardList.map((one) => [laneId(one), one]))
       return join(all, all)
     })
-  const shown = (one: Tally): string[] =>
+  const shown = (one: Shards): string[] =>
     Array.from(one, ([id, { at, sum }]) => `${id} ${at} ${sum}`).sort()
 
   it('is the same in any order, in parts and twice', () => {
     fc.assert(
-      fc.property(tally, tally, tally, (a, b, c) => {
+      fc.property(shards, shards, shards, (a, b, c) => {
         const all = shown(join(a, b, c))
         assert.deepEqual(shown(join(c, b, a)), all)
         assert.deepEqual(shown(join(join(a, b), c)), all)
@@ -80,7 +86,7 @@ describe('the join of tallies', () => {
 
   it('includes both sides, and nothing that is already known changes it', () => {
     fc.assert(
-      fc.property(tally, tally, (a, b) => {
+      fc.property(shards, shards, (a, b) => {
         const both = join(a, b)
         assert.ok(includes(both, a) && includes(both, b))
         if (includes(a, b)) assert.deepEqual(shown(both), shown(a))

@@ -1,11 +1,11 @@
 /** Keys of users in a map of cells: in order, each once, counted, and with their size. */
 import assert from 'node:assert/strict'
 import { keyOfCell, parseCell } from '../../../src/core/data-types/cells/cells.ts'
-import { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import type { KeyKind } from '../../../src/core/data-types/read/reading.ts'
 import {
   entriesOf,
-  isTrace,
+  isTombstone,
   kindOf,
   readCellOf,
   viewOf,
@@ -35,14 +35,14 @@ class World {
   readonly replica = new Replica(quickHash)
   readonly #writers = ['a', 'b'].map((name) => ({ actor: name.repeat(16), head: 0 }))
 
-  do(command: (draft: Draft) => unknown, wall = NOW): void {
+  do(command: (txn: WriteTransaction) => unknown, wall = NOW): void {
     const change = new Change(this.replica)
     const clock = { wall, clockInDoubt: false, latest: wall }
     const writer = this.#writers.reverse()[0]!
     const host = { change, writer, ...clock, hash: quickHash, limits: LIMITS }
-    const draft = new Draft({ ...host, isWhole: false })
-    command(draft)
-    draft.apply()
+    const txn = new WriteTransaction({ ...host, isWhole: false })
+    command(txn)
+    txn.apply()
     change.apply()
   }
 
@@ -56,23 +56,23 @@ class World {
 }
 
 /** As who reads all cells finds it. */
-function naiveKind(draft: Draft, key: string): KeyKind | undefined {
-  const value = readCellOf(draft, key, key, NOW)
+function naiveKind(txn: WriteTransaction, key: string): KeyKind | undefined {
+  const value = readCellOf(txn, key, key, NOW)
   if (value !== undefined) return value.number === undefined ? 'string' : 'counter'
-  if ([...entriesOf(draft, key, 'f', NOW)].length > 0) return 'hash'
-  return [...entriesOf(draft, key, 'm', NOW)].length > 0 ? 'set' : undefined
+  if ([...entriesOf(txn, key, 'f', NOW)].length > 0) return 'hash'
+  return [...entriesOf(txn, key, 'm', NOW)].length > 0 ? 'set' : undefined
 }
 
 const KINDS = [
-  (draft: Draft, key: string) => setString(draft, key, VALUE, 0, {}),
-  (draft: Draft, key: string) => increment(draft, key, 1n),
-  (draft: Draft, key: string, part: string) => setField(draft, key, part, VALUE),
-  (draft: Draft, key: string, part: string) => increment(draft, key, 1n, part),
-  (draft: Draft, key: string, part: string) => addMember(draft, key, part),
-  (draft: Draft, key: string, part: string) => removeCell(draft, key, 'f', part),
-  (draft: Draft, key: string, part: string) => removeCell(draft, key, 'm', part),
-  (draft: Draft, key: string) => removeKey(draft, key),
-  (draft: Draft, key: string) => setLife(draft, key, NOW + 1_000, {}),
+  (txn: WriteTransaction, key: string) => setString(txn, key, VALUE, 0, {}),
+  (txn: WriteTransaction, key: string) => increment(txn, key, 1n),
+  (txn: WriteTransaction, key: string, part: string) => setField(txn, key, part, VALUE),
+  (txn: WriteTransaction, key: string, part: string) => increment(txn, key, 1n, part),
+  (txn: WriteTransaction, key: string, part: string) => addMember(txn, key, part),
+  (txn: WriteTransaction, key: string, part: string) => removeCell(txn, key, 'f', part),
+  (txn: WriteTransaction, key: string, part: string) => removeCell(txn, key, 'm', part),
+  (txn: WriteTransaction, key: string) => removeKey(txn, key),
+  (txn: WriteTransaction, key: string) => setLife(txn, key, NOW + 1_000, {}),
 ]
 
 function someText(random: Seeded, length: number): string {
@@ -98,9 +98,9 @@ describe('keys of users', () => {
         const command = KINDS[Math.floor(random.float() * KINDS.length)]!
         const part = someText(random, Math.floor(random.float() * 3))
         try {
-          world.do((draft) => {
-            command(draft, key, part)
-            assert.equal(kindOf(draft, key, NOW), naiveKind(draft, key), `seed ${seed}`)
+          world.do((txn) => {
+            command(txn, key, part)
+            assert.equal(kindOf(txn, key, NOW), naiveKind(txn, key), `seed ${seed}`)
           })
         } catch (error) {
           assert.equal((error as { refusal: { code: string } }).refusal.code, 'WRONG_KIND')
@@ -112,7 +112,7 @@ describe('keys of users', () => {
         for (const from of ['', DATABASES, ...keys, ...keys.map((key) => `${key}\0`)]) {
           assert.deepEqual([...keysFrom(replica, from)], world.naive(from), `seed ${seed}`)
         }
-        const there = [...replica.fromKey('')].filter((item) => !isTrace(item))
+        const there = [...replica.fromKey('')].filter((item) => !isTombstone(item))
         const all = new Set(there.map(({ key }) => keyOfCell(key)))
         assert.equal(replica.keys, all.size, `seed ${seed}`)
         for (const key of keys) {
@@ -130,11 +130,11 @@ describe('keys of users', () => {
   it('are counted without reading each member, also when they expire and when their fields are counters', () => {
     const world = new World()
     for (let i = 0; i < 100; i++) {
-      world.do((draft) => addMember(draft, 's', String(i)))
-      world.do((draft) => increment(draft, 'h', 1n, String(i)))
-      world.do((draft) => increment(draft, 'h', 1n, String(i)))
+      world.do((txn) => addMember(txn, 's', String(i)))
+      world.do((txn) => increment(txn, 'h', 1n, String(i)))
+      world.do((txn) => increment(txn, 'h', 1n, String(i)))
     }
-    for (const key of ['s', 'h']) world.do((draft) => setLife(draft, key, NOW + 1_000, {}))
+    for (const key of ['s', 'h']) world.do((txn) => setLife(txn, key, NOW + 1_000, {}))
     let reads = 0
     const siblings = world.replica.siblings.bind(world.replica)
     world.replica.siblings = (key) => {
@@ -150,11 +150,11 @@ describe('keys of users', () => {
     const world = new World()
     for (let i = 0; i < 100; i++) {
       for (const key of ['gone', 'there']) {
-        world.do((draft) => increment(draft, key, 1n, String(i)))
-        world.do((draft) => removeCell(draft, key, 'f', String(i)))
+        world.do((txn) => increment(txn, key, 1n, String(i)))
+        world.do((txn) => removeCell(txn, key, 'f', String(i)))
       }
     }
-    world.do((draft) => increment(draft, 'there', 1n, 'x'))
+    world.do((txn) => increment(txn, 'there', 1n, 'x'))
     let reads = 0
     const siblings = world.replica.siblings.bind(world.replica)
     world.replica.siblings = (key) => {
@@ -166,11 +166,11 @@ describe('keys of users', () => {
       ['there', 'hash'],
     ] as const) {
       assert.equal(kindOf(viewOf(world.replica), key, NOW), kind)
-      world.do((draft) => assert.equal(kindOf(draft, key, NOW), kind))
+      world.do((txn) => assert.equal(kindOf(txn, key, NOW), kind))
       // Each of these sees the ones before it in the same write.
-      world.do((draft) => {
-        for (const field of ['x', 'y', 'z']) increment(draft, key, 1n, field)
-        assert.equal(kindOf(draft, key, NOW), 'hash')
+      world.do((txn) => {
+        for (const field of ['x', 'y', 'z']) increment(txn, key, 1n, field)
+        assert.equal(kindOf(txn, key, NOW), 'hash')
       })
     }
     assert.ok(reads < 100, `${reads} cells were read`)
@@ -183,21 +183,21 @@ describe('keys of users', () => {
         const text = Buffer.from(value).toString()
         return size === undefined ? `${kind} ${text}` : `${kind} of ${size}`
       })
-    one.do((draft) => increment(draft, 'n', 5n))
-    one.do((draft) => setString(draft, 's', Buffer.from('7'), 0, {}))
-    one.do((draft) => increment(draft, 's', 5n))
-    one.do((draft) => setField(draft, 'h', 'a', VALUE))
-    one.do((draft) => increment(draft, 'h', 5n, 'b'))
-    one.do((draft) => addMember(draft, 'm', 'a'))
+    one.do((txn) => increment(txn, 'n', 5n))
+    one.do((txn) => setString(txn, 's', Buffer.from('7'), 0, {}))
+    one.do((txn) => increment(txn, 's', 5n))
+    one.do((txn) => setField(txn, 'h', 'a', VALUE))
+    one.do((txn) => increment(txn, 'h', 5n, 'b'))
+    one.do((txn) => addMember(txn, 'm', 'a'))
     assert.deepEqual(shown('n'), ['counter 5'])
     assert.deepEqual(shown('s'), ['counter 12'])
     assert.deepEqual(shown('h'), ['hash of 2'])
     assert.deepEqual(shown('m'), ['set of 1'])
-    one.do((draft) => removeCell(draft, 'h', 'f', 'b'))
+    one.do((txn) => removeCell(txn, 'h', 'f', 'b'))
     assert.deepEqual(shown('h'), ['hash of 1'])
-    one.do((draft) => removeKey(draft, 'n'))
+    one.do((txn) => removeKey(txn, 'n'))
     assert.deepEqual(shown('n'), [])
-    one.do((draft) => setLife(draft, 'm', NOW + 10, {}))
+    one.do((txn) => setLife(txn, 'm', NOW + 10, {}))
     assert.deepEqual(shown('m'), ['set of 1'])
     assert.deepEqual(shown('m', NOW + 10), [])
     assert.deepEqual(shown('\0\xffm\0ma'), [], 'a cell is no key')

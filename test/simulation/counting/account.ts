@@ -4,7 +4,7 @@ import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { countsOf, isVisible, readCell, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import { isOver, lifeOf } from '../../../src/core/data-types/format1/expiry.ts'
 import { peerOf, together } from '../../../src/core/data-types/counter/shards.ts'
-import type { Tally } from '../../../src/core/data-types/counter/shards.ts'
+import type { Shards } from '../../../src/core/data-types/counter/shards.ts'
 import { dotText } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { CheckFailure } from '../../support/checks/check-failure.ts'
@@ -213,7 +213,7 @@ function endOf(site: Site, { key }: Place): Pick<Mortal, 'until' | 'isUnaware'> 
 }
 
 /** Whether a tally includes an increment: in its lane, or in the past that includes the lane. */
-function isIn({ actor, counter, ms }: Increment, tally: Tally): boolean {
+function isIn({ actor, counter, ms }: Increment, tally: Shards): boolean {
   for (const lane of tally.values()) {
     if (lane.actor === actor && lane.start <= counter && counter <= lane.at) return true
     if (lane.actor === peerOf(actor) && ms < lane.at) return true

@@ -60,7 +60,7 @@ export class Clients {
 
   #increment(site: Site, place: Place, by: bigint): void {
     this.#account.begins(site, place.key)
-    const value = site.write((draft) => increment(draft, place.key, by, place.field))
+    const value = site.write((txn) => increment(txn, place.key, by, place.field))
     this.#account.counted(site, place, by)
     this.#say(site, `incr ${place.key} ${place.field} by ${by} is ${value}`)
   }
@@ -72,12 +72,12 @@ export class Clients {
     const was = site.value(place)
     const value = Buffer.from(String(100 * random.int(0, 2)))
     const { key, field } = place
-    site.write((draft) => {
+    site.write((txn) => {
       if (field === undefined) {
-        if (isSet) setString(draft, key, value, 0, {})
-        else removeKey(draft, key)
-      } else if (isSet) setField(draft, key, field, value)
-      else removeCell(draft, key, 'f', field)
+        if (isSet) setString(txn, key, value, 0, {})
+        else removeKey(txn, key)
+      } else if (isSet) setField(txn, key, field, value)
+      else removeCell(txn, key, 'f', field)
     })
     this.#say(site, `${isSet ? `set ${value.toString()}` : 'del'} ${key} ${field} was ${was}`)
   }
@@ -111,11 +111,11 @@ export class Clients {
     this.#account.replaced(site, place)
     if (x >= 0.8) {
       this.#say(site, `remove ${place.key} ${place.field}`)
-      site.write((draft) => removeCell(draft, place.key, 'm', place.field!))
+      site.write((txn) => removeCell(txn, place.key, 'm', place.field!))
       return
     }
     this.#account.begins(site, place.key)
-    site.write((draft) => addMember(draft, place.key, place.field!))
+    site.write((txn) => addMember(txn, place.key, place.field!))
     this.#account.added(site, place)
     this.#say(site, `add ${place.key} ${place.field}`)
   }
@@ -124,7 +124,7 @@ export class Clients {
     const random = this.#random
     const until = random.chance(0.2) ? 0 : site.now + random.int(20, 120) * UNIT
     const alive = this.#account.alive(site, key)
-    if (!site.write((draft) => setLife(draft, key, until, {}))) return
+    if (!site.write((txn) => setLife(txn, key, until, {}))) return
     this.#say(site, `expire ${key} ${until === 0 ? 'never' : `in ${(until - site.now) / UNIT}`}`)
     for (const one of alive) Object.assign(one, { until: until || Infinity, isUnaware: false })
   }

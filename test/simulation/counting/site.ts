@@ -1,12 +1,12 @@
 /** A daemon without an engine: the real map, a disk that has what was synced, and a clock that may be wrong. */
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { readCellOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import { isOver, lifeOf } from '../../../src/core/data-types/format1/expiry.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
-import { tidyCell } from '../../../src/core/data-types/compaction/compaction.ts'
+import { compactCell } from '../../../src/core/data-types/compaction/compaction.ts'
 import { sweep } from '../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotText } from '../../../src/core/map/item.ts'
@@ -91,9 +91,9 @@ export class Site {
   }
 
   /** One commit: first durable, then sent (R6), all in one message. */
-  write<T>(run: (draft: Draft) => T, isWhole = true): T {
+  write<T>(run: (txn: WriteTransaction) => T, isWhole = true): T {
     const change = new Change(this.replica)
-    const draft = new Draft({
+    const txn = new WriteTransaction({
       change,
       writer: this.writer,
       wall: this.wall,
@@ -104,8 +104,8 @@ export class Site {
       isWhole,
     })
     if (this.skew === 0) this.#committedAt = this.wall
-    const result = run(draft)
-    const { deltas } = draft.apply()
+    const result = run(txn)
+    const { deltas } = txn.apply()
     const bare = new Set(
       deltas.flatMap(({ item, supersedes }) => (item ? [] : supersedes.map(dotText))),
     )
@@ -147,7 +147,7 @@ export class Site {
     for (const key of new Set(this.names().map(keyOfCell))) {
       const life = lifeOf(view, key)
       if (life === undefined || !isOver(view, key, now) || life.item.expiry + GRACE >= now) continue
-      this.write((draft) => sweep(draft, key))
+      this.write((txn) => sweep(txn, key))
     }
     this.change((change) => {
       for (const item of this.replica.fromDot('', 0)) {
@@ -157,8 +157,8 @@ export class Site {
   }
 
   tidy(): void {
-    this.write((draft) => {
-      for (const name of this.names()) tidyCell(draft, name)
+    this.write((txn) => {
+      for (const name of this.names()) compactCell(txn, name)
     })
   }
 

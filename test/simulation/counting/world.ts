@@ -112,9 +112,9 @@ export class World implements Surroundings {
     const { key, field } = REBORN
     const [here, away] = this.#sites as [Site, Site]
     const count = (times: number, site = here): void => {
-      for (let i = 0; i < times; i++) site.write((draft) => increment(draft, key, 1n, field))
+      for (let i = 0; i < times; i++) site.write((txn) => increment(txn, key, 1n, field))
     }
-    const reset = (site: Site): unknown => site.write((draft) => removeCell(draft, key, 'f', field))
+    const reset = (site: Site): unknown => site.write((txn) => removeCell(txn, key, 'f', field))
     // An increment takes the place of a trace that is only about its own daemon.
     count(1, away)
     this.#heal()
@@ -123,7 +123,7 @@ export class World implements Surroundings {
     count(random.int(1, 3))
     this.#heal()
     reset(away)
-    here.write((draft) => setLife(draft, key, this.now + UNIT, {}))
+    here.write((txn) => setLife(txn, key, this.now + UNIT, {}))
     this.now += 2 * UNIT
     const last = random.int(2, 4)
     count(last)
@@ -143,16 +143,16 @@ export class World implements Surroundings {
     const { key, fields } = APART
     const [here, away] = this.#sites as [Site, Site]
     const end = this.now + this.#random.int(2, 20) * UNIT
-    here.write((draft) => addMember(draft, key, fields[0]!))
-    here.write((draft) => setLife(draft, key, end, {}))
+    here.write((txn) => addMember(txn, key, fields[0]!))
+    here.write((txn) => setLife(txn, key, end, {}))
     this.#heal()
-    here.write((draft) => setLife(draft, key, end + UNIT, {}))
+    here.write((txn) => setLife(txn, key, end + UNIT, {}))
     this.now = end
-    away.write((draft) => addMember(draft, key, fields[1]!))
+    away.write((txn) => addMember(txn, key, fields[1]!))
     // Which of the two was written last makes no difference.
     if (this.#random.chance(0.5)) {
       this.now++
-      here.write((draft) => setLife(draft, key, end + 2 * UNIT, {}))
+      here.write((txn) => setLife(txn, key, end + 2 * UNIT, {}))
     }
     this.#heal()
     this.#mustHold(key, fields)
@@ -166,10 +166,10 @@ export class World implements Surroundings {
     const { key, field } = PURGED
     const [here, away] = this.#sites as [Site, Site]
     const end = this.now + 2 * UNIT
-    here.write((draft) => addMember(draft, key, field))
-    here.write((draft) => setLife(draft, key, end, {}))
+    here.write((txn) => addMember(txn, key, field))
+    here.write((txn) => setLife(txn, key, end, {}))
     this.#heal()
-    here.write((draft) => setLife(draft, key, end + 4 * GRACE, {}))
+    here.write((txn) => setLife(txn, key, end + 4 * GRACE, {}))
     this.now = end + 2 * GRACE
     away.purge()
     this.#heal()

@@ -1,12 +1,12 @@
 /** A simulated fleet whose clients speak Redis: commands go through the daemon's own command table. */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import type { Draft } from '../../../src/core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
 import { Arguments } from '../../../src/redis/commands/arguments.ts'
-import { lookAt, lookInto } from '../../../src/redis/db/read-view.ts'
-import type { WholeLook } from '../../../src/redis/db/read-view.ts'
+import { committedView, transactionView } from '../../../src/redis/db/read-view.ts'
+import type { IndexedView } from '../../../src/redis/db/read-view.ts'
 import { Status } from '../../../src/redis/resp/reply.ts'
-import type { Reply, Shaped } from '../../../src/redis/resp/reply.ts'
+import type { Reply, AggregateReply } from '../../../src/redis/resp/reply.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
 import { check } from '../../support/checks/check-failure.ts'
 import { Fleet, SETTINGS } from '../../support/fleet.ts'
@@ -100,12 +100,12 @@ export class RedisFleet extends Fleet {
 
   /** Several commands are a transaction. `ran` is called before they are durable. */
   send(node: SimNode, commands: readonly Words[], ran: (all: Exchange[]) => void): void {
-    const run = (draft: Draft): void => ran(commands.map((words) => exchange(draft, words)))
+    const run = (txn: WriteTransaction): void => ran(commands.map((words) => exchange(txn, words)))
     this.command(node, run, commands.length > 1)
   }
 
   view(node: SimNode, key: string): View {
-    return viewOf(lookAt(node.live.replica, this.now(node).wall), key)
+    return viewOf(committedView(node.live.replica, this.now(node).wall), key)
   }
 }
 
@@ -117,22 +117,23 @@ export function holdTheSame(a: SimNode, b: SimNode): boolean {
   return sum.lanes.join() === otherSum.lanes.join() && one.context.includes(other.context)
 }
 
-function exchange(draft: Draft, words: Words): Exchange {
+function exchange(txn: WriteTransaction, words: Words): Exchange {
   const [name = '', key = ''] = words
   const command = COMMANDS[name.toLowerCase()]
   if (command?.does !== 'write') throw new TypeError(`${name} is not a write`)
-  const before = viewOf(lookInto(draft), key)
-  const answer = answerOf(command.prepare(argumentsOf(words), () => undefined)(draft))
-  return { words, wall: draft.wall, before, answer, after: viewOf(lookInto(draft), key) }
+  const before = viewOf(transactionView(txn), key)
+  const answer = answerOf(command.prepare(argumentsOf(words), () => undefined)(txn))
+  return { words, wall: txn.wall, before, answer, after: viewOf(transactionView(txn), key) }
 }
 
-function viewOf(look: WholeLook, key: string): View {
+function viewOf(look: IndexedView, key: string): View {
   const read = (name: string): Reply => {
     const command = COMMANDS[name]
     if (command?.does !== 'read') throw new TypeError(`${name} is not a read`)
     return command.run(look, argumentsOf([name, key]))
   }
-  const list = (name: string): string[] => (read(name) as Shaped).items.map((one) => answerOf(one)!)
+  const list = (name: string): string[] =>
+    (read(name) as AggregateReply).items.map((one) => answerOf(one)!)
   const type = answerOf(read('type'))
   if (type === 'none') return NO_KEY
   const cells = new Map<string, string>()

@@ -1,6 +1,6 @@
 /** A key of Redis, whichever way it was read, and the part of it that hearsay can hold. */
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
-import { remaking } from '../../../control/format/restore-operations.ts'
+import { restoreOperations } from '../../../control/format/restore-operations.ts'
 import { cellName, isCell } from '../../../core/data-types/cells/cells.ts'
 import { DATABASE_COUNT, prefixOf } from '../../../core/data-types/cells/databases.ts'
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
@@ -95,7 +95,12 @@ export class Converter {
         value.type === 'set'
           ? { members: part.map((entry) => entry.name) }
           : { fields: part.map((entry) => ({ field: entry.name, value: entry.value ?? NOTHING })) }
-      const operations = remaking(key, { kind: value.type, ...sibling, ...contents, continued })!
+      const operations = restoreOperations(key, {
+        kind: value.type,
+        ...sibling,
+        ...contents,
+        continued,
+      })!
       yield {
         line,
         key: { key, siblings: [sibling], operations, ...(continued ? { continued } : {}) },

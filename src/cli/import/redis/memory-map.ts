@@ -14,7 +14,7 @@ import { bytesOfLatin1 } from '../../../latin1.ts'
 import { Arguments } from '../../../redis/commands/arguments.ts'
 import { entriesAt } from '../../../redis/commands/collections.ts'
 import type { ReadCommand, WriteCommand } from '../../../redis/commands/command.ts'
-import { lookAt } from '../../../redis/db/read-view.ts'
+import { committedView } from '../../../redis/db/read-view.ts'
 import type { Reply } from '../../../redis/resp/reply.ts'
 import { bytesAt, endOf } from '../../../redis/db/values.ts'
 import type { Entry, RedisKey } from './keys.ts'
@@ -26,7 +26,7 @@ const ignore = (): void => undefined
 
 export class MemoryMap {
   readonly #replica = new Replica(hash)
-  readonly #look = lookAt(this.#replica, 0)
+  readonly #look = committedView(this.#replica, 0)
   readonly #writer = { actor: 'import'.padEnd(16), head: 0 }
 
   constructor() {

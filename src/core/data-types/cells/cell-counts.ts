@@ -20,7 +20,7 @@ export interface CellCounts {
   shown?: string
 }
 
-export class Census {
+export class CellCounter {
   readonly #keys = new Map<string, CellCounts>()
   /** Cells, without those that have the name of a key. */
   #cells = 0

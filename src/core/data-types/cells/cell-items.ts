@@ -2,24 +2,24 @@
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import type { Letter } from './cells.ts'
-import type { Draft } from '../write/transaction.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
 import { cellsWith } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
 import { MEMORY_MS, peersOf } from '../counter/shards.ts'
-import { countsOf, isTrace } from '../counter/item-counts.ts'
+import { countsOf, isTombstone } from '../counter/item-counts.ts'
 
 export const FIELD_LETTERS: readonly Letter[] = ['f', 'm']
 
 /** A clock in doubt may be fast. So a trace counts even if it seems to have expired; otherwise a reset would be forgotten. */
-export function isCurrent(draft: Draft, item: Item): boolean {
-  return isVisible(item, draft.wall) || (draft.clockInDoubt && isTrace(item))
+export function isCurrent(txn: WriteTransaction, item: Item): boolean {
+  return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
 
 /** The items of a cell that count for a write. */
-export function currentItems(draft: Draft, key: string, name: string): Item[] {
-  return unexpiredIn(draft, key, name, draft.wall).filter((item) => isCurrent(draft, item))
+export function currentItems(txn: WriteTransaction, key: string, name: string): Item[] {
+  return unexpiredIn(txn, key, name, txn.wall).filter((item) => isCurrent(txn, item))
 }
 
 /**
@@ -45,6 +45,6 @@ export function isPartOf(item: Item, peer: string): boolean {
 }
 
 /** By the latest time that this daemon knows. With a slow clock, a trace would end at once for all others. */
-export function endOfTrace({ latest }: Draft, items: readonly Item[]): number {
+export function tombstoneExpiry({ latest }: WriteTransaction, items: readonly Item[]): number {
   return Math.floor(Math.max(latest, ...items.map(({ ms }) => ms))) + MEMORY_MS
 }

@@ -3,7 +3,7 @@ import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, isCell, parseCell } from './cells.ts'
 import type { Cell } from './cells.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
-import { entriesOf, hasShown, hidesNoCell, isTrace, viewOf } from '../read/reading.ts'
+import { entriesOf, hasShown, hidesNoCell, isTombstone, viewOf } from '../read/reading.ts'
 
 const CELLS = cellPrefix('').slice(0, 2)
 /** Sorts after every cell. */
@@ -58,13 +58,13 @@ function* plainNames(replica: Replica, from: string): Generator<string, undefine
 }
 
 function afterCell(replica: Replica, { key, letter }: Cell): string {
-  if (!replica.census.hasLookalikes) return AFTER_CELLS
+  if (!replica.cellCounts.hasLookalikes) return AFTER_CELLS
   return cellPrefix(key, String.fromCharCode(letter.charCodeAt(0) + 1))
 }
 
 /** Goes from key to key. */
 function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
-  if (replica.census.keys === 0) return undefined
+  if (replica.cellCounts.keys === 0) return undefined
   const hidden = hiddenFrom(from)
   let start: string | undefined = beforeCells(from)
   while (start !== undefined) {
@@ -107,9 +107,9 @@ export function sizeOfKey(
   letter: 'f' | 'm',
   wallMs: number,
 ): number {
-  const counts = replica.census.of(key)
+  const counts = replica.cellCounts.of(key)
   if (counts === undefined || counts[letter] === 0) return 0
-  if (wallMs >= counts.endsFrom) replica.census.endsFrom(key, firstEnd(replica, key))
+  if (wallMs >= counts.endsFrom) replica.cellCounts.endsFrom(key, firstEnd(replica, key))
   const view = viewOf(replica)
   if (!hasShown(view, { key, letter, generations: cellGenerations(view, key) }, wallMs)) return 0
   if (counts.traced === 0 && hidesNoCell(view, key, wallMs)) return counts[letter]
@@ -124,7 +124,7 @@ function firstEnd(replica: Replica, key: string): number {
   const [prefix, last] = [cellPrefix(key), cellPrefix(key, 't')]
   for (const item of replica.fromKey(prefix)) {
     if (!item.key.startsWith(prefix) || item.key === last) break
-    if (item.expiry !== 0 && !isTrace(item)) end = Math.min(end, item.expiry)
+    if (item.expiry !== 0 && !isTombstone(item)) end = Math.min(end, item.expiry)
   }
   return end
 }

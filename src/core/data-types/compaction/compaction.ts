@@ -15,12 +15,12 @@
  */
 import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
-import type { Draft } from '../write/transaction.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
 import { isOver, lifeOf } from '../format1/expiry.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import { takenOver } from '../counter/own-counts.ts'
-import { countsOf, isTrace, isVisible } from '../read/reading.ts'
+import { countsOf, isTombstone, isVisible } from '../read/reading.ts'
 import {
   isCounted,
   isSettled,
@@ -33,61 +33,65 @@ import {
   settled,
   together,
 } from '../counter/shards.ts'
-import type { Counts, Tally } from '../counter/shards.ts'
-import { endOfTrace, isPartOf } from '../cells/cell-items.ts'
+import type { Counts, Shards } from '../counter/shards.ts'
+import { tombstoneExpiry, isPartOf } from '../cells/cell-items.ts'
 import { renew } from '../write/renewing.ts'
 
 /** Writes items again that need it, if it is this daemon's turn. Returns whether some are left for later. */
-export function tidyCell(draft: Draft, name: string): boolean {
+export function compactCell(txn: WriteTransaction, name: string): boolean {
   const key = keyOfCell(name)
-  if (draft.clockInDoubt) return true
-  if (draft.format === 1 && isOver(draft, key, draft.wall)) return false
-  const items = unexpiredIn(draft, key, name, draft.wall).filter((item) =>
-    isVisible(item, draft.wall),
-  )
+  if (txn.clockInDoubt) return true
+  if (txn.format === 1 && isOver(txn, key, txn.wall)) return false
+  const items = unexpiredIn(txn, key, name, txn.wall).filter((item) => isVisible(item, txn.wall))
   const { minus } = together(items.map(countsOf))
-  const life = lifeOf(draft, key)
+  const life = lifeOf(txn, key)
   let waits = false
   for (const item of items) {
-    if (isTrace(item)) continue
+    if (isTombstone(item)) continue
     const counts = countsOf(item)
     const peers = peersOf({ plus: counts.plus, minus: new Map() })
     const lags = lacks(counts.minus, minus, peers)
     const isEarly =
       life !== undefined && item.expiry !== 0 && (life.until === 0 || item.expiry < life.until)
-    const isOwn = peers.size > 0 ? isPartOf(item, draft.peer) : peerOf(item.actor) === draft.peer
-    const isOld = isOwn && !isSettled(counts.plus, draft.wall)
-    const isTurn = isOwn ? lags || isEarly || isOld : lags && isLate(item, items, draft.wall)
+    const isOwn = peers.size > 0 ? isPartOf(item, txn.peer) : peerOf(item.actor) === txn.peer
+    const isOld = isOwn && !isSettled(counts.plus, txn.wall)
+    const isTurn = isOwn ? lags || isEarly || isOld : lags && isLate(item, items, txn.wall)
     if (!isTurn) {
       waits ||= lags
       continue
     }
     const expiry = isEarly ? life.item.expiry : item.expiry
     if (peers.size === 0) {
-      renew(draft, name, item, { expiry })
+      renew(txn, name, item, { expiry })
       continue
     }
-    const { plus } = together(takenOver(draft, items, generationOf(item)).map(countsOf))
-    const own = { plus: only(plus, draft.peer), minus: only(minus, draft.peer) }
+    const { plus } = together(takenOver(txn, items, generationOf(item)).map(countsOf))
+    const own = { plus: only(plus, txn.peer), minus: only(minus, txn.peer) }
     const reset = Array.from(peers, (peer) => only(minus, peer))
     const joined = isOld
-      ? settled(own, draft.peer, draft.wall)
+      ? settled(own, txn.peer, txn.wall)
       : { plus: counts.plus, minus: join(counts.minus, ...reset) }
-    renewPart(draft, name, item, joined, expiry)
+    renewPart(txn, name, item, joined, expiry)
   }
   return waits
 }
 
-function renewPart(draft: Draft, name: string, item: Item, counts: Counts, expiry: number): void {
+function renewPart(
+  txn: WriteTransaction,
+  name: string,
+  item: Item,
+  counts: Counts,
+  expiry: number,
+): void {
   // If nothing is left of it, it is a trace itself. It expires, and nothing makes its life longer.
   const isSpent = !isCounted(together([counts]))
-  const end = endOfTrace(draft, [item])
+  const end = tombstoneExpiry(txn, [item])
   const isTooLate = isSpent && (expiry === 0 || expiry > end)
-  renew(draft, name, item, { expiry: isTooLate ? end : expiry, counts })
+  renew(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
 }
 
 /** Whether a part lacks resets of lanes that it counts. */
-function lacks(own: Tally, minus: Tally, peers: ReadonlySet<string>): boolean {
+function lacks(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
     if (peers.has(peerOf(actor)) && !knows(own, id, at)) return true
   }

@@ -10,9 +10,9 @@ import { cellName, isCell, keyOfCell, parseCell } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
 import { Unfinished } from '../write/transaction.ts'
 import { isOver, lifeOf, livesIn, namesOf, withName } from '../format1/expiry.ts'
-import { isTrace, isVisible, kindOf, viewOf } from '../read/reading.ts'
+import { isTombstone, isVisible, kindOf, viewOf } from '../read/reading.ts'
 import { peerOf } from '../counter/shards.ts'
-import { tidyCell } from './compaction.ts'
+import { compactCell } from './compaction.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
 import { endEnd, endLifeOfNothing } from '../format1/expiry-writes.ts'
 import type { Change } from '../../map/change.ts'
@@ -31,7 +31,7 @@ const DATE_EVERY_MS = 60_000
 /** For each one that is forgotten, its counter keeps one lane longer. */
 const UNDATED_MAX = 65_536
 
-interface TidierHost {
+interface CompactorHost {
   replica: Replica
   random: Random
   /** The part of an actor id that names this daemon. */
@@ -48,8 +48,8 @@ interface Checked {
   at: number
 }
 
-export class Tidier {
-  readonly #host: TidierHost
+export class Compactor {
+  readonly #host: CompactorHost
   /** Monotonic time of the next step of a check; undefined while the map has only plain strings. */
   #walkAt: number | undefined
   /** The place that the check has reached. */
@@ -62,7 +62,7 @@ export class Tidier {
   #undated: Set<string> | undefined = new Set()
   #dateAt: number
 
-  constructor(host: TidierHost, { mono }: Now) {
+  constructor(host: CompactorHost, { mono }: Now) {
     this.#host = host
     this.#dateAt = mono
     // Just before the restart, the life of a key may have become longer.
@@ -99,7 +99,7 @@ export class Tidier {
 
   /** If nothing but its end is left of a key, this goes, too. */
   #checkRest(key: string, mono: number): void {
-    const counts = this.#host.replica.census.of(key)
+    const counts = this.#host.replica.cellCounts.of(key)
     if (counts !== undefined && counts.t > 0 && counts.f + counts.m === 0)
       this.#checkSoon(key, mono)
   }
@@ -108,11 +108,11 @@ export class Tidier {
     // This is asked with every event.
     if (now.mono < this.deadline()) return
     const names = this.#checkLives(now)
-    if (names.length > 0) this.#host.submit(tidyingCells(names))
+    if (names.length > 0) this.#host.submit(compactingCells(names))
     this.#date(now)
     if (this.#walkAt === undefined || now.mono < this.#walkAt) return
     const others = this.#walk(now)
-    if (others.length > 0) this.#host.submit(tidyingCells(others))
+    if (others.length > 0) this.#host.submit(compactingCells(others))
     this.#walkAt =
       now.mono + (this.#walked === undefined ? this.#wait(WALK_EVERY_MS) : WALK_PAUSE_MS)
   }
@@ -136,7 +136,7 @@ export class Tidier {
       }
       this.#checked = undefined
       const { key } = checked
-      if (this.#isEmpty(key, wall)) this.#host.submit((draft) => endLifeOfNothing(draft, key))
+      if (this.#isEmpty(key, wall)) this.#host.submit((txn) => endLifeOfNothing(txn, key))
     }
   }
 
@@ -164,11 +164,11 @@ export class Tidier {
     if (this.#undated === undefined || this.#undated.size === 0 || mono < this.#dateAt) return
     this.#dateAt = mono + this.#wait(DATE_EVERY_MS)
     let tidies: Command<void> | undefined
-    this.#host.submit((draft) => {
-      if (tidies === undefined && (draft.clockInDoubt || this.#undated === undefined)) return
-      tidies ??= tidyingCells([...(this.#undated ?? [])])
+    this.#host.submit((txn) => {
+      if (tidies === undefined && (txn.clockInDoubt || this.#undated === undefined)) return
+      tidies ??= compactingCells([...(this.#undated ?? [])])
       this.#undated = undefined
-      tidies(draft)
+      tidies(txn)
     })
   }
 
@@ -206,8 +206,8 @@ export class Tidier {
     if (livesIn([item], wall).over.length === 0 && !this.#hasLeft(key, wall)) return false
     if (!this.#swept.has(key)) {
       this.#swept.add(key)
-      this.#host.submit((draft) => {
-        endEnd(draft, key, item)
+      this.#host.submit((txn) => {
+        endEnd(txn, key, item)
         this.#swept.delete(key)
       })
     }
@@ -222,7 +222,10 @@ export class Tidier {
     const { goesOn, over } = livesIn(view.siblings(cellName(key, 't')), wall)
     const names = namesOf([...goesOn, ...over])
     const isLeft = (one: Item): boolean =>
-      one.generation === undefined && isVisible(one, wall) && !withName(one, names) && !isTrace(one)
+      one.generation === undefined &&
+      isVisible(one, wall) &&
+      !withName(one, names) &&
+      !isTombstone(one)
     for (const name of cellsAfter(view, key, undefined, isLeft)) {
       if (view.siblings(name).some(isLeft)) return true
     }
@@ -234,12 +237,12 @@ export class Tidier {
   }
 }
 
-function tidyingCells(names: readonly string[]): Command<void> {
+function compactingCells(names: readonly string[]): Command<void> {
   let at = 0
-  return (draft) => {
+  return (txn) => {
     for (; at < names.length; at++) {
-      if (draft.isFull) throw new Unfinished()
-      tidyCell(draft, names[at]!)
+      if (txn.isFull) throw new Unfinished()
+      compactCell(txn, names[at]!)
     }
   }
 }

@@ -11,6 +11,6 @@ export function countsOf(item: Item): Counts {
 }
 
 /** The item only describes what is gone: the rest of a reset, or of a part without any counts. */
-export function isTrace(item: Item): boolean {
+export function isTombstone(item: Item): boolean {
   return item.kind === KIND_PART && !isCounted(together([countsOf(item)]))
 }

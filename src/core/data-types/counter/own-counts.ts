@@ -5,7 +5,7 @@
  */
 import type { Item } from '../../map/item.ts'
 import { isPartOf } from '../cells/cell-items.ts'
-import type { Draft } from '../write/transaction.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import {
   hasPast,
@@ -17,32 +17,32 @@ import {
   settled,
   together,
 } from './shards.ts'
-import type { Counts, Lane, Tally } from './shards.ts'
-import { countsOf, isTrace } from './item-counts.ts'
+import type { Counts, Shard, Shards } from './shards.ts'
+import { countsOf, isTombstone } from './item-counts.ts'
 
 /**
  * The items of a cell whose counts a new part of this daemon takes over. Its parts of other generations stay there: a TTL or a
  * reset that another daemon gives to such a generation must still reach them (E5). But a past includes all older lanes of its
  * daemon (K6), so with a past they all come together.
  */
-export function takenOver(draft: Draft, items: Item[], generation: string): Item[] {
+export function takenOver(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isApart = (item: Item): boolean =>
-    generationOf(item) !== generation && isPartOf(item, draft.peer) && !isTrace(item)
-  if (draft.format === 1 || !items.some(isApart)) return items
-  const own = only(together(items.map(countsOf)).plus, draft.peer)
-  return hasPast(own, draft.wall) ? items : items.filter((item) => !isApart(item))
+    generationOf(item) !== generation && isPartOf(item, txn.peer) && !isTombstone(item)
+  if (txn.format === 1 || !items.some(isApart)) return items
+  const own = only(together(items.map(countsOf)).plus, txn.peer)
+  return hasPast(own, txn.wall) ? items : items.filter((item) => !isApart(item))
 }
 
 /** The counts of this daemon with one more increment, and what was reset of them (K3). */
-export function counted(draft: Draft, name: string, counts: Counts, by: bigint): Counts {
-  const { actor, peer, next, wall, clockInDoubt } = draft
+export function counted(txn: WriteTransaction, name: string, counts: Counts, by: bigint): Counts {
+  const { actor, peer, next, wall, clockInDoubt } = txn
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
-  const known = ownLane(draft, name, counts.plus)
+  const known = ownLane(txn, name, counts.plus)
   // Once a lane has a time, it must not lose it.
   const isRecent = known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < MEMORY_MS)
   const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by)
-  const lane: Lane = {
+  const shard: Shard = {
     actor,
     start: isOpen ? known.start : next,
     at: next,
@@ -50,7 +50,7 @@ export function counted(draft: Draft, name: string, counts: Counts, by: bigint):
     // Without a time, a lane never becomes part of the past.
     ms: clockInDoubt ? Infinity : now,
   }
-  const plus = new Map(only(counts.plus, peer)).set(laneId(lane), lane)
+  const plus = new Map(only(counts.plus, peer)).set(laneId(shard), shard)
   const minus = only(counts.minus, peer)
   return clockInDoubt ? { plus, minus } : settled({ plus, minus }, peer, now)
 }
@@ -59,15 +59,15 @@ export function counted(draft: Draft, name: string, counts: Counts, by: bigint):
  * The run continues its lane only if it still sees the total that it wrote last (K7). If it has forgotten which one that
  * was, the part that has the total shows it: a later increment would have replaced that part.
  */
-function ownLane(draft: Draft, name: string, plus: Tally): Lane | undefined {
-  const { actor, peer } = draft
-  const at = draft.countedAt(name)
-  for (const lane of plus.values()) {
-    if (lane.actor !== actor) continue
-    if (at === lane.at) return lane
+function ownLane(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
+  const { actor, peer } = txn
+  const at = txn.countedAt(name)
+  for (const shard of plus.values()) {
+    if (shard.actor !== actor) continue
+    if (at === shard.at) return shard
     const isWriter = (item: Item): boolean =>
-      item.actor === actor && item.counter === lane.at && isPartOf(item, peer)
-    if (at === undefined && draft.siblings(name).some(isWriter)) return lane
+      item.actor === actor && item.counter === shard.at && isPartOf(item, peer)
+    if (at === undefined && txn.siblings(name).some(isWriter)) return shard
   }
   return undefined
 }

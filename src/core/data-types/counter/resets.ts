@@ -9,13 +9,13 @@
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
-import { endOfTrace, isCurrent } from '../cells/cell-items.ts'
-import type { Draft } from '../write/transaction.ts'
+import { tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, unexpired } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
-import { NO_TALLY, together } from './shards.ts'
-import type { Lane, Tally } from './shards.ts'
-import { countsOf, isTrace } from './item-counts.ts'
+import { NO_SHARDS, together } from './shards.ts'
+import type { Shard, Shards } from './shards.ts'
+import { countsOf, isTombstone } from './item-counts.ts'
 
 /**
  * A run begins a new lane whenever the key has expired. A trace keeps only its latest ones, or it would grow with every reset.
@@ -24,44 +24,49 @@ import { countsOf, isTrace } from './item-counts.ts'
 const RUN_LANES_MAX = 8
 
 /** Replaces the counts among some items of a cell by traces. Returns the other items, which the caller replaces or removes. */
-export function leaveTraces(
-  draft: Draft,
+export function leaveTombstones(
+  txn: WriteTransaction,
   key: string,
   name: string,
   items: readonly Item[],
 ): readonly Item[] {
   if (!items.some(({ hasTallies }) => hasTallies)) return items
-  const isUnexpired = unexpired(draft, key, draft.wall)
+  const isUnexpired = unexpired(txn, key, txn.wall)
   const shown: Item[] = []
   const hidden = new Map<string, Item[]>()
   for (const item of items) {
-    if (!item.hasTallies || !isCurrent(draft, item)) continue
+    if (!item.hasTallies || !isCurrent(txn, item)) continue
     const id = generationOf(item)
     if (isUnexpired(item)) shown.push(item)
     else if (item.generation !== undefined) hidden.set(id, [...(hidden.get(id) ?? []), item])
   }
-  writeTrace(draft, name, shown)
+  writeTombstone(txn, name, shown)
   for (const [generation, some] of hidden) {
-    writeTrace(draft, name, some, { generation, deadline: deadlineOfItem(draft, key, some[0]!) })
+    writeTombstone(txn, name, some, { generation, deadline: deadlineOfItem(txn, key, some[0]!) })
   }
-  const left = draft.siblings(name)
-  return items.filter((item) => left.includes(item) && !isTrace(item))
+  const left = txn.siblings(name)
+  return items.filter((item) => left.includes(item) && !isTombstone(item))
 }
 
-function writeTrace(draft: Draft, name: string, items: readonly Item[], lifetime?: Lifetime): void {
-  if (items.every(isTrace)) return
+function writeTombstone(
+  txn: WriteTransaction,
+  name: string,
+  items: readonly Item[],
+  lifetime?: Lifetime,
+): void {
+  if (items.every(isTombstone)) return
   const minus = latestLanes(together(items.map(countsOf)).plus)
   const parts = items.filter(({ kind }) => kind === KIND_PART)
-  const trace = { counts: { plus: NO_TALLY, minus }, expiry: endOfTrace(draft, items) }
-  draft.mutate(name, parts, { kind: KIND_PART, ...trace, ...(lifetime && { lifetime }) })
+  const trace = { counts: { plus: NO_SHARDS, minus }, expiry: tombstoneExpiry(txn, items) }
+  txn.mutate(name, parts, { kind: KIND_PART, ...trace, ...(lifetime && { lifetime }) })
 }
 
-function latestLanes(tally: Tally): Tally {
-  if (tally.size <= RUN_LANES_MAX) return tally
-  const lanes = new Map<string, number>()
-  const isLatest = ([, { actor }]: [string, Lane]): boolean => {
-    lanes.set(actor, (lanes.get(actor) ?? 0) + 1)
-    return lanes.get(actor)! <= RUN_LANES_MAX
+function latestLanes(shards: Shards): Shards {
+  if (shards.size <= RUN_LANES_MAX) return shards
+  const shardList = new Map<string, number>()
+  const isLatest = ([, { actor }]: [string, Shard]): boolean => {
+    shardList.set(actor, (shardList.get(actor) ?? 0) + 1)
+    return shardList.get(actor)! <= RUN_LANES_MAX
   }
-  return new Map([...tally].sort(([, a], [, b]) => b.at - a.at).filter(isLatest))
+  return new Map([...shards].sort(([, a], [, b]) => b.at - a.at).filter(isLatest))
 }

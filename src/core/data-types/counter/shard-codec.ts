@@ -5,25 +5,25 @@ import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { ACTOR_BYTES, isCounter } from '../../dots/dot.ts'
 import { Tallies } from '../../wire/messages.ts'
-import type { Lane as WireLane } from '../../wire/messages.ts'
+import type { Shard as WireLane } from '../../wire/messages.ts'
 import { laneId, PEER_BYTES } from './shards.ts'
-import type { Counts, Lane, Tally } from './shards.ts'
+import type { Counts, Shard, Shards } from './shards.ts'
 
 /** In one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
 const LANES_MAX = 65_536
-/** Field numbers and wire types of `Tallies` and `Lane` in messages.proto. */
+/** Field numbers and wire types of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40 }
 
 /** `actor` is that of the item, and is left out. */
 export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
   const wire = writer()
-  for (const lane of plus.values()) writeLane(wire.uint32(TAGS.plus), lane, actor)
-  for (const lane of minus.values()) writeLane(wire.uint32(TAGS.minus), lane, actor)
+  for (const shard of plus.values()) writeLane(wire.uint32(TAGS.plus), shard, actor)
+  for (const shard of minus.values()) writeLane(wire.uint32(TAGS.minus), shard, actor)
   return wire.finish()
 }
 
 /** Not by the generated code: the library writes a bigint from 2^31 to 2^32 wrongly. */
-function writeLane(wire: Writer, { actor, start, at, sum, ms }: Lane, itemActor: ActorId): void {
+function writeLane(wire: Writer, { actor, start, at, sum, ms }: Shard, itemActor: ActorId): void {
   const write = (tag: number, value: number | bigint): void => {
     if (value > Number.MAX_SAFE_INTEGER) wire.uint32(tag).uint64(BigInt(value))
     else if (value > 0) wire.uint32(tag).uint64Number(Number(value))
@@ -50,17 +50,17 @@ export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefi
   }
 }
 
-function fromWire(lanes: readonly WireLane[], itemActor: ActorId): Tally | undefined {
-  const tally = new Map<string, Lane>()
-  for (const { actor: name, start, at, sum, ms } of lanes) {
+function fromWire(shardList: readonly WireLane[], itemActor: ActorId): Shards | undefined {
+  const shards = new Map<string, Shard>()
+  for (const { actor: name, start, at, sum, ms } of shardList) {
     const actor = name === undefined ? itemActor : toBinary(name)
     const isRun = actor.length === ACTOR_BYTES && isCounter(start) && isCounter(at)
     const isOfPast = actor.length === PEER_BYTES && start === 0 && Number.isSafeInteger(at)
     if (!isRun && !isOfPast) return undefined
-    const lane = { actor, start, at, sum: unzigzag(sum), ms: ms === 0 ? Infinity : ms }
-    tally.set(laneId(lane), lane)
+    const shard = { actor, start, at, sum: unzigzag(sum), ms: ms === 0 ? Infinity : ms }
+    shards.set(laneId(shard), shard)
   }
-  return tally
+  return shards
 }
 
 /** Signs in the form of sint64, in which small numbers need few bytes. */

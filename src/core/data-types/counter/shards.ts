@@ -19,12 +19,12 @@ const PAST_AFTER_MS = 2 * MEMORY_MS
 /** The part of an actor id that names the daemon. Alone it names the past of that daemon. */
 export const PEER_BYTES = 8
 /** Lanes of one daemon. With more it does not count, so that an item can still be read after a reset of those of several daemons. */
-export const OWN_LANES_MAX = 4_096
+export const OWN_SHARDS_MAX = 4_096
 
 const SUM_MIN = -(2n ** 63n)
 const SUM_MAX = 2n ** 63n - 1n
 
-export interface Lane {
+export interface Shard {
   readonly actor: string
   /** Counter of the lane's first increment; 0 for a past. */
   readonly start: number
@@ -36,17 +36,17 @@ export interface Lane {
 }
 
 /** Lanes by their names. */
-export type Tally = ReadonlyMap<string, Lane>
+export type Shards = ReadonlyMap<string, Shard>
 
 export interface Counts {
-  readonly plus: Tally
-  readonly minus: Tally
+  readonly plus: Shards
+  readonly minus: Shards
 }
 
-export const NO_TALLY: Tally = new Map()
-export const NO_COUNTS: Counts = { plus: NO_TALLY, minus: NO_TALLY }
+export const NO_SHARDS: Shards = new Map()
+export const NO_COUNTS: Counts = { plus: NO_SHARDS, minus: NO_SHARDS }
 
-export function laneId({ actor, start }: Pick<Lane, 'actor' | 'start'>): string {
+export function laneId({ actor, start }: Pick<Shard, 'actor' | 'start'>): string {
   return `${actor}${start}`
 }
 
@@ -55,41 +55,41 @@ export function peerOf(actor: string): string {
   return actor.slice(-PEER_BYTES)
 }
 
-function isPast({ actor }: Lane): boolean {
+function isPast({ actor }: Shard): boolean {
   return actor.length === PEER_BYTES
 }
 
-export function pastOf(tally: Tally, peer: string): Lane | undefined {
-  return tally.get(laneId({ actor: peer, start: 0 }))
+export function pastOf(shards: Shards, peer: string): Shard | undefined {
+  return shards.get(laneId({ actor: peer, start: 0 }))
 }
 
 /** The latest total of each lane. */
-export function join(...tallies: readonly Tally[]): Tally {
+export function join(...tallies: readonly Shards[]): Shards {
   const filled = tallies.filter(({ size }) => size > 0)
-  if (filled.length <= 1) return filled[0] ?? NO_TALLY
-  const all = new Map<string, Lane>()
-  for (const tally of filled) {
-    for (const [id, lane] of tally) {
+  if (filled.length <= 1) return filled[0] ?? NO_SHARDS
+  const all = new Map<string, Shard>()
+  for (const shards of filled) {
+    for (const [id, shard] of shards) {
       const known = all.get(id)
-      if (known === undefined || isLater(lane, known)) all.set(id, lane)
+      if (known === undefined || isLater(shard, known)) all.set(id, shard)
     }
   }
-  for (const [id, lane] of all) {
-    const past = isPast(lane) ? undefined : pastOf(all, peerOf(lane.actor))
-    if (past !== undefined && lane.ms < past.at) all.delete(id)
+  for (const [id, shard] of all) {
+    const past = isPast(shard) ? undefined : pastOf(all, peerOf(shard.actor))
+    if (past !== undefined && shard.ms < past.at) all.delete(id)
   }
   return all
 }
 
 /** A total order. So if two copies of a lane differ, every daemon chooses the same one. */
-function isLater(a: Lane, b: Lane): boolean {
+function isLater(a: Shard, b: Shard): boolean {
   if (a.at !== b.at) return a.at > b.at
   return a.sum === b.sum ? a.ms < b.ms : a.sum > b.sum
 }
 
-export function sumOf(tally: Tally): bigint {
+export function sumOf(shards: Shards): bigint {
   let sum = 0n
-  for (const lane of tally.values()) sum += lane.sum
+  for (const shard of shards.values()) sum += shard.sum
   return sum
 }
 
@@ -113,32 +113,32 @@ export function isCounted({ plus, minus }: Counts): boolean {
 }
 
 /** Whether a tally has this lane up to `at`, or later. */
-export function knows(tally: Tally, id: string, at: number): boolean {
-  const lane = tally.get(id)
-  return lane !== undefined && lane.at >= at
+export function knows(shards: Shards, id: string, at: number): boolean {
+  const shard = shards.get(id)
+  return shard !== undefined && shard.at >= at
 }
 
 /** Whether one tally includes everything of another. */
-export function includes(whole: Tally, part: Tally): boolean {
-  for (const [id, lane] of part) {
-    if (knows(whole, id, lane.at)) continue
-    const past = pastOf(whole, peerOf(lane.actor))
-    if (past === undefined || lane.ms >= past.at) return false
+export function includes(whole: Shards, part: Shards): boolean {
+  for (const [id, shard] of part) {
+    if (knows(whole, id, shard.at)) continue
+    const past = pastOf(whole, peerOf(shard.actor))
+    if (past === undefined || shard.ms >= past.at) return false
   }
   return true
 }
 
 export function peersOf({ plus, minus }: Counts): Set<string> {
   const peers = new Set<string>()
-  for (const tally of [plus, minus]) {
-    for (const { actor } of tally.values()) peers.add(peerOf(actor))
+  for (const shards of [plus, minus]) {
+    for (const { actor } of shards.values()) peers.add(peerOf(actor))
   }
   return peers
 }
 
-export function only(tally: Tally, peer: string): Tally {
-  const own = [...tally].filter(([, { actor }]) => peerOf(actor) === peer)
-  return own.length === tally.size ? tally : new Map(own)
+export function only(shards: Shards, peer: string): Shards {
+  const own = [...shards].filter(([, { actor }]) => peerOf(actor) === peer)
+  return own.length === shards.size ? shards : new Map(own)
 }
 
 /**
@@ -148,43 +148,43 @@ export function only(tally: Tally, peer: string): Tally {
 export function settled({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wallMs, pastOf(plus, peer)?.at ?? 0)
-  const timed = mapped(plus, (lane) => (hasNoTime(lane) ? { ...lane, ms: now } : lane))
-  const told = mapped(minus, (lane) =>
-    hasNoTime(lane) ? { ...lane, ms: timed.get(laneId(lane))?.ms ?? Infinity } : lane,
+  const timed = mapped(plus, (shard) => (hasNoTime(shard) ? { ...shard, ms: now } : shard))
+  const told = mapped(minus, (shard) =>
+    hasNoTime(shard) ? { ...shard, ms: timed.get(laneId(shard))?.ms ?? Infinity } : shard,
   )
   return { plus: withPast(timed, peer, now), minus: told }
 }
 
 /** Whether `settled` would change nothing. */
-export function isSettled(plus: Tally, wallMs: number): boolean {
-  for (const lane of plus.values()) {
-    if (hasNoTime(lane) || lane.ms < wallMs - PAST_AFTER_MS) return false
+export function isSettled(plus: Shards, wallMs: number): boolean {
+  for (const shard of plus.values()) {
+    if (hasNoTime(shard) || shard.ms < wallMs - PAST_AFTER_MS) return false
   }
   return true
 }
 
 /** Whether the lanes of one daemon have a past, or are old enough for one. */
-export function hasPast(tally: Tally, wallMs: number): boolean {
-  return [...tally.values()].some((lane) => isPast(lane) || lane.ms < wallMs - PAST_AFTER_MS)
+export function hasPast(shards: Shards, wallMs: number): boolean {
+  return [...shards.values()].some((shard) => isPast(shard) || shard.ms < wallMs - PAST_AFTER_MS)
 }
 
-function hasNoTime(lane: Lane): boolean {
-  return lane.ms === Infinity && !isPast(lane)
+function hasNoTime(shard: Shard): boolean {
+  return shard.ms === Infinity && !isPast(shard)
 }
 
-function mapped(tally: Tally, change: (lane: Lane) => Lane): Tally {
-  return new Map(Array.from(tally, ([id, lane]) => [id, change(lane)]))
+function mapped(shards: Shards, change: (shard: Shard) => Shard): Shards {
+  return new Map(Array.from(shards, ([id, shard]) => [id, change(shard)]))
 }
 
 /** The lanes of one daemon, with those that ended long ago joined into one if possible (K6). */
-function withPast(tally: Tally, peer: string, wallMs: number): Tally {
+function withPast(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS
-  const old = [...tally.values()].filter((lane) => isPast(lane) || lane.ms < before)
-  if (old.every(isPast)) return tally
-  const sum = old.reduce((all, lane) => all + lane.sum, 0n)
-  if (!isWithinBounds(sum)) return tally
-  const rest = new Map(tally)
-  for (const lane of old) rest.delete(laneId(lane))
+  const old = [...shards.values()].filter((shard) => isPast(shard) || shard.ms < before)
+  if (old.every(isPast)) return shards
+  const sum = old.reduce((all, shard) => all + shard.sum, 0n)
+  if (!isWithinBounds(sum)) return shards
+  const rest = new Map(shards)
+  for (const shard of old) rest.delete(laneId(shard))
   const past = { actor: peer, start: 0, at: before, sum, ms: Infinity }
   return rest.set(laneId(past), past)
 }

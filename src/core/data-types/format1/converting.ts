@@ -7,13 +7,13 @@ import { NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
 import { Unfinished } from '../write/transaction.ts'
-import type { Command, Draft } from '../write/transaction.ts'
+import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import type { Generation } from '../../expiry/generation-index.ts'
 import { isVisible } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
-import { countsOf, isTrace } from '../counter/item-counts.ts'
+import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { endLife, livesOf, writeEnd } from './expiry-writes.ts'
 import { isHiddenBy, lifeOf, stateOf } from './expiry.ts'
 
@@ -27,35 +27,35 @@ export interface Converting {
 
 /** No record can extend a TTL of format 1. So the first EXPIRE or PERSIST of such a key copies its values, once (E14). */
 export function convertTimed(
-  draft: Draft,
+  txn: WriteTransaction,
   key: string,
   deadline: number,
   progress: Converting,
 ): void {
-  const wall = (progress.convertsAt ??= draft.wall)
-  const state = stateOf(draft, key, wall)
-  const hasEnd = (lifeOf(draft, key)?.until ?? 0) !== 0
+  const wall = (progress.convertsAt ??= txn.wall)
+  const state = stateOf(txn, key, wall)
+  const hasEnd = (lifeOf(txn, key)?.until ?? 0) !== 0
   const isTimed = (item: Item): boolean =>
     item.generation === undefined &&
     (hasEnd || item.expiry !== 0) &&
     isVisible(item, wall) &&
     !isHiddenBy(state, item) &&
-    !isTrace(item)
+    !isTombstone(item)
   if (state.isOver) return
-  const hasCells = cellGenerations(draft, key).some(
+  const hasCells = cellGenerations(txn, key).some(
     ({ counts }) => (hasEnd ? counts.old : counts.timed) > 0,
   )
-  for (const name of hasCells ? cellsAfter(draft, key, progress.converted, isTimed) : [key]) {
-    if (draft.isFull) throw new Unfinished()
-    for (const item of draft.siblings(name).filter(isTimed)) {
-      renew(draft, name, item, {
+  for (const name of hasCells ? cellsAfter(txn, key, progress.converted, isTimed) : [key]) {
+    if (txn.isFull) throw new Unfinished()
+    for (const item of txn.siblings(name).filter(isTimed)) {
+      renew(txn, name, item, {
         expiry: 0,
         lifetime: { generation: generationOf(item), deadline },
       })
     }
     progress.converted = name
   }
-  endLife(draft, key)
+  endLife(txn, key)
 }
 
 /**
@@ -66,16 +66,16 @@ export function revertingToFormat1(): Command<void> {
   let generations: Generation[] | undefined
   let at = 0
   let last: string | undefined
-  return (draft) => {
-    generations ??= [...draft.committed.generations.all()]
+  return (txn) => {
+    generations ??= [...txn.committed.generations.all()]
     for (; at < generations.length; at++) {
       const generation = generations[at]!
       const { key, deadline, name: records } = generation
-      const isExpired = deadline <= draft.wall
+      const isExpired = deadline <= txn.wall
       const isWanted = (item: Item): boolean =>
         generation.has(item) && (item.generation !== undefined || deadline !== NEVER)
-      if (draft.isFull) throw new Unfinished()
-      const isString = generation.cells === undefined && !draft.siblings(key).some(isCounting)
+      if (txn.isFull) throw new Unfinished()
+      const isString = generation.cells === undefined && !txn.siblings(key).some(isCounting)
       if (
         last === undefined &&
         !isString &&
@@ -83,22 +83,17 @@ export function revertingToFormat1(): Command<void> {
         deadline !== NEVER &&
         generation.values > 0
       ) {
-        writeEnd(
-          draft,
-          key,
-          { until: deadline, goesOn: [], over: livesOf(draft, key).over },
-          deadline,
-        )
+        writeEnd(txn, key, { until: deadline, goesOn: [], over: livesOf(txn, key).over }, deadline)
       }
-      for (const name of cellsAfter(draft, key, last, isWanted)) {
-        if (last !== undefined && draft.isFull) throw new Unfinished()
-        for (const item of draft.siblings(name).filter(isWanted)) {
-          if (isExpired) draft.mutate(name, [item])
-          else revert(draft, item, deadline)
+      for (const name of cellsAfter(txn, key, last, isWanted)) {
+        if (last !== undefined && txn.isFull) throw new Unfinished()
+        for (const item of txn.siblings(name).filter(isWanted)) {
+          if (isExpired) txn.mutate(name, [item])
+          else revert(txn, item, deadline)
         }
         last = name
       }
-      draft.mutate(records, draft.siblings(records))
+      txn.mutate(records, txn.siblings(records))
       last = undefined
     }
   }
@@ -108,10 +103,10 @@ function isCounting({ hasTallies }: Item): boolean {
   return hasTallies
 }
 
-function revert(draft: Draft, item: Item, deadline: number): void {
+function revert(txn: WriteTransaction, item: Item, deadline: number): void {
   const expiry = item.expiry || (deadline === NEVER ? 0 : deadline)
   const { kind, key: name } = item
-  draft.mutate(name, [item], {
+  txn.mutate(name, [item], {
     kind,
     value: item.value(),
     expiry,

@@ -15,7 +15,7 @@
 import type { Item } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { isTrace } from '../counter/item-counts.ts'
+import { isTombstone } from '../counter/item-counts.ts'
 
 const NAMES = 10_000
 /** With more earlier lives, a key loses them. What several daemons know of them together must fit into a text. */
@@ -71,7 +71,7 @@ interface LifeState {
 
 /** Of an item of format 1. A trace stays: what it says is true in every life. */
 export function isHiddenBy({ isOver: hasEnded, hidden }: LifeState, item: Item): boolean {
-  return (hasEnded || withName(item, hidden)) && !isTrace(item)
+  return (hasEnded || withName(item, hidden)) && !isTombstone(item)
 }
 
 export function stateOf(view: MapView, key: string, wallMs: number): LifeState {
@@ -114,7 +114,7 @@ export function lastMoment(ends: readonly Item[]): number {
 /** Items of one cell, without those of earlier lives. A trace stays: what it says is true in every life. */
 export function ofThisLife(items: readonly Item[], hidden: ReadonlySet<number>): readonly Item[] {
   if (hidden.size === 0 || items.length === 0) return items
-  return items.filter((item) => !withName(item, hidden) || isTrace(item))
+  return items.filter((item) => !withName(item, hidden) || isTombstone(item))
 }
 
 /** Whether an item belongs to one of these lives. */

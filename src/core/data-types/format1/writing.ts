@@ -7,14 +7,14 @@
  */
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { cellsAfter, endOfTrace, FIELD_LETTERS, isCurrent } from '../cells/cell-items.ts'
+import { cellsAfter, tombstoneExpiry, FIELD_LETTERS, isCurrent } from '../cells/cell-items.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { Unfinished } from '../write/transaction.ts'
-import type { Draft } from '../write/transaction.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
 import { kindOf, readCell } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
-import { NO_TALLY, together } from '../counter/shards.ts'
-import { countsOf, isTrace } from '../counter/item-counts.ts'
+import { NO_SHARDS, together } from '../counter/shards.ts'
+import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import {
   endLife,
   endLifeOfNothing,
@@ -36,23 +36,23 @@ import {
 } from './expiry.ts'
 
 /** The held items of a cell, without those of earlier lives of its key. */
-export function itemsOf(draft: Draft, name: string): readonly Item[] {
-  return ofThisLife(draft.siblings(name), stateOf(draft, keyOfCell(name), draft.wall).hidden)
+export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
+  return ofThisLife(txn.siblings(name), stateOf(txn, keyOfCell(name), txn.wall).hidden)
 }
 
-function visible(draft: Draft, name: string, items = itemsOf(draft, name)): Item[] {
-  return items.filter((item) => isCurrent(draft, item))
+function visible(txn: WriteTransaction, name: string, items = itemsOf(txn, name)): Item[] {
+  return items.filter((item) => isCurrent(txn, item))
 }
 
 /** The items that an increment adds to, and its expiry. */
 export function beginIncrement(
-  draft: Draft,
+  txn: WriteTransaction,
   key: string,
   name: string,
 ): { items: Item[]; expiry: number } {
-  const { expiry, isNew } = lifeForWrite(draft, key)
-  const items = isNew ? [] : visible(draft, name)
-  return { items, expiry: lifeOf(draft, key) === undefined ? endOf(items) : expiry }
+  const { expiry, isNew } = lifeForWrite(txn, key)
+  const items = isNew ? [] : visible(txn, name)
+  return { items, expiry: lifeOf(txn, key) === undefined ? endOf(items) : expiry }
 }
 
 /** What an EXPIRE has already done that continues in the next commit. */
@@ -71,61 +71,66 @@ export interface Progress {
 
 /** Puts a string in the place of some of the values that the key has as a string. It says how much had been counted (K1). Returns its dot. */
 export function replaceString(
-  draft: Draft,
+  txn: WriteTransaction,
   key: string,
   value: Uint8Array,
   until: number,
   observed?: readonly Item[],
 ): Dot {
-  if (!draft.hasKinds) {
-    const dot = draft.nextDot
-    draft.mutate(key, observed ?? draft.siblings(key), { value, expiry: until })
+  if (!txn.hasKinds) {
+    const dot = txn.nextDot
+    txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until })
     return dot
   }
-  const shown = isOver(draft, key, draft.wall) ? [] : visible(draft, key)
-  const items = observed ?? itemsOf(draft, key)
+  const shown = isOver(txn, key, txn.wall) ? [] : visible(txn, key)
+  const items = observed ?? itemsOf(txn, key)
   const minus = together(shown.map(countsOf)).plus
-  const counts = { plus: NO_TALLY, minus }
-  const hasLife = hasEnd(draft, key)
-  const { over } = livesOf(draft, key)
-  const dot = draft.nextDot
+  const counts = { plus: NO_SHARDS, minus }
+  const hasLife = hasEnd(txn, key)
+  const { over } = livesOf(txn, key)
+  const dot = txn.nextDot
   if (until === 0 || (minus.size === 0 && !hasLife)) {
-    draft.mutate(key, items, { value, expiry: until, counts })
-    if (hasLife) writeEnd(draft, key, { until, goesOn: [], over })
+    txn.mutate(key, items, { value, expiry: until, counts })
+    if (hasLife) writeEnd(txn, key, { until, goesOn: [], over })
     return dot
   }
-  const expiry = momentFor(cellEnd(draft, until), undefined, over)
-  draft.mutate(key, items, { value, expiry, counts })
-  writeEnd(draft, key, { until, goesOn: [], over }, expiry)
+  const expiry = momentFor(cellEnd(txn, until), undefined, over)
+  txn.mutate(key, items, { value, expiry, counts })
+  writeEnd(txn, key, { until, goesOn: [], over }, expiry)
   return dot
 }
 
 /** HSET of one field. Returns whether the field is new. */
-export function setField(draft: Draft, key: string, name: string, value: Uint8Array): boolean {
-  const { expiry } = lifeForWrite(draft, key)
-  const shown = visible(draft, name)
-  const isNew = readCell(shown, draft.wall) === undefined
+export function setField(
+  txn: WriteTransaction,
+  key: string,
+  name: string,
+  value: Uint8Array,
+): boolean {
+  const { expiry } = lifeForWrite(txn, key)
+  const shown = visible(txn, name)
+  const isNew = readCell(shown, txn.wall) === undefined
   const minus = together(shown.map(countsOf)).plus
-  const counts = { plus: NO_TALLY, minus }
-  draft.mutate(name, itemsOf(draft, name), { value, expiry, counts })
+  const counts = { plus: NO_SHARDS, minus }
+  txn.mutate(name, itemsOf(txn, name), { value, expiry, counts })
   return isNew
 }
 
 /** SADD of one member. It gets a new dot even if it is there already (K8). Returns whether it is new. */
-export function addMember(draft: Draft, key: string, name: string): boolean {
-  const { expiry } = lifeForWrite(draft, key)
-  const isNew = readCell(visible(draft, name), draft.wall) === undefined
-  draft.mutate(name, itemsOf(draft, name), { expiry })
+export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
+  const { expiry } = lifeForWrite(txn, key)
+  const isNew = readCell(visible(txn, name), txn.wall) === undefined
+  txn.mutate(name, itemsOf(txn, name), { expiry })
   return isNew
 }
 
 /** HDEL or SREM of one field or member. Returns whether it was there. */
-export function removeCell(draft: Draft, key: string, name: string): boolean {
-  if (isOver(draft, key, draft.wall)) return false
-  const wasThere = readCell(visible(draft, name), draft.wall) !== undefined
+export function removeCell(txn: WriteTransaction, key: string, name: string): boolean {
+  if (isOver(txn, key, txn.wall)) return false
+  const wasThere = readCell(visible(txn, name), txn.wall) !== undefined
   if (!wasThere) return false
-  clearCell(draft, name)
-  endLifeOfNothing(draft, key)
+  clearCell(txn, name)
+  endLifeOfNothing(txn, key)
   return true
 }
 
@@ -135,39 +140,39 @@ export function removeCell(draft: Draft, key: string, name: string): boolean {
  *
  * A key that has expired is left alone. What it has left goes by itself, and may be alive elsewhere (K9).
  */
-export function removeKey(draft: Draft, key: string): boolean {
-  if (isOver(draft, key, draft.wall)) return false
-  const wasThere = kindOf(draft, key, draft.wall) !== undefined
-  clearFields(draft, key)
-  if (itemsOf(draft, key).length > 0) clearCell(draft, key)
-  endLife(draft, key)
+export function removeKey(txn: WriteTransaction, key: string): boolean {
+  if (isOver(txn, key, txn.wall)) return false
+  const wasThere = kindOf(txn, key, txn.wall) !== undefined
+  clearFields(txn, key)
+  if (itemsOf(txn, key).length > 0) clearCell(txn, key)
+  endLife(txn, key)
   return wasThere
 }
 
-export function clearFields(draft: Draft, key: string): void {
-  const { hidden } = stateOf(draft, key, draft.wall)
+export function clearFields(txn: WriteTransaction, key: string): void {
+  const { hidden } = stateOf(txn, key, txn.wall)
   for (const letter of FIELD_LETTERS) {
-    for (const name of draft.cells(key, letter)) {
-      const items = ofThisLife(draft.siblings(name), hidden)
+    for (const name of txn.cells(key, letter)) {
+      const items = ofThisLife(txn.siblings(name), hidden)
       // The traces that an earlier commit of this command has left stay as they are.
-      if (items.every(isTrace)) continue
-      if (draft.isFull) throw new Unfinished()
-      clearCell(draft, name, items)
+      if (items.every(isTombstone)) continue
+      if (txn.isFull) throw new Unfinished()
+      clearCell(txn, name, items)
     }
   }
 }
 
 /** If something was counted, a trace stays for a while and then expires. */
 export function clearCell(
-  draft: Draft,
+  txn: WriteTransaction,
   name: string,
-  items: readonly Item[] = itemsOf(draft, name),
+  items: readonly Item[] = itemsOf(txn, name),
 ): void {
-  const shown = isOver(draft, keyOfCell(name), draft.wall) ? [] : visible(draft, name)
+  const shown = isOver(txn, keyOfCell(name), txn.wall) ? [] : visible(txn, name)
   const minus = together(shown.map(countsOf)).plus
-  if (minus.size === 0) return draft.mutate(name, items)
-  const counts = { plus: NO_TALLY, minus }
-  draft.mutate(name, items, { kind: KIND_PART, counts, expiry: endOfTrace(draft, items) })
+  if (minus.size === 0) return txn.mutate(name, items)
+  const counts = { plus: NO_SHARDS, minus }
+  txn.mutate(name, items, { kind: KIND_PART, counts, expiry: tombstoneExpiry(txn, items) })
 }
 
 /**
@@ -177,15 +182,20 @@ export function clearCell(
  * longer life writes only those cells again that would expire too early. PERSIST writes all of them again: at the same
  * time, an EXPIRE elsewhere may be setting an end for the cells that have none here (K10).
  */
-export function setLife(draft: Draft, key: string, until: number, progress: Progress): boolean {
-  if (kindOf(draft, key, draft.wall) === undefined) return false
-  if (isPlainString(draft, key)) {
-    for (const item of visible(draft, key)) renew(draft, key, item, { expiry: until })
+export function setLife(
+  txn: WriteTransaction,
+  key: string,
+  until: number,
+  progress: Progress,
+): boolean {
+  if (kindOf(txn, key, txn.wall) === undefined) return false
+  if (isPlainString(txn, key)) {
+    for (const item of visible(txn, key)) renew(txn, key, item, { expiry: until })
     return true
   }
-  const { goesOn, over } = livesOf(draft, key)
+  const { goesOn, over } = livesOf(txn, key)
   // The end is there until the last cell has expired.
-  const later = Math.max(progress.expiry ?? cellEnd(draft, until), ...goesOn)
+  const later = Math.max(progress.expiry ?? cellEnd(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : momentFor(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = namesOf([...goesOn, expiry])
@@ -194,11 +204,11 @@ export function setLife(draft: Draft, key: string, until: number, progress: Prog
   if (progress.isRenewed !== true) {
     const lives = (progress.lives ??= new Set())
     const say = (): void => {
-      writeEnd(draft, key, { until, goesOn: [...goesOn, ...lives], over }, expiry)
+      writeEnd(txn, key, { until, goesOn: [...goesOn, ...lives], over }, expiry)
       progress.said = lives.size
     }
     try {
-      renewCells(draft, key, progress, (held) => until !== 0 && isRight(held))
+      renewCells(txn, key, progress, (held) => until !== 0 && isRight(held))
     } catch (error) {
       // The old end may pass before the next commit. If the daemon is killed, it renews the other cells after its start.
       if (error instanceof Unfinished && progress.said === undefined) say()
@@ -209,31 +219,31 @@ export function setLife(draft: Draft, key: string, until: number, progress: Prog
       say()
       return true
     }
-    if (lives.size > said && lifeOf(draft, key)?.until === until) say()
+    if (lives.size > said && lifeOf(txn, key)?.until === until) say()
     progress.isRenewed = true
     progress.cell = undefined
   }
   // What others wrote to the key between the commits has the old end, unless there is another new one already.
-  if (lifeOf(draft, key)?.until !== until) return true
-  renewCells(draft, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
+  if (lifeOf(txn, key)?.until !== until) return true
+  renewCells(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
   return true
 }
 
 /** Gives the cells of a key another expiry, except those whose expiry is right. */
 function renewCells(
-  draft: Draft,
+  txn: WriteTransaction,
   key: string,
   progress: Progress,
   isRight: (held: number) => boolean,
 ): void {
   const { expiry = 0, lives = new Set() } = progress
-  const { hidden } = stateOf(draft, key, draft.wall)
+  const { hidden } = stateOf(txn, key, txn.wall)
   const isWanted = ({ expiry: held }: Item): boolean => !isRight(held) && !isNamed(held, hidden)
-  for (const name of cellsAfter(draft, key, progress.cell, isWanted)) {
-    for (const item of visible(draft, name, ofThisLife(draft.siblings(name), hidden))) {
-      if (isTrace(item) || isRight(item.expiry)) continue
-      if (draft.isFull) throw new Unfinished()
-      renew(draft, name, item, { expiry })
+  for (const name of cellsAfter(txn, key, progress.cell, isWanted)) {
+    for (const item of visible(txn, name, ofThisLife(txn.siblings(name), hidden))) {
+      if (isTombstone(item) || isRight(item.expiry)) continue
+      if (txn.isFull) throw new Unfinished()
+      renew(txn, name, item, { expiry })
       // Elsewhere, this life may be over, by an end that has not arrived here yet.
       if (item.expiry !== 0 && lives.size < LIVES_MAX) lives.add(item.expiry)
     }
@@ -242,9 +252,9 @@ function renewCells(
 }
 
 /** A string that was never counted has its expiry in its own items. */
-function isPlainString(draft: Draft, key: string): boolean {
-  if (hasEnd(draft, key) || !visible(draft, key).every(isPlainRegister)) return false
-  return kindOf(draft, key, draft.wall) === 'string'
+function isPlainString(txn: WriteTransaction, key: string): boolean {
+  if (hasEnd(txn, key) || !visible(txn, key).every(isPlainRegister)) return false
+  return kindOf(txn, key, txn.wall) === 'string'
 }
 
 function isPlainRegister(item: Item): boolean {
@@ -259,7 +269,7 @@ function endOf(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
 }
 
-function cellEnd(draft: Draft, until: number): number {
-  const later = Math.ceil(until + Math.max(0, until - draft.wall) / 2)
+function cellEnd(txn: WriteTransaction, until: number): number {
+  const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }

@@ -15,11 +15,11 @@ import { cellsInOrder, cellsWith } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { clamp, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
-import { countsOf, isTrace } from '../counter/item-counts.ts'
+import { countsOf, isTombstone } from '../counter/item-counts.ts'
 
 export { viewOf } from '../cells/map-view.ts'
 export type { MapView } from '../cells/map-view.ts'
-export { countsOf, isTrace } from '../counter/item-counts.ts'
+export { countsOf, isTombstone } from '../counter/item-counts.ts'
 
 export type KeyKind = 'string' | 'counter' | 'hash' | 'set'
 
@@ -119,7 +119,10 @@ function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | unde
   if (stateOf(view, key, wallMs).isOver) return undefined
   const isUnexpired = unexpired(view, key, wallMs)
   const isWanted = (item: Item): boolean =>
-    item.generation === undefined && isVisible(item, wallMs) && isUnexpired(item) && !isTrace(item)
+    item.generation === undefined &&
+    isVisible(item, wallMs) &&
+    isUnexpired(item) &&
+    !isTombstone(item)
   for (const letter of ['f', 'm'] as const) {
     for (const name of cellsWith(view, { key, letter }, isWanted)) {
       const item = view.siblings(name).find(isWanted)
@@ -177,7 +180,7 @@ export function hidesNoCell(
   generations: readonly CellGeneration[] = cellGenerations(view, key),
 ): boolean {
   const { isOver, hidden } = stateOf(view, key, wallMs)
-  const endsFrom = view.committed.census.of(key)?.endsFrom ?? 0
+  const endsFrom = view.committed.cellCounts.of(key)?.endsFrom ?? 0
   if (isOver || hidden.size > 0 || wallMs >= endsFrom) return false
   return generations.every(({ deadline }) => deadline > wallMs)
 }
@@ -187,8 +190,8 @@ function searchShown(
   { key, letter, generations }: Collection,
   wallMs: number,
 ): boolean {
-  const { census } = view.committed
-  const counts = census.of(key)
+  const { cellCounts } = view.committed
+  const counts = cellCounts.of(key)
   const changed = view.changed(key, letter)
   const held = counts?.[letter] ?? 0
   if (counts !== undefined && hidesNoCell(view, key, wallMs, generations)) {
@@ -199,7 +202,7 @@ function searchShown(
   const isShown = (name: string): boolean =>
     readCell(view.siblings(name).filter(isUnexpired), wallMs) !== undefined
   const shows = (name: string | undefined): boolean => {
-    if (name !== undefined) census.shows(key, name)
+    if (name !== undefined) cellCounts.shows(key, name)
     return name !== undefined
   }
   const nextAfter = (after?: string): string | undefined => {

@@ -38,7 +38,7 @@ export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] 
     one.expiry = expiry === NEVER ? 0 : expiry
     return one
   }
-  const hasCells = replica.hasKinds && replica.census.of(key) !== undefined
+  const hasCells = replica.hasKinds && replica.cellCounts.of(key) !== undefined
   if (!hasCells && !held.some(({ hasTallies }) => hasTallies)) {
     return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
   }

@@ -2,7 +2,7 @@
 import type { Item, Stamp } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
 import { RefusedWrite } from './transaction.ts'
-import type { Draft } from './transaction.ts'
+import type { WriteTransaction } from './transaction.ts'
 import { bytesOf, countsOf, readCellOf } from '../read/reading.ts'
 import type { CellValue } from '../read/reading.ts'
 import { lifetimeOf } from './renewing.ts'
@@ -10,23 +10,23 @@ import { setField } from './writing.ts'
 
 /** As HSET, but the values that the field has stay beside the new one, which is shown. Returns whether the field is new. */
 export function addToField(
-  draft: Draft,
+  txn: WriteTransaction,
   key: string,
   field: string,
   { value, anySiblings }: { value: Uint8Array; anySiblings: boolean },
 ): boolean {
   const name = cellName(key, 'f', field)
-  const kept = readCellOf(draft, key, name, draft.wall)?.registers ?? []
-  if (kept.length >= draft.siblingsMax && !anySiblings) {
-    const message = `the field would have more than ${draft.siblingsMax} concurrent values`
+  const kept = readCellOf(txn, key, name, txn.wall)?.registers ?? []
+  if (kept.length >= txn.siblingsMax && !anySiblings) {
+    const message = `the field would have more than ${txn.siblingsMax} concurrent values`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
   }
-  const isNew = setField(draft, key, field, value)
+  const isNew = setField(txn, key, field, value)
   for (const item of kept) {
     const { expiry } = item
     const again = { value: item.value(), expiry, counts: countsOf(item), after: before(item) }
-    const lifetime = lifetimeOf(draft, item)
-    draft.mutate(name, [], { ...again, ...(lifetime && { lifetime }) })
+    const lifetime = lifetimeOf(txn, item)
+    txn.mutate(name, [], { ...again, ...(lifetime && { lifetime }) })
   }
   return isNew
 }

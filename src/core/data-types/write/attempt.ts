@@ -2,8 +2,8 @@
 import type { Delta } from '../../map/delta.ts'
 import type { Dot } from '../../map/item.ts'
 import type { Refusal } from '../../map/refusal.ts'
-import { Again, Draft, RefusedWrite, Unfinished } from './transaction.ts'
-import type { Command, DraftHost } from './transaction.ts'
+import { Again, WriteTransaction, RefusedWrite, Unfinished } from './transaction.ts'
+import type { Command, TransactionHost } from './transaction.ts'
 
 export type Attempt<T> =
   | { refusal: Refusal }
@@ -17,20 +17,20 @@ interface Written {
 }
 
 /** Runs the command as far as possible, or changes nothing if it is refused. */
-export function attempt<T>(host: DraftHost, command: Command<T>): Attempt<T> {
-  const draft = new Draft(host)
+export function attempt<T>(host: TransactionHost, command: Command<T>): Attempt<T> {
+  const txn = new WriteTransaction(host)
   try {
-    const value = command(draft)
-    return { isDone: true, value, ...draft.apply() }
+    const value = command(txn)
+    return { isDone: true, value, ...txn.apply() }
   } catch (error) {
-    return after(error, draft)
+    return after(error, txn)
   }
 }
 
-function after<T>(error: unknown, draft: Draft): Attempt<T> {
+function after<T>(error: unknown, txn: WriteTransaction): Attempt<T> {
   try {
     if (error instanceof Again) return { isDone: false, deltas: [], removed: [] }
-    if (error instanceof Unfinished) return { isDone: false, ...draft.apply() }
+    if (error instanceof Unfinished) return { isDone: false, ...txn.apply() }
     throw error
   } catch (last) {
     if (last instanceof RefusedWrite) return { refusal: last.refusal }

@@ -11,7 +11,7 @@ import type { LocalMutation, LocalResult } from '../../map/writes.ts'
 import { cellName } from '../cells/cells.ts'
 import { endLifeOfNothing } from '../format1/expiry-writes.ts'
 import { RefusedWrite, Unfinished } from './transaction.ts'
-import type { Command, Draft } from './transaction.ts'
+import type { Command, WriteTransaction } from './transaction.ts'
 import { unexpired, unexpiredIn } from '../../expiry/expiring.ts'
 import { isOver } from '../format1/expiry.ts'
 import * as format1 from '../format1/writing.ts'
@@ -23,7 +23,7 @@ import type { Progress } from './writing.ts'
 const NO_BYTES = new Uint8Array(0)
 
 /** Whether one of the keys has counts, fields, members or its own expiry. In a map without any of these, one look is enough. */
-export function needsDraft(change: Change, mutations: readonly LocalMutation[]): boolean {
+export function needsTransaction(change: Change, mutations: readonly LocalMutation[]): boolean {
   return change.hasKinds && mutations.some(({ key }) => !isPlain(change, key))
 }
 
@@ -39,7 +39,7 @@ function isHeld(change: Change, names: Iterable<string>): boolean {
 }
 
 /** Of a write that may have had more to do than one commit takes. */
-export interface DraftedResult extends LocalResult {
+export interface TransactionResult extends LocalResult {
   /** Of all its mutations. */
   dots: Dot[]
 }
@@ -51,33 +51,33 @@ interface Begun extends Progress {
   removed: Dot[]
 }
 
-export function writesAsCommand(mutations: readonly LocalMutation[]): Command<DraftedResult[]> {
-  const results: DraftedResult[] = []
+export function writesAsCommand(mutations: readonly LocalMutation[]): Command<TransactionResult[]> {
+  const results: TransactionResult[] = []
   let begun: Begun = { dots: [], removed: [] }
-  return (draft) => {
+  return (txn) => {
     while (results.length < mutations.length) {
-      results.push(writeOne(draft, mutations[results.length]!, begun))
+      results.push(writeOne(txn, mutations[results.length]!, begun))
       begun = { dots: [], removed: [] }
     }
     return results
   }
 }
 
-function writeOne(draft: Draft, mutation: LocalMutation, begun: Begun): DraftedResult {
+function writeOne(txn: WriteTransaction, mutation: LocalMutation, begun: Begun): TransactionResult {
   const { op, key, value = NO_BYTES, expiry = 0 } = mutation
-  const before = draft.mark()
+  const before = txn.mark()
   const keep = (): void => {
-    const { dots, removed } = draft.since(before)
+    const { dots, removed } = txn.since(before)
     for (const dot of dots) begun.dots.push(dot)
     for (const dot of removed) begun.removed.push(dot)
   }
   let written: Dot | undefined
   try {
-    if (mutation.observed !== undefined) written = writeObserved(draft, mutation, mutation.observed)
-    else if (op === 'put') written = setString(draft, key, value, expiry, begun)
+    if (mutation.observed !== undefined) written = writeObserved(txn, mutation, mutation.observed)
+    else if (op === 'put') written = setString(txn, key, value, expiry, begun)
     else {
-      begun.foundNothing ??= draft.format > 1 && kindOf(draft, key, draft.wall) === undefined
-      removeKey(draft, key)
+      begun.foundNothing ??= txn.format > 1 && kindOf(txn, key, txn.wall) === undefined
+      removeKey(txn, key)
     }
   } catch (error) {
     if (error instanceof Unfinished) keep()
@@ -85,7 +85,7 @@ function writeOne(draft: Draft, mutation: LocalMutation, begun: Begun): DraftedR
   }
   keep()
   const { dots, removed } = begun
-  const held = draft.siblings(key).map(dotOf)
+  const held = txn.siblings(key).map(dotOf)
   if (begun.foundNothing === true) return { dot: undefined, superseded: 0, held, removed, dots }
   const dot = written ?? dots.at(-1)
   return { dot, superseded: removed.length, held, removed, dots }
@@ -96,43 +96,41 @@ function writeOne(draft: Draft, mutation: LocalMutation, begun: Begun): DraftedR
  * value (K1).
  */
 function writeObserved(
-  draft: Draft,
+  txn: WriteTransaction,
   mutation: LocalMutation,
   observed: readonly Dot[],
 ): Dot | undefined {
   const { op, key, value = NO_BYTES, expiry = 0, anySiblings = false } = mutation
-  if (!isOnlyString(draft, key)) {
+  if (!isOnlyString(txn, key)) {
     const message =
       'a version token works only for plain strings, and this key has a counter, a hash or a set'
     throw new RefusedWrite('WRONG_KIND', message)
   }
-  const held = draft.format === 1 ? format1.itemsOf(draft, key) : draft.siblings(key)
+  const held = txn.format === 1 ? format1.itemsOf(txn, key) : txn.siblings(key)
   const gone = held.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
   if (op === 'delete') {
-    if (draft.format > 1) clearCell(draft, key, key, gone)
+    if (txn.format > 1) clearCell(txn, key, key, gone)
     // What an expired key has left may be alive elsewhere (K9).
-    else if (gone.length > 0 && !isOver(draft, key, draft.wall)) format1.clearCell(draft, key, gone)
-    endLifeOfNothing(draft, key)
+    else if (gone.length > 0 && !isOver(txn, key, txn.wall)) format1.clearCell(txn, key, gone)
+    endLifeOfNothing(txn, key)
     return undefined
   }
-  const isUnexpired = unexpired(draft, key, draft.wall)
+  const isUnexpired = unexpired(txn, key, txn.wall)
   const kept = held.filter(
     (item) => item.kind === KIND_REGISTER && !gone.includes(item) && isUnexpired(item),
   )
-  if (kept.length >= draft.siblingsMax && !anySiblings) {
-    const { code, message } = tooManySiblings(draft.siblingsMax)
+  if (kept.length >= txn.siblingsMax && !anySiblings) {
+    const { code, message } = tooManySiblings(txn.siblingsMax)
     throw new RefusedWrite(code, message)
   }
-  return replaceString(draft, key, value, expiry, gone)
+  return replaceString(txn, key, value, expiry, gone)
 }
 
-function isOnlyString(draft: Draft, key: string): boolean {
+function isOnlyString(txn: WriteTransaction, key: string): boolean {
   for (const letter of ['f', 'm'] as const) {
-    if (entriesOf(draft, key, letter, draft.wall).next().done !== true) return false
+    if (entriesOf(txn, key, letter, txn.wall).next().done !== true) return false
   }
-  const visible = unexpiredIn(draft, key, key, draft.wall).filter((item) =>
-    isVisible(item, draft.wall),
-  )
+  const visible = unexpiredIn(txn, key, key, txn.wall).filter((item) => isVisible(item, txn.wall))
   return !isCounted(together(visible.map(countsOf)))
 }
 

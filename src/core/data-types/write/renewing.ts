@@ -8,7 +8,7 @@ import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { Unfinished } from './transaction.ts'
-import type { Command, Draft } from './transaction.ts'
+import type { Command, WriteTransaction } from './transaction.ts'
 import { stateOf, withName } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -24,41 +24,41 @@ export const KNOWN_KINDS: ReadonlySet<number> = new Set([KIND_REGISTER, KIND_PAR
  * written again by both daemons, their number would double each time.
  */
 export function renew(
-  draft: Draft,
+  txn: WriteTransaction,
   name: string,
   item: Item,
   {
     expiry = item.expiry,
     counts = countsOf(item),
-    lifetime = lifetimeOf(draft, item),
+    lifetime = lifetimeOf(txn, item),
   }: { expiry?: number; counts?: Counts; lifetime?: Lifetime },
 ): void {
-  const held = draft.siblings(name)
+  const held = txn.siblings(name)
   // It has become one with a copy already.
   if (!held.includes(item)) return
-  const copies = held.length === 1 ? held : copiesOf(draft, item, held)
+  const copies = held.length === 1 ? held : copiesOf(txn, item, held)
   // The latest of them, because they are in this order.
   const [after = item] = copies
   const cell = { kind: item.kind, value: item.value(), expiry, counts, after }
-  draft.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
+  txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
 }
 
 /** What a copy needs to stay in the generation of an item (E1). */
-export function lifetimeOf(draft: Draft, item: Item): Lifetime | undefined {
+export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefined {
   const generation = generationOf(item)
   const isImplied =
-    item.generation === undefined && (draft.format === 1 || generation === GENERATION_ZERO)
+    item.generation === undefined && (txn.format === 1 || generation === GENERATION_ZERO)
   return isImplied ? undefined : { generation, deadline: item.deadline() }
 }
 
 /** With the item itself. One of an earlier life is no copy, because it may go on elsewhere. */
-function copiesOf(draft: Draft, item: Item, held: readonly Item[]): Item[] {
-  const { hidden } = stateOf(draft, keyOfCell(item.key), draft.wall)
+function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
+  const { hidden } = stateOf(txn, keyOfCell(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()
   return held.filter((one) => {
     if (one === item) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
-    if (draft.format > 1 && generationOf(one) !== generationOf(item)) return false
+    if (txn.format > 1 && generationOf(one) !== generationOf(item)) return false
     if (one.deadline() !== item.deadline() || withName(one, hidden) !== withName(item, hidden))
       return false
     const content = one.content()
@@ -72,12 +72,12 @@ function copiesOf(draft: Draft, item: Item, held: readonly Item[]): Item[] {
  */
 export function renewing(items: readonly Item[]): Command<void> {
   let at = 0
-  return (draft) => {
+  return (txn) => {
     for (; at < items.length; at++) {
-      if (draft.isFull) throw new Unfinished()
+      if (txn.isFull) throw new Unfinished()
       const item = items[at]!
       const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
-      if (isKnown && draft.siblings(item.key).includes(item)) renew(draft, item.key, item, {})
+      if (isKnown && txn.siblings(item.key).includes(item)) renew(txn, item.key, item, {})
     }
   }
 }

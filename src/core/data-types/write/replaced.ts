@@ -1,7 +1,7 @@
 /** Whether the items that a peer shows of a cell have replaced one that it does not hold any more. */
 import { compareStamps, KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { countsOf, isTrace } from '../read/reading.ts'
+import { countsOf, isTombstone } from '../read/reading.ts'
 import { includes, together } from '../counter/shards.ts'
 
 /**
@@ -21,5 +21,5 @@ export function isReplaced(own: Item, shown: readonly Item[]): boolean {
 }
 
 function isIncrement(item: Item): boolean {
-  return item.kind === KIND_PART && !isTrace(item)
+  return item.kind === KIND_PART && !isTombstone(item)
 }

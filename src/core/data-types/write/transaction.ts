@@ -52,9 +52,9 @@ export class Unfinished extends Error {}
 export class Again extends Error {}
 
 /** Called again if it throws `Unfinished`, so it must keep its state outside of this function. */
-export type Command<T> = (draft: Draft) => T
+export type Command<T> = (txn: WriteTransaction) => T
 
-export interface DraftHost {
+export interface TransactionHost {
   change: Change
   writer: Writer
   /** Wall clock, milliseconds. */
@@ -89,7 +89,7 @@ interface Step {
 const NONE: readonly Item[] = []
 const NO_BYTES = new Uint8Array(0)
 
-export class Draft implements MapView {
+export class WriteTransaction implements MapView {
   readonly actor: ActorId
   /** The part of an actor id that names this daemon. */
   readonly peer: string
@@ -98,7 +98,7 @@ export class Draft implements MapView {
   readonly latest: number
   readonly format: Format
   readonly empty: Emptiness = { f: undefined, m: undefined }
-  readonly #host: DraftHost
+  readonly #host: TransactionHost
   readonly #steps: Step[] = []
   /** Cells that are different from those of the change. */
   readonly #cells = new Map<string, readonly Item[]>()
@@ -110,7 +110,7 @@ export class Draft implements MapView {
   #bytes = 0
   #head: number
 
-  constructor(host: DraftHost) {
+  constructor(host: TransactionHost) {
     this.#host = host
     this.actor = host.writer.actor
     this.peer = peerOf(this.actor)

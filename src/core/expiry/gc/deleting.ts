@@ -6,7 +6,7 @@
 import { cellsAfter } from '../../data-types/cells/cell-items.ts'
 import { isRecordName, parseCell } from '../../data-types/cells/cells.ts'
 import { Unfinished } from '../../data-types/write/transaction.ts'
-import type { Command, Draft } from '../../data-types/write/transaction.ts'
+import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
 import { followsGeneration, generationOf, latestDeadline } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
 import { writeRecord } from '../../data-types/write/writing.ts'
@@ -24,24 +24,24 @@ export function deleting(generations: readonly Generation[], version: number): C
   let count = 0
   /** Of a generation that takes several commits. */
   let begun: { last: string; deadline: number } | undefined
-  return (draft) => {
+  return (txn) => {
     for (; at < generations.length; at++, begun = undefined) {
       const generation = generations[at]!
       const { key, name, deadline } = generation
-      if (draft.isFull) throw new Unfinished()
+      if (txn.isFull) throw new Unfinished()
       const isUnchanged =
         begun === undefined ? generation.changedAt <= version : deadline <= begun.deadline
-      if (!isUnchanged || draft.changed(key, 'e').some((names) => names.has(name))) continue
+      if (!isUnchanged || txn.changed(key, 'e').some((names) => names.has(name))) continue
       if (generation.values === 0 && begun === undefined) {
-        count += remove(draft, name, draft.siblings(name))
+        count += remove(txn, name, txn.siblings(name))
         continue
       }
       const isWanted = (item: Item): boolean => generation.has(item)
       const names =
-        generation.cells === undefined ? [key] : cellsAfter(draft, key, begun?.last, isWanted)
+        generation.cells === undefined ? [key] : cellsAfter(txn, key, begun?.last, isWanted)
       for (const cell of names) {
-        if (begun !== undefined && draft.isFull) throw new Unfinished()
-        count += remove(draft, cell, draft.siblings(cell).filter(isWanted))
+        if (begun !== undefined && txn.isFull) throw new Unfinished()
+        count += remove(txn, cell, txn.siblings(cell).filter(isWanted))
         begun = { last: cell, deadline }
       }
     }
@@ -50,8 +50,8 @@ export function deleting(generations: readonly Generation[], version: number): C
 }
 
 /** One dot for each item: a member that was away may then apply as many removals as it has missed (E10). */
-function remove(draft: Draft, name: string, items: readonly Item[]): number {
-  for (const item of items) draft.mutate(name, [item])
+function remove(txn: WriteTransaction, name: string, items: readonly Item[]): number {
+  for (const item of items) txn.mutate(name, [item])
   return items.length
 }
 
@@ -69,10 +69,10 @@ export function keepingRecords(change: Change): Command<void> | undefined {
     if (hasValues(change, name, key, field)) lost.set(name, [...(lost.get(name) ?? []), item])
   }
   if (lost.size === 0) return undefined
-  return (draft) => {
+  return (txn) => {
     for (const [name, records] of lost) {
       const { key, field: generation } = parseCell(name)!
-      writeRecord(draft, key, { generation, deadline: latestDeadline(records) })
+      writeRecord(txn, key, { generation, deadline: latestDeadline(records) })
     }
   }
 }
