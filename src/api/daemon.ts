@@ -4,7 +4,7 @@
  * Keys and values are bytes. Times are wall-clock milliseconds since 1970 unless a name says otherwise. Every promise
  * rejects with a `HearsayError`, or with a `TypeError` for an argument of the wrong type.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Completeness } from '../core/self/completeness.ts'
 import type { KindMutation, KindWritten } from './data-types.ts'

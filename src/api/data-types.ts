@@ -1,4 +1,4 @@
-/** Counters, hashes and sets, as a running daemon offers them. docs/kinds.md says how they merge. */
+/** Counters, hashes and sets, as a running daemon offers them. docs/data-types.md says how they merge. */
 /** One change of a counter, a hash or a set, or of the life of any key. Each creates its key if it is absent, where that makes sense. */
 export type KindMutation =
   /** Adds to a counter, or to a string or field that is a whole number. `by`: 1 if absent. */

@@ -1,7 +1,7 @@
 /**
  * What the questions of clients are answered with: data that many files know of, and that knows of none.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Dot } from './map/item.ts'
 

@@ -1,6 +1,6 @@
 /**
  * The engine: the state machine of one replica. Events and the time go in, effects come out. It has no I/O, clock, timer or
- * randomness of its own, so a daemon and a simulator run exactly the same code. docs/protocol.md explains the protocol, and
+ * randomness of its own, so a daemon and a simulator run exactly the same code. docs/internals/protocol.md explains the protocol, and
  * the rules R1 to R16 that are cited here.
  *
  * One commit is in progress at a time. Everything that arrives meanwhile (local writes, gossip, parts of pulls) waits in a

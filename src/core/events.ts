@@ -1,7 +1,7 @@
 /**
  * The events that go into the core, and the effects that come out of it.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type {
   Convergence,

@@ -4,7 +4,7 @@
  * `map/writes.ts` writes plain strings, and nothing else. Everything with counters, hashes and sets is a command on a draft
  * (`data-types/write/transaction.ts`). So are the put and the delete of a key that has such things.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, toHex } from './dots/bytes.ts'
 import type { CommandOutcome, CoreEffect, WriteOutcome } from './events.ts'

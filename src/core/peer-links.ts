@@ -3,7 +3,7 @@
  * their schedule (`peers/`), the answers to peers that repair (`anti-entropy/answerer.ts`), the questions, the member list, and
  * garbage collection.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { Collector } from './expiry/gc/collector.ts'
 import type { CollectorHost } from './expiry/gc/collector.ts'

@@ -11,7 +11,7 @@
  *
  * Every implementation passes `test/contract/transport.ts`.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 
 /** The text form of a libp2p peer id. */

@@ -1,6 +1,6 @@
 /**
  * The roster in memory: a grow-only set of records that the admin key has signed, and the latest receipt of each member.
- * What it says depends only on the set, never on the order of arrival. Rules: docs/protocol.md#the-roster
+ * What it says depends only on the set, never on the order of arrival. Rules: docs/internals/protocol.md#the-roster
  */
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'

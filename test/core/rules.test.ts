@@ -1,4 +1,4 @@
-/** Rules of the protocol (docs/protocol.md) that need their own situation. */
+/** Rules of the protocol (docs/internals/protocol.md) that need their own situation. */
 import assert from 'node:assert/strict'
 import type { Dot } from '../../src/core/map/item.ts'
 import { makeRegister } from '../../src/core/map/item.ts'

@@ -44,7 +44,9 @@ describe('pages', () => {
 
   it('there is an entry for every rule that the code cites', () => {
     const entries = new Set(
-      ['protocol', 'kinds', 'expiry'].flatMap((page) => [...anchorsOf(`docs/${page}.md`)]),
+      ['protocol', 'data-types', 'expiry'].flatMap((page) => [
+        ...anchorsOf(`docs/internals/${page}.md`),
+      ]),
     )
     const cited = new Set<string>()
     for (const file of [...filesOf('src', '.ts'), ...filesOf('test', '.ts')]) {
@@ -62,7 +64,7 @@ describe('pages', () => {
 
   it('with the rules are named in every source file that cites one', () => {
     const isCiting = /\b(?:R(?:1[0-6]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
-    const isNaming = /docs\/(?:protocol|kinds|expiry)\.md/
+    const isNaming = /docs\/internals\/(?:protocol|data-types|expiry)\.md/
     assert.deepEqual(
       filesOf('src', '.ts').filter(
         (file) => isCiting.test(read(file)) && !isNaming.test(read(file)),

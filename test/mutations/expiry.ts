@@ -1,4 +1,4 @@
-/** The same for the rules of expiry (docs/expiry.md), which the histories of `simulation/expiry` have to notice. */
+/** The same for the rules of expiry (docs/internals/expiry.md), which the histories of `simulation/expiry` have to notice. */
 import type { Mutation } from './rules.ts'
 
 const world = 'expiry'

@@ -1,4 +1,4 @@
-/** The same for the rules of counters, sets and hashes (docs/kinds.md), which the world of `simulation/counting.ts` has to notice. */
+/** The same for the rules of counters, sets and hashes (docs/internals/data-types.md), which the world of `simulation/counting.ts` has to notice. */
 import type { Mutation } from './rules.ts'
 
 const world = 'counting'

@@ -2,7 +2,7 @@
  * Puts the store of a backup into a data directory. A daemon that starts on it is an old replica with a new actor (R7). It
  * pulls the changes that it lacks, and repair removes the values that the fleet has removed.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'

@@ -1,7 +1,7 @@
 /**
  * Removals that are held back because nothing proves them: the list, and the decision about them (R13).
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { FastifyInstance } from 'fastify'
 import type { RemovalDecision } from '../../api/daemon.ts'

@@ -5,7 +5,7 @@
  * which it covers every dot of `held`. So the removals of a key and its remaining values are applied together (R5). If an
  * item was left out because of its size, or refused as malformed, the values that it replaces stay.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { isReplaced } from '../data-types/write/replaced.ts'
 import type { Change } from '../map/change.ts'

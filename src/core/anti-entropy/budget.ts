@@ -1,4 +1,4 @@
-/** Rules: docs/protocol.md#the-rules */
+/** Rules: docs/internals/protocol.md#the-rules */
 import type { CoreSettings } from '../settings.ts'
 
 /** Share of the time in which a session must make progress. No message delays the next one for longer. */

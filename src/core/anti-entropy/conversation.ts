@@ -1,7 +1,7 @@
 /**
  * What all steps of a repair session share: its messages, its commits, and its end.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'

@@ -12,7 +12,7 @@
  * the bytes that arrived. Whole frames have none either: between encoder and decoder the link authenticates every byte, and
  * damage by bad memory before that would be in the checksum as well. Contexts are protected by other rules (R13, R15).
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'

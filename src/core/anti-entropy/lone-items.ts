@@ -3,7 +3,7 @@
  * this kind. A message has their envelopes one after the other, and lists of lengths, dots and checks. One state for each,
  * as for other keys (`key-state.ts`), would mean the same, but leave several times as much garbage at the answerer.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Hash, Item } from '../map/item.ts'

@@ -1,7 +1,7 @@
 /**
  * The peer as a session sees it: its context, its clock, and how much of what it reports is believed.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { ContextSnapshot } from '../dots/context.ts'

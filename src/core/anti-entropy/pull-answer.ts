@@ -12,7 +12,7 @@
  *
  * Dots younger than the pull delay are left to gossip, unless the asker says that its link is new.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { ContextSnapshot } from '../dots/context.ts'

@@ -9,7 +9,7 @@
  * waits longer, the more keys the last chunk had: the compiler and the garbage collector work on these later, which also
  * delays programs, and depends on the number of keys.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Answerer } from './answerer.ts'
 import type { Budget } from './budget.ts'

@@ -1,7 +1,7 @@
 /**
  * The pull: the peer sends every item that is missing here, and names the dots that are dead there.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeActors, decodeRanges, gather, rangeOf } from '../dots/codec.ts'

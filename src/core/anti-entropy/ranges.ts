@@ -9,7 +9,7 @@
  * The fingerprint of a range is the first 8 bytes of the sum. If two differ but look the same, only this step misses the
  * difference; the full fingerprint of the digest still shows that there is one.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary } from '../dots/bytes.ts'
 import { dotText, hashPrefix, lanesToBytes } from '../map/item.ts'

@@ -6,7 +6,7 @@
  * item is gone, but not what replaced it, and would make others remove it without a replacement (R5). The next pull reports
  * them.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { GrowingDots } from '../dots/growing-set.ts'

@@ -17,7 +17,7 @@
  * nothing of the key. While it knows that it is catching up, it also says so. Then its answer empties no key of which it
  * shows another value.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, fromBinary } from '../dots/bytes.ts'
 import { outlasts } from '../map/dropped.ts'

@@ -18,7 +18,7 @@
  * finds removed stays removed. To cover `ctx0` alone proves nothing about removals: a range alone removes nothing, and
  * neither does a dot that is seen only because a later mutation replaces it.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Now } from '../now.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'

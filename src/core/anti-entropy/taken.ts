@@ -1,7 +1,7 @@
 /**
  * What a session has taken from the peer, key by key, and what it left open.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from '../map/change.ts'
 import type { Dot } from '../map/item.ts'

@@ -1,7 +1,7 @@
 /**
  * Which items a TTL hides (E3), in a map that may have uncommitted writes.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'

@@ -4,7 +4,7 @@
  *
  * A plain string without a TTL has no entry until something else joins its generation.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { NEVER, sizeOf } from '../map/item.ts'
 import type { Item } from '../map/item.ts'

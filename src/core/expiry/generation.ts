@@ -8,7 +8,7 @@
  * Items of format 1 name no generation (E14). A plain string without a TTL is its own; format 2 writes such strings in the same
  * way. All others are in generation zero.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'

@@ -1,7 +1,7 @@
 /**
  * Changes that are broadcast: those of this replica on their way to others, and those of others on their way to the store.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../local-writes.ts'

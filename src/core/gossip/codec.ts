@@ -6,7 +6,7 @@
  *
  * An item above the inline limit is not sent, only announced, and receivers pull it.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { SUPERSEDES_MAX } from '../map/delta.ts'

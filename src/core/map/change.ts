@@ -5,7 +5,7 @@
  * atomic batch. The replica itself does not change until the batch is in the store; then `apply` changes it. After a failed
  * commit nothing has to be undone.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { GrowingDots } from '../dots/growing-set.ts'

@@ -1,7 +1,7 @@
 /**
  * A delta: one mutation as it travels between daemons, and what it does to the map of another one.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from './change.ts'
 import type { Dot, Item } from './item.ts'

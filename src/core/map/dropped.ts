@@ -4,7 +4,7 @@
  * of one key. Then the removed item would be called removed there without any notice. While it is remembered, the conflict
  * is noticed as soon as the other content shows (R14).
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { dotText, hashPrefix } from './item.ts'
 import type { Dot, Item } from './item.ts'

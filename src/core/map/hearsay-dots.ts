@@ -8,7 +8,7 @@
  * intervals, and the smallest gaps between them are dropped first. Above a number of actors, the oldest are remembered by
  * three bytes of their id, with all of their dots. An error only means that a verdict does not count although it could.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'

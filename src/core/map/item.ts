@@ -5,7 +5,7 @@
  * In memory, keys, fields and actors are binary strings (one character per byte). They are compact, `<` compares them in
  * byte order, and they can be keys of a Map.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'

@@ -1,7 +1,7 @@
 /**
  * Rebuilds a replica from the records of its store (`record-layout.ts`), and finds what is wrong with them.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, toHex } from '../dots/bytes.ts'
 import { gather, rangeOf } from '../dots/codec.ts'

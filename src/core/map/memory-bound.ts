@@ -11,7 +11,7 @@
  * items that it replaces stay here (R5), nothing looks removed, and repair brings it when there is room. Removals are
  * always accepted.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { KIND_RECORD, sizeOf } from './item.ts'
 import type { Item } from './item.ts'

@@ -3,7 +3,7 @@
  * grace, and not while the clock is in doubt (R12). A purge takes no dot: every replica purges by the same rule. Digests
  * leave expired items out, so replicas that purge at different moments do not differ.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { invariant } from '../invariant.ts'
 import { boundAt, boundOf, compareBounds } from './replica.ts'

@@ -25,7 +25,7 @@
  * Therefore a damaged store gives another kind of replica: the intact items, and exactly their dots as its context. It
  * calls nothing "removed", so all its answers are right, and peers send back the rest.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { fromBinary, sameBytes, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'

@@ -1,7 +1,7 @@
 /**
  * The batches of records that a replica writes to its store (`record-layout.ts`).
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary } from '../dots/bytes.ts'
 import { EMPTY, encodeIntervals } from '../dots/intervals.ts'

@@ -5,7 +5,7 @@
  * included, or those that its version token names. A dot that is not held here is left alone: it may belong to any key,
  * and a write must change only its own.
  *
- * Rules: docs/protocol.md#the-rules and docs/kinds.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
 import { tooManySiblings } from './refusal.ts'
 import type { Refusal } from './refusal.ts'

@@ -4,7 +4,7 @@
  * On a new link both send a digest of their list, and answer with their records of the buckets that differ. After that only
  * changed records travel: each is passed on to every peer that has not sent it. Links lose nothing, so nothing is repeated.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Hash } from '../map/item.ts'
 import type { Peer } from '../peers/peer.ts'

@@ -5,7 +5,7 @@
  * when the replica was last stopped is not stored. So after a start it could be anything, for as long as it would have been
  * waited for.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Context } from '../dots/context.ts'
 import { LASTING_MS } from './peer.ts'

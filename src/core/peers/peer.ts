@@ -1,7 +1,7 @@
 /**
  * What the core knows about a linked peer, and when to compare with it again.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ProofOutcome } from '../answers.ts'
 import { toBinary } from '../dots/bytes.ts'

@@ -1,7 +1,7 @@
 /**
  * The repair sessions with linked peers, at most one with each: how they begin, and what follows from them.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'

@@ -20,7 +20,7 @@
  * This file also notices sleep. Monotonic time stands still while a machine sleeps, so everything measured in it would seem
  * as fresh after eight hours as before. Wall-clock time goes on.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Now } from '../now.ts'
 

@@ -7,7 +7,7 @@
  * A daemon that knows no other member switches at once, but only provisionally: it may be the seed of an old fleet, with a new
  * disk. If its first peer has not switched, it writes its values again in the old format before it sends any.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
 import { revertingToFormat1 } from '../data-types/format1/converting.ts'

@@ -5,7 +5,7 @@
  * complete. This state lasts until each connected peer has sent everything that it had at the first comparison. If no peer
  * is configured, it ends at once. What no peer ever had is lost: `dotsLost` and the log report it.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Context } from '../dots/context.ts'
 import type { Replica } from '../map/replica.ts'

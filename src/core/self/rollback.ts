@@ -4,7 +4,7 @@
  * earlier run of this daemon that is missing here, this store had it once. Peers send back what they have. What no peer had
  * received is lost, and people must be told.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { toBinary } from '../dots/bytes.ts'

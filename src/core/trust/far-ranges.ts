@@ -8,7 +8,7 @@
  * what it wrote in the meantime is not dead. An item is never delayed, because its contents prove its dot. If a second peer
  * got the range from the first, it believed it only after another witness, or after the same time and alarm.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'

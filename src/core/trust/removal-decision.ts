@@ -1,7 +1,7 @@
 /**
  * What an operator's decision on removals that are held back does to the map (R13).
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { HeldBackKey } from './removal-guard.ts'
 import type { Work } from '../work.ts'

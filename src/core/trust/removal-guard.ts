@@ -31,7 +31,7 @@
  * with another peer would name others. So every other peer is asked once about these items by name. To refuse, an
  * operator lets the items be written again, with new dots that no daemon has removed.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'

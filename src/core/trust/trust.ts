@@ -2,7 +2,7 @@
  * What is not believed because a single peer says so: large removals (R13), dots far beyond those that are known of their
  * actor (R15), and which content a dot has if there are two (R14). Every doubt is counted and reported.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { toHex } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'

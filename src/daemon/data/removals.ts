@@ -1,7 +1,7 @@
 /**
  * Removals that are held back: how operators see them and decide about them (R13).
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { fromBinary } from '../../core/dots/bytes.ts'
 import type { CoreStatus } from '../../core/status.ts'

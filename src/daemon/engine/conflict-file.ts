@@ -3,7 +3,7 @@
  * one JSON object per line, so that no acknowledged write disappears without a trace. The size is limited: a full file is
  * renamed to `conflicts.old.jsonl`, and replaces the previous one.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { rename, stat } from 'node:fs/promises'
 import path from 'node:path'

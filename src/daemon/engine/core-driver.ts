@@ -2,7 +2,7 @@
  * Runs the engine: gives it events with the time, carries out its effects, sets its timer, and opens the store again after
  * a failed commit.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Answer, Question } from '../../core/asking.ts'
 import type { Engine } from '../../core/engine.ts'

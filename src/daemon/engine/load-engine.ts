@@ -1,7 +1,7 @@
 /**
  * Reads the map from its store at the start, and after a failed commit. What is damaged is written again.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'

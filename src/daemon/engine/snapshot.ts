@@ -5,7 +5,7 @@
  * every item, sums and count (R8). So a backup cannot silently contain damage. If the store is damaged, the copy ends with
  * an error instead of the manifest.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { setImmediate } from 'node:timers/promises'
 import { toHex } from '../../core/dots/bytes.ts'

@@ -9,7 +9,7 @@
  * During a check a snapshot of the store exists: until it ends, the disk keeps what was overwritten meanwhile. That is at
  * most the size of the store at the beginning.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { setImmediate, setTimeout as wait } from 'node:timers/promises'
 import { Loader } from '../../core/map/loader.ts'

@@ -5,7 +5,7 @@
  * a new nonce, and so has a copy. To tell them apart, the process that is linked already is asked: if it still answers,
  * there are two.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { duplicateIdentity } from '../../core/peers/greeting.ts'

@@ -11,7 +11,7 @@
  *
  * The value is the same before and after.
  *
- * Rules: docs/kinds.md#the-rules
+ * Rules: docs/internals/data-types.md#the-rules
  */
 import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'

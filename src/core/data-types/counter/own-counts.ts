@@ -1,7 +1,7 @@
 /**
  * What this daemon has counted in a cell, with one more increment.
  *
- * Rules: docs/kinds.md#the-rules and docs/expiry.md#the-rules
+ * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import type { Item } from '../../map/item.ts'
 import { isPartOf } from '../cells/cell-items.ts'

@@ -5,7 +5,7 @@
  * second keeps one trace, not one for each generation. The trace of what has expired matters only if that generation returns, so it
  * belongs to that generation and is collected with it.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'

@@ -9,7 +9,7 @@
  * The lanes of a daemon that ended long ago are joined to its *past*. Every daemon that does this has the same result: the
  * past includes all lanes with an `ms` before its own `at`, and if a past is known, such lanes are left out.
  *
- * Rules: docs/kinds.md#the-rules
+ * Rules: docs/internals/data-types.md#the-rules
  */
 
 /** For how long a daemon may be cut off, or how old a restored disk may be, while counters stay exact. */

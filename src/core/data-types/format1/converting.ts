@@ -1,7 +1,7 @@
 /**
  * Values from one format to the other.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'

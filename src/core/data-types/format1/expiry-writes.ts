@@ -1,7 +1,7 @@
 /**
  * Begins and ends the life of a key (`expiry.ts`): writes the cell with its end, and deletes what an earlier life has left.
  *
- * Rules: docs/kinds.md#the-rules
+ * Rules: docs/internals/data-types.md#the-rules
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'

@@ -3,7 +3,7 @@
  *
  * EXPIRE writes values again under new dots here. So it can undo a concurrent delete, and costs as much as the values.
  *
- * Rules: docs/kinds.md#the-rules
+ * Rules: docs/internals/data-types.md#the-rules
  */
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'

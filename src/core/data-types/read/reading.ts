@@ -1,5 +1,5 @@
 /**
- * The value of a key, read from its cells (docs/kinds.md).
+ * The value of a key, read from its cells (docs/internals/data-types.md).
  *
  * Concurrent writes can leave cells of several kinds for one key. Then the string or counter is shown, otherwise the hash,
  * otherwise the set. Nothing is dropped.

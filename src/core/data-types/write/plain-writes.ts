@@ -1,7 +1,7 @@
 /**
  * Put and delete for a key that is, or may be, more than a plain string.
  *
- * Rules: docs/kinds.md#the-rules
+ * Rules: docs/internals/data-types.md#the-rules
  */
 import type { Change } from '../../map/change.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'

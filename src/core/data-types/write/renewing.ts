@@ -1,7 +1,7 @@
 /**
  * Writes items again: the same contents with a new dot.
  *
- * Rules: docs/protocol.md#the-rules
+ * Rules: docs/internals/protocol.md#the-rules
  */
 import { sameBytes } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'

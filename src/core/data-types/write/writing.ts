@@ -6,7 +6,7 @@
  *
  * Until the fleet has switched to format 2, `core/data-types/format1/writing.ts` does the writing.
  *
- * Rules: docs/kinds.md#the-rules and docs/expiry.md#the-rules
+ * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import { KIND_PART, KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'

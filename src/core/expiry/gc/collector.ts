@@ -4,7 +4,7 @@
  * Expired values are hidden at once, so none of this changes what clients read. Any member can collect. The one that did so last
  * goes first, and the others wait longer.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { fromBinary, sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'

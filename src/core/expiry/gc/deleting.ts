@@ -1,7 +1,7 @@
 /**
  * The writes of garbage collection.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { cellsAfter } from '../../data-types/cells/cell-items.ts'
 import { isRecordName, parseCell } from '../../data-types/cells/cells.ts'

@@ -4,7 +4,7 @@
  * A round sets a fence around its participants. It holds while none of them is linked with anybody else. A generation that one of
  * them has created since can have reached no other member, so its collection waits for nobody else.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { fromBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'

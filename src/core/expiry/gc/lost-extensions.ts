@@ -4,7 +4,7 @@
  *
  * Repair does not say why a value is gone. So a key that a client deleted elsewhere in the same time is among them.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { fromBinary } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'

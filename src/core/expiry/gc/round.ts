@@ -7,7 +7,7 @@
  *
  * A failure only makes a daemon absent, together with those behind it.
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import type { ProofOutcome } from '../../answers.ts'
 import { fromBinary, toBinary } from '../../dots/bytes.ts'

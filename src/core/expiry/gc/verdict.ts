@@ -1,7 +1,7 @@
 /**
  * Which generations a round may delete (E6 to E8).
  *
- * Rules: docs/expiry.md#the-rules
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
 import { creatorOf } from '../generation.ts'
