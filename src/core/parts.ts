@@ -3,7 +3,7 @@ import { toBinary } from './dots/bytes.ts'
 import { Broadcasts } from './gossip/broadcasts.ts'
 import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
-import { KeyEnds } from './expiry/key-deadlines.ts'
+import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
@@ -32,7 +32,7 @@ export interface EngineParts {
   writes: LocalWrites
   format: FormatSwitch
   compactor: Compactor
-  keyEnds: KeyEnds
+  keyEnds: KeyDeadlines
   purge: Purge
   links: PeerLinks
   loss: LossWatch
@@ -133,7 +133,7 @@ export function connectParts(
     writes,
     format,
     compactor,
-    keyEnds: new KeyEnds(replica, now()),
+    keyEnds: new KeyDeadlines(replica, now()),
     purge: new Purge(replica, settings.expiry, now()),
     links,
     own,

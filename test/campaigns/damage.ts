@@ -5,7 +5,7 @@
 import { program, wholeNumber } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { Damaged } from './harms/damaged.ts'
-import { Shards } from './tally.ts'
+import { Tally } from './tally.ts'
 
 const options = program(
   'npm run damage --',
@@ -16,7 +16,7 @@ const options = program(
   .parse()
   .opts<{ count: number; from: number }>()
 
-const tally = new Shards()
+const tally = new Tally()
 let seed = options.from
 
 process.once('exit', () => console.log(tally.text()))

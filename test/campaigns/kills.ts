@@ -10,7 +10,7 @@ import { program, wholeNumber } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { Kills } from './harms/killed.ts'
 import { endDuringMerges } from './harms/merges.ts'
-import { Shards } from './tally.ts'
+import { Tally } from './tally.ts'
 
 interface Options {
   kills: number
@@ -36,7 +36,7 @@ const options = program(
 const KILLS_PER_WORLD = 20
 const DAEMONS = [1, 3] as const
 
-const tally = new Shards('under load', 'while starting', 'lagging')
+const tally = new Tally('under load', 'while starting', 'lagging')
 const totals = { worlds: 0, starts: 0, acknowledged: 0, aloneChecks: 0, writes: 0, names: 0 }
 let { seed } = options
 

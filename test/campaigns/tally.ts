@@ -3,7 +3,7 @@
 const ROW_WIDTH = 36
 const GAP = 2
 
-export class Shards {
+export class Tally {
   readonly #columns: Set<string>
   readonly #rows = new Map<string, Map<string, number>>()
 

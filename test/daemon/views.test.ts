@@ -1,7 +1,7 @@
 /** What readers see of the map: values with their writers, pages of keys, fields and members. */
 import assert from 'node:assert/strict'
 import { toBinary, toHex } from '../../src/core/dots/bytes.ts'
-import { addMember, setField, setLife } from '../../src/core/data-types/write/writing.ts'
+import { addMember, setField, setExpiry } from '../../src/core/data-types/write/writing.ts'
 import { peerHash } from '../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { KindsView, Views } from '../../src/daemon/data/views.ts'
@@ -30,7 +30,7 @@ describe('the map for readers', () => {
         setField(txn, 'hash', name, utf8(name.toUpperCase()))
         addMember(txn, 'set', name)
       }
-      for (const key of ['hash', 'set']) setLife(txn, key, NOW + 100, {})
+      for (const key of ['hash', 'set']) setExpiry(txn, key, NOW + 100, {})
     })
   })
 

@@ -43,7 +43,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     file: 'data-types/write/writing.js',
     find: `        progress.hasRecords = true;`,
     replace: `        progress.hasRecords = true;
-        for (const item of txn.siblings(key)) if (item.generation !== undefined && !item.hasTallies && unexpired(txn, key, txn.wall)(item))
+        for (const item of txn.siblings(key)) if (item.generation !== undefined && !item.hasCounts && unexpired(txn, key, txn.wall)(item))
             txn.mutate(key, [item], { value: item.value(), after: item, lifetime: { generation: item.generation, deadline } });`,
   },
   {

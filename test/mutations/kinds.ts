@@ -11,10 +11,10 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     file: 'data-types/format1/writing.js',
     find: `    const minus = together(shown.map(countsOf)).plus;
     const counts = { plus: NO_SHARDS, minus };
-    const hasLife`,
+    const hasTtl`,
     replace: `    const minus = NO_SHARDS;
     const counts = { plus: NO_SHARDS, minus };
-    const hasLife`,
+    const hasTtl`,
   },
   {
     name: 'K1 delete',
@@ -55,13 +55,13 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a run begins with what earlier runs had counted, and takes the place of their lanes',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `    const plus = new Map(only(counts.plus, peer)).set(laneId(shard), shard);`,
+    find: `    const plus = new Map(only(counts.plus, peer)).set(shardId(shard), shard);`,
     replace: `    if (!isOpen) {
         for (const { sum } of only(counts.plus, peer).values())
             shard.sum += sum;
-        return { plus: new Map([[laneId(shard), shard]]), minus: only(counts.minus, peer) };
+        return { plus: new Map([[shardId(shard), shard]]), minus: only(counts.minus, peer) };
     }
-    const plus = new Map(only(counts.plus, peer)).set(laneId(shard), shard);`,
+    const plus = new Map(only(counts.plus, peer)).set(shardId(shard), shard);`,
   },
   {
     name: 'K5',
@@ -137,7 +137,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a write to an expired key removes what the key has left',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `if (over.length > LIVES_MAX)`,
+    find: `if (over.length > GENERATIONS_MAX)`,
     replace: `if (txn.wall > 0)`,
   },
   {
@@ -145,8 +145,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a new life does not say that it has no end',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `writeEnd(txn, key, { until: 0, goesOn: [], over: [...lives] });`,
-    replace: `writeEnd(txn, key, { goesOn: [], over: [...lives] }, Math.max(...lives));`,
+    find: `writeEnd(txn, key, { until: 0, goesOn: [], over: [...generations] });`,
+    replace: `writeEnd(txn, key, { goesOn: [], over: [...generations] }, Math.max(...generations));`,
   },
   {
     name: 'K9 longest',

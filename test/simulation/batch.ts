@@ -4,7 +4,7 @@ import { draw } from './draw.ts'
 import { Run } from './run.ts'
 import { failureOf } from './shrink.ts'
 import { add, emptyTally, tallyOf } from './tally.ts'
-import type { Shards } from './tally.ts'
+import type { Tally } from './tally.ts'
 
 /** One run in this many is done twice, and all of its events must be the same. */
 const REPEATED_EVERY = 50
@@ -17,7 +17,7 @@ export interface Failure {
 }
 
 export interface StretchResult extends Stretch {
-  tally: Shards
+  tally: Tally
   failures: Failure[]
 }
 
@@ -32,7 +32,7 @@ export function runStretch({ from, count }: Stretch): StretchResult {
   return { from, count, tally, failures }
 }
 
-export function runSeed(seed: number): Shards | Failure {
+export function runSeed(seed: number): Tally | Failure {
   try {
     const scenario = draw(seed)
     const result = new Run(scenario).run()

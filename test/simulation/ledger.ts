@@ -5,7 +5,7 @@
 import * as support from '../support/stretch-ledger.ts'
 import { StretchLedger } from '../support/stretch-ledger.ts'
 import { add, emptyTally } from './tally.ts'
-import type { Shards } from './tally.ts'
+import type { Tally } from './tally.ts'
 
 /** Tests, and tools around the simulator, do not count. */
 const SIMULATOR_FILES =
@@ -20,7 +20,7 @@ export function codeHash(root: string): string {
   })
 }
 
-export class Ledger extends StretchLedger<Shards> {
+export class Ledger extends StretchLedger<Tally> {
   constructor(file: string | undefined, code: string) {
     super(file, code, emptyTally(), add)
   }

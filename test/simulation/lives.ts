@@ -8,14 +8,14 @@
 import { cellName } from '../../src/core/data-types/cells/cells.ts'
 import type { WriteTransaction } from '../../src/core/data-types/write/transaction.ts'
 import { entriesOf, kindOf, readCellOf, viewOf } from '../../src/core/data-types/read/reading.ts'
-import { isOver, lifeOf } from '../../src/core/data-types/format1/expiry.ts'
+import { isOver, keyTtlOf } from '../../src/core/data-types/format1/expiry.ts'
 import {
   addMember,
   increment,
   removeCell,
   removeKey,
   setField,
-  setLife,
+  setExpiry,
 } from '../../src/core/data-types/write/writing.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { binary, Fleet } from '../support/fleet.ts'
@@ -107,7 +107,7 @@ class LivingFleet {
     const random = this.#random
     for (const key of KEYS) {
       if (random.chance(0.7)) this.#add(node, key, random.pick(NAMES))
-      if (random.chance(0.7)) this.#setLife(node, key, random.int(1, 10))
+      if (random.chance(0.7)) this.#setExpiry(node, key, random.int(1, 10))
     }
     this.#agree()
     for (const each of this.#fleet.nodes) {
@@ -116,7 +116,7 @@ class LivingFleet {
       const sides = KEYS.map((key): [string, Side] => {
         const side = new Side()
         for (const name of this.#shown(each, key)) side.held.set(name, 0)
-        const until = isOver(view, key, wall) ? 0 : (lifeOf(view, key)?.until ?? 0)
+        const until = isOver(view, key, wall) ? 0 : (keyTtlOf(view, key)?.until ?? 0)
         if (until !== 0) side.expireAt(until)
         return [key, side]
       })
@@ -137,10 +137,10 @@ class LivingFleet {
       return
     } else if (x < 0.7) {
       const minutes = random.int(1, 30)
-      this.#setLife(node, key, minutes)
+      this.#setExpiry(node, key, minutes)
       side.expireAt(wall + minutes * MINUTE_MS)
     } else if (x < 0.8) {
-      this.#setLife(node, key, 0)
+      this.#setExpiry(node, key, 0)
       side.expireAt(0)
     } else if (x < 0.85 || key === COUNTER) {
       this.#do(node, `delete ${key}`, (txn) => removeKey(txn, key))
@@ -166,9 +166,9 @@ class LivingFleet {
     return written
   }
 
-  #setLife(node: SimNode, key: string, minutes: number): void {
+  #setExpiry(node: SimNode, key: string, minutes: number): void {
     const until = minutes === 0 ? 0 : this.#fleet.now(node).wall + minutes * MINUTE_MS
-    this.#do(node, `expire ${key} in ${minutes}`, (txn) => setLife(txn, key, until, {}))
+    this.#do(node, `expire ${key} in ${minutes}`, (txn) => setExpiry(txn, key, until, {}))
   }
 
   #do(node: SimNode, what: string, run: (txn: WriteTransaction) => unknown): void {

@@ -1,14 +1,9 @@
 /** Figures of a search, for people. */
-import type { Shards } from './tally.ts'
+import type { Tally } from './tally.ts'
 
 const HOUR_MS = 3_600_000
 
-export function progressLine(
-  tally: Shards,
-  before: number,
-  seeds: number,
-  seconds: number,
-): string {
+export function progressLine(tally: Tally, before: number, seeds: number, seconds: number): string {
   const runs = tally.runs - before
   const hours = (tally.simulatedMs / HOUR_MS).toFixed(1)
   const pace = (runs / seconds).toFixed(1)
@@ -16,7 +11,7 @@ export function progressLine(
 }
 
 /** `runs` were done now, in `cpuMs` of processor time. The tally may include earlier ones. */
-export function report(tally: Shards, runs: number, cpuMs: number): string {
+export function report(tally: Tally, runs: number, cpuMs: number): string {
   const perSeed = runs === 0 ? 'none' : `${(cpuMs / runs).toFixed(1)} ms of processor time each`
   const agreed = tally.runs === 0 ? 0 : tally.agreedAfterMs / tally.runs
   const copies = tally.deliveries === 0 ? 0 : tally.copies / tally.deliveries

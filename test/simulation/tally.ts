@@ -2,7 +2,7 @@
 import type { RunResult } from './run.ts'
 import type { Scenario } from './scenario.ts'
 
-export interface Shards {
+export interface Tally {
   runs: number
   /** Runs that were repeated, to compare the hashes of all their events. */
   repeated: number
@@ -23,7 +23,7 @@ export interface Shards {
   steps: Record<string, number>
 }
 
-export function emptyTally(): Shards {
+export function emptyTally(): Tally {
   return {
     runs: 0,
     repeated: 0,
@@ -45,7 +45,7 @@ export function emptyTally(): Shards {
 
 const HEAVY_NODES_MIN = 30
 
-export function tallyOf({ world }: Scenario, result: RunResult): Shards {
+export function tallyOf({ world }: Scenario, result: RunResult): Tally {
   return {
     ...emptyTally(),
     ...result,
@@ -57,9 +57,9 @@ export function tallyOf({ world }: Scenario, result: RunResult): Shards {
   }
 }
 
-export function add(a: Shards, b: Shards): Shards {
+export function add(a: Tally, b: Tally): Tally {
   const sum = emptyTally()
-  for (const key of Object.keys(sum) as (keyof Shards)[]) {
+  for (const key of Object.keys(sum) as (keyof Tally)[]) {
     const [one, other] = [a[key], b[key]]
     if (typeof one === 'object' && typeof other === 'object') {
       Object.assign(sum, { [key]: addCounts(one, other) })

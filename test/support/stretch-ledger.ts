@@ -15,9 +15,9 @@ export interface Stretch {
   count: number
 }
 
-interface Line<Shards> extends Stretch {
+interface Line<Tally> extends Stretch {
   code: string
-  tally: Shards
+  tally: Tally
 }
 
 const CODE_CHARACTERS = 16
@@ -35,19 +35,19 @@ export function codeHash(root: string, files: Readonly<Record<string, RegExp>>):
   return hash.digest('hex').slice(0, CODE_CHARACTERS)
 }
 
-export class StretchLedger<Shards> {
+export class StretchLedger<Tally> {
   readonly #file: string | undefined
   readonly #code: string
-  readonly #add: (a: Shards, b: Shards) => Shards
+  readonly #add: (a: Tally, b: Tally) => Tally
   #done: Intervals = intervals.EMPTY
-  tally: Shards
+  tally: Tally
 
   /** Without a file nothing is kept. */
   constructor(
     file: string | undefined,
     code: string,
-    empty: Shards,
-    add: (a: Shards, b: Shards) => Shards,
+    empty: Tally,
+    add: (a: Tally, b: Tally) => Tally,
   ) {
     this.#file = file
     this.#code = code
@@ -61,9 +61,9 @@ export class StretchLedger<Shards> {
 
   /** If the search was killed while it wrote a line, that line is ignored. */
   #read(text: string): void {
-    let line: Line<Shards>
+    let line: Line<Tally>
     try {
-      line = JSON.parse(text) as Line<Shards>
+      line = JSON.parse(text) as Line<Tally>
     } catch {
       return
     }
@@ -71,7 +71,7 @@ export class StretchLedger<Shards> {
     this.#take(line, line.tally)
   }
 
-  #take({ from, count }: Stretch, tally: Shards): void {
+  #take({ from, count }: Stretch, tally: Tally): void {
     this.#done = intervals.addRange(this.#done, from, from + count - 1)
     this.tally = this.#add(this.tally, tally)
   }
@@ -86,10 +86,10 @@ export class StretchLedger<Shards> {
     return stretches
   }
 
-  passed({ from, count }: Stretch, tally: Shards): void {
+  passed({ from, count }: Stretch, tally: Tally): void {
     this.#take({ from, count }, tally)
     if (this.#file === undefined) return
-    const line: Line<Shards> = { code: this.#code, from, count, tally }
+    const line: Line<Tally> = { code: this.#code, from, count, tally }
     appendFileSync(this.#file, `${JSON.stringify(line)}\n`)
   }
 }

@@ -5,7 +5,7 @@
  */
 import { NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { isHiddenBy, lifeOf, stateOf } from '../data-types/format1/expiry.ts'
+import { isHiddenBy, keyTtlOf, stateOf } from '../data-types/format1/expiry.ts'
 import {
   CellCounts,
   followsGeneration,
@@ -31,7 +31,7 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   if (item.generation !== undefined) {
     return deadlineOf(view, key, generationOf(item), () => item.deadline())
   }
-  const until = lifeOf(view, key)?.until
+  const until = keyTtlOf(view, key)?.until
   if (item.expiry !== 0) return (until ?? item.expiry) || NEVER
   if (view.format === 1 || !view.hasKinds) return until || NEVER
   return Math.min(
@@ -40,7 +40,7 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   )
 }
 
-/** Tells the items of a key that its TTL does not hide. Their own expiry, that of format 1 or of a trace, is not asked. */
+/** Tells the items of a key that its TTL does not hide. Their own expiry, that of format 1 or of a tombstone, is not asked. */
 export function unexpired(view: MapView, key: string, wallMs: number): (item: Item) => boolean {
   const old = stateOf(view, key, wallMs)
   const mayHaveRecords = view.format > 1 && view.hasKinds

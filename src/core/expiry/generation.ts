@@ -25,7 +25,7 @@ export function generationOf(item: Item): string {
   return isOwn ? idOf(item) : GENERATION_ZERO
 }
 
-/** Whether its generation decides when it expires. The others have a TTL of format 1, or are traces of resets. */
+/** Whether its generation decides when it expires. The others have a TTL of format 1, or are tombstones of resets. */
 export function followsGeneration({ generation, expiry }: Item): boolean {
   return generation !== undefined || expiry === 0
 }
@@ -60,20 +60,20 @@ export function latestDeadline(items: readonly Item[]): number {
 
 /** Counts the items of one generation in the fields and members of a key, so that nobody has to read them. */
 export class CellCounts {
-  /** Of format 2, without traces. */
+  /** Of format 2, without tombstones. */
   f = 0
   m = 0
-  /** Of format 1, without traces; and those of them that have a TTL. */
+  /** Of format 1, without tombstones; and those of them that have a TTL. */
   old = 0
   timed = 0
-  traces = 0
+  tombstones = 0
 
   get isEmpty(): boolean {
-    return this.f === 0 && this.m === 0 && this.old === 0 && this.traces === 0
+    return this.f === 0 && this.m === 0 && this.old === 0 && this.tombstones === 0
   }
 
   count(item: Item, letter: 'f' | 'm', by: 1 | -1): void {
-    if (isTombstone(item)) this.traces += by
+    if (isTombstone(item)) this.tombstones += by
     else if (item.generation !== undefined) this[letter] += by
     else {
       this.old += by
@@ -81,12 +81,12 @@ export class CellCounts {
     }
   }
 
-  add({ f, m, old, timed, traces }: CellCounts): void {
+  add({ f, m, old, timed, tombstones }: CellCounts): void {
     this.f += f
     this.m += m
     this.old += old
     this.timed += timed
-    this.traces += traces
+    this.tombstones += tombstones
   }
 }
 

@@ -5,7 +5,7 @@ import type { Cursor } from '../map/range-index.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import { isCell, parseCell } from '../data-types/cells/cells.ts'
-import { lifeOf } from '../data-types/format1/expiry.ts'
+import { keyTtlOf } from '../data-types/format1/expiry.ts'
 import { viewOf } from '../data-types/cells/map-view.ts'
 
 /** How many are reported in one step. */
@@ -19,7 +19,7 @@ interface End {
   deadline: number
 }
 
-export class KeyEnds {
+export class KeyDeadlines {
   readonly #replica: Replica
   /** Every key that has a `t` cell with a TTL, also an expired one, until its cells are deleted. */
   readonly #ends = new Map<string, End>()
@@ -90,7 +90,7 @@ export class KeyEnds {
       this.#ends.delete(key)
       this.#inOrder.delete(before)
     }
-    const until = lifeOf(viewOf(this.#replica), key)?.until ?? 0
+    const until = keyTtlOf(viewOf(this.#replica), key)?.until ?? 0
     if (until === 0) return
     const end = { key, deadline: until }
     this.#ends.set(key, end)

@@ -128,7 +128,7 @@ export class Item implements Dot, Stamp {
   }
 
   /** Whether it tells what was counted, or reset (`data-types/counter/shards.ts`). */
-  get hasTallies(): boolean {
+  get hasCounts(): boolean {
     return this.#kind < 0
   }
 

@@ -1,5 +1,5 @@
 /** What a watcher has missed while it was away or too slow. */
-import type { KeyEnds } from '../expiry/key-deadlines.ts'
+import type { KeyDeadlines } from '../expiry/key-deadlines.ts'
 import { expirySince } from './purge.ts'
 import { boundAt, compareBounds } from './replica.ts'
 import type { Bound, Replica } from './replica.ts'
@@ -24,7 +24,7 @@ export interface Missed {
 /** Undefined if the change log does not know the state in `told`, or no longer does. */
 export function missedSince(
   replica: Replica,
-  keyEnds: KeyEnds,
+  keyEnds: KeyDeadlines,
   told: WatchPosition,
   now: WatchPosition,
 ): Missed | undefined {

@@ -46,7 +46,7 @@ const SLOTS_STEP = 8
 
 const EMPTY_SUM: Sum = { count: 0, lanes: [0, 0, 0, 0] }
 
-class Shards implements Laned {
+class Totals implements Laned {
   count = 0
   lane0 = 0
   lane1 = 0
@@ -55,7 +55,7 @@ class Shards implements Laned {
 }
 
 /** Its tally counts the items in or below it. */
-class Node<T> extends Shards {
+class Node<T> extends Totals {
   /** Items of a leaf, or the least items of an inner node's children. The first `length` are in use. */
   slots: T[]
   /** Undefined in a leaf. */
@@ -126,14 +126,14 @@ export class RangeIndex<T> implements Iterable<T> {
       ([start, end]) => new Node(items.slice(start, end), undefined, end - start),
     )
     level.forEach((leaf, i) => (leaf.next = level[i + 1]))
-    for (const leaf of level) index.#retally(leaf)
+    for (const leaf of level) index.#recount(leaf)
     while (level.length > 1) {
       const below = level
       level = evenRuns(below.length).map(([start, end]) => {
         const children = below.slice(start, end)
         return new Node(children.map(least), children, end - start)
       })
-      for (const node of level) index.#retally(node)
+      for (const node of level) index.#recount(node)
     }
     index.root = level[0]!
     return index
@@ -156,7 +156,7 @@ export class RangeIndex<T> implements Iterable<T> {
     if (!this.#insert(this.root, item, meet)) return false
     if (this.root.length === NODE_SLOTS) {
       const root = new Node([least(this.root)], [this.root], 1)
-      this.#retally(root)
+      this.#recount(root)
       this.root = root
       this.#split(root, 0)
     }
@@ -227,7 +227,7 @@ export class RangeIndex<T> implements Iterable<T> {
   /** Count and lanes of the items at or above `lower` and below `upper`. */
   sum(lower?: ItemBound<T>, upper?: ItemBound<T>): Sum {
     const high = upper === undefined ? this.root : this.#below(upper)
-    const low = lower === undefined ? new Shards() : this.#below(lower)
+    const low = lower === undefined ? new Totals() : this.#below(lower)
     // If the bounds cross, there is nothing between them.
     if (low.count >= high.count) return EMPTY_SUM
     return {
@@ -242,53 +242,53 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** Count and lanes of the items below the bound. */
-  #below(bound: ItemBound<T>): Shards {
-    const tally = new Shards()
+  #below(bound: ItemBound<T>): Totals {
+    const totals = new Totals()
     let node = this.root
     for (;;) {
       const below = countBelow(node, bound, 0)
       const at = node.children === undefined ? below : Math.max(below - 1, 0)
       // From the nearer end of the node.
       if (at <= node.length / 2) {
-        for (let i = 0; i < at; i++) this.#addSlot(tally, node, i)
+        for (let i = 0; i < at; i++) this.#addSlot(totals, node, i)
       } else {
-        addTally(tally, node)
-        for (let i = at; i < node.length; i++) this.#subtractSlot(tally, node, i)
+        addTotals(totals, node)
+        for (let i = at; i < node.length; i++) this.#subtractSlot(totals, node, i)
       }
-      if (node.children === undefined) return tally
+      if (node.children === undefined) return totals
       node = node.children[at]!
     }
   }
 
-  #addSlot(tally: Shards, node: Node<T>, i: number): void {
-    if (node.children !== undefined) addTally(tally, node.children[i]!)
-    else this.#addItem(tally, node.slots[i]!)
+  #addSlot(totals: Totals, node: Node<T>, i: number): void {
+    if (node.children !== undefined) addTotals(totals, node.children[i]!)
+    else this.#addItem(totals, node.slots[i]!)
   }
 
-  #subtractSlot(tally: Shards, node: Node<T>, i: number): void {
-    if (node.children !== undefined) subtractTally(tally, node.children[i]!)
-    else this.#subtractItem(tally, node.slots[i]!)
+  #subtractSlot(totals: Totals, node: Node<T>, i: number): void {
+    if (node.children !== undefined) subtractTotals(totals, node.children[i]!)
+    else this.#subtractItem(totals, node.slots[i]!)
   }
 
-  #addItem(tally: Shards, item: T): void {
-    tally.count++
-    if (this.#lanes) addLanes(tally, item as Laned)
+  #addItem(totals: Totals, item: T): void {
+    totals.count++
+    if (this.#lanes) addLanes(totals, item as Laned)
   }
 
-  #subtractItem(tally: Shards, item: T): void {
-    tally.count--
-    if (this.#lanes) subtractLanes(tally, item as Laned)
+  #subtractItem(totals: Totals, item: T): void {
+    totals.count--
+    if (this.#lanes) subtractLanes(totals, item as Laned)
   }
 
   /** Calculates the tally of a node again from its slots. */
-  #retally(node: Node<T>): void {
-    const tally = new Shards()
-    for (let i = 0; i < node.length; i++) this.#addSlot(tally, node, i)
-    node.count = tally.count
-    node.lane0 = tally.lane0
-    node.lane1 = tally.lane1
-    node.lane2 = tally.lane2
-    node.lane3 = tally.lane3
+  #recount(node: Node<T>): void {
+    const totals = new Totals()
+    for (let i = 0; i < node.length; i++) this.#addSlot(totals, node, i)
+    node.count = totals.count
+    node.lane0 = totals.lane0
+    node.lane1 = totals.lane1
+    node.lane2 = totals.lane2
+    node.lane3 = totals.lane3
   }
 
   #insert(node: Node<T>, item: T, meet: ((neighbour: T) => void) | undefined): boolean {
@@ -386,8 +386,8 @@ export class RangeIndex<T> implements Iterable<T> {
       right.next = left.next
       left.next = right
     }
-    this.#retally(right)
-    subtractTally(left, right)
+    this.#recount(right)
+    subtractTotals(left, right)
     parent.slots = withEntry(parent.slots, parent.length, at + 1, least(right))
     parent.children = withEntry(parent.children!, parent.length, at + 1, right)
     parent.length++
@@ -423,7 +423,7 @@ export class RangeIndex<T> implements Iterable<T> {
     node.slots = slots
     node.children = children
     node.length = slots.length
-    this.#retally(node)
+    this.#recount(node)
   }
 }
 
@@ -482,26 +482,26 @@ function evenRuns(length: number): [start: number, end: number][] {
   ])
 }
 
-function addLanes(tally: Shards, by: Laned): void {
-  tally.lane0 = (tally.lane0 + by.lane0) | 0
-  tally.lane1 = (tally.lane1 + by.lane1) | 0
-  tally.lane2 = (tally.lane2 + by.lane2) | 0
-  tally.lane3 = (tally.lane3 + by.lane3) | 0
+function addLanes(totals: Totals, by: Laned): void {
+  totals.lane0 = (totals.lane0 + by.lane0) | 0
+  totals.lane1 = (totals.lane1 + by.lane1) | 0
+  totals.lane2 = (totals.lane2 + by.lane2) | 0
+  totals.lane3 = (totals.lane3 + by.lane3) | 0
 }
 
-function subtractLanes(tally: Shards, by: Laned): void {
-  tally.lane0 = (tally.lane0 - by.lane0) | 0
-  tally.lane1 = (tally.lane1 - by.lane1) | 0
-  tally.lane2 = (tally.lane2 - by.lane2) | 0
-  tally.lane3 = (tally.lane3 - by.lane3) | 0
+function subtractLanes(totals: Totals, by: Laned): void {
+  totals.lane0 = (totals.lane0 - by.lane0) | 0
+  totals.lane1 = (totals.lane1 - by.lane1) | 0
+  totals.lane2 = (totals.lane2 - by.lane2) | 0
+  totals.lane3 = (totals.lane3 - by.lane3) | 0
 }
 
-function addTally(tally: Shards, by: Shards): void {
-  tally.count += by.count
-  addLanes(tally, by)
+function addTotals(totals: Totals, by: Totals): void {
+  totals.count += by.count
+  addLanes(totals, by)
 }
 
-function subtractTally(tally: Shards, by: Shards): void {
-  tally.count -= by.count
-  subtractLanes(tally, by)
+function subtractTotals(totals: Totals, by: Totals): void {
+  totals.count -= by.count
+  subtractLanes(totals, by)
 }

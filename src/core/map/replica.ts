@@ -107,10 +107,10 @@ export class Replica {
   readonly #slabs = new Slabs((place) => this.#move(place))
   /** How large it may become. */
   readonly memory = new MemoryBound()
-  /** Names with at least one held item that is no trace. */
+  /** Names with at least one held item that is no tombstone. */
   #names = 0
-  /** How many traces of resets each name has: what is told of a counter that is gone. */
-  readonly #traces = new Map<string, number>()
+  /** How many tombstones of resets each name has: what is told of a counter that is gone. */
+  readonly #tombstones = new Map<string, number>()
   /** Keys with cells that are held under their own name as well. */
   #doubled = 0
   #bytes = 0
@@ -318,16 +318,16 @@ export class Replica {
     if (isOneMore) this.#crowded.set(key, before + 1)
     this.#countGeneration(item, 1)
     if (isRecordName(key)) return
-    const traces = this.#traces.get(key) ?? 0
+    const tombstones = this.#tombstones.get(key) ?? 0
     if (isTombstone(item)) {
-      this.#traces.set(key, traces + 1)
-      if (traces === 0 && before > 0) this.cellCounts.trace(key, 1)
+      this.#tombstones.set(key, tombstones + 1)
+      if (tombstones === 0 && before > 0) this.cellCounts.countTombstone(key, 1)
       return
     }
-    const isFirst = before === traces
+    const isFirst = before === tombstones
     if (isFirst) this.#names++
     const owner = this.cellCounts.add(item, isFirst)
-    if (isFirst && traces > 0) this.cellCounts.trace(key, 1)
+    if (isFirst && tombstones > 0) this.cellCounts.countTombstone(key, 1)
     if (owner !== undefined ? this.#holds(owner) : isFirst && this.#hasCells(key)) this.#doubled++
   }
 
@@ -338,23 +338,23 @@ export class Replica {
     else if (before > 2) this.#crowded.set(key, before - 1)
     this.#countGeneration(item, -1)
     if (isRecordName(key)) return
-    const traces = this.#traces.get(key) ?? 0
+    const tombstones = this.#tombstones.get(key) ?? 0
     if (isTombstone(item)) {
-      if (traces === 1) this.#traces.delete(key)
-      else this.#traces.set(key, traces - 1)
-      if (traces === 1 && before > 1) this.cellCounts.trace(key, -1)
+      if (tombstones === 1) this.#tombstones.delete(key)
+      else this.#tombstones.set(key, tombstones - 1)
+      if (tombstones === 1 && before > 1) this.cellCounts.countTombstone(key, -1)
       return
     }
-    const isLast = before - 1 === traces
+    const isLast = before - 1 === tombstones
     if (isLast) this.#names--
-    if (isLast && traces > 0) this.cellCounts.trace(key, -1)
+    if (isLast && tombstones > 0) this.cellCounts.countTombstone(key, -1)
     const owner = this.cellCounts.remove(item, isLast)
     if (owner !== undefined ? this.#holds(owner) : isLast && this.#hasCells(key)) this.#doubled--
   }
 
-  /** Whether it is held under its own name, and not as a trace alone. */
+  /** Whether it is held under its own name, and not as a tombstone alone. */
   #holds(key: string): boolean {
-    return this.siblings(key).length > (this.#traces.get(key) ?? 0)
+    return this.siblings(key).length > (this.#tombstones.get(key) ?? 0)
   }
 
   #hasCells(key: string): boolean {

@@ -9,7 +9,7 @@ import {
   increment,
   removeCell,
   setField,
-  setLife,
+  setExpiry,
 } from '../../core/data-types/write/writing.ts'
 import { refuseBySize } from '../../core/map/writes.ts'
 import type { Dot } from '../../core/map/item.ts'
@@ -123,10 +123,10 @@ function operate(
     case 'srem':
       return { foundNothing: !removeCell(txn, key, 'm', toBinary(mutation.member)) }
     case 'expire':
-      return { foundNothing: !setLife(txn, key, Math.floor(mutation.expiresAt), progress) }
+      return { foundNothing: !setExpiry(txn, key, Math.floor(mutation.expiresAt), progress) }
     case 'persist':
     default:
-      setLife(txn, key, 0, progress)
+      setExpiry(txn, key, 0, progress)
       return {}
   }
 }

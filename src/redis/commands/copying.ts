@@ -8,7 +8,7 @@ import {
   removeCell,
   removeKey,
   setField,
-  setLife,
+  setExpiry,
   setString,
 } from '../../core/data-types/write/writing.ts'
 import type { Arguments } from './arguments.ts'
@@ -72,7 +72,7 @@ function transferringCells(
     if (letter === 'f') setField(now, to, field, bytesOf(value))
     else addMember(now, to, field)
     // The others get the end that the key has by then.
-    if (!hasEnd) setLife(now, to, until, progress)
+    if (!hasEnd) setExpiry(now, to, until, progress)
     hasEnd = true
     if (takesAway) removeCell(now, from, letter, field)
   })

@@ -1,6 +1,6 @@
 /** When keys expire: the options that commands share, and the EXPIRE family. */
 import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { removeKey, setLife } from '../../core/data-types/write/writing.ts'
+import { removeKey, setExpiry } from '../../core/data-types/write/writing.ts'
 import type { Arguments } from './arguments.ts'
 import { read, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
@@ -132,7 +132,7 @@ function removing(key: string, notify: Notify): Write {
 function living(key: string, end: number, notify: Notify): Write {
   const progress = {}
   return (txn) => {
-    setLife(txn, key, end, progress)
+    setExpiry(txn, key, end, progress)
     notify(end === 0 ? 'persist' : 'expire', key)
     return 1
   }

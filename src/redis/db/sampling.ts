@@ -76,10 +76,10 @@ function drawName(
   for (const [index, names] of changed.entries()) {
     for (const name of names) {
       if (at-- > 0) continue
-      const isAuthenticated =
+      const isRepeat =
         committed.siblings(name).length > 0 ||
         changed.slice(0, index).some((earlier) => earlier.has(name))
-      return isAuthenticated ? undefined : name
+      return isRepeat ? undefined : name
     }
   }
   return undefined

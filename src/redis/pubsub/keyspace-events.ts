@@ -7,7 +7,7 @@
 import { cellName, parseCell } from '../../core/data-types/cells/cells.ts'
 import type { Cell } from '../../core/data-types/cells/cells.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
-import { isOver, lifeOf, stateOf, withName } from '../../core/data-types/format1/expiry.ts'
+import { isOver, keyTtlOf, stateOf, withName } from '../../core/data-types/format1/expiry.ts'
 import type { Generation } from '../../core/expiry/generation-index.ts'
 import { isTombstone, isVisible, readCellOf } from '../../core/data-types/read/reading.ts'
 import type { Item } from '../../core/map/item.ts'
@@ -166,7 +166,7 @@ function endedBy(
   ]
   const expired = all.filter(({ deadline }) => deadline <= view.wall)
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
-  return latest ?? (isOver(view, key, view.wall) ? lifeOf(view, key)!.item : undefined)
+  return latest ?? (isOver(view, key, view.wall) ? keyTtlOf(view, key)!.item : undefined)
 }
 
 function ofString(view: ReadView, key: string): string | undefined {

@@ -9,9 +9,9 @@ import {
   readCell,
   viewOf,
 } from '../../../src/core/data-types/read/reading.ts'
-import { lifeOf } from '../../../src/core/data-types/format1/expiry.ts'
+import { keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
-import { laneId, MEMORY_MS, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
+import { shardId, MEMORY_MS, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
 import type { Shard } from '../../../src/core/data-types/counter/shards.ts'
 import { KIND_PART } from '../../../src/core/map/item.ts'
 import {
@@ -20,7 +20,7 @@ import {
   removeCell,
   removeKey,
   setField,
-  setLife,
+  setExpiry,
 } from '../../../src/core/data-types/write/writing.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import { stateOf } from '../../support/fleet-text.ts'
@@ -104,10 +104,10 @@ describe('a counter', () => {
     }
     assert.equal(valueOf(fleet, node), '1000')
     const items = node.live.replica.siblings(KEY)
-    const shardList = items.map((item) => countsOf(item).plus.size)
+    const shards = items.map((item) => countsOf(item).plus.size)
     assert.ok(
-      items.length === 1 && shardList[0]! <= 42,
-      `${items.length} items, ${shardList.join()} lanes`,
+      items.length === 1 && shards[0]! <= 42,
+      `${items.length} items, ${shards.join()} lanes`,
     )
   })
 })
@@ -147,8 +147,8 @@ describe('a counter whose daemon counts before its clock was compared', () => {
       fleet.restart(node)
     }
     assert.equal(valueOf(fleet, node), '100')
-    const shardList = node.live.replica.siblings(KEY).map((item) => countsOf(item).plus.size)
-    assert.ok(shardList.length === 1 && shardList[0]! <= 12, `${shardList.join()} lanes`)
+    const shards = node.live.replica.siblings(KEY).map((item) => countsOf(item).plus.size)
+    assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
   })
 
   it('refuses to count long before it is too large to be read', () => {
@@ -158,8 +158,8 @@ describe('a counter whose daemon counts before its clock was compared', () => {
       const actor = `${String(i).padStart(8, '0')}${peer}`
       return { actor, start: 1, at: 1, sum: 1n, ms: Infinity }
     }
-    const shardList = Array.from({ length: 4_096 }, (_, i) => run(i))
-    const plus = new Map(shardList.map((shard) => [laneId(shard), shard]))
+    const shards = Array.from({ length: 4_096 }, (_, i) => run(i))
+    const plus = new Map(shards.map((shard) => [shardId(shard), shard]))
     fleet.command(node, (txn) => {
       txn.replace(KEY, { kind: KIND_PART, counts: { plus, minus: NO_SHARDS } })
     })
@@ -178,14 +178,14 @@ describe('a key with a life', () => {
     const { fleet, a, b } = twoNodes()
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2 * MINUTE_MS, {}))
     agree(fleet)
     fleet.cut(a, b)
     fleet.command(b, (txn) => addMember(txn, KEY, 'late'))
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + 60 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
     fleet.pass(1_000)
     fleet.heal()
-    const until = (): number => lifeOf(viewOf(b.live.replica), KEY)?.until ?? 0
+    const until = (): number => keyTtlOf(viewOf(b.live.replica), KEY)?.until ?? 0
     assert.ok(fleet.until(() => until() === wall + 60 * MINUTE_MS, MINUTE_MS))
     fleet.crash(b, b.disk.batches)
     fleet.restart(b)
@@ -200,7 +200,7 @@ describe('a key with a life', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
     const until = fleet.now(a).wall + 10 * MINUTE_MS
-    fleet.command(a, (txn) => setLife(txn, KEY, until, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, until, {}))
     fleet.pass(MINUTE_MS)
     const told: number[] = []
     fleet.observers.push({
@@ -225,7 +225,7 @@ describe('a key with a life', () => {
     fleet.cut(a, b)
     fleet.command(b, (txn) => setField(txn, KEY, 'b', new Uint8Array(1)))
     const until = fleet.now(a).wall + MINUTE_MS
-    fleet.command(a, (txn) => setLife(txn, KEY, until, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, until, {}))
     fleet.pass(MINUTE_MS / 2)
     fleet.heal()
     fleet.pass(60 * MINUTE_MS)
@@ -263,7 +263,7 @@ describe('a set of very many members', () => {
     fleet.command(a, add, true)
     const until = fleet.now(a).wall + MINUTE_MS
     const progress = {}
-    fleet.command(a, (txn) => setLife(txn, KEY, until, progress))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
     agree(fleet)
     // In a cut, another daemon may make its life longer. So the members stay until they expire.
     fleet.pass(1.1 * MINUTE_MS)
@@ -321,9 +321,9 @@ describe('a set of very many members', () => {
     fleet.command(a, add, true)
     const { wall } = fleet.now(a)
     const [first, second] = [{}, {}]
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + MINUTE_MS, first))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, first))
     agree(fleet)
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + 60 * MINUTE_MS, second))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, second))
     fleet.command(a, (txn) => addMember(txn, KEY, '!'))
     fleet.pass(5 * MINUTE_MS)
     for (const node of [a, b]) {

@@ -7,7 +7,7 @@ import {
   increment,
   removeKey,
   setField,
-  setLife,
+  setExpiry,
   setString,
 } from '../../../src/core/data-types/write/writing.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
@@ -21,7 +21,7 @@ const VALUE = Uint8Array.of(1)
 function expire(fleet: Fleet, node: SimNode, key: string, ms: number): void {
   const { wall } = fleet.now(node)
   const progress = {}
-  fleet.command(node, (txn) => setLife(txn, key, ms === 0 ? 0 : wall + ms, progress))
+  fleet.command(node, (txn) => setExpiry(txn, key, ms === 0 ? 0 : wall + ms, progress))
 }
 
 function membersOf(fleet: Fleet, node: SimNode): string[] {

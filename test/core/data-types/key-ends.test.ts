@@ -1,7 +1,7 @@
 /** Watchers that were away hear that a key has expired, although its cells exist for longer. */
 import assert from 'node:assert/strict'
 
-import { addMember, setLife } from '../../../src/core/data-types/write/writing.ts'
+import { addMember, setExpiry } from '../../../src/core/data-types/write/writing.ts'
 import type { WatchPosition } from '../../../src/core/map/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
@@ -14,7 +14,7 @@ function withLife(): { fleet: Fleet; node: SimNode } {
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, (txn) => addMember(txn, KEY, 'x'))
-  fleet.command(node, (txn) => setLife(txn, KEY, fleet.now(node).wall + HOUR_MS, {}))
+  fleet.command(node, (txn) => setExpiry(txn, KEY, fleet.now(node).wall + HOUR_MS, {}))
   fleet.pass(1_000)
   return { fleet, node }
 }

@@ -17,7 +17,7 @@ import {
   removeCell,
   removeKey,
   setField,
-  setLife,
+  setExpiry,
   setString,
 } from '../../../src/core/data-types/write/writing.ts'
 import type { Item } from '../../../src/core/map/item.ts'
@@ -48,7 +48,7 @@ function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNo
   const { wall } = fleet.now(a)
   fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
   for (const end of ends) {
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + end * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + end * MINUTE_MS, {}))
   }
   agree(fleet)
   fleet.cut(a, b)
@@ -62,7 +62,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
   ] as const) {
     it(`keeps its members, and what the other side added after its end, if its life ${what}`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
-      fleet.command(a, (txn) => setLife(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
+      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
       fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
@@ -81,9 +81,9 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     agree(fleet)
     fleet.cut(a, b)
     const { wall } = fleet.now(a)
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2 * MINUTE_MS, {}))
     fleet.pass(1_000)
-    fleet.command(b, (txn) => setLife(txn, KEY, wall + 120 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 120 * MINUTE_MS, {}))
     fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(1_000)
     fleet.heal()
@@ -110,7 +110,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
   ] as const) {
     it(`keeps for ever what was added after its end without an expiry, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
-      fleet.command(a, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
+      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
       fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
@@ -120,19 +120,19 @@ describe('a key that expires on one side of a cut, and lives longer on the other
 
   it('keeps for ever what one side persisted, and what the other added after its end', () => {
     const { fleet, a, b } = cutAfter([2])
-    fleet.command(a, (txn) => setLife(txn, KEY, 0, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(2.1 * MINUTE_MS)
     fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
-    fleet.command(b, (txn) => setLife(txn, KEY, fleet.now(b).wall + MINUTE_MS, {}))
+    fleet.command(b, (txn) => setExpiry(txn, KEY, fleet.now(b).wall + MINUTE_MS, {}))
     fleet.pass(1_000)
     assertStays(fleet, ['old', 'new'])
   })
 
   it('keeps for ever what one side persisted while the other made its life longer', () => {
     const { fleet, a, b, wall } = cutAfter([2])
-    fleet.command(a, (txn) => setLife(txn, KEY, 0, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(1_000)
-    fleet.command(b, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
     fleet.pass(1_000)
     assertStays(fleet, ['old'])
   })
@@ -144,7 +144,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     for (const life of [0, 60]) {
       it(`keeps a string that was put there ${when}${life === 0 ? '' : ' for longer'}`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
-        fleet.command(a, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
+        fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
         fleet.pass(minutes * MINUTE_MS)
         const value = Buffer.from('x')
         const expiry = life === 0 ? 0 : fleet.now(b).wall + life * MINUTE_MS
@@ -164,7 +164,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
 
   it('keeps for ever what was added after a delete, where the deleted key has expired', () => {
     const { fleet, a, wall } = cutAfter([2])
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + 3 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 3 * MINUTE_MS, {}))
     fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.pass(1_000)
     assert.equal(a.live.replica.keys, 0)
@@ -177,7 +177,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     const { fleet, a, b } = cutAfter([2])
     fleet.heal()
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
-    fleet.command(a, (txn) => setLife(txn, KEY, 0, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     agree(fleet)
     fleet.cut(a, b)
     fleet.command(a, (txn) => removeCell(txn, KEY, 'm', 'old'))
@@ -203,7 +203,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     ] as const) {
       fleet.command(node, (txn) => addMember(txn, KEY, `old of ${node.id}`))
       const until = fleet.now(node).wall + minutes * MINUTE_MS
-      fleet.command(node, (txn) => setLife(txn, KEY, until, {}))
+      fleet.command(node, (txn) => setExpiry(txn, KEY, until, {}))
     }
     fleet.pass(3 * MINUTE_MS + 1)
     // Members of both lives have not expired yet on their own.
@@ -222,10 +222,10 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => setString(txn, KEY, Buffer.from('5'), wall + 100 * MINUTE_MS, {}))
     fleet.command(a, (txn) => increment(txn, KEY, 1n))
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
     agree(fleet)
     fleet.cut(a, b)
-    fleet.command(b, (txn) => setLife(txn, KEY, wall + 50 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 50 * MINUTE_MS, {}))
     fleet.pass(20 * MINUTE_MS)
     fleet.command(a, (txn) => increment(txn, KEY, 1n))
     fleet.pass(1_000)
@@ -243,10 +243,10 @@ describe('a key that expires on one side of a cut, and lives longer on the other
   ] as const) {
     it(`keeps its members where the next life has ended, too, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
-      fleet.command(a, (txn) => setLife(txn, KEY, wall + 60 * MINUTE_MS, {}))
+      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
       fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
-      fleet.command(b, (txn) => setLife(txn, KEY, wall + 4 * MINUTE_MS, {}))
+      fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 4 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
       const kinds = (): unknown[] =>
         fleet.nodes.map((node) => kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall))
@@ -289,7 +289,7 @@ describe('a key that has expired', () => {
       assert.deepEqual(membersOf(fleet, node), [String(life)])
       const { wall } = fleet.now(node)
       for (const end of [wall + 60 * MINUTE_MS, wall + 1]) {
-        fleet.command(node, (txn) => setLife(txn, KEY, end, {}))
+        fleet.command(node, (txn) => setExpiry(txn, KEY, end, {}))
       }
       fleet.pass(100)
     }
@@ -300,7 +300,7 @@ describe('a key that has expired', () => {
       const { fleet, node } = oneNode()
       fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
       const { wall } = fleet.now(node)
-      fleet.command(node, (txn) => setLife(txn, KEY, wall + MINUTE_MS, {}))
+      fleet.command(node, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, {}))
       fleet.pass(1.1 * MINUTE_MS)
       const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
       const [results] = fleet.command(
@@ -318,7 +318,7 @@ describe('a key that has expired', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS
-    fleet.command(node, (txn) => setLife(txn, KEY, until, {}))
+    fleet.command(node, (txn) => setExpiry(txn, KEY, until, {}))
     fleet.pass(1.1 * MINUTE_MS)
     const { wall } = fleet.now(node)
     fleet.command(node, (txn) => addMember(txn, KEY, 'b'))
@@ -354,7 +354,7 @@ describe('a large key whose life becomes longer elsewhere', () => {
     }
     fleet.command(b, add, true)
     const progress = {}
-    fleet.command(b, (txn) => setLife(txn, KEY, wall + 10 * MINUTE_MS, progress))
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, progress))
     agree(fleet)
     const { replica } = b.live
     const siblings = replica.siblings.bind(replica)
@@ -369,7 +369,7 @@ describe('a large key whose life becomes longer elsewhere', () => {
       reads = 0
     }
     // Not long enough to be written again by the one that makes it longer.
-    fleet.command(a, (txn) => setLife(txn, KEY, wall + 11 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 11 * MINUTE_MS, {}))
     fleet.pass(1_000)
     fleet.observers.push({ after })
     fleet.pass(10_000)

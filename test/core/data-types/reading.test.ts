@@ -7,7 +7,7 @@ import {
   addMember,
   removeCell,
   setField,
-  setLife,
+  setExpiry,
 } from '../../../src/core/data-types/write/writing.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
@@ -35,7 +35,7 @@ function expired(had: (txn: WriteTransaction) => void): { fleet: Fleet; node: Si
   fleet.startAll()
   fleet.command(node, had)
   fleet.pass(1_000)
-  fleet.command(node, (txn) => setLife(txn, KEY, txn.wall + LIFE_MS, {}))
+  fleet.command(node, (txn) => setExpiry(txn, KEY, txn.wall + LIFE_MS, {}))
   fleet.pass(LIFE_MS + 1_000)
   return { fleet, node }
 }
@@ -91,7 +91,7 @@ describe('the kind of a key', () => {
     const step = (txn: WriteTransaction): void => {
       const member = random.pick(members)
       if (random.chance(0.4)) addMember(txn, KEY, member)
-      else if (random.chance(0.1)) setLife(txn, KEY, txn.wall + 100 * LIFE_MS, {})
+      else if (random.chance(0.1)) setExpiry(txn, KEY, txn.wall + 100 * LIFE_MS, {})
       else removeCell(txn, KEY, 'm', member)
       const isThere = entriesOf(txn, KEY, 'm', txn.wall).next().done !== true
       const kind = kindOf(txn, KEY, txn.wall)

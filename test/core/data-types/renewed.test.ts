@@ -5,7 +5,7 @@ import {
   addMember,
   increment,
   removeKey,
-  setLife,
+  setExpiry,
 } from '../../../src/core/data-types/write/writing.ts'
 import type { WatchPosition } from '../../../src/core/map/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
@@ -85,7 +85,7 @@ describe('what is written again', () => {
     for (const until of [fleet.now(a).wall + HOUR_MS, 0]) {
       for (const keys of told.values()) keys.length = 0
       const progress = {}
-      fleet.command(a, (txn) => setLife(txn, KEY, until, progress))
+      fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
       agree(fleet)
       for (const keys of told.values()) assert.deepEqual(keys, [KEY])
     }

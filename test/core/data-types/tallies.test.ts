@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { fromBinary } from '../../../src/core/dots/bytes.ts'
-import { includes, join, laneId, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
+import { includes, join, shardId, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
 import { decodeCounts, encodeCounts } from '../../../src/core/data-types/counter/shard-codec.ts'
 import type { Shard, Shards } from '../../../src/core/data-types/counter/shards.ts'
 import { Tallies } from '../../../src/core/wire/messages.ts'
@@ -23,16 +23,16 @@ describe('tallies in an item', () => {
   for (const sum of [...edges, ...edges.map((edge) => -edge), -(2n ** 63n)]) {
     it(`keep a total of ${sum}`, () => {
       const shard = { actor, start: 1, at: 2, sum, ms: 3 }
-      const counts = { plus: new Map([[laneId(shard), shard]]), minus: NO_SHARDS }
+      const counts = { plus: new Map([[shardId(shard), shard]]), minus: NO_SHARDS }
       const read = decodeCounts(encodeCounts(counts, actor), actor)
-      assert.deepEqual(read?.plus.get(laneId(shard)), shard)
+      assert.deepEqual(read?.plus.get(shardId(shard)), shard)
     })
   }
 
   it('have the bytes that messages.proto describes', () => {
     const own = { actor, start: 1, at: 2 ** 40, sum: 5n, ms: Infinity }
     const past = { actor: 'p'.repeat(8), start: 0, at: 7, sum: -3n, ms: 9 }
-    const counts = { plus: new Map([[laneId(own), own]]), minus: new Map([[laneId(past), past]]) }
+    const counts = { plus: new Map([[shardId(own), own]]), minus: new Map([[shardId(past), past]]) }
     const expected = Tallies.encode({
       plus: [{ start: 1, at: 2 ** 40, sum: 10n, ms: 0 }],
       minus: [{ actor: fromBinary(past.actor), start: 0, at: 7, sum: 5n, ms: 9 }],
@@ -65,7 +65,7 @@ describe('the join of tallies', () => {
   const shards = fc
     .array(fc.oneof({ weight: 5, arbitrary: shard }, past), { maxLength: 8 })
     .map((shardList) => {
-      const all = new Map(shardList.map((one) => [laneId(one), one]))
+      const all = new Map(shardList.map((one) => [shardId(one), one]))
       return join(all, all)
     })
   const shown = (one: Shards): string[] =>

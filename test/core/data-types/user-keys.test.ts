@@ -18,7 +18,7 @@ import {
   removeCell,
   removeKey,
   setField,
-  setLife,
+  setExpiry,
   setString,
 } from '../../../src/core/data-types/write/writing.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
@@ -72,7 +72,7 @@ const KINDS = [
   (txn: WriteTransaction, key: string, part: string) => removeCell(txn, key, 'f', part),
   (txn: WriteTransaction, key: string, part: string) => removeCell(txn, key, 'm', part),
   (txn: WriteTransaction, key: string) => removeKey(txn, key),
-  (txn: WriteTransaction, key: string) => setLife(txn, key, NOW + 1_000, {}),
+  (txn: WriteTransaction, key: string) => setExpiry(txn, key, NOW + 1_000, {}),
 ]
 
 function someText(random: Seeded, length: number): string {
@@ -134,7 +134,7 @@ describe('keys of users', () => {
       world.do((txn) => increment(txn, 'h', 1n, String(i)))
       world.do((txn) => increment(txn, 'h', 1n, String(i)))
     }
-    for (const key of ['s', 'h']) world.do((txn) => setLife(txn, key, NOW + 1_000, {}))
+    for (const key of ['s', 'h']) world.do((txn) => setExpiry(txn, key, NOW + 1_000, {}))
     let reads = 0
     const siblings = world.replica.siblings.bind(world.replica)
     world.replica.siblings = (key) => {
@@ -197,7 +197,7 @@ describe('keys of users', () => {
     assert.deepEqual(shown('h'), ['hash of 1'])
     one.do((txn) => removeKey(txn, 'n'))
     assert.deepEqual(shown('n'), [])
-    one.do((txn) => setLife(txn, 'm', NOW + 10, {}))
+    one.do((txn) => setExpiry(txn, 'm', NOW + 10, {}))
     assert.deepEqual(shown('m'), ['set of 1'])
     assert.deepEqual(shown('m', NOW + 10), [])
     assert.deepEqual(shown('\0\xffm\0ma'), [], 'a cell is no key')

@@ -2,7 +2,7 @@
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { countsOf, isVisible, readCell, viewOf } from '../../../src/core/data-types/read/reading.ts'
-import { isOver, lifeOf } from '../../../src/core/data-types/format1/expiry.ts'
+import { isOver, keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
 import { peerOf, together } from '../../../src/core/data-types/counter/shards.ts'
 import type { Shards } from '../../../src/core/data-types/counter/shards.ts'
 import { dotText } from '../../../src/core/map/item.ts'
@@ -102,7 +102,7 @@ export class Account {
   begins(site: Site, key: string): void {
     const view = viewOf(site.replica)
     if (!isOver(view, key, site.wall)) return
-    const { until } = lifeOf(view, key)!
+    const { until } = keyTtlOf(view, key)!
     for (const one of [...this.#increments, ...this.#adds]) {
       if (one.place.key !== key || !one.isUnaware) continue
       const items = view.siblings(nameOf(one.place))
@@ -133,7 +133,7 @@ export class Account {
     for (const name of new Set(items.map(({ key }) => key))) {
       const view = viewOf(site.replica)
       const key = keyOfCell(name)
-      if (isOver(view, key, site.wall) && lifeOf(view, key)!.item.expiry > site.wall) continue
+      if (isOver(view, key, site.wall) && keyTtlOf(view, key)!.item.expiry > site.wall) continue
       const gone = items.filter(({ key }) => key === name)
       const counts = together(gone.map(countsOf))
       for (const one of this.#increments) {
@@ -174,7 +174,7 @@ export class Account {
     }
     for (const place of [...MORTALS, MORTAL_COUNTER]) this.#checkMortal(site, place, fail)
     for (const key of [MORTAL_SET, MORTAL_HASH]) {
-      const until = lifeOf(viewOf(site.replica), key)?.until ?? 0
+      const until = keyTtlOf(viewOf(site.replica), key)?.until ?? 0
       this.#mustBeOver.set(key, until !== 0 && until > site.now - GRACE)
     }
   }
@@ -208,7 +208,7 @@ export class Account {
 
 /** When the key of a place expires. */
 function endOf(site: Site, { key }: Place): Pick<Mortal, 'until' | 'isUnaware'> {
-  const until = lifeOf(viewOf(site.replica), key)?.until || Infinity
+  const until = keyTtlOf(viewOf(site.replica), key)?.until || Infinity
   return { until, isUnaware: until === Infinity }
 }
 

@@ -7,7 +7,7 @@ import {
   removeCell,
   removeKey,
   setField,
-  setLife,
+  setExpiry,
   setString,
 } from '../../../src/core/data-types/write/writing.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
@@ -124,7 +124,7 @@ export class Clients {
     const random = this.#random
     const until = random.chance(0.2) ? 0 : site.now + random.int(20, 120) * UNIT
     const alive = this.#account.alive(site, key)
-    if (!site.write((txn) => setLife(txn, key, until, {}))) return
+    if (!site.write((txn) => setExpiry(txn, key, until, {}))) return
     this.#say(site, `expire ${key} ${until === 0 ? 'never' : `in ${(until - site.now) / UNIT}`}`)
     for (const one of alive) Object.assign(one, { until: until || Infinity, isUnaware: false })
   }

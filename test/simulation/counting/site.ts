@@ -4,7 +4,7 @@ import type { Delta } from '../../../src/core/map/delta.ts'
 import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { readCellOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
-import { isOver, lifeOf } from '../../../src/core/data-types/format1/expiry.ts'
+import { isOver, keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { compactCell } from '../../../src/core/data-types/compaction/compaction.ts'
 import { sweep } from '../../../src/core/data-types/format1/expiry-writes.ts'
@@ -145,7 +145,7 @@ export class Site {
     const { now } = this
     const view = viewOf(this.replica)
     for (const key of new Set(this.names().map(keyOfCell))) {
-      const life = lifeOf(view, key)
+      const life = keyTtlOf(view, key)
       if (life === undefined || !isOver(view, key, now) || life.item.expiry + GRACE >= now) continue
       this.write((txn) => sweep(txn, key))
     }

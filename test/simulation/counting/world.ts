@@ -5,7 +5,7 @@ import {
   addMember,
   increment,
   removeCell,
-  setLife,
+  setExpiry,
 } from '../../../src/core/data-types/write/writing.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import type { Item } from '../../../src/core/map/item.ts'
@@ -123,7 +123,7 @@ export class World implements Surroundings {
     count(random.int(1, 3))
     this.#heal()
     reset(away)
-    here.write((txn) => setLife(txn, key, this.now + UNIT, {}))
+    here.write((txn) => setExpiry(txn, key, this.now + UNIT, {}))
     this.now += 2 * UNIT
     const last = random.int(2, 4)
     count(last)
@@ -144,15 +144,15 @@ export class World implements Surroundings {
     const [here, away] = this.#sites as [Site, Site]
     const end = this.now + this.#random.int(2, 20) * UNIT
     here.write((txn) => addMember(txn, key, fields[0]!))
-    here.write((txn) => setLife(txn, key, end, {}))
+    here.write((txn) => setExpiry(txn, key, end, {}))
     this.#heal()
-    here.write((txn) => setLife(txn, key, end + UNIT, {}))
+    here.write((txn) => setExpiry(txn, key, end + UNIT, {}))
     this.now = end
     away.write((txn) => addMember(txn, key, fields[1]!))
     // Which of the two was written last makes no difference.
     if (this.#random.chance(0.5)) {
       this.now++
-      here.write((txn) => setLife(txn, key, end + 2 * UNIT, {}))
+      here.write((txn) => setExpiry(txn, key, end + 2 * UNIT, {}))
     }
     this.#heal()
     this.#mustHold(key, fields)
@@ -167,9 +167,9 @@ export class World implements Surroundings {
     const [here, away] = this.#sites as [Site, Site]
     const end = this.now + 2 * UNIT
     here.write((txn) => addMember(txn, key, field))
-    here.write((txn) => setLife(txn, key, end, {}))
+    here.write((txn) => setExpiry(txn, key, end, {}))
     this.#heal()
-    here.write((txn) => setLife(txn, key, end + 4 * GRACE, {}))
+    here.write((txn) => setExpiry(txn, key, end + 4 * GRACE, {}))
     this.now = end + 2 * GRACE
     away.purge()
     this.#heal()

@@ -12,8 +12,8 @@ export interface CellCounts {
   f: number
   m: number
   t: number
-  /** Cells that have a trace beside other items, and may therefore be hidden. */
-  traced: number
+  /** Cells that have a tombstone beside other items, and may therefore be hidden. */
+  withTombstones: number
   /** No field or member expires before this moment, wall-clock milliseconds. */
   endsFrom: number
   /** A cell that readers have seen last, while others are hidden. It may be gone. */
@@ -60,7 +60,7 @@ export class CellCounter {
     }
     if (cell.letter === 'e') return undefined
     const known = this.#keys.get(cell.key)
-    const counts = known ?? { f: 0, m: 0, t: 0, traced: 0, endsFrom: Infinity }
+    const counts = known ?? { f: 0, m: 0, t: 0, withTombstones: 0, endsFrom: Infinity }
     if (isFirst) {
       counts[cell.letter]++
       this.#cells++
@@ -93,10 +93,10 @@ export class CellCounter {
     return cell.key
   }
 
-  /** A cell has a trace beside other items from now on (1), or not any more (-1). */
-  trace(name: string, by: 1 | -1): void {
+  /** A cell has a tombstone beside other items from now on (1), or not any more (-1). */
+  countTombstone(name: string, by: 1 | -1): void {
     const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
-    if (counts !== undefined) counts.traced += by
+    if (counts !== undefined) counts.withTombstones += by
   }
 
   /** So the next look at the key can begin with this cell. */

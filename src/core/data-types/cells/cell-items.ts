@@ -12,7 +12,7 @@ import { countsOf, isTombstone } from '../counter/item-counts.ts'
 
 export const FIELD_LETTERS: readonly Letter[] = ['f', 'm']
 
-/** A clock in doubt may be fast. So a trace counts even if it seems to have expired; otherwise a reset would be forgotten. */
+/** A clock in doubt may be fast. So a tombstone counts even if it seems to have expired; otherwise a reset would be forgotten. */
 export function isCurrent(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
@@ -37,14 +37,14 @@ export function* cellsAfter(
   for (const letter of FIELD_LETTERS) yield* cellsWith(view, { key, letter, after }, isWanted)
 }
 
-/** Whether an item has only lanes of this daemon. */
+/** Whether an item has only shards of this daemon. */
 export function isPartOf(item: Item, peer: string): boolean {
   if (item.kind !== KIND_PART) return false
   const peers = peersOf(countsOf(item))
   return peers.size === 0 || (peers.size === 1 && peers.has(peer))
 }
 
-/** By the latest time that this daemon knows. With a slow clock, a trace would end at once for all others. */
+/** By the latest time that this daemon knows. With a slow clock, a tombstone would end at once for all others. */
 export function tombstoneExpiry({ latest }: WriteTransaction, items: readonly Item[]): number {
   return Math.floor(Math.max(latest, ...items.map(({ ms }) => ms))) + MEMORY_MS
 }

@@ -34,8 +34,8 @@ export function isCell(name: string): boolean {
 }
 
 /** Whether an item belongs to anything else than a plain string. */
-export function isOfKinds({ key, hasTallies }: Item): boolean {
-  return hasTallies || isCell(key)
+export function isOfKinds({ key, hasCounts }: Item): boolean {
+  return hasCounts || isCell(key)
 }
 
 /** The beginning of the names of all cells of a key, or of those with one letter. */

@@ -112,7 +112,7 @@ export function sizeOfKey(
   if (wallMs >= counts.endsFrom) replica.cellCounts.endsFrom(key, firstEnd(replica, key))
   const view = viewOf(replica)
   if (!hasShown(view, { key, letter, generations: cellGenerations(view, key) }, wallMs)) return 0
-  if (counts.traced === 0 && hidesNoCell(view, key, wallMs)) return counts[letter]
+  if (counts.withTombstones === 0 && hidesNoCell(view, key, wallMs)) return counts[letter]
   let size = 0
   for (const _ of entriesOf(view, key, letter, wallMs)) size++
   return size

@@ -1,13 +1,13 @@
 /**
- * Tidying: items that must be written again without a request of a client.
+ * Compaction: items that must be written again without a request of a client.
  *
- * The trace of a reset expires after some days. If a part of a counter lacks what the trace says, it would count again then
- * (K3). So the daemon that counted writes this part again soon, with the trace's content. Any other daemon does so when
- * half of the trace's time is over, because the first one may be gone. If in format 1 a field or member would expire before its key,
- * because another daemon has made the life of the key longer, its writer writes it again. And what was counted while the clock
+ * The tombstone of a reset expires after some days. If a part of a counter lacks what the tombstone says, it would count again then
+ * (K3). So the daemon that counted writes this part again soon, with the tombstone's content. Any other daemon does so when
+ * half of the tombstone's time is over, because the first one may be gone. If in format 1 a field or member would expire before its key,
+ * because another daemon has made the TTL of the key longer, its writer writes it again. And what was counted while the clock
  * was in doubt gets a time, so that it can become part of the past (K6).
  *
- * While the clock of this daemon is in doubt, it does not tidy.
+ * While the clock of this daemon is in doubt, it does not compact.
  *
  * The value is the same before and after.
  *
@@ -17,7 +17,7 @@ import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
-import { isOver, lifeOf } from '../format1/expiry.ts'
+import { isOver, keyTtlOf } from '../format1/expiry.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import { takenOver } from '../counter/own-counts.ts'
 import { countsOf, isTombstone, isVisible } from '../read/reading.ts'
@@ -44,7 +44,7 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
   if (txn.format === 1 && isOver(txn, key, txn.wall)) return false
   const items = unexpiredIn(txn, key, name, txn.wall).filter((item) => isVisible(item, txn.wall))
   const { minus } = together(items.map(countsOf))
-  const life = lifeOf(txn, key)
+  const keyTtl = keyTtlOf(txn, key)
   let waits = false
   for (const item of items) {
     if (isTombstone(item)) continue
@@ -52,7 +52,9 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
     const peers = peersOf({ plus: counts.plus, minus: new Map() })
     const lags = lacks(counts.minus, minus, peers)
     const isEarly =
-      life !== undefined && item.expiry !== 0 && (life.until === 0 || item.expiry < life.until)
+      keyTtl !== undefined &&
+      item.expiry !== 0 &&
+      (keyTtl.until === 0 || item.expiry < keyTtl.until)
     const isOwn = peers.size > 0 ? isPartOf(item, txn.peer) : peerOf(item.actor) === txn.peer
     const isOld = isOwn && !isSettled(counts.plus, txn.wall)
     const isTurn = isOwn ? lags || isEarly || isOld : lags && isLate(item, items, txn.wall)
@@ -60,7 +62,7 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
       waits ||= lags
       continue
     }
-    const expiry = isEarly ? life.item.expiry : item.expiry
+    const expiry = isEarly ? keyTtl.item.expiry : item.expiry
     if (peers.size === 0) {
       renew(txn, name, item, { expiry })
       continue
@@ -83,14 +85,14 @@ function renewPart(
   counts: Counts,
   expiry: number,
 ): void {
-  // If nothing is left of it, it is a trace itself. It expires, and nothing makes its life longer.
+  // If nothing is left of it, it is a tombstone itself. It expires, and nothing makes its TTL longer.
   const isSpent = !isCounted(together([counts]))
   const end = tombstoneExpiry(txn, [item])
   const isTooLate = isSpent && (expiry === 0 || expiry > end)
   renew(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
 }
 
-/** Whether a part lacks resets of lanes that it counts. */
+/** Whether a part lacks resets of shards that it counts. */
 function lacks(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
     if (peers.has(peerOf(actor)) && !knows(own, id, at)) return true
@@ -98,7 +100,7 @@ function lacks(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean 
   return false
 }
 
-/** Whether a trace that expires before the item still has half of its time. */
+/** Whether a tombstone that expires before the item still has half of its time. */
 function isLate({ expiry: end }: Item, items: readonly Item[], wallMs: number): boolean {
   return items.some(
     ({ expiry }) => expiry !== 0 && expiry - wallMs < MEMORY_MS / 2 && (end === 0 || end > expiry),

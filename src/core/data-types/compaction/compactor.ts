@@ -1,20 +1,20 @@
 /**
- * When a daemon tidies by itself (`compaction.ts`).
+ * When a daemon compacts by itself (`compaction.ts`).
  *
- * What a trace says must be in the parts to which it applies before the trace expires, some days later. So everything that
- * has tallies and expires is checked about every hour, and soon after a start. If another daemon has made the life of a key
+ * What a tombstone says must be in the parts to which it applies before the tombstone expires, some days later. So everything that
+ * has counts and expires is checked about every hour, and soon after a start. If another daemon has made the TTL of a key
  * longer, the key is checked soon, because its fields and members may expire within seconds. Each wait has a random part, so that not all
  * daemons write the same at one moment.
  */
 import { cellName, isCell, keyOfCell, parseCell } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
 import { Unfinished } from '../write/transaction.ts'
-import { isOver, lifeOf, livesIn, namesOf, withName } from '../format1/expiry.ts'
+import { isOver, keyTtlOf, livesIn, namesOf, withName } from '../format1/expiry.ts'
 import { isTombstone, isVisible, kindOf, viewOf } from '../read/reading.ts'
 import { peerOf } from '../counter/shards.ts'
 import { compactCell } from './compaction.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
-import { endEnd, endLifeOfNothing } from '../format1/expiry-writes.ts'
+import { endEnd, removeOrphanTtl } from '../format1/expiry-writes.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import { boundAt, boundOf } from '../../map/replica.ts'
@@ -26,9 +26,9 @@ const WALK_EVERY_MS = 60 * 60_000
 /** Items in one step of a check, and the pause after it. */
 const WALK_ITEMS = 2_000
 const WALK_PAUSE_MS = 20
-const LIFE_WAIT_MS = 2_000
+const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
-/** For each one that is forgotten, its counter keeps one lane longer. */
+/** For each one that is forgotten, its counter keeps one shard longer. */
 const UNDATED_MAX = 65_536
 
 interface CompactorHost {
@@ -55,7 +55,7 @@ export class Compactor {
   /** The place that the check has reached. */
   #walked: Bound | undefined
   /** Keys whose expiry was changed elsewhere, and when to check them, the first ones first. */
-  readonly #lives = new Map<string, number>()
+  readonly #generations = new Map<string, number>()
   #checked: Checked | undefined
   readonly #swept = new Set<string>()
   /** Counters in which this daemon has counted before its clock was trusted; undefined once it is. */
@@ -65,12 +65,12 @@ export class Compactor {
   constructor(host: CompactorHost, { mono }: Now) {
     this.#host = host
     this.#dateAt = mono
-    // Just before the restart, the life of a key may have become longer.
-    if (host.replica.hasKinds) this.#walkAt = mono + this.#wait(LIFE_WAIT_MS)
+    // Just before the restart, the TTL of a key may have become longer.
+    if (host.replica.hasKinds) this.#walkAt = mono + this.#wait(TTL_WAIT_MS)
   }
 
   deadline(): number {
-    const [next = Infinity] = this.#lives.values()
+    const [next = Infinity] = this.#generations.values()
     const dateAt = this.#undated === undefined || this.#undated.size === 0 ? Infinity : this.#dateAt
     return Math.min(this.#walkAt ?? Infinity, this.#checked?.at ?? next, dateAt)
   }
@@ -84,7 +84,7 @@ export class Compactor {
     for (const item of change.added) {
       const name = item.key
       if (this.#isOwn(item)) {
-        if (item.hasTallies) this.#addUndated(name)
+        if (item.hasCounts) this.#addUndated(name)
         continue
       }
       const cell = isCell(name) ? parseCell(name) : undefined
@@ -94,7 +94,7 @@ export class Compactor {
 
   /** A key that is waiting keeps its place, because the others wait behind it. */
   #checkSoon(key: string, mono: number): void {
-    if (!this.#lives.has(key)) this.#lives.set(key, mono + LIFE_WAIT_MS)
+    if (!this.#generations.has(key)) this.#generations.set(key, mono + TTL_WAIT_MS)
   }
 
   /** If nothing but its end is left of a key, this goes, too. */
@@ -107,7 +107,7 @@ export class Compactor {
   run(now: Now): void {
     // This is asked with every event.
     if (now.mono < this.deadline()) return
-    const names = this.#checkLives(now)
+    const names = this.#checkTtls(now)
     if (names.length > 0) this.#host.submit(compactingCells(names))
     this.#date(now)
     if (this.#walkAt === undefined || now.mono < this.#walkAt) return
@@ -117,13 +117,13 @@ export class Compactor {
       now.mono + (this.#walked === undefined ? this.#wait(WALK_EVERY_MS) : WALK_PAUSE_MS)
   }
 
-  /** Cells that may need tidying, among the next ones of keys whose expiry was changed elsewhere. */
-  #checkLives({ mono, wall }: Now): string[] {
+  /** Cells that may need compaction, among the next ones of keys whose expiry was changed elsewhere. */
+  #checkTtls({ mono, wall }: Now): string[] {
     const names: string[] = []
     const view = viewOf(this.#host.replica)
     let left = WALK_ITEMS
     for (;;) {
-      const checked = (this.#checked ??= this.#nextLife(mono))
+      const checked = (this.#checked ??= this.#nextTtl(mono))
       if (checked === undefined || checked.at > mono) return names
       for (const name of cellsAfter(view, checked.key, checked.last)) {
         if (left-- === 0) {
@@ -131,25 +131,25 @@ export class Compactor {
           return names
         }
         const items = view.siblings(name)
-        if (items.some((item) => item.hasTallies || this.#isOwn(item))) names.push(name)
+        if (items.some((item) => item.hasCounts || this.#isOwn(item))) names.push(name)
         checked.last = name
       }
       this.#checked = undefined
       const { key } = checked
-      if (this.#isEmpty(key, wall)) this.#host.submit((txn) => endLifeOfNothing(txn, key))
+      if (this.#isEmpty(key, wall)) this.#host.submit((txn) => removeOrphanTtl(txn, key))
     }
   }
 
-  /** Whether only the end of a key is left: daemons have removed the rest without knowing of each other. */
+  /** Whether only the TTL of a key is left: daemons have removed the rest without knowing of each other. */
   #isEmpty(key: string, wall: number): boolean {
     const view = viewOf(this.#host.replica)
-    return lifeOf(view, key)?.until === 0 && kindOf(view, key, wall) === undefined
+    return keyTtlOf(view, key)?.until === 0 && kindOf(view, key, wall) === undefined
   }
 
-  #nextLife(mono: number): Checked | undefined {
-    for (const [key, at] of this.#lives) {
+  #nextTtl(mono: number): Checked | undefined {
+    for (const [key, at] of this.#generations) {
       if (at > mono) break
-      this.#lives.delete(key)
+      this.#generations.delete(key)
       return { key, last: undefined, at }
     }
     return undefined
@@ -176,7 +176,7 @@ export class Compactor {
     return peerOf(actor) === this.#host.peer
   }
 
-  /** Cells that may need tidying, among the next items in the order of expiry. */
+  /** Cells that may need compaction, among the next items in the order of expiry. */
   #walk({ wall }: Now): string[] {
     const names = new Set<string>()
     let left = WALK_ITEMS
@@ -185,7 +185,7 @@ export class Compactor {
         this.#walked = boundOf(item)
         return [...names]
       }
-      if (item.hasTallies || this.#isEarly(item)) names.add(item.key)
+      if (item.hasCounts || this.#isEarly(item)) names.add(item.key)
     }
     this.#walked = undefined
     return [...names]
@@ -194,11 +194,11 @@ export class Compactor {
   /** Whether an item of this daemon expires before its key. */
   #isEarly(item: Item): boolean {
     if (!this.#isOwn(item) || parseCell(item.key)?.letter === 't') return false
-    const life = lifeOf(viewOf(this.#host.replica), keyOfCell(item.key))
-    return life !== undefined && (life.until === 0 || item.expiry < life.until)
+    const keyTtl = keyTtlOf(viewOf(this.#host.replica), keyOfCell(item.key))
+    return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
   }
 
-  /** Whether the end of a key must stay for now, because it hides cells. It is replaced soon, or they are deleted. */
+  /** Whether the TTL of a key must stay for now, because it hides cells. It is replaced soon, or they are deleted. */
   keeps(item: Item, { wall }: Now): boolean {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
     if (cell?.letter !== 't') return false
@@ -217,7 +217,7 @@ export class Compactor {
   /** Whether a key that has expired still has cells whose writers did not know of that. */
   #hasLeft(key: string, wall: number): boolean {
     const view = viewOf(this.#host.replica)
-    // Another end, or another life, may have taken its place.
+    // Another TTL, or another generation, may have taken its place.
     if (!isOver(view, key, wall)) return false
     const { goesOn, over } = livesIn(view.siblings(cellName(key, 't')), wall)
     const names = namesOf([...goesOn, ...over])

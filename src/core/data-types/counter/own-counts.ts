@@ -10,7 +10,7 @@ import { generationOf } from '../../expiry/generation.ts'
 import {
   hasPast,
   isWithinBounds,
-  laneId,
+  shardId,
   MEMORY_MS,
   only,
   pastOf,
@@ -22,7 +22,7 @@ import { countsOf, isTombstone } from './item-counts.ts'
 
 /**
  * The items of a cell whose counts a new part of this daemon takes over. Its parts of other generations stay there: a TTL or a
- * reset that another daemon gives to such a generation must still reach them (E5). But a past includes all older lanes of its
+ * reset that another daemon gives to such a generation must still reach them (E5). But a past includes all older shards of its
  * daemon (K6), so with a past they all come together.
  */
 export function takenOver(txn: WriteTransaction, items: Item[], generation: string): Item[] {
@@ -38,8 +38,8 @@ export function counted(txn: WriteTransaction, name: string, counts: Counts, by:
   const { actor, peer, next, wall, clockInDoubt } = txn
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
-  const known = ownLane(txn, name, counts.plus)
-  // Once a lane has a time, it must not lose it.
+  const known = ownShard(txn, name, counts.plus)
+  // Once a shard has a time, it must not lose it.
   const isRecent = known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < MEMORY_MS)
   const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by)
   const shard: Shard = {
@@ -47,19 +47,19 @@ export function counted(txn: WriteTransaction, name: string, counts: Counts, by:
     start: isOpen ? known.start : next,
     at: next,
     sum: isOpen ? known.sum + by : by,
-    // Without a time, a lane never becomes part of the past.
+    // Without a time, a shard never becomes part of the past.
     ms: clockInDoubt ? Infinity : now,
   }
-  const plus = new Map(only(counts.plus, peer)).set(laneId(shard), shard)
+  const plus = new Map(only(counts.plus, peer)).set(shardId(shard), shard)
   const minus = only(counts.minus, peer)
   return clockInDoubt ? { plus, minus } : settled({ plus, minus }, peer, now)
 }
 
 /**
- * The run continues its lane only if it still sees the total that it wrote last (K7). If it has forgotten which one that
+ * The run continues its shard only if it still sees the total that it wrote last (K7). If it has forgotten which one that
  * was, the part that has the total shows it: a later increment would have replaced that part.
  */
-function ownLane(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
+function ownShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
   const { actor, peer } = txn
   const at = txn.countedAt(name)
   for (const shard of plus.values()) {

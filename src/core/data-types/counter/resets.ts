@@ -1,8 +1,8 @@
 /**
- * The traces that a put or a delete leaves of a counter (K1, E5).
+ * The tombstones that a put or a delete leaves of a counter (K1, E5).
  *
- * The trace of what was visible belongs to no generation. It must outlive the new value, and a counter that is reset every
- * second keeps one trace, not one for each generation. The trace of what has expired matters only if that generation returns, so it
+ * The tombstone of what was visible belongs to no generation. It must outlive the new value, and a counter that is reset every
+ * second keeps one tombstone, not one for each generation. The tombstone of what has expired matters only if that generation returns, so it
  * belongs to that generation and is collected with it.
  *
  * Rules: docs/internals/expiry.md#the-rules
@@ -18,24 +18,24 @@ import type { Shard, Shards } from './shards.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 
 /**
- * A run begins a new lane whenever the key has expired. A trace keeps only its latest ones, or it would grow with every reset.
+ * A run begins a new shard whenever the key has expired. A tombstone keeps only its latest ones, or it would grow with every reset.
  * The resets of the earlier ones have long been repeated in the parts (K3).
  */
-const RUN_LANES_MAX = 8
+const RUN_SHARDS_MAX = 8
 
-/** Replaces the counts among some items of a cell by traces. Returns the other items, which the caller replaces or removes. */
+/** Replaces the counts among some items of a cell by tombstones. Returns the other items, which the caller replaces or removes. */
 export function leaveTombstones(
   txn: WriteTransaction,
   key: string,
   name: string,
   items: readonly Item[],
 ): readonly Item[] {
-  if (!items.some(({ hasTallies }) => hasTallies)) return items
+  if (!items.some(({ hasCounts }) => hasCounts)) return items
   const isUnexpired = unexpired(txn, key, txn.wall)
   const shown: Item[] = []
   const hidden = new Map<string, Item[]>()
   for (const item of items) {
-    if (!item.hasTallies || !isCurrent(txn, item)) continue
+    if (!item.hasCounts || !isCurrent(txn, item)) continue
     const id = generationOf(item)
     if (isUnexpired(item)) shown.push(item)
     else if (item.generation !== undefined) hidden.set(id, [...(hidden.get(id) ?? []), item])
@@ -55,18 +55,18 @@ function writeTombstone(
   lifetime?: Lifetime,
 ): void {
   if (items.every(isTombstone)) return
-  const minus = latestLanes(together(items.map(countsOf)).plus)
+  const minus = latestShards(together(items.map(countsOf)).plus)
   const parts = items.filter(({ kind }) => kind === KIND_PART)
-  const trace = { counts: { plus: NO_SHARDS, minus }, expiry: tombstoneExpiry(txn, items) }
-  txn.mutate(name, parts, { kind: KIND_PART, ...trace, ...(lifetime && { lifetime }) })
+  const tombstone = { counts: { plus: NO_SHARDS, minus }, expiry: tombstoneExpiry(txn, items) }
+  txn.mutate(name, parts, { kind: KIND_PART, ...tombstone, ...(lifetime && { lifetime }) })
 }
 
-function latestLanes(shards: Shards): Shards {
-  if (shards.size <= RUN_LANES_MAX) return shards
-  const shardList = new Map<string, number>()
+function latestShards(shards: Shards): Shards {
+  if (shards.size <= RUN_SHARDS_MAX) return shards
+  const kept = new Map<string, number>()
   const isLatest = ([, { actor }]: [string, Shard]): boolean => {
-    shardList.set(actor, (shardList.get(actor) ?? 0) + 1)
-    return shardList.get(actor)! <= RUN_LANES_MAX
+    kept.set(actor, (kept.get(actor) ?? 0) + 1)
+    return kept.get(actor)! <= RUN_SHARDS_MAX
   }
   return new Map([...shards].sort(([, a], [, b]) => b.at - a.at).filter(isLatest))
 }

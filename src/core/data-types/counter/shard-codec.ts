@@ -5,25 +5,25 @@ import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { ACTOR_BYTES, isCounter } from '../../dots/dot.ts'
 import { Tallies } from '../../wire/messages.ts'
-import type { Shard as WireLane } from '../../wire/messages.ts'
-import { laneId, PEER_BYTES } from './shards.ts'
+import type { Shard as WireShard } from '../../wire/messages.ts'
+import { shardId, PEER_BYTES } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
 
 /** In one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
-const LANES_MAX = 65_536
+const SHARDS_MAX = 65_536
 /** Field numbers and wire types of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40 }
 
 /** `actor` is that of the item, and is left out. */
 export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
   const wire = writer()
-  for (const shard of plus.values()) writeLane(wire.uint32(TAGS.plus), shard, actor)
-  for (const shard of minus.values()) writeLane(wire.uint32(TAGS.minus), shard, actor)
+  for (const shard of plus.values()) writeShard(wire.uint32(TAGS.plus), shard, actor)
+  for (const shard of minus.values()) writeShard(wire.uint32(TAGS.minus), shard, actor)
   return wire.finish()
 }
 
 /** Not by the generated code: the library writes a bigint from 2^31 to 2^32 wrongly. */
-function writeLane(wire: Writer, { actor, start, at, sum, ms }: Shard, itemActor: ActorId): void {
+function writeShard(wire: Writer, { actor, start, at, sum, ms }: Shard, itemActor: ActorId): void {
   const write = (tag: number, value: number | bigint): void => {
     if (value > Number.MAX_SAFE_INTEGER) wire.uint32(tag).uint64(BigInt(value))
     else if (value > 0) wire.uint32(tag).uint64Number(Number(value))
@@ -40,7 +40,7 @@ function writeLane(wire: Writer, { actor, start, at, sum, ms }: Shard, itemActor
 /** `undefined` if they cannot be decoded: then this version does not know the item. */
 export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefined {
   try {
-    const limits = { plus: LANES_MAX, minus: LANES_MAX }
+    const limits = { plus: SHARDS_MAX, minus: SHARDS_MAX }
     const wire = Tallies.decode(bytes, { limits })
     const plus = fromWire(wire.plus, actor)
     const minus = fromWire(wire.minus, actor)
@@ -50,15 +50,15 @@ export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefi
   }
 }
 
-function fromWire(shardList: readonly WireLane[], itemActor: ActorId): Shards | undefined {
+function fromWire(decoded: readonly WireShard[], itemActor: ActorId): Shards | undefined {
   const shards = new Map<string, Shard>()
-  for (const { actor: name, start, at, sum, ms } of shardList) {
+  for (const { actor: name, start, at, sum, ms } of decoded) {
     const actor = name === undefined ? itemActor : toBinary(name)
     const isRun = actor.length === ACTOR_BYTES && isCounter(start) && isCounter(at)
     const isOfPast = actor.length === PEER_BYTES && start === 0 && Number.isSafeInteger(at)
     if (!isRun && !isOfPast) return undefined
     const shard = { actor, start, at, sum: unzigzag(sum), ms: ms === 0 ? Infinity : ms }
-    shards.set(laneId(shard), shard)
+    shards.set(shardId(shard), shard)
   }
   return shards
 }

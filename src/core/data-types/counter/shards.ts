@@ -1,24 +1,24 @@
 /**
  * The counts of one cell, as a value that can be merged. In any order, in parts or twice, the result is the same.
  *
- * A *lane* has the counts of one run of a daemon in the cell, without a pause of `MEMORY_MS`. Its name is the dot of its
+ * A *shard* has the counts of one run of a daemon in the cell, without a pause of `MEMORY_MS`. Its name is the dot of its
  * first increment. `sum` is the running total at the run's mutation `at`. `plus` has the counts, `minus` those that resets
  * had seen, and the value is the difference. So an increment that no reset had seen counts, whatever happened at the same
  * time, and a reset removes exactly what it had seen.
  *
- * The lanes of a daemon that ended long ago are joined to its *past*. Every daemon that does this has the same result: the
- * past includes all lanes with an `ms` before its own `at`, and if a past is known, such lanes are left out.
+ * The shards of a daemon that ended long ago are joined to its *past*. Every daemon that does this has the same result: the
+ * past includes all shards with an `ms` before its own `at`, and if a past is known, such shards are left out.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
 
-/** For how long a daemon may be cut off, or how old a restored disk may be, while counters stay exact. */
+/** For how long a daemon may be partitioned, or how old a restored disk may be, while counters stay exact. */
 export const MEMORY_MS = 7 * 24 * 60 * 60_000
-/** A lane that ended this long ago becomes part of the past. */
+/** A shard that ended this long ago becomes part of the past. */
 const PAST_AFTER_MS = 2 * MEMORY_MS
 /** The part of an actor id that names the daemon. Alone it names the past of that daemon. */
 export const PEER_BYTES = 8
-/** Lanes of one daemon. With more it does not count, so that an item can still be read after a reset of those of several daemons. */
+/** Shards of one daemon. With more it does not count, so that an item can still be read after a reset of those of several daemons. */
 export const OWN_SHARDS_MAX = 4_096
 
 const SUM_MIN = -(2n ** 63n)
@@ -26,16 +26,16 @@ const SUM_MAX = 2n ** 63n - 1n
 
 export interface Shard {
   readonly actor: string
-  /** Counter of the lane's first increment; 0 for a past. */
+  /** Counter of the shard's first increment; 0 for a past. */
   readonly start: number
-  /** Counter of the latest increment in `sum`. For a past: the moment up to which it includes lanes, wall-clock milliseconds. */
+  /** Counter of the latest increment in `sum`. For a past: the moment up to which it includes shards, wall-clock milliseconds. */
   readonly at: number
   readonly sum: bigint
   /** When that was, wall-clock milliseconds, or later. Infinity until the clock is trusted, and for a past. */
   readonly ms: number
 }
 
-/** Lanes by their names. */
+/** Shards by their names. */
 export type Shards = ReadonlyMap<string, Shard>
 
 export interface Counts {
@@ -46,7 +46,7 @@ export interface Counts {
 export const NO_SHARDS: Shards = new Map()
 export const NO_COUNTS: Counts = { plus: NO_SHARDS, minus: NO_SHARDS }
 
-export function laneId({ actor, start }: Pick<Shard, 'actor' | 'start'>): string {
+export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): string {
   return `${actor}${start}`
 }
 
@@ -60,12 +60,12 @@ function isPast({ actor }: Shard): boolean {
 }
 
 export function pastOf(shards: Shards, peer: string): Shard | undefined {
-  return shards.get(laneId({ actor: peer, start: 0 }))
+  return shards.get(shardId({ actor: peer, start: 0 }))
 }
 
-/** The latest total of each lane. */
-export function join(...tallies: readonly Shards[]): Shards {
-  const filled = tallies.filter(({ size }) => size > 0)
+/** The latest total of each shard. */
+export function join(...lists: readonly Shards[]): Shards {
+  const filled = lists.filter(({ size }) => size > 0)
   if (filled.length <= 1) return filled[0] ?? NO_SHARDS
   const all = new Map<string, Shard>()
   for (const shards of filled) {
@@ -81,7 +81,7 @@ export function join(...tallies: readonly Shards[]): Shards {
   return all
 }
 
-/** A total order. So if two copies of a lane differ, every daemon chooses the same one. */
+/** A total order. So if two copies of a shard differ, every daemon chooses the same one. */
 function isLater(a: Shard, b: Shard): boolean {
   if (a.at !== b.at) return a.at > b.at
   return a.sum === b.sum ? a.ms < b.ms : a.sum > b.sum
@@ -112,13 +112,13 @@ export function isCounted({ plus, minus }: Counts): boolean {
   return false
 }
 
-/** Whether a tally has this lane up to `at`, or later. */
+/** Whether a set of shards has this shard up to `at`, or later. */
 export function knows(shards: Shards, id: string, at: number): boolean {
   const shard = shards.get(id)
   return shard !== undefined && shard.at >= at
 }
 
-/** Whether one tally includes everything of another. */
+/** Whether one set of shards includes everything of another. */
 export function includes(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
     if (knows(whole, id, shard.at)) continue
@@ -142,15 +142,15 @@ export function only(shards: Shards, peer: string): Shards {
 }
 
 /**
- * What a daemon that trusts its clock writes of its own counts. Lanes without a time get one, or they could never become part of the
- * past. The same lane gets the same time in `minus`: there it must end with the one in `plus`.
+ * What a daemon that trusts its clock writes of its own counts. Shards without a time get one, or they could never become part of the
+ * past. The same shard gets the same time in `minus`: there it must end with the one in `plus`.
  */
 export function settled({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wallMs, pastOf(plus, peer)?.at ?? 0)
   const timed = mapped(plus, (shard) => (hasNoTime(shard) ? { ...shard, ms: now } : shard))
   const told = mapped(minus, (shard) =>
-    hasNoTime(shard) ? { ...shard, ms: timed.get(laneId(shard))?.ms ?? Infinity } : shard,
+    hasNoTime(shard) ? { ...shard, ms: timed.get(shardId(shard))?.ms ?? Infinity } : shard,
   )
   return { plus: withPast(timed, peer, now), minus: told }
 }
@@ -163,7 +163,7 @@ export function isSettled(plus: Shards, wallMs: number): boolean {
   return true
 }
 
-/** Whether the lanes of one daemon have a past, or are old enough for one. */
+/** Whether the shards of one daemon have a past, or are old enough for one. */
 export function hasPast(shards: Shards, wallMs: number): boolean {
   return [...shards.values()].some((shard) => isPast(shard) || shard.ms < wallMs - PAST_AFTER_MS)
 }
@@ -176,7 +176,7 @@ function mapped(shards: Shards, change: (shard: Shard) => Shard): Shards {
   return new Map(Array.from(shards, ([id, shard]) => [id, change(shard)]))
 }
 
-/** The lanes of one daemon, with those that ended long ago joined into one if possible (K6). */
+/** The shards of one daemon, with those that ended long ago joined into one if possible (K6). */
 function withPast(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS
   const old = [...shards.values()].filter((shard) => isPast(shard) || shard.ms < before)
@@ -184,9 +184,9 @@ function withPast(shards: Shards, peer: string, wallMs: number): Shards {
   const sum = old.reduce((all, shard) => all + shard.sum, 0n)
   if (!isWithinBounds(sum)) return shards
   const rest = new Map(shards)
-  for (const shard of old) rest.delete(laneId(shard))
+  for (const shard of old) rest.delete(shardId(shard))
   const past = { actor: peer, start: 0, at: before, sum, ms: Infinity }
-  return rest.set(laneId(past), past)
+  return rest.set(shardId(past), past)
 }
 
 /** Counters have 64 bits, as in Redis. */

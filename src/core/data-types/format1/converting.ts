@@ -14,8 +14,8 @@ import type { Generation } from '../../expiry/generation-index.ts'
 import { isVisible } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { endLife, livesOf, writeEnd } from './expiry-writes.ts'
-import { isHiddenBy, lifeOf, stateOf } from './expiry.ts'
+import { removeKeyTtl, generationsOf, writeEnd } from './expiry-writes.ts'
+import { isHiddenBy, keyTtlOf, stateOf } from './expiry.ts'
 
 /** How far a conversion has come that takes several commits. */
 export interface Converting {
@@ -34,7 +34,7 @@ export function convertTimed(
 ): void {
   const wall = (progress.convertsAt ??= txn.wall)
   const state = stateOf(txn, key, wall)
-  const hasEnd = (lifeOf(txn, key)?.until ?? 0) !== 0
+  const hasEnd = (keyTtlOf(txn, key)?.until ?? 0) !== 0
   const isTimed = (item: Item): boolean =>
     item.generation === undefined &&
     (hasEnd || item.expiry !== 0) &&
@@ -55,7 +55,7 @@ export function convertTimed(
     }
     progress.converted = name
   }
-  endLife(txn, key)
+  removeKeyTtl(txn, key)
 }
 
 /**
@@ -83,7 +83,12 @@ export function revertingToFormat1(): Command<void> {
         deadline !== NEVER &&
         generation.values > 0
       ) {
-        writeEnd(txn, key, { until: deadline, goesOn: [], over: livesOf(txn, key).over }, deadline)
+        writeEnd(
+          txn,
+          key,
+          { until: deadline, goesOn: [], over: generationsOf(txn, key).over },
+          deadline,
+        )
       }
       for (const name of cellsAfter(txn, key, last, isWanted)) {
         if (last !== undefined && txn.isFull) throw new Unfinished()
@@ -99,8 +104,8 @@ export function revertingToFormat1(): Command<void> {
   }
 }
 
-function isCounting({ hasTallies }: Item): boolean {
-  return hasTallies
+function isCounting({ hasCounts }: Item): boolean {
+  return hasCounts
 }
 
 function revert(txn: WriteTransaction, item: Item, deadline: number): void {

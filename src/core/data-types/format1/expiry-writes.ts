@@ -1,5 +1,5 @@
 /**
- * Begins and ends the life of a key (`expiry.ts`): writes the cell with its end, and deletes what an earlier life has left.
+ * Begins and ends the TTL of a key (`expiry.ts`): writes the cell with its end, and deletes what an earlier generation has left.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -13,8 +13,8 @@ import {
   encodeEnd,
   isOver,
   lastMoment,
-  lifeOf,
-  LIVES_MAX,
+  keyTtlOf,
+  GENERATIONS_MAX,
   livesIn,
   momentFor,
   namesOf,
@@ -26,72 +26,72 @@ import { renew } from '../write/renewing.ts'
 import { MEMORY_MS } from '../counter/shards.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
-/** A value that is written to a key expires with the key. If the key has expired, a new life begins. */
-export function lifeForWrite(
+/** A value that is written to a key expires with the key. If the key has expired, a new generation begins. */
+export function ttlForWrite(
   txn: WriteTransaction,
   key: string,
 ): { expiry: number; isNew: boolean } {
   const isNew = isOver(txn, key, txn.wall)
   if (isNew) beginLife(txn, key)
-  // Only the trace of an earlier life is left.
-  else if (hasEnd(txn, key) && lifeOf(txn, key) === undefined) {
-    writeEnd(txn, key, { until: 0, goesOn: [], over: livesOf(txn, key).over })
+  // Only the tombstone of an earlier generation is left.
+  else if (hasEnd(txn, key) && keyTtlOf(txn, key) === undefined) {
+    writeEnd(txn, key, { until: 0, goesOn: [], over: generationsOf(txn, key).over })
   }
-  return { expiry: lifeOf(txn, key)?.item.expiry ?? 0, isNew }
+  return { expiry: keyTtlOf(txn, key)?.item.expiry ?? 0, isNew }
 }
 
 /**
- * What an expired key has left is hidden, and not removed: elsewhere, its life may have become longer (K9). Cells whose
- * writers did not know of the end get one. It is late: the cell with the longer life may arrive after them.
+ * What an expired key has left is hidden, and not removed: elsewhere, its TTL may have become longer (K9). Cells whose
+ * writers did not know of the end get one. It is late: the cell with the longer TTL may arrive after them.
  */
 function beginLife(txn: WriteTransaction, key: string): void {
-  const { over } = livesOf(txn, key)
-  if (over.length > LIVES_MAX) {
+  const { over } = generationsOf(txn, key)
+  if (over.length > GENERATIONS_MAX) {
     sweep(txn, key, true)
     return writeEnd(txn, key, { until: 0, goesOn: [], over: [] })
   }
-  const life = over[0] ?? lastMoment(txn.siblings(cellName(key, 't')))
-  const names = namesOf([...over, life])
-  const expiry = momentFor(txn.wall + MEMORY_MS, life, over)
-  const lives = new Set(over)
+  const keyTtl = over[0] ?? lastMoment(txn.siblings(cellName(key, 't')))
+  const names = namesOf([...over, keyTtl])
+  const expiry = momentFor(txn.wall + MEMORY_MS, keyTtl, over)
+  const generations = new Set(over)
   const isUnaware = (item: Item): boolean =>
     isVisible(item, txn.wall) && !withName(item, names) && !isTombstone(item)
   for (const name of cellsAfter(txn, key, undefined, isUnaware)) {
     for (const item of txn.siblings(name).filter(isUnaware)) {
       if (txn.isFull) throw new Unfinished()
       renew(txn, name, item, { expiry })
-      lives.add(expiry)
+      generations.add(expiry)
     }
   }
-  writeEnd(txn, key, { until: 0, goesOn: [], over: [...lives] })
+  writeEnd(txn, key, { until: 0, goesOn: [], over: [...generations] })
 }
 
 /**
- * A key without a value has no end either. What is left is a trace, as long as another daemon may hold an earlier end, at
+ * A key without a value has no end either. What is left is a tombstone, as long as another daemon may hold an earlier end, at
  * most some days: this would apply to the next key of that name.
  */
-export function endLife(txn: WriteTransaction, key: string): void {
-  if (lifeOf(txn, key) === undefined) return
+export function removeKeyTtl(txn: WriteTransaction, key: string): void {
+  if (keyTtlOf(txn, key) === undefined) return
   const name = cellName(key, 't')
   const old = txn.siblings(name)
   const expiry = Math.min(lastMoment(old), tombstoneExpiry(txn, old))
   if (expiry === 0) return txn.mutate(name, old)
-  const value = encodeEnd({ goesOn: [], over: livesOf(txn, key).over }, expiry)
+  const value = encodeEnd({ goesOn: [], over: generationsOf(txn, key).over }, expiry)
   txn.mutate(name, old, { kind: KIND_PART, value, expiry })
 }
 
 /** Without its last value, field or member a key does not exist any more. */
-export function endLifeOfNothing(txn: WriteTransaction, key: string): void {
+export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
   // What an expired key has left may be alive elsewhere (K9).
   if (!hasEnd(txn, key) || isOver(txn, key, txn.wall)) return
-  if (kindOf(txn, key, txn.wall) === undefined) endLife(txn, key)
+  if (kindOf(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
 
 export function hasEnd(txn: WriteTransaction, key: string): boolean {
   return txn.hasKinds && txn.siblings(cellName(key, 't')).length > 0
 }
 
-export function livesOf(txn: WriteTransaction, key: string): Lives {
+export function generationsOf(txn: WriteTransaction, key: string): Lives {
   return livesIn(txn.siblings(cellName(key, 't')), txn.wall)
 }
 
@@ -99,7 +99,7 @@ export function livesOf(txn: WriteTransaction, key: string): Lives {
 export function writeEnd(txn: WriteTransaction, key: string, end: End, expiry = 0): void {
   const name = cellName(key, 't')
   const old = txn.siblings(name)
-  // Without an expiry, it still says how long its trace must stay.
+  // Without an expiry, it still says how long its tombstone must stay.
   const last = expiry === 0 ? lastMoment(old) : 0
   const over = last > Math.max(0, ...end.over) ? [...end.over, last] : end.over
   txn.mutate(name, old, { value: encodeEnd({ ...end, over }, expiry), expiry })
@@ -110,7 +110,7 @@ export function writeEnd(txn: WriteTransaction, key: string, end: End, expiry = 
  * the others as well.
  */
 export function sweep(txn: WriteTransaction, key: string, all = false): void {
-  const { goesOn, over } = livesOf(txn, key)
+  const { goesOn, over } = generationsOf(txn, key)
   const names = namesOf([...goesOn, ...over])
   const isLeft = (item: Item): boolean =>
     item.generation === undefined &&
@@ -125,7 +125,7 @@ export function sweep(txn: WriteTransaction, key: string, all = false): void {
 }
 
 /**
- * The cells of the life that an end was made for have expired. If the end also says that longer lives are over, only this is
+ * The cells of the generation that an end was made for have expired. If the end also says that longer generations are over, only this is
  * left of it, because elsewhere one of them may go on. What else the key has is deleted first.
  */
 export function endEnd(txn: WriteTransaction, key: string, end: Item): void {

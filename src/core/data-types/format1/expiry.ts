@@ -1,15 +1,15 @@
 /**
- * The TTL of a counter, hash or set in format 1: when the life of the key ends, and which cells are of an earlier one. It never
+ * The TTL of a counter, hash or set in format 1: when the key expires, and which cells are of an earlier generation. It never
  * affects an item of format 2.
  *
  * A key that has expired can be written again while its cells have not expired yet. Nobody may remove them then: in a cut,
- * another daemon may have made the life of the key longer, and the removal would reach it later. They are hidden instead.
+ * another daemon may have made the TTL of the key longer, and the removal would reach it later. They are hidden instead.
  *
- * For this, each life has a name: the last four digits of the moment at which its cells expire. The cell with the end of the
- * key says which lives are over, as far as any of their cells may be left. If concurrent writes have left several of these
- * cells, a life in which one of them is goes on, and the key expires with the life that ends last.
+ * For this, each generation has a name: the last four digits of the moment at which its cells expire. The cell with the end of the
+ * key says which generations are over, as far as any of their cells may be left. If concurrent writes have left several of these
+ * cells, a generation goes on if one of them says so, and the key expires with the one that ends last.
  *
- * The value of such a cell is `until;goes on;over`: when the key expires, and two lists of moments at which cells of a life
+ * The value of such a cell is `until;goes on;over`: when the key expires, and two lists of moments at which cells of a generation
  * expire. Empty parts at the end are left out. Its own expiry is that of the cells, so it is in no list.
  */
 import type { Item } from '../../map/item.ts'
@@ -18,8 +18,8 @@ import type { MapView } from '../cells/map-view.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
 const NAMES = 10_000
-/** With more earlier lives, a key loses them. What several daemons know of them together must fit into a text. */
-export const LIVES_MAX = 64
+/** With more earlier generations, a key loses them. What several daemons know of them together must fit into a text. */
+export const GENERATIONS_MAX = 64
 /** Peers may send anything. A longer text, or another one, is an end that never comes. */
 const TEXT_BYTES_MAX = 4_096
 const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
@@ -28,14 +28,14 @@ const WITHOUT_END = { isOver: false, hidden: NONE }
 /** A later one cannot be encoded, whatever name it gets. */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
-/** The latest moment at which cells of each life expire, wall-clock milliseconds. */
+/** The latest moment at which cells of each generation expire, wall-clock milliseconds. */
 export interface Lives {
   goesOn: readonly number[]
   over: readonly number[]
 }
 
 export interface End extends Lives {
-  /** When the key expires, wall-clock milliseconds; 0 for never. Absent if no command has said so in this life. */
+  /** When the key expires, wall-clock milliseconds; 0 for never. Absent if no command has said so in this generation. */
   until?: number
 }
 
@@ -43,7 +43,7 @@ export interface End extends Lives {
  * When the key expires, and the cell that says so. Of several that did not know of each other, the latest: nobody's fields and
  * members may end with the end of somebody else. Absent if no command has said anything about the end of this key.
  */
-export function lifeOf(view: MapView, key: string): { item: Item; until: number } | undefined {
+export function keyTtlOf(view: MapView, key: string): { item: Item; until: number } | undefined {
   return view.hasKinds ? latestIn(view.siblings(cellName(key, 't'))) : undefined
 }
 
@@ -63,18 +63,18 @@ export function isOver(view: MapView, key: string, wallMs: number): boolean {
   return stateOf(view, key, wallMs).isOver
 }
 
-/** Whether the key has expired, and the names of its earlier lives. */
-interface LifeState {
+/** Whether the key has expired, and the names of its earlier generations. */
+interface TtlState {
   isOver: boolean
   hidden: ReadonlySet<number>
 }
 
-/** Of an item of format 1. A trace stays: what it says is true in every life. */
-export function isHiddenBy({ isOver: hasEnded, hidden }: LifeState, item: Item): boolean {
+/** Of an item of format 1. A tombstone stays: what it says is true in every generation. */
+export function isHiddenBy({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
   return (hasEnded || withName(item, hidden)) && !isTombstone(item)
 }
 
-export function stateOf(view: MapView, key: string, wallMs: number): LifeState {
+export function stateOf(view: MapView, key: string, wallMs: number): TtlState {
   if (!view.hasKinds) return WITHOUT_END
   const ends = view.siblings(cellName(key, 't'))
   if (ends.length === 0) return WITHOUT_END
@@ -84,7 +84,7 @@ export function stateOf(view: MapView, key: string, wallMs: number): LifeState {
   return { isOver: until !== 0 && until <= wallMs, hidden }
 }
 
-/** The lives of a key that may have cells that have not expired. One goes on while any of the ends says so. */
+/** The generations of a key that may have cells that have not expired. One goes on while any of the ends says so. */
 export function livesIn(ends: readonly Item[], wallMs: number): Lives {
   const goesOn: number[] = []
   const over: number[] = []
@@ -111,13 +111,16 @@ export function lastMoment(ends: readonly Item[]): number {
   return Math.max(0, ...moments)
 }
 
-/** Items of one cell, without those of earlier lives. A trace stays: what it says is true in every life. */
-export function ofThisLife(items: readonly Item[], hidden: ReadonlySet<number>): readonly Item[] {
+/** Items of one cell, without those of earlier generations. A tombstone stays: what it says is true in every generation. */
+export function ofThisGeneration(
+  items: readonly Item[],
+  hidden: ReadonlySet<number>,
+): readonly Item[] {
   if (hidden.size === 0 || items.length === 0) return items
   return items.filter((item) => !withName(item, hidden) || isTombstone(item))
 }
 
-/** Whether an item belongs to one of these lives. */
+/** Whether an item belongs to one of these generations. */
 export function withName({ expiry }: Item, names: ReadonlySet<number>): boolean {
   return isNamed(expiry, names)
 }
@@ -134,13 +137,13 @@ function nameOf(expiry: number): number {
   return expiry % NAMES
 }
 
-/** The first moment from this one on that has the name of the given life, or of none of the others. */
+/** The first moment from this one on that has the name of the given generation, or of none of the others. */
 export function momentFor(
   earliest: number,
-  life: number | undefined,
+  keyTtl: number | undefined,
   over: readonly number[],
 ): number {
-  if (life !== undefined) return earliest + ((nameOf(life) - nameOf(earliest) + NAMES) % NAMES)
+  if (keyTtl !== undefined) return earliest + ((nameOf(keyTtl) - nameOf(earliest) + NAMES) % NAMES)
   const names = namesOf(over)
   for (let moment = earliest; moment < earliest + NAMES; moment++) {
     if (!names.has(nameOf(moment))) return moment
@@ -154,7 +157,7 @@ function latestOfEach(expiries: readonly number[]): number[] {
   return [...latest.values()]
 }
 
-/** `expiry` is that of the item, with which the cells of the life expire; 0 for never. */
+/** `expiry` is that of the item, with which the cells of the generation expire; 0 for never. */
 export function encodeEnd({ until, goesOn, over }: End, expiry: number): Uint8Array {
   const others = latestOfEach(goesOn).filter(
     (one) => expiry === 0 || nameOf(one) !== nameOf(expiry),
@@ -168,10 +171,10 @@ function decodeEnd(item: Item): End {
   const value = item.value()
   const text = value.length > TEXT_BYTES_MAX ? null : TEXT.exec(String.fromCharCode(...value))
   const [, until, goesOn, over] = text ?? ['', '0']
-  const lives = { goesOn: numbersIn(goesOn), over: numbersIn(over) }
-  if (until === undefined) return lives
-  if (item.expiry !== 0) lives.goesOn.push(item.expiry)
-  return { ...lives, until: Number(until) }
+  const generations = { goesOn: numbersIn(goesOn), over: numbersIn(over) }
+  if (until === undefined) return generations
+  if (item.expiry !== 0) generations.goesOn.push(item.expiry)
+  return { ...generations, until: Number(until) }
 }
 
 function numbersIn(list = ''): number[] {

@@ -16,28 +16,28 @@ import { renew } from '../write/renewing.ts'
 import { NO_SHARDS, together } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import {
-  endLife,
-  endLifeOfNothing,
+  removeKeyTtl,
+  removeOrphanTtl,
   hasEnd,
-  lifeForWrite,
-  livesOf,
+  ttlForWrite,
+  generationsOf,
   writeEnd,
 } from './expiry-writes.ts'
 import {
   EXPIRY_MAX,
   isNamed,
   isOver,
-  lifeOf,
-  LIVES_MAX,
+  keyTtlOf,
+  GENERATIONS_MAX,
   momentFor,
   namesOf,
-  ofThisLife,
+  ofThisGeneration,
   stateOf,
 } from './expiry.ts'
 
-/** The held items of a cell, without those of earlier lives of its key. */
+/** The held items of a cell, without those of earlier generations of its key. */
 export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
-  return ofThisLife(txn.siblings(name), stateOf(txn, keyOfCell(name), txn.wall).hidden)
+  return ofThisGeneration(txn.siblings(name), stateOf(txn, keyOfCell(name), txn.wall).hidden)
 }
 
 function visible(txn: WriteTransaction, name: string, items = itemsOf(txn, name)): Item[] {
@@ -50,9 +50,9 @@ export function beginIncrement(
   key: string,
   name: string,
 ): { items: Item[]; expiry: number } {
-  const { expiry, isNew } = lifeForWrite(txn, key)
+  const { expiry, isNew } = ttlForWrite(txn, key)
   const items = isNew ? [] : visible(txn, name)
-  return { items, expiry: lifeOf(txn, key) === undefined ? endOf(items) : expiry }
+  return { items, expiry: keyTtlOf(txn, key) === undefined ? endOf(items) : expiry }
 }
 
 /** What an EXPIRE has already done that continues in the next commit. */
@@ -62,8 +62,8 @@ export interface Progress {
   /** The last cell that it has changed. */
   cell?: string | undefined
   /** The expiries of cells that it has written again. */
-  lives?: Set<number>
-  /** How many of these the new end of the key names; absent while the key has its old end. */
+  generations?: Set<number>
+  /** How many of these the new TTL of the key names; absent while the key has its old end. */
   said?: number
   /** All cells that the key had are written again. */
   isRenewed?: boolean
@@ -86,12 +86,12 @@ export function replaceString(
   const items = observed ?? itemsOf(txn, key)
   const minus = together(shown.map(countsOf)).plus
   const counts = { plus: NO_SHARDS, minus }
-  const hasLife = hasEnd(txn, key)
-  const { over } = livesOf(txn, key)
+  const hasTtl = hasEnd(txn, key)
+  const { over } = generationsOf(txn, key)
   const dot = txn.nextDot
-  if (until === 0 || (minus.size === 0 && !hasLife)) {
+  if (until === 0 || (minus.size === 0 && !hasTtl)) {
     txn.mutate(key, items, { value, expiry: until, counts })
-    if (hasLife) writeEnd(txn, key, { until, goesOn: [], over })
+    if (hasTtl) writeEnd(txn, key, { until, goesOn: [], over })
     return dot
   }
   const expiry = momentFor(cellEnd(txn, until), undefined, over)
@@ -107,7 +107,7 @@ export function setField(
   name: string,
   value: Uint8Array,
 ): boolean {
-  const { expiry } = lifeForWrite(txn, key)
+  const { expiry } = ttlForWrite(txn, key)
   const shown = visible(txn, name)
   const isNew = readCell(shown, txn.wall) === undefined
   const minus = together(shown.map(countsOf)).plus
@@ -118,7 +118,7 @@ export function setField(
 
 /** SADD of one member. It gets a new dot even if it is there already (K8). Returns whether it is new. */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
-  const { expiry } = lifeForWrite(txn, key)
+  const { expiry } = ttlForWrite(txn, key)
   const isNew = readCell(visible(txn, name), txn.wall) === undefined
   txn.mutate(name, itemsOf(txn, name), { expiry })
   return isNew
@@ -130,12 +130,12 @@ export function removeCell(txn: WriteTransaction, key: string, name: string): bo
   const wasThere = readCell(visible(txn, name), txn.wall) !== undefined
   if (!wasThere) return false
   clearCell(txn, name)
-  endLifeOfNothing(txn, key)
+  removeOrphanTtl(txn, key)
   return true
 }
 
 /**
- * DEL. Returns whether the key was there. The end of the key is removed last, because it may hide the rest. If the key has
+ * DEL. Returns whether the key was there. The TTL of the key is removed last, because it may hide the rest. If the key has
  * very many cells, this continues in the next commit.
  *
  * A key that has expired is left alone. What it has left goes by itself, and may be alive elsewhere (K9).
@@ -145,7 +145,7 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
   const wasThere = kindOf(txn, key, txn.wall) !== undefined
   clearFields(txn, key)
   if (itemsOf(txn, key).length > 0) clearCell(txn, key)
-  endLife(txn, key)
+  removeKeyTtl(txn, key)
   return wasThere
 }
 
@@ -153,8 +153,8 @@ export function clearFields(txn: WriteTransaction, key: string): void {
   const { hidden } = stateOf(txn, key, txn.wall)
   for (const letter of FIELD_LETTERS) {
     for (const name of txn.cells(key, letter)) {
-      const items = ofThisLife(txn.siblings(name), hidden)
-      // The traces that an earlier commit of this command has left stay as they are.
+      const items = ofThisGeneration(txn.siblings(name), hidden)
+      // The tombstones that an earlier commit of this command has left stay as they are.
       if (items.every(isTombstone)) continue
       if (txn.isFull) throw new Unfinished()
       clearCell(txn, name, items)
@@ -162,7 +162,7 @@ export function clearFields(txn: WriteTransaction, key: string): void {
   }
 }
 
-/** If something was counted, a trace stays for a while and then expires. */
+/** If something was counted, a tombstone stays for a while and then expires. */
 export function clearCell(
   txn: WriteTransaction,
   name: string,
@@ -178,11 +178,11 @@ export function clearCell(
 /**
  * EXPIRE, and PERSIST with `until` 0. Returns whether the key exists.
  *
- * The end of the key says when it expires. Its cells expire somewhat later by themselves, so that no mutation is needed. A
- * longer life writes only those cells again that would expire too early. PERSIST writes all of them again: at the same
+ * The TTL of the key says when it expires. Its cells expire somewhat later by themselves, so that no mutation is needed. A
+ * longer TTL writes only those cells again that would expire too early. PERSIST writes all of them again: at the same
  * time, an EXPIRE elsewhere may be setting an end for the cells that have none here (K10).
  */
-export function setLife(
+export function setExpiry(
   txn: WriteTransaction,
   key: string,
   until: number,
@@ -193,19 +193,19 @@ export function setLife(
     for (const item of visible(txn, key)) renew(txn, key, item, { expiry: until })
     return true
   }
-  const { goesOn, over } = livesOf(txn, key)
+  const { goesOn, over } = generationsOf(txn, key)
   // The end is there until the last cell has expired.
   const later = Math.max(progress.expiry ?? cellEnd(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : momentFor(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = namesOf([...goesOn, expiry])
-  // A new life leaves only cells alone that are known to be of an earlier one.
+  // A new generation leaves only cells alone that are known to be of an earlier one.
   const isRight = (held: number): boolean => held >= until && held <= expiry && isNamed(held, names)
   if (progress.isRenewed !== true) {
-    const lives = (progress.lives ??= new Set())
+    const generations = (progress.generations ??= new Set())
     const say = (): void => {
-      writeEnd(txn, key, { until, goesOn: [...goesOn, ...lives], over }, expiry)
-      progress.said = lives.size
+      writeEnd(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
+      progress.said = generations.size
     }
     try {
       renewCells(txn, key, progress, (held) => until !== 0 && isRight(held))
@@ -219,12 +219,12 @@ export function setLife(
       say()
       return true
     }
-    if (lives.size > said && lifeOf(txn, key)?.until === until) say()
+    if (generations.size > said && keyTtlOf(txn, key)?.until === until) say()
     progress.isRenewed = true
     progress.cell = undefined
   }
   // What others wrote to the key between the commits has the old end, unless there is another new one already.
-  if (lifeOf(txn, key)?.until !== until) return true
+  if (keyTtlOf(txn, key)?.until !== until) return true
   renewCells(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
   return true
 }
@@ -236,16 +236,16 @@ function renewCells(
   progress: Progress,
   isRight: (held: number) => boolean,
 ): void {
-  const { expiry = 0, lives = new Set() } = progress
+  const { expiry = 0, generations = new Set() } = progress
   const { hidden } = stateOf(txn, key, txn.wall)
   const isWanted = ({ expiry: held }: Item): boolean => !isRight(held) && !isNamed(held, hidden)
   for (const name of cellsAfter(txn, key, progress.cell, isWanted)) {
-    for (const item of visible(txn, name, ofThisLife(txn.siblings(name), hidden))) {
+    for (const item of visible(txn, name, ofThisGeneration(txn.siblings(name), hidden))) {
       if (isTombstone(item) || isRight(item.expiry)) continue
       if (txn.isFull) throw new Unfinished()
       renew(txn, name, item, { expiry })
-      // Elsewhere, this life may be over, by an end that has not arrived here yet.
-      if (item.expiry !== 0 && lives.size < LIVES_MAX) lives.add(item.expiry)
+      // Elsewhere, this generation may be over, by an end that has not arrived here yet.
+      if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
     progress.cell = name
   }
@@ -263,7 +263,7 @@ function isPlainRegister(item: Item): boolean {
 
 /**
  * The expiry of a string without an end for the whole key: an increment takes that of the register that is shown. It does
- * not take that of other increments: they may have it from an end of the key that has not arrived here yet.
+ * not take that of other increments: they may have it from an TTL of the key that has not arrived here yet.
  */
 function endOf(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0

@@ -9,7 +9,7 @@ import type { Item } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
 import { cellGenerations, deadlineOfItem, unexpired, unexpiredIn } from '../../expiry/expiring.ts'
 import type { CellGeneration } from '../../expiry/expiring.ts'
-import { lifeOf, stateOf } from '../format1/expiry.ts'
+import { keyTtlOf, stateOf } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import { cellsInOrder, cellsWith } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
@@ -45,7 +45,7 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   const [only] = items
   if (only === undefined) return undefined
   // Nearly every cell is a plain string, and this runs with every read.
-  if (items.length === 1 && only.kind === KIND_REGISTER && !only.hasTallies) {
+  if (items.length === 1 && only.kind === KIND_REGISTER && !only.hasCounts) {
     if (!isVisible(only, wallMs)) return undefined
     return { register: only, registers: items, counts: NO_COUNTS, number: undefined }
   }
@@ -136,7 +136,7 @@ function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | unde
 export function expiryOf(view: MapView, key: string, wallMs: number): number {
   if (view.format === 1) {
     if (stateOf(view, key, wallMs).isOver) return 0
-    return lifeOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
+    return keyTtlOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
   }
   if (kindOf(view, key, wallMs) === undefined) return 0
   const latest = Math.max(0, ...shownGenerations(view, key, wallMs).values())
@@ -158,8 +158,8 @@ export function hasShown(view: MapView, collection: Collection, wallMs: number):
   const isLive = ({ deadline, counts }: CellGeneration): boolean =>
     deadline > wallMs && counts[letter] > 0
   if (generations.some(isLive)) {
-    // A trace can cancel the counts beside it.
-    if (letter === 'm' || generations.every(({ counts }) => counts.traces === 0)) return true
+    // A tombstone can cancel the counts beside it.
+    if (letter === 'm' || generations.every(({ counts }) => counts.tombstones === 0)) return true
   } else {
     const mayShowOld = ({ deadline, counts }: CellGeneration): boolean =>
       counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
@@ -196,7 +196,7 @@ function searchShown(
   const held = counts?.[letter] ?? 0
   if (counts !== undefined && hidesNoCell(view, key, wallMs, generations)) {
     const most = changed.reduce((sum, { size }) => sum + size, 0)
-    if (held > most + counts.traced) return true
+    if (held > most + counts.withTombstones) return true
   }
   const isUnexpired = unexpired(view, key, wallMs)
   const isShown = (name: string): boolean =>

@@ -39,7 +39,7 @@ export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] 
     return one
   }
   const hasCells = replica.hasKinds && replica.cellCounts.of(key) !== undefined
-  if (!hasCells && !held.some(({ hasTallies }) => hasTallies)) {
+  if (!hasCells && !held.some(({ hasCounts }) => hasCounts)) {
     return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
   }
   const all = shownOfCell(held, wallMs)

@@ -9,7 +9,7 @@ import type { Dot } from '../../map/item.ts'
 import { tooManySiblings } from '../../map/refusal.ts'
 import type { LocalMutation, LocalResult } from '../../map/writes.ts'
 import { cellName } from '../cells/cells.ts'
-import { endLifeOfNothing } from '../format1/expiry-writes.ts'
+import { removeOrphanTtl } from '../format1/expiry-writes.ts'
 import { RefusedWrite, Unfinished } from './transaction.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { unexpired, unexpiredIn } from '../../expiry/expiring.ts'
@@ -28,7 +28,7 @@ export function needsTransaction(change: Change, mutations: readonly LocalMutati
 }
 
 function isPlain(change: Change, key: string): boolean {
-  if (change.siblings(key).some(({ hasTallies }) => hasTallies)) return false
+  if (change.siblings(key).some(({ hasCounts }) => hasCounts)) return false
   if (change.siblings(cellName(key, 't')).length > 0) return false
   return !isHeld(change, change.cells(key, 'f')) && !isHeld(change, change.cells(key, 'm'))
 }
@@ -112,7 +112,7 @@ function writeObserved(
     if (txn.format > 1) clearCell(txn, key, key, gone)
     // What an expired key has left may be alive elsewhere (K9).
     else if (gone.length > 0 && !isOver(txn, key, txn.wall)) format1.clearCell(txn, key, gone)
-    endLifeOfNothing(txn, key)
+    removeOrphanTtl(txn, key)
     return undefined
   }
   const isUnexpired = unexpired(txn, key, txn.wall)

@@ -1,5 +1,5 @@
 /**
- * Cells that were written again and read as before: a daemon has tidied them, or the life of their key has changed. Watchers
+ * Cells that were written again and read as before: a daemon has compacted them, or the TTL of their key has changed. Watchers
  * are not told of them. An item that is written again keeps its contents and its time, apart from the tick.
  */
 import { toBinary } from '../../dots/bytes.ts'

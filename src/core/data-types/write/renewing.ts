@@ -51,7 +51,7 @@ export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefi
   return isImplied ? undefined : { generation, deadline: item.deadline() }
 }
 
-/** With the item itself. One of an earlier life is no copy, because it may go on elsewhere. */
+/** With the item itself. One of an earlier generation is no copy, because it may go on elsewhere. */
 function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
   const { hidden } = stateOf(txn, keyOfCell(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()

@@ -226,7 +226,7 @@ export class WriteTransaction implements MapView {
       const dot = { actor: this.actor, counter: ++this.#head }
       this.#add({ dot, item: undefined, gone: gone.slice(at, at + SUPERSEDES_MAX) })
     }
-    if (isCell(name) || item?.hasTallies === true) this.#hasKinds = true
+    if (isCell(name) || item?.hasCounts === true) this.#hasKinds = true
     if (!this.#cells.has(name)) this.#names.add(name)
     const all = item === undefined ? kept : [...kept, item]
     this.#cells.set(name, all.length > 1 ? all.toSorted(winnerFirst) : all)
@@ -293,7 +293,7 @@ export class WriteTransaction implements MapView {
     }
   }
 
-  /** Brings the change to what was drafted, and gives the deltas to broadcast once it is durable. */
+  /** Brings the change to what was prepared, and gives the deltas to broadcast once it is durable. */
   apply(): { deltas: Delta[]; removed: Dot[] } {
     const { change, writer } = this.#host
     this.checkMemory()
@@ -332,7 +332,7 @@ export class WriteTransaction implements MapView {
   }
 }
 
-/** For how many cells a run remembers its latest increment. If it forgets one, this only costs a lane. */
+/** For how many cells a run remembers its latest increment. If it forgets one, this only costs a shard. */
 const COUNTED_MAX = 65_536
 
 function rememberCount(writer: Writer, name: string, counter: number): void {

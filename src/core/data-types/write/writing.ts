@@ -1,5 +1,5 @@
 /**
- * Strings, counters, hashes and sets, as commands on a draft.
+ * Strings, counters, hashes and sets, as commands on a transaction.
  *
  * Each command checks everything that it needs before it changes anything. So one of several commands can be refused while
  * the others stay.
@@ -17,7 +17,7 @@ import type { WriteTransaction } from './transaction.ts'
 import { unexpired } from '../../expiry/expiring.ts'
 import { convertTimed } from '../format1/converting.ts'
 import type { Converting } from '../format1/converting.ts'
-import { endLife, hasEnd } from '../format1/expiry-writes.ts'
+import { removeKeyTtl, hasEnd } from '../format1/expiry-writes.ts'
 import * as format1 from '../format1/writing.ts'
 import { recordName } from '../../expiry/generation.ts'
 import { counted, takenOver } from '../counter/own-counts.ts'
@@ -56,7 +56,7 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
       ? format1.beginIncrement(txn, key, name)
       : beginIncrement(txn, key, name, exists)
   const counts = counted(txn, name, together(items.map(countsOf)), by)
-  // A new key has no lanes, so nothing was written before this refusal.
+  // A new key has no shards, so nothing was written before this refusal.
   if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyStarts()
   // A reset must outlive the generation of this increment (E5).
   const gone = items.filter(
@@ -134,7 +134,7 @@ export function replaceString(
   // A plain string is the same in both formats, unless a TTL of format 1 could hide it.
   const isPlain =
     lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasEnd(txn, key)
-  // Checked first, because traces are written before the string.
+  // Checked first, because tombstones are written before the string.
   txn.checkValue(value)
   const gone = leaveTombstones(txn, key, key, observed ?? txn.siblings(key))
   const dot = txn.nextDot
@@ -207,13 +207,13 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 function clearCells(txn: WriteTransaction, key: string): void {
   for (const letter of FIELD_LETTERS) {
     for (const name of txn.cells(key, letter)) {
-      // The traces that an earlier commit of this command has left stay as they are.
+      // The tombstones that an earlier commit of this command has left stay as they are.
       if (txn.siblings(name).every(isTombstone)) continue
       if (txn.isFull) throw new Unfinished()
       clearCell(txn, key, name)
     }
   }
-  endLife(txn, key)
+  removeKeyTtl(txn, key)
 }
 
 /** Removes the items of a cell, or some of them. */
@@ -228,13 +228,13 @@ export function clearCell(
 }
 
 /** EXPIRE, and PERSIST with `until` 0: one record for each visible generation, and no value (E2). Returns whether the key exists. */
-export function setLife(
+export function setExpiry(
   txn: WriteTransaction,
   key: string,
   until: number,
   progress: Progress,
 ): boolean {
-  if (txn.format === 1) return format1.setLife(txn, key, until, progress)
+  if (txn.format === 1) return format1.setExpiry(txn, key, until, progress)
   const deadline = until === 0 ? NEVER : until
   if (progress.hasRecords !== true) {
     if (kindOf(txn, key, txn.wall) === undefined) {
