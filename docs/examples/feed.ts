@@ -1,13 +1,12 @@
 /**
- * Posts and likes from both sides of a cut: nothing is lost, and the likes are exact.
+ * Posts and likes from both sides of a partition: nothing is lost, and the likes are exact.
  *
- * A post has a key of its own, so two authors never overwrite each other. Likes are a counter: what is added on both sides of a cut is
- * added up.
+ * Each post has its own key, so two authors never conflict. Likes are a counter, so concurrent increments add up.
  */
+import { connect } from 'hearsay/client'
 import type { Client } from 'hearsay/client'
-import type { Scene } from './scene.ts'
 
-/** Writes a post, and gives its id. */
+/** Writes a post, and returns its id. */
 export async function post(map: Client, author: string, text: string): Promise<string> {
   const id = `${new Date().toISOString()}/${author}`
   await map.put(`posts/${id}`, text)
@@ -18,7 +17,7 @@ export async function like(map: Client, id: string): Promise<void> {
   await map.incr(`likes/${id}`)
 }
 
-/** The posts in the order of time, with their likes. */
+/** The posts in chronological order, with their likes. */
 export async function feed(map: Client): Promise<string[]> {
   const posts: string[] = []
   for await (const { key, value } of map.list('posts/')) {
@@ -29,29 +28,9 @@ export async function feed(map: Client): Promise<string[]> {
   return posts
 }
 
-export async function play({ berlin, oslo, rome, cut, heal }: Scene): Promise<void> {
-  const show = async (name: string, map: Client): Promise<void> => {
-    console.log(`${name}:\n  ${(await feed(map)).join('\n  ')}`)
-  }
-  const likeOften = async (map: Client, id: string, times: number): Promise<void> => {
-    await Promise.all(Array.from({ length: times }, () => like(map, id)))
-  }
-
-  const first = await post(berlin, 'anna', 'We sail tomorrow')
-  await likeOften(oslo, first, 10)
-  await heal()
-
-  console.log('rome is cut off; people post and like on both sides')
-  await cut()
-  await post(berlin, 'ben', 'Is there a seat left?')
-  await post(rome, 'eva', 'I wait for you in the harbour')
-  await likeOften(berlin, first, 20)
-  await likeOften(rome, first, 30)
-  await show('berlin', berlin)
-  await show('rome', rome)
-
-  console.log('the network is mended')
-  await heal()
-  await show('berlin', berlin)
-  await show('rome', rome)
+// Runs only if this file is the program, not if it is imported.
+if (process.argv[1] === import.meta.filename) {
+  const map = await connect({ waitForReady: true })
+  await like(map, await post(map, 'anna', 'We sail tomorrow'))
+  for (const line of await feed(map)) console.log(line)
 }

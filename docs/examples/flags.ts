@@ -1,11 +1,11 @@
 /**
- * A switch that reaches every machine, and who has it by now.
+ * Feature flags that reach every machine, and a report of which machines have applied them.
  *
- * Each program keeps a copy of the switches, so looking at one costs nothing, and works while the network is cut. It writes down what it
- * has taken over, so anybody can see who still runs with the old one.
+ * Each program keeps a copy of the flags in memory, so checking one costs nothing. It writes back the value that it has
+ * applied, so anybody can see who still runs with the old one.
  */
+import { connect } from 'hearsay/client'
 import type { Client } from 'hearsay/client'
-import type { Scene } from './scene.ts'
 
 /** For every program. */
 export class Flags {
@@ -22,19 +22,19 @@ export class Flags {
     return this.#flags.get(name) === 'on'
   }
 
-  /** Keeps the copy up to date until `ended` aborts. */
-  async follow(ended: AbortSignal): Promise<void> {
-    for await (const { key, value = 'off' } of this.#map.watch('flags/', { signal: ended })) {
+  /** Keeps the copy up to date until `signal` aborts. */
+  async follow(signal: AbortSignal): Promise<void> {
+    for await (const { key, value = 'off' } of this.#map.watch('flags/', { signal })) {
       const name = key.slice('flags/'.length)
       this.#flags.set(name, value)
-      await this.#map.put(`flags-taken/${name}/${this.#machine}`, value)
+      await this.#map.put(`flags-applied/${name}/${this.#machine}`, value)
     }
   }
 }
 
-/** For whoever turns a switch: what each machine has taken over, as far as this one has heard. */
-export async function taken(map: Client, name: string): Promise<string> {
-  const prefix = `flags-taken/${name}/`
+/** For the operator: the value that each machine has applied, as far as this daemon knows. */
+export async function applied(map: Client, name: string): Promise<string> {
+  const prefix = `flags-applied/${name}/`
   const machines: string[] = []
   for await (const { key, value } of map.list(prefix)) {
     machines.push(`${key.slice(prefix.length)} ${value}`)
@@ -42,33 +42,18 @@ export async function taken(map: Client, name: string): Promise<string> {
   return machines.join(', ')
 }
 
-export async function play({ berlin, oslo, rome, cut, heal }: Scene): Promise<void> {
-  const ended = new AbortController()
-  const programs = Object.entries({ berlin, oslo, rome }).map(([name, map]) => new Flags(map, name))
-  const following = programs.map((flags) => flags.follow(ended.signal))
+// Runs only if this file is the program, not if it is imported.
+if (process.argv[1] === import.meta.filename) {
+  const map = await connect({ waitForReady: true })
+  const flags = new Flags(map, 'web-1')
+  const stop = new AbortController()
+  const following = flags.follow(stop.signal)
 
-  await berlin.put('flags/new-checkout', 'off')
-  await told(berlin, 'berlin off, oslo off, rome off')
-  await cut()
-  console.log('rome is cut off; berlin turns the switch on')
-  await berlin.put('flags/new-checkout', 'on')
-  await told(berlin, 'berlin on, oslo on, rome off')
-  console.log(`in rome it is still ${programs[2]?.isOn('new-checkout') === true ? 'on' : 'off'}`)
-  console.log('the network is mended')
-  await heal()
-  await told(berlin, 'berlin on, oslo on, rome on')
-
-  ended.abort()
-  await Promise.all(following)
-}
-
-/** Shows who has the switch, until it is as expected. */
-async function told(map: Client, expected: string): Promise<void> {
-  let last = ''
-  for await (const _ of map.watch('flags-taken/new-checkout/')) {
-    const now = await taken(map, 'new-checkout')
-    if (now !== last) console.log(`new-checkout: ${now}`)
-    last = now
-    if (now === expected) return
+  await map.put('flags/new-checkout', 'on')
+  for await (const { value } of map.watch('flags-applied/new-checkout/web-1')) {
+    if (value === 'on') break
   }
+  console.log(flags.isOn('new-checkout'), await applied(map, 'new-checkout'))
+  stop.abort()
+  await following
 }

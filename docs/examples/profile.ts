@@ -1,40 +1,43 @@
 /**
- * A profile that is changed on one machine and read on the others.
+ * A profile that is edited on any machine, with read-your-writes and conflict resolution.
  *
- * Each field has a key of its own, so changes of two fields never meet. One field that was changed on two machines at once has two
- * values: every machine shows the same one, and nothing is lost until somebody has chosen.
+ * Each field has its own key, so edits of different fields never conflict. Concurrent edits of one field are both kept, as
+ * siblings, until the next write replaces them.
  */
-import type { Scene } from './scene.ts'
+import { connect } from 'hearsay/client'
+import type { Client } from 'hearsay/client'
 
-const BIO = 'profiles/anna/bio'
-const CITY = 'profiles/anna/city'
+const keyOf = (user: string, field: string): string => `profiles/${user}/${field}`
 
-export async function play({ berlin, oslo, rome, cut, heal }: Scene): Promise<void> {
-  const { token } = await berlin.put(BIO, 'Sailor')
-  // Others have it a moment later. Who comes from berlin with the token waits for that moment.
-  console.log(`oslo reads: ${await oslo.get(BIO, { after: token })}`)
-  console.log(`rome reads: ${await rome.get(BIO, { after: token })}`)
+/** Returns the token of the write. Keep it in the user's session. */
+export async function setField(
+  map: Client,
+  user: string,
+  field: string,
+  value: string,
+): Promise<string> {
+  const { token } = await map.put(keyOf(user, field), value)
+  return token
+}
 
-  await cut()
-  await berlin.put(BIO, 'Captain')
-  console.log('\nrome is cut off, and the bio is changed in berlin')
-  console.log(`berlin reads: ${await berlin.get(BIO)}`)
-  console.log(`rome still reads: ${await rome.get(BIO)}`)
+/** With the token of a write, it waits until that write has reached this daemon. */
+export function getField(
+  map: Client,
+  user: string,
+  field: string,
+  token?: string,
+): Promise<string | undefined> {
+  return map.get(keyOf(user, field), token === undefined ? {} : { after: token })
+}
 
-  await rome.put(BIO, 'Sailor, now in Rome')
-  await rome.put(CITY, 'Rome')
-  console.log('anna does not see the new bio in rome, and changes the old one there')
+/** If there are several, let the user choose, and write the choice with `setField`. */
+export function versionsOf(map: Client, user: string, field: string): Promise<string[]> {
+  return map.getAll(keyOf(user, field))
+}
 
-  await heal()
-  console.log('\nthe network is mended')
-  for (const [name, map] of Object.entries({ berlin, oslo, rome })) {
-    console.log(`${name} reads: ${await map.get(BIO)} (${await map.get(CITY)})`)
-  }
-  const both = await oslo.getAll(BIO)
-  console.log(`both are kept: ${both.sort().join(' | ')}`)
-
-  // A write replaces every value that its machine knows.
-  const chosen = await oslo.put(BIO, 'Captain, now in Rome')
-  console.log(`\nanna chooses; berlin reads: ${await berlin.get(BIO, { after: chosen.token })}`)
-  console.log(`values that are left: ${(await berlin.getAll(BIO)).length}`)
+// Runs only if this file is the program, not if it is imported.
+if (process.argv[1] === import.meta.filename) {
+  const map = await connect({ waitForReady: true })
+  const token = await setField(map, 'anna', 'bio', 'Sailor')
+  console.log(await getField(map, 'anna', 'bio', token), await versionsOf(map, 'anna', 'bio'))
 }

@@ -1,14 +1,14 @@
 /**
- * What must not be built on hearsay: a seat that two sides of a cut both sell.
+ * What not to build on hearsay: a seat that both sides of a partition sell.
  *
- * `sell` looks whether the seat is free, and takes it. That is right only where nobody else can take it in between. hearsay accepts every
- * write at once, without asking another machine, so it cannot promise that.
+ * `sell` checks that the seat is free, and then takes it. That needs compare-and-set, which hearsay does not have. On one
+ * daemon with one seller it seems to work.
  */
+import { connect } from 'hearsay/client'
 import type { Client } from 'hearsay/client'
-import type { Scene } from './scene.ts'
 
 /** Wrong! */
-async function sell(map: Client, seat: string, passenger: string): Promise<void> {
+export async function sell(map: Client, seat: string, passenger: string): Promise<void> {
   const taken = await map.get(`seats/${seat}`)
   if (taken !== undefined) {
     console.log(`  ${passenger}: sorry, seat ${seat} is taken`)
@@ -18,19 +18,9 @@ async function sell(map: Client, seat: string, passenger: string): Promise<void>
   console.log(`  ${passenger}: here is your ticket for seat ${seat}`)
 }
 
-export async function play({ berlin, rome, cut, heal }: Scene): Promise<void> {
-  console.log('berlin and rome sell seats. It seems to work:')
-  await sell(berlin, '7A', 'anna')
-  await heal()
-  await sell(rome, '7A', 'ben')
-
-  console.log('the network is cut, and both sell seat 7B:')
-  await cut()
-  await sell(berlin, '7B', 'anna')
-  await sell(rome, '7B', 'ben')
-
-  console.log('the network is mended:')
-  await heal()
-  const passengers = await berlin.getAll('seats/7B')
-  console.log(`  seat 7B belongs to ${passengers.sort().join(' and ')}`)
+// Runs only if this file is the program, not if it is imported.
+if (process.argv[1] === import.meta.filename) {
+  const map = await connect({ waitForReady: true })
+  await sell(map, '7A', 'anna')
+  await sell(map, '7A', 'ben')
 }

@@ -1,18 +1,18 @@
-/** `npm run example -- NAME`: starts three daemons, and lets an example of docs/examples play on them. */
+/** `npm run example -- NAME`: starts three daemons, and plays a recipe of docs/examples on them. */
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { connect } from 'hearsay/client'
-import type { Scene } from '../../docs/examples/scene.ts'
 import { converged, linked, PROJECT_ROOT, until } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { Interrupted, interruption } from './interruption.ts'
+import type { Scene } from './scenes/scene.ts'
 import * as screen from './screen.ts'
 import { Stage } from './stage.ts'
 
 const SOURCES = path.join(PROJECT_ROOT, 'docs/examples')
 const names = readdirSync(SOURCES)
-  .filter((file) => file.endsWith('.ts') && file !== 'scene.ts')
+  .filter((file) => file.endsWith('.ts'))
   .map((file) => path.basename(file, '.ts'))
 
 /** The first sentence of its file. */
@@ -36,7 +36,7 @@ async function play(name: string, stage: Stage): Promise<void> {
     berlin: await connect({ socket: berlin.socket }),
     oslo: await connect({ socket: oslo.socket }),
     rome: await connect({ socket: rome.socket }),
-    cut: async () => {
+    partition: async () => {
       await stage.cutOff(rome)
       await until('rome to be cut off', async () => (await rome.client.peers()).length === 0)
     },
@@ -45,7 +45,7 @@ async function play(name: string, stage: Stage): Promise<void> {
       await stage.agreed('waiting until all three have the same map')
     },
   }
-  const file = path.join(PROJECT_ROOT, 'dist/docs/examples', `${name}.js`)
+  const file = path.join(import.meta.dirname, 'scenes', `${name}.js`)
   const example = (await import(file)) as { play: (scene: Scene) => Promise<void> }
   console.log()
   await example.play(scene)

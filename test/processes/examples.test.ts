@@ -1,10 +1,11 @@
-/** Runs `npm run example -- NAME` for each example in docs/recipes.md. */
+/** Runs `npm run example -- NAME` for each recipe in docs/recipes.md, and each recipe's file alone. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { PROJECT_ROOT } from '../support/daemons.ts'
+import { Terminals, textOf } from '../support/terminals.ts'
 
 const RUNNER = path.join(import.meta.dirname, '../demo/example.js')
 
@@ -18,7 +19,7 @@ const SHOWN: Record<string, string[]> = {
   feed: [
     '  anna: We sail tomorrow (40 likes)',
     '  eva: I wait for you in the harbour (0 likes)',
-    'the network is mended',
+    'the partition heals',
     'berlin:',
     '  anna: We sail tomorrow (60 likes)',
     '  ben: Is there a seat left? (0 likes)',
@@ -29,7 +30,7 @@ const SHOWN: Record<string, string[]> = {
     '  eva: I wait for you in the harbour (0 likes)',
   ],
   flags: [
-    'rome is cut off; berlin turns the switch on',
+    'rome is partitioned; berlin turns the flag on',
     'new-checkout: berlin on, oslo on, rome off',
     'in rome it is still off',
     'new-checkout: berlin on, oslo on, rome on',
@@ -59,6 +60,18 @@ const SHOWN: Record<string, string[]> = {
   sensors: ['  berlin has 100 of 200 readings, …', '  berlin has 300 of 300 readings, …'],
 }
 
+/** What each file prints when it runs alone, beside one daemon. */
+const ALONE: Record<string, RegExp> = {
+  catalogue: /name: 'Tea', price: 3\.5/,
+  feed: /^anna: We sail tomorrow \(1 likes\)$/m,
+  flags: /^true web-1 on$/m,
+  logs: /^[\d:]{8} web-1: order 17 is paid$/m,
+  profile: /^Sailor \[ 'Sailor' \]$/m,
+  registry: /^api: 10\.0\.0\.1:8080\napi: nobody$/m,
+  seat: /anna: here is your ticket.*\n.*ben: sorry/,
+  sensors: /Z 19\.5$/m,
+}
+
 describe('examples', function () {
   this.timeout(180_000)
 
@@ -66,7 +79,7 @@ describe('examples', function () {
     const files = readdirSync(path.join(PROJECT_ROOT, 'docs/examples')).filter((file) =>
       file.endsWith('.ts'),
     )
-    const names = files.map((file) => path.basename(file, '.ts')).filter((name) => name !== 'scene')
+    const names = files.map((file) => path.basename(file, '.ts'))
     assert.deepEqual(names.sort(), Object.keys(SHOWN).sort())
     const page = readFileSync(path.join(PROJECT_ROOT, 'docs/recipes.md'), 'utf8')
     for (const name of names) {
@@ -89,10 +102,27 @@ describe('examples', function () {
     })
   }
 
+  it('each compiles and runs when it is copied alone', async () => {
+    assert.deepEqual(Object.keys(ALONE), Object.keys(SHOWN))
+    const terminals = await Terminals.open()
+    try {
+      await terminals.run({
+        language: 'console',
+        lines: ['$ hearsayd --name alone', '$ hearsay ready'],
+      })
+      for (const [name, printed] of Object.entries(ALONE)) {
+        const lines = textOf(`docs/examples/${name}.ts`).split('\n')
+        assert.match(await terminals.runProgram({ language: 'ts', lines }), printed)
+      }
+    } finally {
+      terminals.close()
+    }
+  })
+
   it('names what there is, when asked for another one', async () => {
     const { code, out } = await run('bank')
     assert.equal(code, 2)
-    assert.match(out, /There is no example bank\.[^]*registry +Services announce themselves/)
+    assert.match(out, /There is no example bank\.[^]*registry +Service discovery/)
   })
 })
 

@@ -133,16 +133,19 @@ export class Terminals {
     return (await this.#on('1').run(last)).out
   }
 
-  /** A TypeScript program in a project that has this package installed. It must compile, and end without an error. */
-  async runProgram({ lines }: Block): Promise<void> {
+  /** A TypeScript program in a project that has this package installed. It must compile, and exit with 0. Returns its output. */
+  async runProgram({ lines }: Block): Promise<string> {
     this.#on('1').install()
     writeFileSync(path.join(this.dir, '1/example.mts'), `${lines.join('\n')}\n`)
     const compiler = path.join(PROJECT_ROOT, 'node_modules/.bin/tsc')
     const flags = '--strict --skipLibCheck --module nodenext --target es2023 --types node'
+    let printed = ''
     for (const command of [`${compiler} ${flags} example.mts`, 'node example.mjs']) {
       const { code, out } = await this.#on('1').run(command)
       assert.equal(code, 0, `${lines.join('\n')}\n${out}`)
+      printed = out
     }
+    return printed
   }
 
   /** It must end without an error. */

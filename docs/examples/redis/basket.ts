@@ -1,6 +1,6 @@
 /**
- * The baskets of a web shop, written for Redis: counters, hashes, sets, expiry, transactions and messages. Nothing in it is for
- * hearsay.
+ * The baskets of a web shop, written for Redis: counters, hashes, sets, TTLs, transactions and Pub/Sub. Nothing in it is
+ * specific to hearsay.
  *
  *     REDIS=ADDRESS node basket.js CUSTOMER THING...
  *
@@ -8,7 +8,7 @@
  */
 import { Redis } from 'ioredis'
 
-const FORGOTTEN_AFTER_S = 7 * 24 * 3600
+const TTL_S = 7 * 24 * 3600
 
 const [customer = 'anna', ...things] = process.argv.slice(2)
 const redis = new Redis(process.env['REDIS'] ?? 'redis://127.0.0.1:6379')
@@ -19,7 +19,7 @@ for (const thing of things) {
   await redis
     .multi()
     .hincrby(basket, thing, 1)
-    .expire(basket, FORGOTTEN_AFTER_S)
+    .expire(basket, TTL_S)
     .sadd('customers', customer)
     .exec()
   await redis.publish('baskets', `${customer} takes ${thing}`)
