@@ -1,4 +1,4 @@
-# Alerts for Prometheus: a start for your own. "hearsay help metrics" explains the metrics, and "hearsay help monitoring" how to
+# Alerting rules for Prometheus, to adapt. "hearsay help metrics" explains the metrics, and "hearsay help monitoring" how to
 # collect them. "hearsay doctor" on the machine says what to do.
 #
 #   rule_files: [alerts.yaml]                       promtool check rules alerts.yaml
@@ -181,14 +181,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} has peers without gossip'
-          description: Changes arrive only by repair, some seconds later.
+          description: Changes arrive only by anti-entropy, some seconds later.
 
       - alert: HearsayEventLoopStalls
         expr: increase(hearsay_event_loop_stalled_seconds_total[10m]) > 10
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.instance }} stood still for {{ $value | humanizeDuration }} of ten minutes'
-          description: The log says EVENT_LOOP_STALLED, and whether the daemon was busy or did not get the processor.
+          summary: '{{ $labels.instance }} stalled for {{ $value | humanizeDuration }} of ten minutes'
+          description: The log says EVENT_LOOP_STALLED, and whether the daemon was busy or got no CPU time.
 
       - alert: HearsayMemoryNearlyFull
         expr: hearsay_memory_nearly_full == 1 or nodejs_heap_size_used_bytes / hearsay_heap_limit_bytes > 0.85

@@ -71,7 +71,7 @@ listen:
 # Empty: the listen addresses.
 announce: []
 
-# Addresses of daemons through which this one finds the fleet. It tries them for as long as it runs. Two or three that are
+# Bootstrap peers, through which this daemon finds the fleet. It tries them for as long as it runs. Two or three that are
 # usually up are enough, because daemons remember each other. With bootstrap peers, a daemon is complete after it has copied the
 # map from a complete peer. Without any, and if it remembers none, it waits until others connect, and is complete from the
 # start. A DNS name stands for all its addresses.                                            Flag: --bootstrap MULTIADDR
@@ -108,8 +108,8 @@ allow:
 # Name of this daemon in status and logs. Two daemons may have the same. Default: the host name.   Flag: --name NAME
 name:
 
-# true: this is the first daemon of a new fleet. Set it on exactly one daemon. The others copy the map from a complete daemon,
-# and the first one has no other to copy from. Later it changes nothing.                              Flag: --first
+# true: this is the first daemon of a new fleet. Set it on exactly one daemon (docs/operating.md).
+# On later starts it has no effect.                                                                   Flag: --first
 first: false
 
 # Instead of first, for identical daemons such as pods behind one DNS name. A new fleet becomes complete when this many new daemons
@@ -123,7 +123,7 @@ drainTimeout: 20s
 
 # Who is expected to be running (docs/fleets.md).
 members:
-  # true: every stop is a "hearsay leave", so the others do not wait for this daemon's return. For disks that go with their pod.
+  # true: every stop is a "hearsay leave", so the others do not wait for this daemon's return. For ephemeral disks.
   leaveOnStop: false
   # How long a silent member is remembered. Until then it is missing, is dialled, and blocks reads with --max-staleness. After
   # a longer partition the two sides meet again only through bootstrap addresses or mDNS. From 10s to 3650d.
@@ -141,7 +141,7 @@ log:
   # true: text for people. false: one JSON object per line. auto: text if standard output is a terminal.
   pretty: auto
 
-# Repair finds and fetches the changes that gossip lost. While all daemons agree, each comparison costs about 100 bytes.
+# Anti-entropy finds and fetches the changes that gossip lost. While all daemons agree, each comparison costs about 100 bytes.
 repair:
   # In this time a daemon compares itself with four of its peers, or with all if it has fewer. Each of them can notice a lost
   # change, so a lost change usually stays unnoticed for at most this long. From 100ms to 1h.
@@ -156,16 +156,16 @@ repair:
   # The same for a change of which a later one has already arrived: then it was probably lost. Less repairs faster; more avoids
   # questions for changes that only arrive in another order. Choose less than pullDelay.
   gapDelay: 300ms
-  # A repair without progress for this long is given up; the changes that it has brought stay. Each piece of a large value counts
+  # A session without progress for this long is aborted; the changes that it has brought stay. Each piece of a large value counts
   # as progress, so a transfer may take any time.
   sessionTimeout: 30s
   # How much data of a pull is sent to a peer before it confirms. Needs up to sessionsMax times as much memory. At most this much
-  # is sent in each round trip. So a distance of 200ms limits a pull to 5 MiB/s with 1MiB, and to 10 MiB/s with 2MiB, which is all
+  # is sent in each round trip. So an RTT of 200ms limits a pull to 5 MiB/s with 1MiB, and to 10 MiB/s with 2MiB, which is all
   # that a connection carries. More helps only if the disk of the receiving daemon is slow. From 64KiB to 16MiB.
   windowBytes: 1MiB
   # How many peers this daemon answers at a time. The next one is told "busy", and tries again later. From 1 to 64.
   sessionsMax: 4
-  # How much data this daemon sends per second to all peers that copy from it, so that users do not have to wait. From 64KiB to
+  # Rate limit for all peers that pull from this daemon together, to keep the latency of clients low. From 64KiB to
   # 1024MiB. While programs read or write, it also sends at most 10,000 keys a second.
   bytesPerSecond: 64MiB
   # Protects against a daemon that lost data without noticing: it would tell its peers that the keys were deleted. If peers report
@@ -178,14 +178,14 @@ repair:
   # different data, and somebody can decide. From 1m to 30d.
   removalHold: 6h
 
-# Gossip brings changes at once. If it loses one, repair brings it within about repair.interval.
+# Gossip brings changes at once. If it loses one, anti-entropy brings it within about repair.interval.
 gossip:
-  # false: this daemon neither sends nor receives gossip, and changes arrive only by repair. Use the same value on all daemons.
+  # false: this daemon neither sends nor receives gossip, and changes arrive only by anti-entropy. Use the same value on all daemons.
   enabled: true
   # A smaller value is sent as part of the broadcast, and reaches each daemon several times. A larger one is only announced, and
   # each daemon fetches it once from a neighbour. From 0B (announce all values) to 48KiB.
   inlineBytes: 16KiB
-  # How often gossipsub repairs its connections for gossip, and recovers recent messages. From 100ms to 1m.
+  # How often gossipsub maintains its mesh, and recovers recent messages. From 100ms to 1m.
   heartbeat: 1s
 
 # Limits for writes on this daemon and for its memory. A request beyond a limit gets an error code, and no acknowledged write is
@@ -197,8 +197,8 @@ limits:
   siblings: 64
   # Size of all writes that wait for the disk. Further ones are refused with OVERLOADED. At least valueBytes.
   writeQueueBytes: 64MiB
-  # Size of all messages from peers that wait to be processed. Further ones are dropped and counted, and repair brings what they
-  # had. At least 17MiB, the largest message.
+  # Size of all messages from peers that wait to be processed. Further ones are dropped and counted, and anti-entropy brings
+  # what they had. At least 17MiB, the largest message.
   inboxBytes: 64MiB
   # How much memory the daemon may use for its heap and the values of the map. When it is nearly full, writes that make the map
   # larger are refused (MEMORY_FULL). From 64MiB. Default: three quarters of the memory of the machine or container. The heap has a
@@ -212,7 +212,7 @@ limits:
 # An expired value is hidden at once. It is deleted when all members have confirmed that none of them has extended its TTL
 # (docs/expiry.md).
 expiry:
-  # Largest difference that is normal between the clocks of the fleet. If a peer differs by more, "hearsay peers" shows it. A member
+  # Largest normal clock skew in the fleet. If a peer differs by more, "hearsay peers" shows it. A member
   # whose clock is further behind counts as absent when expired values are deleted.
   skew: 1m
   # How long after its deadline a key is kept that an absent member may have extended. After that a quorum deletes it, and the
@@ -221,7 +221,7 @@ expiry:
   # If such keys take a tenth of the memory for the map, they are kept only for skew + grace. Values with a TTL of format 1 are
   # always deleted after skew + grace. At least 1m, because daemons compare those that expire after the current minute.
   grace: 10m
-  # How often expired values are deleted. Sooner if memory is short.
+  # How often garbage collection deletes expired values. Sooner if memory is short.
   purgeInterval: 10s
 
 connections:
@@ -239,12 +239,12 @@ connections:
   # A silent connection is pinged after this time, and closed if nothing arrives for as long again. Of the two ends of a
   # connection, the longer time counts. From 1s to 1h.
   pingAfter: 15s
-  # true: this daemon pays for its bytes. Its peers then compare with it no more often than its own repair.interval says.
+  # true: this daemon is on a metered link. Its peers then compare with it no more often than its own repair.interval says.
   metered: false
 
 # The copy of the map on the disk. The daemon also has the whole map in memory, and answers from there.
 store:
-  # How often the whole store is checked in the background. The check is slow (4 MiB a second, or more if it would take longer than
-  # half of this time). Damage is repaired from memory, so that nothing is lost; damage that is only found at the next start may
+  # How often the whole store is scrubbed in the background. The scrub is slow (4 MiB a second, or more if it would take longer than
+  # half of this time). Corruption is repaired from memory without loss; corruption that is only found at the next start may
   # lose data. "hearsay verify" checks the store now. 0s: never. At most 30d.
   scrubInterval: 24h

@@ -1,4 +1,4 @@
-# Machines in one network: a rack, a hall, an office. Delays below a few milliseconds, 1 Gbit/s or more, clocks by NTP.
+# Machines in one network: a rack, a hall, an office. Latency below a few milliseconds, 1 Gbit/s or more, clocks by NTP.
 #
 # Copy it to /etc/hearsay/hearsay.yaml, and put the key file next to it. Start one daemon of a new fleet with --first, once. The
 # others find it. This file has only settings that differ from the defaults, with the reason. "hearsay help config" has all.
@@ -18,9 +18,9 @@ networkKey: /etc/hearsay/fleet.key
 repair:
   # Gossip takes milliseconds here. If a message was lost, gossipsub recovers it at its next heartbeat, on average after 500ms.
   pullDelay: 500ms
-  # Changes that take different ways arrive only some milliseconds apart.
+  # Changes that take different paths arrive only some milliseconds apart.
   gapDelay: 100ms
-  # A LAN never stands still for this long, so a shorter timeout is safe, and a stopped peer is noticed sooner.
+  # A LAN never stalls for this long, so a shorter timeout is safe, and a stopped peer is noticed sooner.
   sessionTimeout: 15s
   # A quarter of 1 Gbit/s: while a new daemon copies the map, the network stays usable for others.
   bytesPerSecond: 32MiB

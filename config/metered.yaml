@@ -1,4 +1,4 @@
-# A device that pays for each byte, and dials out to one or two hubs. The hubs need no setting for it.
+# A device on a metered link, which dials out to one or two hubs. The hubs need no setting for it.
 #
 # The price is slow failure detection. If the line breaks silently, both ends notice it after up to 11 minutes. Until then writes
 # stay on their side. A change that gossip lost arrives within about 6 minutes. A hub that was down for long is found again within
@@ -20,7 +20,7 @@ repair:
   pullDelay: 5s
   # When a packet is lost, later changes arrive a round trip earlier than the lost one.
   gapDelay: 2s
-  # A mobile line may stand still for minutes, and what is sent again costs again.
+  # A mobile line may stall for minutes, and what is sent again costs again.
   sessionTimeout: 10m
 
 gossip:

@@ -13,7 +13,7 @@ repair:
   pullDelay: 200ms
   # On loopback, changes in the wrong order arrive almost together.
   gapDelay: 50ms
-  # No connection is slow here. A repair without progress means that the other process is stopped.
+  # No connection is slow here. Anti-entropy without progress means that the other process is stopped.
   sessionTimeout: 10s
 
 gossip:

@@ -1,4 +1,4 @@
-# Machines that are far apart: several sites, clouds, devices on slow or metered lines. Delays of 50 to 300 ms, some packet loss,
+# Machines that are far apart: several sites, clouds, devices on slow or metered lines. Latency of 50 to 300 ms, some packet loss,
 # uplinks of a few Mbit/s, clocks that may be wrong.
 #
 # Copy it to /etc/hearsay/hearsay.yaml, and put the key file next to it. Under bootstrap, write two or three machines that all
@@ -19,7 +19,7 @@ repair:
   pullDelay: 3s
   # When a packet is lost, later changes arrive a round trip earlier than the lost one.
   gapDelay: 1s
-  # A distant line may stand still for a minute or two, and a new session would send the current value again.
+  # A distant line may stall for a minute or two, and a new session would send the current value again.
   sessionTimeout: 3m
   # More than the 2MiB that a connection carries per round trip, so that the sender need not wait for the disk of the receiver.
   windowBytes: 4MiB
