@@ -39,7 +39,7 @@
  * directories are also listed here, and nothing else in this process opens `LOCK`. The lock works only if the file system
  * supports it, so use local disks.
  *
- * `docs/store.md` has the comparison with lmdb that led to this choice.
+ * `docs/internals/store.md` has the comparison with lmdb that led to this choice.
  */
 import { statSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'

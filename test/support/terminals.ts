@@ -184,8 +184,8 @@ export class Terminals {
   async #here(command: string, machine: string): Promise<string> {
     const text = command
       .replaceAll('10.77.0.', '127.0.0.')
-      .replaceAll('/ip4/0.0.0.0/', `/ip4/127.0.0.${machine}/`)
-      .replaceAll('/tcp/4001', `/tcp/${this.#port}`)
+      .replaceAll(/\b0\.0\.0\.0\b/g, `127.0.0.${machine}`)
+      .replaceAll(/(?<=:|\/tcp\/)4001\b/g, `${this.#port}`)
     if (!/\bPEER\b/.test(text)) return text
     const { out } = await this.#on(this.#newest).run('hearsay id --json')
     return text.replaceAll(/\bPEER\b/g, (JSON.parse(out) as { peerId: string }).peerId)
