@@ -6,26 +6,29 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Completeness } from '../core/self/completeness.ts'
+import * as z from 'zod'
 import type { KindMutation, KindWritten } from './data-types.ts'
+import { count, hex32, text, texts, wallClock } from './fields.ts'
 import type { Membership } from './membership.ts'
 import type { PeerId } from '../net/transport.ts'
+import type { RemovalDecision } from './requests.ts'
+import { Completeness } from './status.ts'
 import type { LastHour, PeerStatus, RepairReceipt, Status, StoreCheck } from './status.ts'
 import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from './waits.ts'
 
-export type { Completeness } from '../core/self/completeness.ts'
 export type * from './data-types.ts'
 export type * from './membership.ts'
+export type { AllowChange, InviteRequest, RemovalDecision, RemoveRequest } from './requests.ts'
 export type * from './roster.ts'
 export type * from './status.ts'
 export type * from './waits.ts'
 
 /** The name of one change. */
-export interface DotView {
-  /** 32 hexadecimal digits. */
-  actor: string
-  counter: number
-}
+export const DotView = z.strictObject({
+  actor: hex32.describe('32 hexadecimal digits.'),
+  counter: z.int().min(1),
+})
+export type DotView = z.infer<typeof DotView>
 
 /** One of the concurrent values of a key, as a reader sees it. */
 export interface SiblingView {
@@ -76,21 +79,21 @@ export type Mutation =
 /** Whatever can be written. */
 export type Operation = Mutation | KindMutation
 
-export interface Written extends KindWritten {
-  /** Absent if a delete found nothing to remove: then nothing was written. */
-  dot?: DotView
-  /** Token of the key right after this write. */
-  token: string
-  /** How many values this write replaced. */
-  superseded: number
-  /** Peers that have saved the write; only if the client asked to wait for peers. */
-  durableOn?: PeerId[]
-  /**
-   * Why the clock of this machine may be wrong, for people. Only after a put with an expiry. On other machines the value
-   * may then expire at another time, or may have expired already.
-   */
-  clockDoubt?: string
-}
+/** What every write answers. */
+export const WriteResult = z.strictObject({
+  dot: DotView.describe(
+    'Absent if a delete found nothing to remove: then nothing was written.',
+  ).exactOptional(),
+  token: text.describe('Token of the key right after this write.'),
+  superseded: count.describe('How many values this write replaced.'),
+  durableOn: texts.describe('with wait=N: the peers that have it on their disks').exactOptional(),
+  clockDoubt: text
+    .describe(
+      'after a put with an expiry: why the clock of this machine may be wrong. On other machines the value may have expired already. Also in the header Hearsay-Clock-Doubt',
+    )
+    .exactOptional(),
+})
+export interface Written extends z.infer<typeof WriteResult>, KindWritten {}
 
 /** A change of one key, as the state after it. `entry` is absent if the key has no visible value any more. */
 export interface WatchEvent {
@@ -107,31 +110,26 @@ export interface WatchEvent {
 }
 
 /** The description of a backup. Identifiers and hashes are hexadecimal digits. */
-export interface BackupManifest {
-  /** The format of the store. */
-  format: 1 | 2
-  /** Wall clock, milliseconds, when the copy was begun. The backup shows that moment. */
-  at: number
-  /** Version of hearsay. */
-  version: string
-  /** The daemon that was backed up. */
-  name: string
-  peerId: PeerId
-  cluster: string
-  map: string
-  completeness: Completeness
-  /** Records of the store; some of them are values. */
-  records: number
-  items: number
-  dots: number
-  actors: number
-  /** Hash of the context. */
-  context: string
-  /** Hash of all values, expired ones included. */
-  fingerprint: string
-  /** SHA-256 over all records. */
-  checksum: string
-}
+export const BackupManifest = z.strictObject({
+  format: z.literal([1, 2]).describe('The format of the store.'),
+  at: wallClock.describe(
+    'Wall clock, milliseconds, when the copy was begun. The backup shows that moment.',
+  ),
+  version: text.describe('Version of hearsay.'),
+  name: text.describe('The daemon that was backed up.'),
+  peerId: text,
+  cluster: hex32,
+  map: hex32,
+  completeness: Completeness,
+  records: count.describe('Records of the store; some of them are values.'),
+  items: count,
+  dots: count,
+  actors: count,
+  context: hex32.describe('Hash of the context.'),
+  fingerprint: hex32.describe('Hash of all values, expired ones included.'),
+  checksum: text.regex(/^[0-9a-f]{64}$/).describe('SHA-256 over all records.'),
+})
+export type BackupManifest = z.infer<typeof BackupManifest>
 
 /** Records of a consistent copy of the store, unchanged. The manifest comes last. */
 export type SnapshotPart =
@@ -150,8 +148,6 @@ export interface HeldRemovals {
     siblings: number
   }[]
 }
-
-export type RemovalDecision = 'approve' | 'refuse'
 
 /** A field of a hash, or a member of a set. */
 export interface PartView {

@@ -1,16 +1,20 @@
 /** The members of the fleet: how programs next to a running daemon see and change them. */
+import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
+import { count, flag, text, texts, wallClock } from './fields.ts'
+import type { AllowChange } from './requests.ts'
 import type { RosterAdmin } from './roster.ts'
 
 /** A peer in the address book. */
-export interface KnownPeer {
-  peer: PeerId
-  /** Multiaddrs without peer id; the one that worked last is first. */
-  addresses: string[]
-  /** Wall clock. For a peer that was only reported by others, half of the time before it is forgotten has already passed. */
-  lastSeen: number
-  linked: boolean
-}
+export const KnownPeer = z.strictObject({
+  peer: text,
+  addresses: texts.describe('Multiaddrs without peer id; the one that worked last is first.'),
+  lastSeen: wallClock.describe(
+    'Wall clock. For a peer that was only reported by others, half of the time before it is forgotten has already passed. Milliseconds since 1970.',
+  ),
+  linked: flag,
+})
+export type KnownPeer = z.infer<typeof KnownPeer>
 
 /**
  * `linked`: connected to this daemon. `known`: reached through other daemons, as behind a hub or in a
@@ -18,87 +22,99 @@ export interface KnownPeer {
  * `refused`: it is there, but it refuses this daemon, or this daemon refuses it. `unreached`: no daemon has ever answered
  * at this configured address. `replaced`: it is away, and a later daemon has its name. A daemon that has left is not listed.
  */
-export type MemberState =
-  'self' | 'linked' | 'known' | 'away' | 'refused' | 'unreached' | 'replaced'
+export const MemberState = z.enum([
+  'self',
+  'linked',
+  'known',
+  'away',
+  'refused',
+  'unreached',
+  'replaced',
+])
+export type MemberState = z.infer<typeof MemberState>
 
 /** A daemon of the fleet, as this one knows it. */
-export interface Member {
-  /** Absent while only a configured address is known. */
-  peer?: PeerId
-  /** Absent while unknown. */
-  name?: string
-  /** Version of hearsay; absent while unknown, and for 0.1.0, which does not report it. */
-  release?: string
-  state: MemberState
-  /** Addresses where it can be dialled, the best first. */
-  addresses: string[]
-  /** The addresses of the setting bootstrap at which it answered. */
-  configuredAt?: string[]
-  /** Wall clock of the last sign of life; only for daemons that are not connected. */
-  lastSeen?: number
-  /** How many of the changes here it lacks, by the last comparison. */
-  behind?: number
-  /** Why it is not connected, by the last attempt: for programs and for people. */
-  cause?: 'network-key' | 'refused' | 'unreachable'
-  reason?: string
-  /** The daemon that has its name now. */
-  replacedBy?: PeerId
-}
+export const Member = z.strictObject({
+  peer: text.describe('Absent while only a configured address is known.').exactOptional(),
+  name: text.describe('Absent while unknown.').exactOptional(),
+  release: text.describe('version of hearsay; absent while unknown, and for 0.1.0').exactOptional(),
+  state: MemberState,
+  addresses: texts.describe('Addresses where it can be dialled, the best first.'),
+  configuredAt: texts
+    .describe('The addresses of the setting bootstrap at which it answered.')
+    .exactOptional(),
+  lastSeen: wallClock
+    .describe(
+      'Wall clock of the last sign of life; only for daemons that are not connected. Milliseconds since 1970.',
+    )
+    .exactOptional(),
+  behind: count.describe('changes that this daemon has and the peer does not').exactOptional(),
+  cause: z
+    .enum(['network-key', 'refused', 'unreachable'])
+    .describe('Why it is not connected, by the last attempt: for programs and for people.')
+    .exactOptional(),
+  reason: text.exactOptional(),
+  replacedBy: text.describe('The daemon that has its name now.').exactOptional(),
+})
+export type Member = z.infer<typeof Member>
 
 /** How many there are, and which are missing: `away`, `refused` or `unreached`. */
-export interface MemberSummary {
-  /** Includes this daemon, but not those that were replaced. */
-  known: number
-  missing: number
-  /** The missing ones, at most a hundred. */
-  named: Member[]
-  /** Those of version 0.1.0, at most a hundred. Absent if there are none, or if the map has no counter, hash or set. */
-  tooOld?: Member[]
-}
+export const MemberSummary = z.strictObject({
+  known: count.describe('Includes this daemon, but not those that were replaced.'),
+  missing: count,
+  named: z.array(Member).describe('The missing ones, at most a hundred.'),
+  tooOld: z
+    .array(Member)
+    .describe(
+      'Those of version 0.1.0, at most a hundred. Absent if there are none, or if the map has no counter, hash or set.',
+    )
+    .exactOptional(),
+})
+export type MemberSummary = z.infer<typeof MemberSummary>
 
 /** What a new fleet waits for before it is complete (`bootstrapExpect`). */
-export interface Formation {
-  expected: number
-  /** New daemons that have met, this one included. */
-  met: number
-  /** Bootstrap addresses where no member has answered, with the reason for people. */
-  unanswered: { address: string; reason: string }[]
-  /** Names of members that have had the whole map. This daemon copies from one of them, and founds no fleet. */
-  existing: string[]
-}
+export const Formation = z.strictObject({
+  expected: count,
+  met: count.describe('New daemons that have met, this one included.'),
+  unanswered: z
+    .array(z.strictObject({ address: text, reason: text }))
+    .describe('Bootstrap addresses where no member has answered, with the reason for people.'),
+  existing: texts.describe(
+    'Names of members that have had the whole map. This daemon copies from one of them, and founds no fleet.',
+  ),
+})
+export type Formation = z.infer<typeof Formation>
 
-export interface AllowView {
-  /** False: there is no list, and every peer with a secret may connect. */
-  inForce: boolean
-  peers: { peer: PeerId; from: 'configuration' | 'command' }[]
-  /** In the configuration, but removed by a command. */
-  removed: PeerId[]
-}
+export const AllowView = z.strictObject({
+  inForce: flag.describe('False: there is no list, and every peer with a secret may connect.'),
+  peers: z.array(z.strictObject({ peer: text, from: z.enum(['configuration', 'command']) })),
+  removed: texts.describe('In the configuration, but removed by a command.'),
+})
+export type AllowView = z.infer<typeof AllowView>
 
-export type AllowChange =
-  | { off: true }
-  | {
-      add?: PeerId[]
-      /** Adds all connected peers. */
-      addLinked?: true
-      remove?: PeerId[]
-      /** Begins a list even if that disconnects peers. */
-      force?: true
-    }
+const labels = texts.describe('public labels of secrets; the first is used, all are accepted')
+const acceptedBy = z.array(z.strictObject({ peer: text, labels: labels.exactOptional() }))
 
-export interface NetworkKeyView {
-  /** Public labels of the secrets: the first is used, all are accepted. Empty without a network key. */
-  labels: string[]
-  /** What connected peers accept, by their latest reports; `labels` is absent without a report. */
-  peers: { peer: PeerId; labels?: string[] }[]
-  /** The same for daemons that are reached through others; absent if there are none. Up to 0.2.0 they report no `labels`. */
-  others?: { peer: PeerId; labels?: string[] }[]
-}
+export const NetworkKeyView = z.strictObject({
+  labels: labels.describe(
+    'Public labels of the secrets: the first is used, all are accepted. Empty without a network key.',
+  ),
+  peers: acceptedBy.describe(
+    'What connected peers accept, by their latest reports; `labels` is absent without a report.',
+  ),
+  others: acceptedBy
+    .describe(
+      'The same for daemons that are reached through others; absent if there are none. Up to 0.2.0 they report no `labels`.',
+    )
+    .exactOptional(),
+})
+export type NetworkKeyView = z.infer<typeof NetworkKeyView>
 
 /** Peers that were disconnected by a change. */
-export interface HungUp {
-  hungUp: PeerId[]
-}
+export const HungUp = z.strictObject({
+  hungUp: texts.describe('peers that were disconnected'),
+})
+export type HungUp = z.infer<typeof HungUp>
 
 export interface Membership {
   readonly roster?: RosterAdmin | undefined

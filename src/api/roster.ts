@@ -1,89 +1,79 @@
 /** The roster: which daemons may connect, and how programs next to a running daemon change that. See docs/roster.md. */
-import type { PeerId } from '../net/transport.ts'
+import * as z from 'zod'
+import { count, flag, text, texts, wallClock } from './fields.ts'
+import type { InviteRequest, RemoveRequest } from './requests.ts'
 
-export interface NamedPeer {
-  peer: PeerId
-  name: string
-}
+export const NamedPeer = z.strictObject({
+  peer: text,
+  name: text,
+})
+export type NamedPeer = z.infer<typeof NamedPeer>
 
-export interface RosterMember extends NamedPeer {
-  /** False: it was listed by `fleet init`, and does not enforce the roster yet. */
-  joined: boolean
-  /** How many removals it has not confirmed. */
-  unconfirmed: number
-}
+export const RosterMember = NamedPeer.extend({
+  joined: flag.describe(
+    'False: it was listed by `fleet init`, and does not enforce the roster yet.',
+  ),
+  unconfirmed: count.describe('How many removals it has not confirmed.'),
+})
+export type RosterMember = z.infer<typeof RosterMember>
 
 /** A ticket that can still be used. */
-export interface Invitation {
-  name: string
-  usesLeft: number
-  /** Wall clock of the daemon that made it. */
-  expiresAt: number
-}
+export const Invitation = z.strictObject({
+  name: text,
+  usesLeft: count,
+  expiresAt: wallClock.describe('Wall clock of the daemon that made it. Milliseconds since 1970.'),
+})
+export type Invitation = z.infer<typeof Invitation>
 
-export interface Removal extends NamedPeer {
-  /** Wall clock of the daemon that signed it. */
-  at: number
-  /** How many members have not confirmed it. */
-  unconfirmed: number
-}
+export const Removal = NamedPeer.extend({
+  at: wallClock.describe('Wall clock of the daemon that signed it. Milliseconds since 1970.'),
+  unconfirmed: count.describe('How many members have not confirmed it.'),
+})
+export type Removal = z.infer<typeof Removal>
 
-export interface RosterView {
-  /** Public label of the admin key. */
-  admin: string
-  /** Whether the data directory of this daemon has an admin key. */
-  isAdmin: boolean
-  /** `fleet init` has made a network key, which the daemon uses only after a restart. */
-  needsRestart: boolean
-  members: RosterMember[]
-  invited: Invitation[]
-  /** The latest first. */
-  removed: Removal[]
-}
+export const RosterView = z.strictObject({
+  admin: text.describe('public label of the admin key'),
+  isAdmin: flag.describe('Whether the data directory of this daemon has an admin key.'),
+  needsRestart: flag.describe(
+    '`fleet init` has made a network key, which the daemon uses only after a restart.',
+  ),
+  members: z.array(RosterMember),
+  invited: z.array(Invitation),
+  removed: z.array(Removal).describe('The latest first.'),
+})
+export type RosterView = z.infer<typeof RosterView>
 
 /** What needs attention. Each list has at most a hundred entries. */
-export interface RosterSummary extends Omit<RosterView, 'members'> {
-  counts: { members: number; invited: number; removed: number; pending: number }
-  /** Members that have not joined, or have not confirmed a removal. */
-  pending: RosterMember[]
-}
+export const RosterSummary = RosterView.omit({ members: true }).extend({
+  counts: z.strictObject({ members: count, invited: count, removed: count, pending: count }),
+  pending: z
+    .array(RosterMember)
+    .describe('Members that have not joined, or have not confirmed a removal.'),
+})
+export type RosterSummary = z.infer<typeof RosterSummary>
 
-export interface Initialised extends RosterView {
-  adminKeyFile: string
-  /** Present if other machines cannot reach the daemon yet: the arguments with which `hearsayd` must be started again. */
-  restartWith?: string[]
-}
+export const Initialised = RosterView.extend({
+  adminKeyFile: text,
+  restartWith: texts
+    .describe(
+      'Present if other machines cannot reach the daemon yet: the arguments with which `hearsayd` must be started again.',
+    )
+    .exactOptional(),
+})
+export type Initialised = z.infer<typeof Initialised>
 
-export interface InviteRequest {
-  name: string
-  /** By default 1. With more, each daemon gets the name and the end of its peer id. */
-  uses?: number
-  /** By default an hour. */
-  ttlMs?: number
-  /** Where the new daemon reaches this one. By default, the addresses that it tells its peers. */
-  addresses?: string[]
-}
+export const Invited = Invitation.extend({
+  ticket: text.describe('A secret.'),
+  addresses: texts,
+})
+export type Invited = z.infer<typeof Invited>
 
-export interface Invited extends Invitation {
-  /** A secret. */
-  ticket: string
-  addresses: string[]
-}
-
-export interface RemoveRequest {
-  /** A name, a peer id, or its end. */
-  member: string
-  /** How long to wait for the receipts of the members. By default 10 seconds. */
-  timeoutMs?: number
-}
-
-export interface Removed {
-  /** Absent if only tickets had the name. */
-  removed?: NamedPeer
-  ticketsRevoked: number
-  /** Members that may still serve the removed machine. */
-  unconfirmed: RosterMember[]
-}
+export const Removed = z.strictObject({
+  removed: NamedPeer.describe('Absent if only tickets had the name.').exactOptional(),
+  ticketsRevoked: count,
+  unconfirmed: z.array(RosterMember).describe('Members that may still serve the removed machine.'),
+})
+export type Removed = z.infer<typeof Removed>
 
 export interface RosterAdmin {
   /** Undefined without a roster. */

@@ -1,220 +1,315 @@
 /** What a daemon tells about itself. `daemon.ts` has the methods, and says how times are given. */
-import type { Receipt } from '../core/anti-entropy/receipt.ts'
-import type { ClockState } from '../core/self/clock.ts'
-import type { Completeness } from '../core/self/completeness.ts'
-import type { RolledBack } from '../core/self/rollback.ts'
-import type { CoreStatus } from '../core/status.ts'
-import type { Formation, MemberSummary } from './membership.ts'
-import type { Neighbour, PeerId, TransportCounters } from '../net/transport.ts'
+import * as z from 'zod'
+import type { Format } from '../core/map/item.ts'
+import type { TransportCounters } from '../net/transport.ts'
+import { count, duration, flag, hex32, ms, text, texts, typed, wallClock } from './fields.ts'
+import { Formation, MemberSummary } from './membership.ts'
+import { NamedPeer, RosterSummary } from './roster.ts'
 
-/** The result of one repair. */
-export interface RepairReceipt extends Omit<Receipt, 'outcome'> {
-  peer: PeerId
-  outcome: Exclude<Receipt['outcome'], 'postponed'>
-}
-import type { RosterSummary } from './roster.ts'
+/**
+ * While `syncing`, an absent key may still arrive. With `complete-as-of`, everything that the fleet knew at `asOf` is here,
+ * but later changes may be missing.
+ */
+export const Completeness = z.discriminatedUnion('state', [
+  z.strictObject({ state: z.literal('complete') }),
+  z.strictObject({ state: z.literal('complete-as-of'), asOf: wallClock }),
+  z.strictObject({ state: z.literal('syncing') }),
+])
+export type Completeness = z.infer<typeof Completeness>
 
-export interface DigestView {
-  /** 32 hexadecimal digits each. */
-  context: string
-  fingerprint: string
-  dots: number
-  items: number
-}
+/** The result of one anti-entropy session. */
+export const RepairReceipt = z.strictObject({
+  peer: text,
+  outcome: z
+    .enum(['equal', 'repaired', 'busy', 'failed'])
+    .describe('`busy`: the peer serves too many others.'),
+  reason: text.describe('Present when `failed`.').exactOptional(),
+  keysChanged: count,
+  itemsReceived: count,
+  itemsRemoved: count,
+  messageBytes: count.describe('Size of the messages in both directions.'),
+  rounds: count,
+  durationMs: duration,
+  keysByRangeStep: count.describe(
+    'Keys that were found by comparing fingerprints: both sides had seen the same changes, but had different values.',
+  ),
+})
+export type RepairReceipt = z.infer<typeof RepairReceipt>
 
-export interface PeerStatus extends Neighbour {
-  name?: string
-  /** Absent before the first comparison on this connection. */
-  lastDigest?: { at: number; agreed: boolean }
-  /** Changes that the peer has and this daemon lacks, by the last comparison; absent while unknown. */
-  dotsBehind?: number
-  /** The peer's clock minus this machine's clock, milliseconds, by the last comparison. */
-  clockOffsetMs?: number
-  complete?: boolean
-  repairing: boolean
-  /** Age of this connection, by a clock that nobody can set. */
-  linkedMs?: number
-  /** For how long the peer has not answered, milliseconds; absent if no answer is due. */
-  unansweredMs?: number
-  /**
-   * For how long changes of that peer have been missing here, and for how long they have not become fewer; absent if none
-   * are.
-   */
-  behindMs?: number
-  stuckMs?: number
-  /** For how long every comparison with that peer has differed; absent if the last one agreed. */
-  differsMs?: number
-  /** The latest repair on this connection that changed something here, or failed. */
-  lastReceipt?: RepairReceipt
-}
+export const DigestView = z.strictObject({
+  context: hex32,
+  fingerprint: hex32,
+  dots: count,
+  items: count,
+})
+export type DigestView = z.infer<typeof DigestView>
+
+export const PeerStatus = z.strictObject({
+  peer: text,
+  address: text.describe('Multiaddr of the other end of the connection.'),
+  direction: z.enum(['inbound', 'outbound']),
+  connectedAt: wallClock,
+  gossip: flag.describe('Whether gossip streams are open both ways.'),
+  name: text.exactOptional(),
+  lastDigest: z
+    .strictObject({ at: wallClock, agreed: flag })
+    .describe('Absent before the first comparison on this connection.')
+    .exactOptional(),
+  dotsBehind: count
+    .describe(
+      'Changes that the peer has and this daemon lacks, by the last comparison; absent while unknown.',
+    )
+    .exactOptional(),
+  clockOffsetMs: z
+    .number()
+    .describe("The peer's clock minus this machine's clock, milliseconds, by the last comparison.")
+    .exactOptional(),
+  complete: flag.exactOptional(),
+  repairing: flag,
+  linkedMs: ms
+    .describe('Age of this connection, by a clock that nobody can set. Milliseconds.')
+    .exactOptional(),
+  unansweredMs: duration
+    .describe('For how long the peer has not answered, milliseconds; absent if no answer is due.')
+    .exactOptional(),
+  behindMs: ms
+    .describe(
+      'For how long changes of that peer have been missing here; absent if none are. Milliseconds.',
+    )
+    .exactOptional(),
+  stuckMs: ms.describe('For how many milliseconds they have not become fewer.').exactOptional(),
+  differsMs: ms
+    .describe(
+      'For how long every comparison with that peer has differed; absent if the last one agreed. Milliseconds.',
+    )
+    .exactOptional(),
+  lastReceipt: RepairReceipt.describe(
+    'The latest repair on this connection that changed something here, or failed.',
+  ).exactOptional(),
+})
+export type PeerStatus = z.infer<typeof PeerStatus>
 
 /** The store was damaged, and records were lost. */
-export interface StoreLoss {
-  /** When the damage was found, wall-clock milliseconds. */
-  at: number
-  /** Whether every connected peer has sent what it had since then. What none of them had stays lost. */
-  madeUp: boolean
-  /** Values that are known to be lost. Absent if that cannot be known, or if an earlier run found the damage. */
-  items?: number
-  /** What was found, for people. */
-  damage?: string[]
-}
+export const StoreLoss = z.strictObject({
+  at: wallClock.describe('When the damage was found, wall-clock milliseconds.'),
+  madeUp: flag.describe(
+    'Whether every connected peer has sent what it had since then. What none of them had stays lost.',
+  ),
+  items: count
+    .describe(
+      'Values that are known to be lost. Absent if that cannot be known, or if an earlier run found the damage.',
+    )
+    .exactOptional(),
+  damage: texts.describe('What was found, for people.').exactOptional(),
+})
+export type StoreLoss = z.infer<typeof StoreLoss>
 
 /** One check of the whole store: its checksums, hashes, sums and count. */
-export interface StoreCheck {
-  /** When it ended, wall-clock milliseconds. */
-  at: number
-  durationMs: number
-  records: number
-  /** Of keys and values. */
-  bytes: number
-  /** What was damaged, for people; empty if the store is intact. */
-  damage: string[]
-  /** Whether the store was then written again from memory, so that nothing is lost. */
-  rewritten: boolean
-  /** Why it could not be written again. The daemon continues to use the damaged store. */
-  failure?: string
-}
+export const StoreCheck = z.strictObject({
+  at: wallClock.describe('When it ended, wall-clock milliseconds.'),
+  durationMs: duration,
+  records: count,
+  bytes: count.describe('Of keys and values.'),
+  damage: texts.describe('What was damaged, for people; empty if the store is intact.'),
+  rewritten: flag.describe(
+    'Whether the store was then written again from memory, so that nothing is lost.',
+  ),
+  failure: text
+    .describe('Why it could not be written again. The daemon continues to use the damaged store.')
+    .exactOptional(),
+})
+export type StoreCheck = z.infer<typeof StoreCheck>
 
 /** How often the daemon has stood still for a second or more since its start. */
-export interface EventLoop {
-  stalls: number
-  stalledMs: number
-  /** The same for the last ten minutes. */
-  recent?: { stalls: number; stalledMs: number }
-  /** `busy`: because of its own work. `not-scheduled`: it was paused, swapped out, or did not get the processor. */
-  last?: { at: number; ms: number; cause: 'busy' | 'not-scheduled' }
-}
+export const EventLoop = z.strictObject({
+  stalls: count,
+  stalledMs: ms,
+  recent: z
+    .strictObject({ stalls: count, stalledMs: ms })
+    .describe('The same for the last ten minutes.')
+    .exactOptional(),
+  last: z
+    .strictObject({ at: wallClock, ms, cause: z.enum(['busy', 'not-scheduled']) })
+    .describe(
+      '`busy`: because of its own work. `not-scheduled`: it was paused, swapped out, or did not get the processor.',
+    )
+    .exactOptional(),
+})
+export type EventLoop = z.infer<typeof EventLoop>
 
 /** Claims of peers that this daemon does not believe, or not yet. */
-export interface Doubts {
-  /** Keys whose removal is held back: see `removals`. */
-  removalsHeld: number
-  /** Writers of which a peer claims far more changes than any other peer has reported. */
-  actorsDoubted: number
-}
+export const Doubts = z.strictObject({
+  removalsHeld: count.describe('Keys whose removal is held back: see `removals`.'),
+  actorsDoubted: count.describe(
+    'Writers of which a peer claims far more changes than any other peer has reported.',
+  ),
+})
+export type Doubts = z.infer<typeof Doubts>
 
 /** How much memory is left for the map. */
-export interface MapRoom {
-  /** Size of the map in memory. */
-  mapBytes: number
-  /** Writes may make the map larger up to this size. */
-  mapBytesMax: number
-  /** Writes that make the map larger are refused, or will be soon. */
-  nearlyFull: boolean
-  /** What limits the map: the heap, the setting, or the memory of the machine or container. */
-  boundBy: 'heap' | 'limits.memory' | 'machine'
-}
-
-export interface Status {
-  version: string
-  name: string
-  peerId: PeerId
-  /** Absent until the first write of this run. */
-  actor?: string
-  startedAt: number
-  /** Time since the start, milliseconds, by a clock that nobody can set. */
-  upMs?: number
-  dataDir: string
-  socket?: string
-  addresses: string[]
-  /** Configured addresses that the daemon tries for as long as it runs. */
-  bootstrap: string[]
-  cluster: { id: string; local: boolean }
-  completeness: Completeness
-  keys: number
-  /** The largest number of siblings that a local write may make. */
-  siblingsMax: number
-  /** Time since the map last changed here, milliseconds. */
-  quietMs: number
-  itemsExpired: number
-  /** Expired data of format 2 that is not freed yet, and the members that it waits for. Absent up to 0.2.0. */
-  garbage?: CoreStatus['garbage']
-  /** The format that this daemon writes, the latest one that it offers, and the members that do not. Absent up to 0.2.0. */
-  format?: CoreStatus['format']
-  digest: DigestView
-  context: CoreStatus['context']
-  clock: ClockState
-  store: {
-    sizeBytes: number
-    /** Of the file system with the data directory. */
-    freeBytes: number
-    failing?: string
-    /** How long the disk has been writing the current commit. */
-    commitMs?: number
-    loss?: StoreLoss
-    /** The store was older than what this daemon had acknowledged; so many of its own changes were missing. */
-    rolledBack?: RolledBack
-    /** The latest complete check during this run; absent before the first. The store is also checked completely at each start. */
-    check?: StoreCheck
-  }
-  doubts: Doubts
-  /** Absent for daemons of version 0.1.0. */
-  memory: { rssBytes: number; heapUsedBytes: number; heapLimitBytes: number } & Partial<MapRoom>
-  eventLoop: EventLoop
-  peers: PeerStatus[]
-  /** Who is in the fleet, and who is missing. Absent for daemons of version 0.1.0. */
-  members?: MemberSummary
-  /** Only with `bootstrapExpect`, while the daemon is syncing. */
-  formation?: Formation
-  /** Absent without a roster. */
-  roster?: RosterSummary
-  /** Absent for daemons before version 0.3.0. */
-  redis?: RedisStatus
-  counters: Record<string, number>
-  transport: TransportCounters
-}
+export const MapRoom = z.strictObject({
+  mapBytes: count.describe('Size of the map in memory.'),
+  mapBytesMax: count.describe('Writes may make the map larger up to this size.'),
+  nearlyFull: flag.describe('Writes that make the map larger are refused, or will be soon.'),
+  boundBy: z
+    .enum(['heap', 'limits.memory', 'machine'])
+    .describe(
+      'What limits the map: the heap, the setting, or the memory of the machine or container.',
+    ),
+})
+export type MapRoom = z.infer<typeof MapRoom>
 
 /** The Redis clients of this daemon, since its start. */
-export interface RedisStatus {
-  /** Connected now. */
-  clients: number
-  connections: number
-  rejectedConnections: number
-  commands: { command: string; calls: number; errors: number; totalMs: number }[]
-  /** A bucket counts the commands that took at most so long. */
-  latency: {
-    kind: string
-    count: number
-    totalMs: number
-    buckets: { ms: number; count: number }[]
-  }[]
-  /** Unknown commands, and those refused for a limit, a setting or the password, with the latest reason and its wall clock. */
-  refused: { command: string; count: number; reason: string; at: number }[]
-  /** Successful SET NX that met a different concurrent value. */
-  nxConflicts: { count: number; latest: { key: string; database: number; at: number }[] }
-}
+export const RedisStatus = z.strictObject({
+  clients: count.describe('Connected now.'),
+  connections: count,
+  rejectedConnections: count,
+  commands: z.array(
+    z.strictObject({ command: text, calls: count, errors: count, totalMs: z.number() }),
+  ),
+  latency: z
+    .array(
+      z.strictObject({
+        kind: text,
+        count,
+        totalMs: z.number(),
+        buckets: z.array(z.strictObject({ ms: z.number(), count })),
+      }),
+    )
+    .describe('A bucket counts the commands that took at most so long.'),
+  refused: z
+    .array(z.strictObject({ command: text, count, reason: text, at: wallClock }))
+    .describe(
+      'Unknown commands, and those refused for a limit, a setting or the password, with the latest reason and its wall clock.',
+    ),
+  nxConflicts: z
+    .strictObject({
+      count,
+      latest: z.array(z.strictObject({ key: text, database: count, at: wallClock })),
+    })
+    .describe('Successful SET NX that met a different concurrent value.'),
+})
+export type RedisStatus = z.infer<typeof RedisStatus>
 
-export interface Readiness {
-  /** False only while syncing. */
-  ready: boolean
-  completeness: Completeness
-}
+const format = typed<Format>(count)
+const counters = z.record(text, z.number())
 
-export type Identity = Pick<Status, 'peerId' | 'name' | 'version' | 'addresses' | 'cluster'>
+export const Cluster = z.strictObject({ id: text, local: flag })
+
+export const Status = z.strictObject({
+  version: text,
+  name: text,
+  peerId: text,
+  actor: hex32.describe('Absent until the first write of this run.').exactOptional(),
+  startedAt: wallClock,
+  upMs: ms
+    .describe('Time since the start, milliseconds, by a clock that nobody can set.')
+    .exactOptional(),
+  dataDir: text,
+  socket: text.exactOptional(),
+  addresses: texts,
+  bootstrap: texts.describe('Configured addresses that the daemon tries for as long as it runs.'),
+  cluster: Cluster,
+  completeness: Completeness,
+  keys: count,
+  siblingsMax: count.describe('The largest number of siblings that a local write may make.'),
+  quietMs: ms.describe('Time since the map last changed here, milliseconds.'),
+  itemsExpired: count,
+  garbage: z
+    .strictObject({ items: count, bytes: count, waitsFor: z.array(NamedPeer) })
+    .describe(
+      'Expired data of format 2 that is not freed yet, and the members that it waits for. Absent up to 0.2.0.',
+    )
+    .exactOptional(),
+  format: z
+    .strictObject({ active: format, offered: format, heldBy: z.array(NamedPeer) })
+    .describe(
+      'The format that this daemon writes, the latest one that it offers, and the members that do not. Absent up to 0.2.0.',
+    )
+    .exactOptional(),
+  digest: DigestView,
+  context: z.strictObject({
+    actors: count,
+    dots: count,
+    gaps: count,
+    dotsLost: count.describe('Dots in gaps that no peer has.'),
+    catchingUp: flag.describe(
+      'Peers reported changes which are not here yet. After two minutes a change that no peer has is no longer counted.',
+    ),
+  }),
+  clock: z.strictObject({ doubt: flag, reason: text.exactOptional() }),
+  store: z.strictObject({
+    sizeBytes: count,
+    freeBytes: count.describe('Of the file system with the data directory.'),
+    failing: text.exactOptional(),
+    commitMs: ms
+      .describe('How long the disk has been writing the current commit. Milliseconds.')
+      .exactOptional(),
+    loss: StoreLoss.exactOptional(),
+    rolledBack: z
+      .strictObject({ at: wallClock, dots: count })
+      .describe(
+        'The store was older than what this daemon had acknowledged; so many of its own changes were missing.',
+      )
+      .exactOptional(),
+    check: StoreCheck.describe(
+      'The latest complete check during this run; absent before the first. The store is also checked completely at each start.',
+    ).exactOptional(),
+  }),
+  doubts: Doubts,
+  memory: z
+    .strictObject({
+      rssBytes: count,
+      heapUsedBytes: count,
+      heapLimitBytes: count,
+      ...MapRoom.exactPartial().shape,
+    })
+    .describe('Absent for daemons of version 0.1.0.'),
+  eventLoop: EventLoop,
+  peers: z.array(PeerStatus),
+  members: MemberSummary.describe(
+    'Who is in the fleet, and who is missing. Absent for daemons of version 0.1.0.',
+  ).exactOptional(),
+  formation: Formation.describe(
+    'Only with `bootstrapExpect`, while the daemon is syncing.',
+  ).exactOptional(),
+  roster: RosterSummary.describe('Absent without a roster.').exactOptional(),
+  redis: RedisStatus.describe('Absent for daemons before version 0.3.0.').exactOptional(),
+  counters,
+  transport: typed<TransportCounters>(counters),
+})
+export type Status = z.infer<typeof Status>
+
+export const Readiness = z.strictObject({
+  ready: flag.describe('False only while syncing.'),
+  completeness: Completeness,
+})
+export type Readiness = z.infer<typeof Readiness>
+
+export const Identity = Status.pick({
+  peerId: true,
+  name: true,
+  version: true,
+  addresses: true,
+  cluster: true,
+})
+export type Identity = z.infer<typeof Identity>
 
 /** What happened in one interval. */
-export interface HourSample {
-  /** Wall clock of its end. */
-  at: number
-  /** Changes that arrived here, whichever daemon made them. */
-  changes: number
-  /** Values that repair brought or removed. */
-  repaired: number
-  /** The most that one peer had and this daemon did not have yet. */
-  lackedHere: number
-  /** The most of the changes here that one other daemon did not have yet. */
-  lackedElsewhere: number
-  /** Daemons that were missing. */
-  missing: number
-}
+export const HourSample = z.strictObject({
+  at: wallClock.describe('the end of the interval'),
+  changes: count.describe('changes that arrived here, whichever daemon made them'),
+  repaired: count.describe('values that repair brought or removed'),
+  lackedHere: count.describe('most changes of one peer that were missing here'),
+  lackedElsewhere: count.describe('most changes here that one other daemon lacked'),
+  missing: count.describe('missing daemons'),
+})
+export type HourSample = z.infer<typeof HourSample>
 
-export interface LastHour {
-  intervalMs: number
-  /** Nobody is missing, and all connected daemons have the same data or get new changes within moments. */
-  settled: boolean
-  /** Wall clock: since when that has been so, or not so. At the earliest the start of this daemon. */
-  since: number
-  /** The oldest first; fewer than an hour after the start. */
-  samples: HourSample[]
-}
+export const LastHour = z.strictObject({
+  intervalMs: ms,
+  settled: flag.describe('nobody is missing, and no connected daemon is behind'),
+  since: wallClock.describe('since when that has been so, or not so'),
+  samples: z.array(HourSample).describe('The oldest first; fewer than an hour after the start.'),
+})
+export type LastHour = z.infer<typeof LastHour>

@@ -1,14 +1,6 @@
 /** Options and answers of `Daemon.waits`: what other daemons have, and what this one has of theirs. */
-import type {
-  Convergence,
-  FleetConvergence,
-  Laggard,
-  PeerConvergence,
-  Side,
-} from '../core/answers.ts'
-import type { PeerId } from '../net/transport.ts'
-
-export type { DrainResult as Drained } from '../core/answers.ts'
+import * as z from 'zod'
+import { count, flag, ms, text, texts, wallClock } from './fields.ts'
 
 export interface WaitOptions {
   /** How long to wait for other daemons, milliseconds. */
@@ -20,41 +12,83 @@ export interface Freshness {
   ageMs: number
 }
 
+/** The result of a drain: who has the last writes of a daemon that stops. */
+export const Drained = z.strictObject({
+  outcome: z
+    .enum(['stored', 'exchanged', 'no-peer', 'timeout'])
+    .describe(
+      '`stored`: a running peer has everything. `exchanged`: all peers are stopping too, and have everything. `no-peer`, `timeout`: nobody has confirmed it.',
+    ),
+  peers: texts.describe('Those that have everything; after a timeout, those that were waited for.'),
+  unconfirmed: count.describe('At most this many changes are only here.'),
+})
+export type Drained = z.infer<typeof Drained>
+
+const lag = {
+  lacking: count
+    .describe('Changes of the other side that are missing; absent while unknown.')
+    .exactOptional(),
+  missingMs: ms
+    .describe(
+      'For how long the first of them has been missing, by the clock of the side that lacks it. Milliseconds.',
+    )
+    .exactOptional(),
+}
+
 /** How much one side has of the other side's changes. */
-export interface ConvergedSide extends Omit<Side, 'standing'> {
-  /**
-   * `has-all`; `behind`: changes are missing; `held-removals`: removals are held back; `unsettled`: one comparison could
-   * not repair a difference; `late`, `no-answer`, `not-asked`, `link-lost`, `loss`, `store-failed`, `busy`; `other`: a
-   * reason that this version does not know.
-   */
-  standing: string
+export const ConvergedSide = z.strictObject({
+  standing: text.describe(
+    '`has-all`; `behind`: changes are missing; `held-removals`: removals are held back; `unsettled`: one comparison could not repair a difference; `late`, `no-answer`, `not-asked`, `link-lost`, `loss`, `store-failed`, `busy`; `other`: a reason that this version does not know.',
+  ),
+  ...lag,
+})
+export type ConvergedSide = z.infer<typeof ConvergedSide>
+
+export const ConvergedPeer = z.strictObject({
+  peer: text,
+  name: text.exactOptional(),
+  here: ConvergedSide.describe("What this daemon has of the peer's changes."),
+  there: ConvergedSide.describe("What the peer has of this daemon's changes."),
+})
+export type ConvergedPeer = z.infer<typeof ConvergedPeer>
+
+const verdict = {
+  converged: flag.describe(
+    'Whether every change that one of the covered daemons acknowledged before `asOf` has reached all of them: each has the value or a later one, and none has a value that was removed.',
+  ),
+  asOf: wallClock.describe(
+    'Wall clock of this daemon when the question was asked. Milliseconds since 1970.',
+  ),
+  durationMs: ms,
 }
 
-export interface ConvergedPeer extends Omit<PeerConvergence, 'here' | 'there'> {
-  /** What this daemon has of the peer's changes. */
-  here: ConvergedSide
-  /** What the peer has of this daemon's changes. */
-  there: ConvergedSide
-}
-
-export interface Converged extends Omit<Convergence, 'peers' | 'reason'> {
-  /** Every connected peer. */
-  peers: ConvergedPeer[]
-  /** Known daemons that are not connected: they are away, or connected to others. The answer does not cover them. */
-  unlinked: PeerId[]
-  reason?: 'alone' | NonNullable<Convergence['reason']>
-}
+export const Converged = z.strictObject({
+  ...verdict,
+  peers: z.array(ConvergedPeer).describe('Every connected peer.'),
+  unlinked: texts.describe('known but not connected: the answer does not include them'),
+  reason: z
+    .enum(['alone', 'linked-meanwhile', 'loss', 'store-failed', 'busy'])
+    .describe('Why the answer is no although no peer says no.')
+    .exactOptional(),
+})
+export type Converged = z.infer<typeof Converged>
 
 /** A daemon because of which the answer for a whole fleet is no. */
-export interface FleetLaggard extends Omit<Laggard, 'why'> {
-  /** As `ConvergedSide.standing`, or `linked-meanwhile`. */
-  why: string
-}
+export const FleetLaggard = z.strictObject({
+  peer: text,
+  name: text.describe('Empty while unknown.'),
+  why: text.describe('As `ConvergedSide.standing`, or `linked-meanwhile`.'),
+  ...lag,
+})
+export type FleetLaggard = z.infer<typeof FleetLaggard>
 
 /** As `Converged`, for all daemons that can be reached, also through others. */
-export interface ConvergedFleet extends Omit<FleetConvergence, 'laggards'> {
-  laggards: FleetLaggard[]
-  /** Known to this daemon, but not reached. The answer does not cover them. */
-  unreached: PeerId[]
-  reason?: 'alone'
-}
+export const ConvergedFleet = z.strictObject({
+  ...verdict,
+  count: count.describe('Daemons that the answer covers, this one included.'),
+  members: texts.describe('the daemons that the answer includes; a long list is cut'),
+  laggards: z.array(FleetLaggard),
+  unreached: texts.describe('known but not reached: the answer does not include them'),
+  reason: z.enum(['alone']).exactOptional(),
+})
+export type ConvergedFleet = z.infer<typeof ConvergedFleet>

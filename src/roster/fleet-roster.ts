@@ -14,14 +14,13 @@ import type { PeerId } from '../net/transport.ts'
 import type {
   Initialised,
   Invited,
-  InviteRequest,
   NamedPeer,
   Removed,
-  RemoveRequest,
   RosterAdmin,
   RosterSummary,
   RosterView,
 } from '../api/roster.ts'
+import type { InviteRequest, RemoveRequest } from '../api/requests.ts'
 import { writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import type { RosterState } from './files.ts'

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { PrivateKey } from '@libp2p/interface'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
-import type { InviteRequest } from '../api/roster.ts'
+import type { InviteRequest } from '../api/requests.ts'
 import type { RosterState } from './files.ts'
 import {
   MEMBERS_MAX,

@@ -1,7 +1,6 @@
 /** The membership of a daemon without a network: what can be told and changed of it is the same as of a real one. */
 import { HearsayError } from '../../src/errors.ts'
 import type {
-  AllowChange,
   AllowView,
   HungUp,
   KnownPeer,
@@ -9,6 +8,7 @@ import type {
   Membership,
   NetworkKeyView,
 } from '../../src/api/membership.ts'
+import type { AllowChange } from '../../src/api/requests.ts'
 
 export class MapMembership implements Membership {
   readonly #linked: () => string[]

@@ -1,7 +1,8 @@
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
-import type { AllowChange, AllowView } from '../../api/membership.ts'
+import type { AllowView } from '../../api/membership.ts'
+import type { AllowChange } from '../../api/requests.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'

@@ -1,8 +1,7 @@
 import { existsSync } from 'node:fs'
 import { Command } from 'commander'
 
-import { VALUE_BYTES_MAX } from '../../control/format/limits.ts'
-import { EXPIRY } from '../../control/schemas/schemas.ts'
+import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../control/format/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { awaitedBy, confirmOptions } from '../options/waiting.ts'
 import { formatKey, formOf, parseBytes, parseKey, withFormOptions } from '../options/bytes.ts'
@@ -22,7 +21,7 @@ interface Options extends GlobalOptions, FormOptions {
 }
 
 /** Until the last moment that a value can have as its end, some 8,900 years from now. */
-const TTL = { like: '90s or 24h', least: 1, most: EXPIRY.maximum }
+const TTL = { like: '90s or 24h', least: 1, most: EXPIRY_MS_MAX }
 
 export function putCommand(): Command {
   const command = new Command('put')

@@ -39,7 +39,6 @@ import * as header from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import { mutationJson } from '../format/mutation-json.ts'
 import { percentEncode, queryOf } from '../format/percent.ts'
-import { KINDS } from '../schemas/schemas.ts'
 import type { Stream } from './stream.ts'
 
 export type { Stream } from './stream.ts'
@@ -272,7 +271,7 @@ function stampOf(answer: Answer): Pick<SiblingView, 'dot' | 'kind' | 'time' | 'w
   const [actor = '', counter] = (answer.header(header.DOT_HEADER) ?? '').split(':')
   return {
     dot: { actor, counter: Number(counter) },
-    kind: KINDS.find((kind) => kind === answer.header(header.KIND_HEADER)) ?? 'unknown',
+    kind: header.KINDS.find((kind) => kind === answer.header(header.KIND_HEADER)) ?? 'unknown',
     time: { ms: Number(ms), tick: Number(tick) },
     writer: answer.header(header.WRITER_HEADER) ?? '',
   }

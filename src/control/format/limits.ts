@@ -9,6 +9,9 @@ export const VALUE_BYTES_MAX = 16 * 1024 * 1024
 /** Largest key, bytes: the limit of the protocol. */
 export const KEY_BYTES_MAX = 1024
 
+/** Largest TTL, and latest expiry, milliseconds: the limit of the protocol. */
+export const EXPIRY_MS_MAX = 2 ** 48 - 1
+
 /**
  * Largest line of a write request, bytes: a value of the largest size in its longest JSON form (text in which every byte is
  * escaped with a backslash), and room for key and token.

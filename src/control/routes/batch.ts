@@ -3,18 +3,19 @@
  *
  * A single write may be a large one, such as deleting a key with a million members. That takes several commits.
  */
-import type { FastifyInstance } from 'fastify'
-import { confirm, WAIT } from '../server/confirm.ts'
-import type { WaitQuery } from '../server/confirm.ts'
-import type { ControlContext } from '../server/context.ts'
 import { NDJSON } from '../format/headers.ts'
-import { reserveBody } from '../server/reserved-body.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
 import { mutationsOfLines } from '../format/mutation-json.ts'
-import { COMPLETENESS_HEADERS, ERRORS } from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
+import type { App } from '../schemas/openapi.ts'
+import { WaitQuery } from '../schemas/parameters.ts'
+import { answer, COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
+import { confirm } from '../server/confirm.ts'
+import type { ControlContext } from '../server/context.ts'
+import { reserveBody } from '../server/reserved-body.ts'
 
-export function batchRoute(app: FastifyInstance, context: ControlContext): void {
+const sent = named('Mutation')
+
+export function batchRoute(app: App, context: ControlContext): void {
   const { daemon } = context
   app.removeAllContentTypeParsers()
   app.addContentTypeParser(
@@ -22,7 +23,7 @@ export function batchRoute(app: FastifyInstance, context: ControlContext): void 
     { parseAs: 'buffer', bodyLimit: LINE_BYTES_MAX },
     (_request, body, done) => done(null, body),
   )
-  app.post<{ Body?: Buffer; Querystring: WaitQuery }>(
+  app.post(
     '/v1/batch',
     {
       onRequest: (request, reply, done) =>
@@ -33,20 +34,17 @@ export function batchRoute(app: FastifyInstance, context: ControlContext): void 
           'Request lines are Mutation objects, answer lines WriteAnswer objects, in the same order. If one is refused, nothing is ' +
           'written, and the error says which.',
         consumes: [NDJSON],
-        sent: { ...ref('Mutation') },
-        querystring: { type: 'object', properties: WAIT, additionalProperties: false },
-        response: {
-          200: {
-            description: 'one line for each write, in order',
-            headers: COMPLETENESS_HEADERS,
-            content: { [NDJSON]: { schema: ref('WriteAnswer') } },
-          },
-          ...ERRORS,
-        },
+        sent,
+        querystring: WaitQuery,
+        response: lines(
+          'one line for each write, in order',
+          named('WriteAnswer'),
+          COMPLETENESS_HEADERS,
+        ),
       },
     },
     async (request, reply) => {
-      const mutations = mutationsOfLines(request.body ?? Buffer.alloc(0))
+      const mutations = mutationsOfLines((request.body as Buffer | undefined) ?? Buffer.alloc(0))
       const done = await daemon.write(mutations)
       // The last one that changed anything stands for all.
       const last = Math.max(

@@ -7,50 +7,45 @@
  * ETag is the version token of what was read. A read with `after` or `max-staleness` waits: for the write that gave a token,
  * or until the data here is known to be recent enough.
  */
-import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { FastifyReply } from 'fastify'
+import * as z from 'zod'
 import type { Completeness, Daemon, EntryView, SiblingView } from '../../api/daemon.ts'
+import { count, flag, text } from '../../api/fields.ts'
 import { HearsayError } from '../../errors.ts'
-import type { ControlContext } from '../server/context.ts'
-import * as header from '../format/headers.ts'
 import { entryJsonPieces } from '../format/entry-json.ts'
-import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
+import * as header from '../format/headers.ts'
 import { WAIT_TIMEOUT_MS } from '../format/limits.ts'
 import { partLines } from '../format/parts.ts'
 import type { PartsOf } from '../format/parts.ts'
 import { queryBytes } from '../format/percent.ts'
+import type { App } from '../schemas/openapi.ts'
+import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
 import {
+  binary,
   COMPLETENESS_HEADERS,
   ERRORS,
   ETAG,
-  KEY_PARAMS,
-  KINDS,
-  TIMEOUT,
-} from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
+  json,
+  named,
+  orFailure,
+} from '../schemas/responses.ts'
+import type { ControlContext } from '../server/context.ts'
+import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
 import { sendNdjson } from './streams.ts'
 
 const WINNER_HEADERS = {
   ...COMPLETENESS_HEADERS,
   ...ETAG,
-  'Hearsay-Siblings': { type: 'integer', minimum: 1 },
-  'Hearsay-Time': { type: 'string', description: "the winner's timestamp: milliseconds.tick" },
-  'Hearsay-Dot': { type: 'string', description: 'actor:counter' },
-  'Hearsay-Kind': { type: 'string', enum: KINDS },
-  'Hearsay-Writer': { type: 'string' },
-}
-const RAW = { content: { [header.BYTES]: { schema: { type: 'string', format: 'binary' } } } }
-
-interface GetQuery {
-  all?: boolean
-  parts?: PartsOf
-  after?: string
-  'max-staleness'?: number
-  timeout?: number
+  'Hearsay-Siblings': z.int().min(1),
+  'Hearsay-Time': text.describe("the winner's timestamp: milliseconds.tick"),
+  'Hearsay-Dot': text.describe('actor:counter'),
+  'Hearsay-Kind': z.enum(header.KINDS),
+  'Hearsay-Writer': text,
 }
 
-export function keyReadRoute(app: FastifyInstance, context: ControlContext): void {
+export function keyReadRoute(app: App, context: ControlContext): void {
   const { daemon } = context
-  app.get<{ Querystring: GetQuery }>(
+  app.get(
     KEY_ROUTE,
     {
       exposeHeadRoute: true,
@@ -59,46 +54,39 @@ export function keyReadRoute(app: FastifyInstance, context: ControlContext): voi
         description:
           'Of a hash its fields, of a set its members, one a line; Hearsay-Size has their number. With `field` the value of one field; with `member` an empty answer if ' +
           'the set has it, and 404 if not.',
-        params: KEY_PARAMS,
-        querystring: {
-          type: 'object',
-          properties: {
-            all: { type: 'boolean' },
-            field: { type: 'string', description: 'percent-encoded bytes; a field of a hash' },
-            member: { type: 'string', description: 'percent-encoded bytes; a member of a set' },
-            parts: {
-              enum: ['fields', 'members'],
-              description: 'the fields or members; with all=true also where another kind is shown',
-            },
-            after: {
-              type: 'string',
-              description: 'first wait until the write that gave this token has arrived here',
-            },
-            'max-staleness': {
-              type: 'integer',
-              minimum: 0,
-              description: 'answer only if the data is at most this old, milliseconds',
-            },
-            timeout: TIMEOUT,
-          },
-          additionalProperties: false,
-        },
+        params: KeyPath,
+        querystring: z.strictObject({
+          all: flag.exactOptional(),
+          field: text.describe('percent-encoded bytes; a field of a hash').exactOptional(),
+          member: text.describe('percent-encoded bytes; a member of a set').exactOptional(),
+          parts: z
+            .enum(['fields', 'members'])
+            .describe('the fields or members; with all=true also where another kind is shown')
+            .exactOptional(),
+          after: text
+            .describe('first wait until the write that gave this token has arrived here')
+            .exactOptional(),
+          'max-staleness': count
+            .describe('answer only if the data is at most this old, milliseconds')
+            .exactOptional(),
+          timeout: WaitQuery.shape.timeout,
+        }),
         response: {
           200: {
             description:
               'raw bytes of the winner, all siblings as JSON, or lines of a hash or a set',
             headers: WINNER_HEADERS,
             content: {
-              ...RAW.content,
-              'application/json': { schema: ref('Entry') },
-              [header.NDJSON]: { schema: { anyOf: [ref('Part'), ref('Failure')] } },
+              [header.BYTES]: { schema: binary },
+              'application/json': { schema: named('Entry') },
+              [header.NDJSON]: { schema: orFailure('Part') },
             },
           },
-          404: {
-            description: 'not found; while syncing, the key may still arrive',
-            headers: COMPLETENESS_HEADERS,
-            ...ref('ErrorBody'),
-          },
+          404: json(
+            'not found; while syncing, the key may still arrive',
+            named('ErrorBody'),
+            COMPLETENESS_HEADERS,
+          ),
           ...ERRORS,
         },
       },

@@ -8,42 +8,39 @@
  * A write with `wait=N` is answered when N peers have saved it. If too few have saved it in time, the answer is
  * TOO_FEW_PEERS, with the ETag of the write: it is saved here, and stays.
  */
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import * as z from 'zod'
 import type { WriteOptions, Written } from '../../api/daemon.ts'
+import { text } from '../../api/fields.ts'
 import { HearsayError } from '../../errors.ts'
-import { confirm, WAIT } from '../server/confirm.ts'
-import type { WaitQuery } from '../server/confirm.ts'
-import type { ControlContext } from '../server/context.ts'
-import { checkExpiry } from '../format/json.ts'
 import * as header from '../format/headers.ts'
-import { reserveBody } from '../server/reserved-body.ts'
+import { checkExpiry } from '../format/json.ts'
+import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../format/limits.ts'
+import type { App } from '../schemas/openapi.ts'
+import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
+import { answer, binary, COMPLETENESS_HEADERS, ETAG, named } from '../schemas/responses.ts'
+import { confirm } from '../server/confirm.ts'
+import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
-import { VALUE_BYTES_MAX } from '../format/limits.ts'
-import { COMPLETENESS_HEADERS, ERRORS, ETAG, EXPIRY, KEY_PARAMS } from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
+import { reserveBody } from '../server/reserved-body.ts'
 
-const IF_MATCH = {
-  type: 'object',
-  properties: {
-    'if-match': {
-      type: 'string',
-      description:
-        'the version token that was read; the write replaces the values that it names. It is no precondition',
-    },
-  },
-}
-const WRITTEN = {
-  200: {
-    description: 'written, and on disk',
-    headers: { ...COMPLETENESS_HEADERS, ...ETAG },
-    ...ref('Written'),
-  },
-  ...ERRORS,
-}
-interface PutQuery extends WaitQuery {
-  ttl?: number
-  'expires-at'?: number
-}
+const IfMatch = z.object({
+  'if-match': text
+    .describe(
+      'the version token that was read; the write replaces the values that it names. It is no precondition',
+    )
+    .exactOptional(),
+})
+const expiry = z.int().min(1).max(EXPIRY_MS_MAX)
+const PutQuery = z.strictObject({
+  ttl: expiry.describe('time to live from now on, milliseconds').exactOptional(),
+  'expires-at': expiry.describe('wall clock, milliseconds since 1970').exactOptional(),
+  ...WaitQuery.shape,
+})
+const WRITTEN = answer('written, and on disk', named('Written'), {
+  ...COMPLETENESS_HEADERS,
+  ...ETAG,
+})
 
 async function sendWritten(
   { daemon }: ControlContext,
@@ -59,7 +56,7 @@ async function sendWritten(
   return reply.send(durableOn === undefined ? written : { ...written, durableOn })
 }
 
-export function keyWriteRoutes(app: FastifyInstance, context: ControlContext): void {
+export function keyWriteRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
   app.removeAllContentTypeParsers()
   app.addContentTypeParser(
@@ -67,7 +64,7 @@ export function keyWriteRoutes(app: FastifyInstance, context: ControlContext): v
     { parseAs: 'buffer', bodyLimit: VALUE_BYTES_MAX },
     (_request, body, done) => done(null, body),
   )
-  app.put<{ Body?: Buffer; Querystring: PutQuery }>(
+  app.put(
     KEY_ROUTE,
     {
       onRequest: (request, reply, done) =>
@@ -75,30 +72,22 @@ export function keyWriteRoutes(app: FastifyInstance, context: ControlContext): v
       schema: {
         summary: 'Writes raw bytes; answers when they are on disk',
         consumes: [header.BYTES],
-        sent: { type: 'string', format: 'binary', description: 'the value; any bytes' },
-        params: KEY_PARAMS,
-        headers: IF_MATCH,
-        querystring: {
-          type: 'object',
-          properties: {
-            ttl: { ...EXPIRY, description: 'time to live from now on, milliseconds' },
-            'expires-at': { ...EXPIRY, description: 'wall clock, milliseconds since 1970' },
-            ...WAIT,
-          },
-          additionalProperties: false,
-        },
+        sent: binary.describe('the value; any bytes'),
+        params: KeyPath,
+        headers: IfMatch,
+        querystring: PutQuery,
         response: WRITTEN,
       },
     },
     async (request, reply) => {
       const options = { ...tokenOf(request), ...expiryOf(request.query) }
-      const value = request.body ?? Buffer.alloc(0)
+      const value = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
       const written = await daemon.put(keyOf(request), value, options)
       return sendWritten(context, request, reply, written)
     },
   )
 
-  app.delete<{ Querystring: WaitQuery }>(
+  app.delete(
     KEY_ROUTE,
     {
       // A body has no meaning here, but the framework reads it.
@@ -106,9 +95,9 @@ export function keyWriteRoutes(app: FastifyInstance, context: ControlContext): v
         done(reserveBody(context, request, reply, VALUE_BYTES_MAX)),
       schema: {
         summary: 'Deletes a key; the answer has no dot when there was nothing to delete',
-        params: KEY_PARAMS,
-        headers: IF_MATCH,
-        querystring: { type: 'object', properties: WAIT, additionalProperties: false },
+        params: KeyPath,
+        headers: IfMatch,
+        querystring: WaitQuery,
         response: WRITTEN,
       },
     },
@@ -124,7 +113,7 @@ function tokenOf(request: FastifyRequest): { token?: string } {
   return header.tokenOfIfMatch(request.headers['if-match'])
 }
 
-function expiryOf(query: PutQuery): WriteOptions {
+function expiryOf(query: z.infer<typeof PutQuery>): WriteOptions {
   const { ttl, 'expires-at': expiresAt } = query
   if (ttl === undefined) {
     return expiresAt === undefined ? {} : { expiresAt: checkExpiry(expiresAt, 'expires-at') }

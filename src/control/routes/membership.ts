@@ -1,36 +1,30 @@
 /** The members of the fleet: the address book, the allow list, the network key. */
-import type { FastifyInstance } from 'fastify'
-import type { AllowChange } from '../../api/membership.ts'
+import * as z from 'zod'
+import { flag } from '../../api/fields.ts'
+import { ALLOWED_PEERS_MAX, PEER_ID_LENGTH_MAX, peerId, AllowEdit } from '../../api/requests.ts'
+import type { App } from '../schemas/openapi.ts'
+import { answer, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { reserveBody } from '../server/reserved-body.ts'
-import { ERRORS } from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
 import { rosterRoutes } from './roster.ts'
 
-/** Longer than any peer id, characters. */
-const PEER_ID_LENGTH_MAX = 128
-/** The largest number of peers in an allow list. */
-const PEERS_MAX = 4096
 /** Room for a whole list to add, and one to remove. */
-const CHANGE_BYTES_MAX = 2 * PEERS_MAX * PEER_ID_LENGTH_MAX
+const CHANGE_BYTES_MAX = 2 * ALLOWED_PEERS_MAX * PEER_ID_LENGTH_MAX
 
-const peer = { type: 'string', minLength: 1, maxLength: PEER_ID_LENGTH_MAX } as const
-const peers = { type: 'array', items: peer, maxItems: PEERS_MAX } as const
-
-export function membershipRoutes(app: FastifyInstance, context: ControlContext): void {
+export function membershipRoutes(app: App, context: ControlContext): void {
   addressBookRoutes(app, context)
   allowRoutes(app, context)
   networkKeyRoutes(app, context)
   rosterRoutes(app, context)
 }
 
-function addressBookRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
+function addressBookRoutes(app: App, { daemon }: ControlContext): void {
   app.get(
     '/v1/members',
     {
       schema: {
         summary: 'Every known daemon of the fleet, missing ones first',
-        response: { 200: { description: 'members', ...ref('Members') }, ...ERRORS },
+        response: answer('members', named('Members')),
       },
     },
     () => {
@@ -44,23 +38,20 @@ function addressBookRoutes(app: FastifyInstance, { daemon }: ControlContext): vo
     {
       schema: {
         summary: 'The peers in the address book, connected or not',
-        response: { 200: { description: 'address book', ...ref('AddressBook') }, ...ERRORS },
+        response: answer('address book', named('AddressBook')),
       },
     },
     () => Promise.resolve({ peers: daemon.membership.known() }),
   )
 
-  app.delete<{ Params: { peer: string }; Querystring: { fleet?: boolean } }>(
+  app.delete(
     '/v1/peers/:peer',
     {
       schema: {
         summary: 'Forgets a peer and its addresses, and disconnects it',
-        params: { type: 'object', properties: { peer }, required: ['peer'] },
-        querystring: {
-          type: 'object',
-          properties: { fleet: { type: 'boolean', description: 'every member forgets it' } },
-        },
-        response: { 200: { description: 'forgotten', ...ref('Forgotten') }, ...ERRORS },
+        params: z.object({ peer: peerId }),
+        querystring: z.object({ fleet: flag.describe('every member forgets it').exactOptional() }),
+        response: answer('forgotten', named('Forgotten')),
       },
     },
     (request) => {
@@ -74,27 +65,27 @@ function addressBookRoutes(app: FastifyInstance, { daemon }: ControlContext): vo
     {
       schema: {
         summary: 'Drains, and tells the fleet that this daemon leaves. It stops after the answer',
-        response: { 200: { description: 'result of the drain', ...ref('Drained') }, ...ERRORS },
+        response: answer('result of the drain', named('Drained')),
       },
     },
     () => daemon.leave(),
   )
 }
 
-function allowRoutes(app: FastifyInstance, context: ControlContext): void {
+function allowRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
   app.get(
     '/v1/allow',
     {
       schema: {
         summary: 'The allow list of this daemon',
-        response: { 200: { description: 'allow list', ...ref('AllowList') }, ...ERRORS },
+        response: answer('allow list', named('AllowList')),
       },
     },
     () => Promise.resolve(daemon.membership.allowList()),
   )
 
-  app.post<{ Body: AllowChange }>(
+  app.post(
     '/v1/allow',
     {
       bodyLimit: CHANGE_BYTES_MAX,
@@ -103,17 +94,8 @@ function allowRoutes(app: FastifyInstance, context: ControlContext): void {
       schema: {
         summary:
           'Adds peers to the allow list and removes others, in one step; disconnects peers that are not on it',
-        body: {
-          type: 'object',
-          properties: {
-            add: peers,
-            addLinked: { const: true },
-            remove: peers,
-            force: { const: true },
-          },
-          additionalProperties: false,
-        },
-        response: { 200: { description: 'changed', ...ref('AllowListChanged') }, ...ERRORS },
+        body: AllowEdit,
+        response: answer('changed', named('AllowListChanged')),
       },
     },
     (request) => daemon.membership.changeAllowList(request.body),
@@ -124,20 +106,20 @@ function allowRoutes(app: FastifyInstance, context: ControlContext): void {
     {
       schema: {
         summary: 'Removes the allow list: every peer with a secret of the key may connect',
-        response: { 200: { description: 'changed', ...ref('AllowListChanged') }, ...ERRORS },
+        response: answer('changed', named('AllowListChanged')),
       },
     },
     () => daemon.membership.changeAllowList({ off: true }),
   )
 }
 
-function networkKeyRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
+function networkKeyRoutes(app: App, { daemon }: ControlContext): void {
   app.get(
     '/v1/network-key',
     {
       schema: {
         summary: 'Which secrets this daemon and its peers accept, by their public labels',
-        response: { 200: { description: 'network key', ...ref('NetworkKey') }, ...ERRORS },
+        response: answer('network key', named('NetworkKey')),
       },
     },
     () => Promise.resolve(daemon.membership.networkKey()),
@@ -148,7 +130,7 @@ function networkKeyRoutes(app: FastifyInstance, { daemon }: ControlContext): voi
     {
       schema: {
         summary: 'Reads the key file again and uses its secrets',
-        response: { 200: { description: 'reloaded', ...ref('NetworkKeyReloaded') }, ...ERRORS },
+        response: answer('reloaded', named('NetworkKeyReloaded')),
       },
     },
     () => Promise.resolve(daemon.membership.reloadNetworkKey()),

@@ -1,11 +1,11 @@
 /** What a daemon reports about itself, and what it can do with its peers. */
-import type { FastifyInstance } from 'fastify'
-import type { Identity } from '../../api/daemon.ts'
+import * as z from 'zod'
+import { text, typed } from '../../api/fields.ts'
 import { readAddress } from '../../net/address/address-text.ts'
-import type { ControlContext } from '../server/context.ts'
 import { COMPLETENESS_HEADER, completenessHeader } from '../format/headers.ts'
-import { COMPLETENESS_HEADERS, ERRORS } from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
+import type { App } from '../schemas/openapi.ts'
+import { answer, COMPLETENESS_HEADERS, ERRORS, json, named } from '../schemas/responses.ts'
+import type { ControlContext } from '../server/context.ts'
 
 /** Longer than any multiaddr with the longest DNS name and a peer id, characters. */
 const ADDRESS_LENGTH_MAX = 1024
@@ -14,14 +14,9 @@ const ADDRESS_LENGTH_MAX = 1024
 const toMultiaddr = (address: string): string =>
   address.startsWith('/') ? address : readAddress(address)
 
-const body = (properties: Record<string, unknown>, required: string[]): object => ({
-  type: 'object',
-  properties,
-  required,
-  additionalProperties: false,
-})
+const peerText = text.min(1).max(ADDRESS_LENGTH_MAX)
 
-export function nodeRoutes(app: FastifyInstance, context: ControlContext): void {
+export function nodeRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
 
   app.get(
@@ -31,12 +26,8 @@ export function nodeRoutes(app: FastifyInstance, context: ControlContext): void 
         summary:
           'Whether the map may be used: 200 if complete or complete as of a time, 503 while syncing',
         response: {
-          200: { description: 'ready', ...ref('Readiness') },
-          503: {
-            description: 'syncing (or an error)',
-            anyOf: [ref('Readiness'), ref('ErrorBody')],
-          },
-          ...ERRORS,
+          ...answer('ready', named('Readiness')),
+          503: json('syncing (or an error)', (all) => z.union([all.Readiness, all.ErrorBody])),
         },
       },
     },
@@ -55,7 +46,7 @@ export function nodeRoutes(app: FastifyInstance, context: ControlContext): void 
     {
       schema: {
         summary: 'Identity, addresses, peers, keys, context, digest and completeness',
-        response: { 200: { description: 'status', ...ref('Status') }, ...ERRORS },
+        response: answer('status', named('Status')),
       },
     },
     async (_request, reply) => {
@@ -70,10 +61,7 @@ export function nodeRoutes(app: FastifyInstance, context: ControlContext): void 
       schema: {
         summary:
           'Lag, writes and repair in the last hour, and since when the fleet has been settled',
-        response: {
-          200: { description: 'a sample every ten seconds', ...ref('LastHour') },
-          ...ERRORS,
-        },
+        response: answer('a sample every ten seconds', named('LastHour')),
       },
     },
     () => Promise.resolve(daemon.lastHour()),
@@ -84,10 +72,10 @@ export function nodeRoutes(app: FastifyInstance, context: ControlContext): void 
     {
       schema: {
         summary: 'The peer id of this daemon, and its addresses',
-        response: { 200: { description: 'identity', ...ref('Identity') }, ...ERRORS },
+        response: answer('identity', named('Identity')),
       },
     },
-    async (): Promise<Identity> => {
+    async () => {
       const { peerId, name, version, addresses, cluster } = await daemon.status()
       return { peerId, name, version, addresses, cluster }
     },
@@ -101,7 +89,7 @@ export function nodeRoutes(app: FastifyInstance, context: ControlContext): void 
         response: {
           200: {
             description: 'metrics',
-            content: { 'text/plain': { schema: { type: 'string' } } },
+            content: { 'text/plain': { schema: text } },
           },
           ...ERRORS,
         },
@@ -114,58 +102,43 @@ export function nodeRoutes(app: FastifyInstance, context: ControlContext): void 
   peerRoutes(app, context)
 }
 
-function peerRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
+function peerRoutes(app: App, { daemon }: ControlContext): void {
   app.get(
     '/v1/peers',
     {
       schema: {
         summary: 'The connected peers',
-        response: {
-          200: {
-            description: 'peers',
-            ...body({ peers: { type: 'array', items: ref('Peer') } }, ['peers']),
-          },
-          ...ERRORS,
-        },
+        response: answer('peers', (all) => z.strictObject({ peers: z.array(all.Peer) })),
       },
     },
     () => Promise.resolve({ peers: daemon.peers() }),
   )
 
-  app.post<{ Body: { address: string } }>(
+  app.post(
     '/v1/peers',
     {
       schema: {
         summary: 'Connects to a peer, and answers when the connection exists',
-        body: body({ address: { type: 'string', minLength: 1, maxLength: ADDRESS_LENGTH_MAX } }, [
-          'address',
-        ]),
-        response: {
-          200: { description: 'linked', ...body({ peer: { type: 'string' } }, ['peer']) },
-          ...ERRORS,
-        },
+        body: z.strictObject({ address: peerText }),
+        response: answer('linked', () => z.strictObject({ peer: text })),
       },
     },
     (request) => daemon.connect(toMultiaddr(request.body.address)).then((peer) => ({ peer })),
   )
 
-  app.post<{ Body?: { peer?: string } | null }>(
+  app.post(
     '/v1/repair',
     {
       schema: {
         summary: 'Runs one repair now, with one peer or with every connected one',
-        body: {
-          ...body({ peer: { type: 'string', minLength: 1, maxLength: ADDRESS_LENGTH_MAX } }, []),
-          type: ['object', 'null'],
-        },
-        response: {
-          200: {
-            description: 'what each repair did',
-            headers: COMPLETENESS_HEADERS,
-            ...body({ receipts: { type: 'array', items: ref('Receipt') } }, ['receipts']),
-          },
-          ...ERRORS,
-        },
+        body: typed<{ peer?: string } | null>(
+          z.strictObject({ peer: peerText.exactOptional() }).meta({ type: ['object', 'null'] }),
+        ),
+        response: answer(
+          'what each repair did',
+          (all) => z.strictObject({ receipts: z.array(all.Receipt) }),
+          COMPLETENESS_HEADERS,
+        ),
       },
     },
     async (request, reply) => {

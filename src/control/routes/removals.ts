@@ -3,20 +3,20 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { FastifyInstance } from 'fastify'
-import type { RemovalDecision } from '../../api/daemon.ts'
-import type { ControlContext } from '../server/context.ts'
+import * as z from 'zod'
+import { RemovalDecision } from '../../api/requests.ts'
 import { bytesField } from '../format/json.ts'
-import { ERRORS } from '../schemas/schemas.ts'
-import { choice, ref } from '../schemas/schema-objects.ts'
+import type { App } from '../schemas/openapi.ts'
+import { answer, named } from '../schemas/responses.ts'
+import type { ControlContext } from '../server/context.ts'
 
-export function removalRoutes(app: FastifyInstance, { daemon }: ControlContext): void {
+export function removalRoutes(app: App, { daemon }: ControlContext): void {
   app.get(
     '/v1/removals',
     {
       schema: {
         summary: 'Large removals that are held back because nothing proves them',
-        response: { 200: { description: 'what is held back', ...ref('HeldRemovals') }, ...ERRORS },
+        response: answer('what is held back', named('HeldRemovals')),
       },
     },
     () => {
@@ -28,19 +28,14 @@ export function removalRoutes(app: FastifyInstance, { daemon }: ControlContext):
     },
   )
 
-  app.post<{ Body: { decision: RemovalDecision } }>(
+  app.post(
     '/v1/removals',
     {
       schema: {
         summary:
           'Decides about removals that are held back: approve removes the keys, refuse writes them again for the whole fleet',
-        body: {
-          type: 'object',
-          properties: { decision: choice<RemovalDecision>({ approve: true, refuse: true }) },
-          required: ['decision'],
-          additionalProperties: false,
-        },
-        response: { 200: { description: 'decided', ...ref('RemovalsDecided') }, ...ERRORS },
+        body: z.strictObject({ decision: RemovalDecision }),
+        response: answer('decided', named('RemovalsDecided')),
       },
     },
     (request) => Promise.resolve({ keys: daemon.decideRemovals(request.body.decision) }),

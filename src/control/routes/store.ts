@@ -1,15 +1,13 @@
 /** Operations on the whole store. */
-import type { FastifyInstance } from 'fastify'
-import type { ControlContext } from '../server/context.ts'
-import { NDJSON } from '../format/headers.ts'
 import { failureLine } from '../format/http-errors.ts'
 import { snapshotLines } from '../format/snapshot-json.ts'
-import { ERRORS } from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
+import type { App } from '../schemas/openapi.ts'
+import { answer, lines, named, orFailure } from '../schemas/responses.ts'
+import type { ControlContext } from '../server/context.ts'
 import { sendNdjson } from './streams.ts'
 
 /** Calls `giveUp` when the reader has stopped reading. */
-async function* lines(
+async function* snapshot(
   { daemon, snapshotPatienceMs }: ControlContext,
   signal: AbortSignal,
   giveUp: () => void,
@@ -28,7 +26,7 @@ async function* lines(
   }
 }
 
-export function storeRoutes(app: FastifyInstance, context: ControlContext): void {
+export function storeRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
 
   app.post(
@@ -37,7 +35,7 @@ export function storeRoutes(app: FastifyInstance, context: ControlContext): void
       schema: {
         summary:
           'Reads and checks the whole store. A damaged store is written again from memory. Answers when this is done',
-        response: { 200: { description: 'what was found', ...ref('StoreCheck') }, ...ERRORS },
+        response: answer('what was found', named('StoreCheck')),
       },
     },
     () => daemon.verify(),
@@ -49,20 +47,15 @@ export function storeRoutes(app: FastifyInstance, context: ControlContext): void
       schema: {
         summary:
           'A consistent copy of the store, one record after the other: "hearsay backup" saves it',
-        response: {
-          200: {
-            description: 'one line for each record, and the manifest as the last line',
-            content: {
-              [NDJSON]: { schema: { anyOf: [ref('SnapshotLine'), ref('Failure')] } },
-            },
-          },
-          ...ERRORS,
-        },
+        response: lines(
+          'one line for each record, and the manifest as the last line',
+          orFailure('SnapshotLine'),
+        ),
       },
     },
     (_request, reply) => {
       const giveUp = (): void => void reply.raw.destroy()
-      sendNdjson(reply, lines(context, context.streamSignal(reply), giveUp))
+      sendNdjson(reply, snapshot(context, context.streamSignal(reply), giveUp))
     },
   )
 }

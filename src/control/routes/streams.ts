@@ -1,77 +1,56 @@
 /** Listing, export and watch: newline-delimited JSON, one object for each key or change. */
 import { Readable } from 'node:stream'
-import type { FastifyInstance, FastifyReply } from 'fastify'
-import { fromBinary } from '../../core/dots/bytes.ts'
+import type { FastifyReply } from 'fastify'
+import * as z from 'zod'
+import type { EntryView } from '../../api/daemon.ts'
+import { count, flag, text } from '../../api/fields.ts'
 import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
 import { DATABASES } from '../../core/data-types/cells/user-keys.ts'
-import type { EntryView } from '../../api/daemon.ts'
-import type { ControlContext } from '../server/context.ts'
-import { NDJSON } from '../format/headers.ts'
-import { exportedLines, isLong } from '../format/export-lines.ts'
+import { fromBinary } from '../../core/dots/bytes.ts'
 import { listedJson } from '../format/entry-json.ts'
+import { exportedLines, isLong } from '../format/export-lines.ts'
+import { NDJSON } from '../format/headers.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
-import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
 import { queryBytes } from '../format/percent.ts'
-import { COMPLETENESS_HEADERS, ERRORS } from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
+import type { App } from '../schemas/openapi.ts'
+import { COMPLETENESS_HEADERS, lines, orFailure } from '../schemas/responses.ts'
+import type { ControlContext } from '../server/context.ts'
+import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
 import { scanned, watched } from '../server/streams.ts'
 
-const bytes = { type: 'string', description: 'percent-encoded bytes' }
+const prefixBytes = text.describe('percent-encoded bytes').exactOptional()
 
 /** Produces text only as fast as it is read. */
 export function sendNdjson(
   reply: FastifyReply,
-  text: Iterable<string> | AsyncIterable<string>,
+  chunks: Iterable<string> | AsyncIterable<string>,
   type: string = NDJSON,
 ): void {
-  const body = Readable.from(text, { objectMode: false, highWaterMark: CHUNK_BYTES })
+  const body = Readable.from(chunks, { objectMode: false, highWaterMark: CHUNK_BYTES })
   void reply.type(type).send(body)
 }
 
 const WHOLE = 'an export always has the whole map; /v1/keys lists a part of it'
 
-function lines(description: string, schema: string) {
-  return {
-    200: {
-      description,
-      headers: COMPLETENESS_HEADERS,
-      content: { [NDJSON]: { schema: { anyOf: [ref(schema), ref('Failure')] } } },
-    },
-    ...ERRORS,
-  }
-}
-
-interface ListQuery {
-  database?: number
-  limit?: number
-  values?: boolean
-}
-
-export function streamRoutes(app: FastifyInstance, context: ControlContext): void {
+export function streamRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
 
-  app.get<{ Querystring: ListQuery }>(
+  app.get(
     '/v1/keys',
     {
       schema: {
         summary: 'Keys in byte order, one line each; not a snapshot',
-        querystring: {
-          type: 'object',
-          properties: {
-            prefix: bytes,
-            after: { ...bytes, description: 'percent-encoded bytes; only keys after this one' },
-            limit: { type: 'integer', minimum: 1 },
-            values: { type: 'boolean', description: "whether to send the winners' values" },
-            database: {
-              type: 'integer',
-              minimum: 0,
-              maximum: DATABASE_COUNT - 1,
-              description: 'keys that Redis clients wrote after SELECT; 0 has all others',
-            },
-          },
-          additionalProperties: false,
-        },
-        response: lines('one line for each key', 'ListedKey'),
+        querystring: z.strictObject({
+          prefix: prefixBytes,
+          after: text.describe('percent-encoded bytes; only keys after this one').exactOptional(),
+          limit: z.int().min(1).exactOptional(),
+          values: flag.describe("whether to send the winners' values").exactOptional(),
+          database: count
+            .max(DATABASE_COUNT - 1)
+            .describe('keys that Redis clients wrote after SELECT; 0 has all others')
+            .exactOptional(),
+        }),
+        response: lines('one line for each key', orFailure('ListedKey'), COMPLETENESS_HEADERS),
       },
     },
     (request, reply) => {
@@ -100,7 +79,7 @@ export function streamRoutes(app: FastifyInstance, context: ControlContext): voi
       onRequest: refuseWithoutEffect({ prefix: WHOLE, after: WHOLE, limit: WHOLE }),
       schema: {
         summary: 'Every key with all its siblings and their expiry; not a snapshot',
-        response: lines('one line for each key', 'ExportedKey'),
+        response: lines('one line for each key', orFailure('ExportedKey'), COMPLETENESS_HEADERS),
       },
     },
     (_request, reply) => {
@@ -111,7 +90,7 @@ export function streamRoutes(app: FastifyInstance, context: ControlContext): voi
     },
   )
 
-  app.get<{ Querystring: { after?: string } }>(
+  app.get(
     '/v1/watch',
     {
       schema: {
@@ -121,20 +100,16 @@ export function streamRoutes(app: FastifyInstance, context: ControlContext): voi
           'Every change after the first blank line is sent. If a key changes several times before it is read, only its ' +
           'latest state is sent. A reader that is too far behind gets WATCH_OVERFLOW as the last line, and must read ' +
           'everything again. With `after`, a reader first gets what has changed since then, never overflows, and gets notices.',
-        querystring: {
-          type: 'object',
-          properties: {
-            prefix: bytes,
-            after: {
-              type: 'string',
-              description:
-                'the cursor of the last change that was read, even before a restart of the daemon; empty: every key of the ' +
+        querystring: z.strictObject({
+          prefix: prefixBytes,
+          after: text
+            .describe(
+              'the cursor of the last change that was read, even before a restart of the daemon; empty: every key of the ' +
                 'map first; now: changes from now on',
-            },
-          },
-          additionalProperties: false,
-        },
-        response: lines('one line for each change', 'Change'),
+            )
+            .exactOptional(),
+        }),
+        response: lines('one line for each change', orFailure('Change'), COMPLETENESS_HEADERS),
       },
     },
     (request, reply) => {

@@ -10,19 +10,19 @@
  *   at most WRITE_LINES_IN_FLIGHT_MAX lines and WRITE_BYTES_IN_FLIGHT_MAX bytes wait for their answer.
  * - When the daemon stops, lines in progress are still answered, and {"error":{"code":"STOPPING",…}} is the last line.
  */
-import type { FastifyInstance } from 'fastify'
-import { WAIT } from '../server/confirm.ts'
-import type { WaitQuery } from '../server/confirm.ts'
-import type { ControlContext } from '../server/context.ts'
+import * as z from 'zod'
+import { flag } from '../../api/fields.ts'
 import {
   COMPLETENESS_HEADER,
   NDJSON,
   VERSION_HEADER,
   completenessHeader,
 } from '../format/headers.ts'
+import type { App } from '../schemas/openapi.ts'
+import { WaitQuery } from '../schemas/parameters.ts'
+import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
+import type { ControlContext } from '../server/context.ts'
 import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
-import { COMPLETENESS_HEADERS, ERRORS } from '../schemas/schemas.ts'
-import { ref } from '../schemas/schema-objects.ts'
 import { WriteSession } from '../server/write-session.ts'
 
 export const WRITE_ROUTE = '/v1/write'
@@ -30,37 +30,31 @@ export const WRITE_ROUTE = '/v1/write'
 const EXPIRY = 'give "expiresAt" in the line'
 const INSTEAD = { ttl: EXPIRY, 'expires-at': EXPIRY }
 
-export function writeRoute(app: FastifyInstance, context: ControlContext): void {
+export function writeRoute(app: App, context: ControlContext): void {
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', (_request, _payload, done) => done(null))
-  app.post<{ Querystring: WaitQuery & { 'any-siblings'?: boolean } }>(
+  app.post(
     WRITE_ROUTE,
     {
       onRequest: refuseWithoutEffect(INSTEAD),
       schema: {
         summary: 'Mutations line by line; each is answered in order, when it is on the disk',
         consumes: [NDJSON],
-        sent: { ...ref('Mutation') },
-        querystring: {
-          type: 'object',
-          properties: {
-            ...WAIT,
-            'any-siblings': {
-              type: 'boolean',
-              description:
-                'write back keys as they were, with any number of concurrent values: limits.siblings does not apply',
-            },
-          },
-        },
+        sent: named('Mutation'),
+        querystring: z.object({
+          ...WaitQuery.shape,
+          'any-siblings': flag
+            .describe(
+              'write back keys as they were, with any number of concurrent values: limits.siblings does not apply',
+            )
+            .exactOptional(),
+        }),
         description: 'Request lines are Mutation objects, answer lines WriteAnswer objects.',
-        response: {
-          200: {
-            description: 'one line for each mutation, in order',
-            headers: COMPLETENESS_HEADERS,
-            content: { [NDJSON]: { schema: ref('WriteAnswer') } },
-          },
-          ...ERRORS,
-        },
+        response: lines(
+          'one line for each mutation, in order',
+          named('WriteAnswer'),
+          COMPLETENESS_HEADERS,
+        ),
       },
     },
     (request, reply) => {

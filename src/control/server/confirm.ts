@@ -3,23 +3,8 @@ import type { Daemon, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../net/transport.ts'
 import { clockDoubtWords } from '../format/clock-doubt.ts'
-import { PEERS_WAITED_FOR_MAX, WAIT_TIMEOUT_MS } from '../format/limits.ts'
-import { TIMEOUT } from '../schemas/schemas.ts'
-
-export interface WaitQuery {
-  wait?: number
-  timeout?: number
-}
-
-export const WAIT = {
-  wait: {
-    type: 'integer',
-    minimum: 1,
-    maximum: PEERS_WAITED_FOR_MAX,
-    description: 'answer when this many peers have saved it',
-  },
-  timeout: TIMEOUT,
-}
+import { WAIT_TIMEOUT_MS } from '../format/limits.ts'
+import type { WaitQuery } from '../schemas/parameters.ts'
 
 /** Undefined if nobody asked for it, or nothing was written. Throws TOO_FEW_PEERS. */
 export async function confirm(

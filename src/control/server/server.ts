@@ -9,7 +9,6 @@
  * - No caller can make the daemon keep more in memory than `limits.ts` allows: input is counted before it is kept, and
  *   output is made only as fast as it is read.
  */
-import swagger from '@fastify/swagger'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Daemon } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -50,16 +49,9 @@ import { storeRoutes } from '../routes/store.ts'
 import { streamRoutes } from '../routes/streams.ts'
 import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
 import { giveUpWhenStalled } from './stalled-body.ts'
-import { SHARED_SCHEMAS } from '../schemas/schemas.ts'
+import { useSchemas } from '../schemas/openapi.ts'
 import { listenOnSocket } from './socket-file.ts'
 import { notFound, refuseMalformed } from './no-route.ts'
-
-declare module 'fastify' {
-  interface FastifySchema {
-    /** The body of a route that reads raw bytes. Only for the description; nothing is checked against it. */
-    sent?: object
-  }
-}
 
 export interface ControlServerOptions {
   daemon: Daemon
@@ -135,8 +127,6 @@ function createApp(
     clientErrorHandler: (error, socket) => refuseMalformed(context.version, error, socket),
   })
   app.server.maxConnections = CONNECTIONS_MAX
-  app.setSerializerCompiler(() => (data) => JSON.stringify(data))
-  for (const schema of SHARED_SCHEMAS) app.addSchema(schema)
   app.removeAllContentTypeParsers()
   // Any content type is accepted: curl says that a body is a form unless it is told otherwise.
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) =>
@@ -170,34 +160,14 @@ function createApp(
 }
 
 function registerRoutes(app: FastifyInstance, context: ControlContext): void {
-  app.register(swagger, {
-    exposeHeadRoutes: true,
-    transform: ({ schema, url }) => {
-      const { sent, ...rest } = schema
-      return { schema: sent === undefined ? rest : { ...rest, body: sent }, url }
-    },
-    openapi: {
-      openapi: '3.1.0',
-      info: {
-        title: 'hearsay control socket',
-        version: context.version,
-        description:
-          'HTTP/1.1 on a unix socket: curl --unix-socket PATH http://localhost/v1/status. ' +
-          'Every response carries Hearsay-Version.',
-      },
-    },
-    refResolver: {
-      buildLocalReference: (json, _base, _fragment, i) =>
-        typeof json.$id === 'string' ? json.$id : `def-${i}`,
-    },
-  })
+  const openapi = useSchemas(app, context.version)
   // Routes are registered in their own scopes, after the hook of the description, and with their own body parsers.
   app.register((scope, _options, done) => {
     nodeRoutes(scope, context)
     membershipRoutes(scope, context)
     removalRoutes(scope, context)
     convergedRoutes(scope, context)
-    scope.get('/v1/openapi.json', { schema: { hide: true } }, () => Promise.resolve(app.swagger()))
+    scope.get('/v1/openapi.json', { schema: { hide: true } }, openapi)
     done()
   })
   const ofMap = [keyReadRoute, keyWriteRoutes, streamRoutes, storeRoutes, writeRoute, batchRoute]

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Daemon, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { confirm } from './confirm.ts'
-import type { WaitQuery } from './confirm.ts'
+import type { WaitQuery } from '../schemas/parameters.ts'
 import { overloaded, type InputBudget } from './context.ts'
 import { errorBody, failureLine } from '../format/http-errors.ts'
 import {

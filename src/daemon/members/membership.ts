@@ -5,7 +5,6 @@ import type { MemberEntry } from '../../core/members/member-list.ts'
 import type { PeerState } from '../../core/status.ts'
 import { HearsayError } from '../../errors.ts'
 import type {
-  AllowChange,
   AllowView,
   HungUp,
   KnownPeer,
@@ -14,6 +13,7 @@ import type {
   MemberSummary,
   NetworkKeyView,
 } from '../../api/membership.ts'
+import type { AllowChange } from '../../api/requests.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
 import type { Log } from '../../log.ts'
 import type { Neighbour, PeerId } from '../../net/transport.ts'

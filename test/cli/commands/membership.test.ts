@@ -1,6 +1,7 @@
 /** The commands that show and change who belongs to the fleet. */
 import assert from 'node:assert/strict'
-import type { AllowChange, AllowView, Member } from '../../../src/api/membership.ts'
+import type { AllowView, Member } from '../../../src/api/membership.ts'
+import type { AllowChange } from '../../../src/api/requests.ts'
 import { lines, promptAtMap, said } from '../../support/prompt.ts'
 import { HOUR_MS, NOW, peer, status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'

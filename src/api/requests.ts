@@ -1,0 +1,49 @@
+/** The bodies of requests. They are apart from the responses, whose schemas a daemon does not load at its start. */
+import * as z from 'zod'
+import { CONFIRM_MS } from '../roster/limits.ts'
+import { count, ms, text, texts } from './fields.ts'
+
+/** Longer than any peer id, characters. */
+export const PEER_ID_LENGTH_MAX = 128
+/** The largest number of peers in an allow list. */
+export const ALLOWED_PEERS_MAX = 4096
+
+export const peerId = text.min(1).max(PEER_ID_LENGTH_MAX)
+
+const peerIds = z.array(peerId).max(ALLOWED_PEERS_MAX)
+
+export const AllowEdit = z.strictObject({
+  add: peerIds.exactOptional(),
+  addLinked: z.literal(true).describe('Adds all connected peers.').exactOptional(),
+  remove: peerIds.exactOptional(),
+  force: z.literal(true).describe('Begins a list even if that disconnects peers.').exactOptional(),
+})
+export type AllowChange = { off: true } | z.infer<typeof AllowEdit>
+
+export const InviteRequest = z.strictObject({
+  name: text,
+  uses: count
+    .describe('By default 1. With more, each daemon gets the name and the end of its peer id.')
+    .exactOptional(),
+  ttlMs: ms.describe('By default an hour. Milliseconds.').exactOptional(),
+  addresses: texts
+    .describe(
+      'Where the new daemon reaches this one. By default, the addresses that it tells its peers.',
+    )
+    .exactOptional(),
+})
+export type InviteRequest = z.infer<typeof InviteRequest>
+
+export const RemoveRequest = z.strictObject({
+  member: text.describe('A name, a peer id, or its end.'),
+  timeoutMs: ms
+    .max(CONFIRM_MS.most)
+    .describe(
+      'How long to wait for the receipts of the members. By default 10 seconds. Milliseconds.',
+    )
+    .exactOptional(),
+})
+export type RemoveRequest = z.infer<typeof RemoveRequest>
+
+export const RemovalDecision = z.enum(['approve', 'refuse'])
+export type RemovalDecision = z.infer<typeof RemovalDecision>

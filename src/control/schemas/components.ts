@@ -1,0 +1,119 @@
+/** The named schemas of the OpenAPI document. Generated clients have a type for each name, so names do not change. */
+import * as z from 'zod'
+import { BackupManifest, DotView } from '../../api/daemon.ts'
+import { count, text, wallClock } from '../../api/fields.ts'
+import { AllowView, HungUp, KnownPeer, Member, NetworkKeyView } from '../../api/membership.ts'
+import {
+  Initialised,
+  Invited,
+  Removed,
+  RosterMember,
+  RosterSummary,
+  RosterView,
+} from '../../api/roster.ts'
+import {
+  Cluster,
+  Completeness,
+  Identity,
+  LastHour,
+  PeerStatus,
+  Readiness,
+  RepairReceipt,
+  Status,
+  StoreCheck,
+  StoreLoss,
+} from '../../api/status.ts'
+import { Converged, ConvergedFleet, Drained } from '../../api/waits.ts'
+import {
+  base64,
+  Change,
+  Entry,
+  ErrorBody,
+  ExportedKey,
+  Failure,
+  ListedKey,
+  Mutation,
+  Part,
+  Sibling,
+  Time,
+  Whole,
+  WriteAnswer,
+  Written,
+} from './entries.ts'
+
+const Members = z.strictObject({
+  members: z.array(Member),
+  roster: RosterSummary.exactOptional(),
+})
+const AddressBook = z.strictObject({ peers: z.array(KnownPeer) })
+const Forgotten = z.strictObject({ peer: text })
+const AllowListChanged = AllowView.extend(HungUp.shape)
+const NetworkKeyReloaded = NetworkKeyView.extend(HungUp.shape)
+
+const HeldRemovals = z.strictObject({
+  held: count,
+  keys: z.array(
+    z.strictObject({
+      key: text.exactOptional(),
+      keyBase64: text.exactOptional(),
+      peer: text,
+      since: wallClock,
+      siblings: count,
+    }),
+  ),
+})
+const RemovalsDecided = z.strictObject({ keys: count })
+
+const SnapshotLine = z.xor([
+  z.strictObject({ keyBase64: base64, valueBase64: base64 }),
+  z.strictObject({ manifest: BackupManifest }),
+])
+
+export const COMPONENTS = {
+  Completeness,
+  Receipt: RepairReceipt,
+  Peer: PeerStatus,
+  Member,
+  RosterMember,
+  Roster: RosterView,
+  RosterSummary,
+  RosterMade: Initialised,
+  Invited,
+  MemberRemoved: Removed,
+  Members,
+  Cluster,
+  StoreLoss,
+  StoreCheck,
+  BackupManifest,
+  SnapshotLine,
+  Status,
+  LastHour,
+  Identity,
+  Readiness,
+  AddressBook,
+  Forgotten,
+  Drained,
+  Converged,
+  ConvergedFleet,
+  HeldRemovals,
+  RemovalsDecided,
+  AllowList: AllowView,
+  AllowListChanged,
+  NetworkKey: NetworkKeyView,
+  NetworkKeyReloaded,
+  Dot: DotView,
+  Time,
+  Sibling,
+  Entry,
+  ExportedKey,
+  Change,
+  ListedKey,
+  ErrorBody,
+  Failure,
+  Written,
+  WriteAnswer,
+  Mutation,
+  Part,
+  Whole,
+}
+export type Components = typeof COMPONENTS

@@ -1,0 +1,139 @@
+/**
+ * Keys, values and mutations as JSON. The types in `api/` have bytes here; JSON has text, or base64 under a second name.
+ * `format/` reads and writes these lines by hand, for speed, and a test compares its output with the schemas.
+ */
+import * as z from 'zod'
+import { DotView, WriteResult } from '../../api/daemon.ts'
+import type { Written as WrittenType } from '../../api/daemon.ts'
+import { count, flag, ms, text, wallClock } from '../../api/fields.ts'
+import { KINDS } from '../format/headers.ts'
+import type { BytesName } from '../format/json.ts'
+
+export const ErrorBody = z.strictObject({ code: text, message: text })
+export const Failure = z
+  .strictObject({ error: ErrorBody })
+  .describe('last line of a stream that could not continue')
+
+export const base64 = text.meta({ contentEncoding: 'base64' })
+
+function bytesFields(name: BytesName) {
+  return {
+    [name]: text.describe('bytes that are UTF-8 text').exactOptional(),
+    [`${name}Base64`]: base64.describe('any bytes').exactOptional(),
+  }
+}
+
+/** An object that has each of `names` in exactly one of the two forms. */
+function withBytes(names: BytesName[], fields: z.ZodRawShape = {}): z.ZodType {
+  const shape = Object.assign({}, ...names.map(bytesFields), fields) as z.ZodRawShape
+  const allOf = names.map((name) => ({
+    oneOf: [{ required: [name] }, { required: [`${name}Base64`] }],
+  }))
+  return z.strictObject(shape).meta({ allOf })
+}
+
+export const Time = z.strictObject({ ms, tick: count })
+const stamp = { dot: DotView, time: Time, writer: text, expiresAt: wallClock.exactOptional() }
+
+const kind = z
+  .enum(KINDS)
+  .describe(
+    'register: a string; counter: the value has its decimal digits; hash and set: the whole key, with an empty value',
+  )
+const size = count.describe('fields of a hash, members of a set')
+const siblingCount = z.int().min(1)
+const beside = flag
+  .describe('the values that the field has stay, as concurrent ones')
+  .exactOptional()
+
+export const Sibling = withBytes(['value'], { kind, size: size.exactOptional(), ...stamp })
+const siblings = z.array(Sibling)
+
+export const Entry = withBytes(['key'], { token: text, siblings: siblings.min(1) })
+
+export const Whole = z
+  .strictObject({ kind: z.enum(['hash', 'set']), size, ...stamp })
+  .describe('a hash or a set in an export, without a value')
+
+const exportedParts = (part: z.ZodType) =>
+  z
+    .array(part)
+    .describe(
+      'for a hash or a set; if there are many, the rest is in the next lines, which say continued',
+    )
+    .exactOptional()
+
+export const ExportedKey = withBytes(['key'], {
+  siblings: z.array(z.union([Sibling, Whole])).min(1),
+  fields: exportedParts(withBytes(['field', 'value'], { beside })),
+  members: exportedParts(withBytes(['member'])),
+  continued: z.literal(true).exactOptional(),
+})
+
+export const Change = withBytes(['key'], {
+  token: text.exactOptional(),
+  siblings,
+  cursor: text.exactOptional(),
+  notice: z.enum(['anew', 'caught-up']).exactOptional(),
+}).describe(
+  'the key after its change; no siblings and no token if nothing of it is visible any more. If the key is empty, this is a notice; only a watch with "after" gets notices',
+)
+
+export const ListedKey = withBytes(['key'], {
+  siblingCount,
+  token: text,
+  ...stamp,
+  kind: kind.exactOptional(),
+  size: size.exactOptional(),
+  ...bytesFields('value'),
+}).describe(
+  "the key's winner; its value, or valueBase64, if values=true; its kind if it is not a plain string",
+)
+
+export const Part = z
+  .union([
+    withBytes(['field', 'value'], { siblingCount, kind }),
+    withBytes(['field'], { siblings: siblings.min(1) }),
+    withBytes(['member']),
+  ])
+  .describe('a field of a hash (with all its siblings if all=true), or a member of a set')
+
+const token = text.exactOptional()
+const by = z
+  .unknown()
+  .meta({
+    type: ['integer', 'string'],
+    pattern: '^-?[0-9]{1,19}$',
+    description:
+      'the number to add; 1 if absent. Large numbers as text, because a JSON number would lose digits',
+  })
+  .exactOptional()
+
+export const Mutation = z.xor([
+  withBytes(['key', 'value'], {
+    op: z.literal('put'),
+    expiresAt: wallClock.exactOptional(),
+    token,
+  }),
+  withBytes(['key'], { op: z.literal('delete'), token }),
+  withBytes(['key'], { op: z.literal('incr'), by }),
+  withBytes(['key', 'field'], { op: z.literal('hincr'), by }),
+  withBytes(['key', 'field', 'value'], { op: z.literal('hset'), beside }),
+  withBytes(['key', 'field'], { op: z.literal('hdel') }),
+  withBytes(['key', 'member'], { op: z.enum(['sadd', 'srem']) }),
+  withBytes(['key'], { op: z.literal('expire'), expiresAt: wallClock }),
+  withBytes(['key'], { op: z.literal('persist') }),
+])
+
+export const Written = WriteResult.extend({
+  value: text
+    .describe('after incr and hincr: the sum as this daemon knows it, in decimal digits')
+    .exactOptional(),
+  added: flag.describe('after hset and sadd: whether the field or member is new').exactOptional(),
+}) satisfies z.ZodType<WrittenType>
+
+export const WriteAnswer = z.xor([
+  z.strictObject({ line: count, written: Written }),
+  z.strictObject({ line: count, error: ErrorBody }),
+  Failure,
+])

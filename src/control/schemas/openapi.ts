@@ -1,0 +1,101 @@
+/**
+ * Routes declare zod schemas. From them come the types of each handler, the validation of requests, and the OpenAPI document.
+ *
+ * Requests are validated by fastify's Ajv, against JSON Schema: it turns the text of a query into numbers and flags.
+ * Responses are not validated, and never changed to fit; `test/control/openapi.test.ts` compares them with the document.
+ */
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import swagger from '@fastify/swagger'
+import type {
+  FastifyBaseLogger,
+  FastifyInstance,
+  FastifySchema,
+  FastifyTypeProvider,
+} from 'fastify'
+import * as z from 'zod'
+import type { Components } from './components.ts'
+import type { Deferred } from './responses.ts'
+
+declare module 'fastify' {
+  interface FastifySchema {
+    /** The body of a route that reads raw bytes. Only for the document; nothing is checked against it. */
+    sent?: z.ZodType | Deferred
+  }
+}
+
+interface ZodTypes extends FastifyTypeProvider {
+  validator: this['schema'] extends z.ZodType ? z.infer<this['schema']> : unknown
+  serializer: this['schema'] extends Deferred<infer S> ? z.infer<S> : unknown
+}
+
+/** A fastify instance whose handlers get their types from the schemas of their routes. */
+export type App = FastifyInstance<
+  Server,
+  IncomingMessage,
+  ServerResponse,
+  FastifyBaseLogger,
+  ZodTypes
+>
+
+/** Those of `components` become references, except the one that is being `defined`. */
+function jsonSchema(schema: z.ZodType, components: object = {}, defined?: string): object {
+  const names = new Map(Object.entries(components).map(([name, one]) => [one as unknown, name]))
+  const { $schema: _dialect, ...converted } = z.toJSONSchema(schema, {
+    io: 'input',
+    override: ({ zodSchema, jsonSchema: json }) => {
+      const name = names.get(zodSchema)
+      if (name !== undefined && name !== defined) {
+        for (const keyword of Object.keys(json)) delete json[keyword]
+        json.$ref = `#/components/schemas/${name}`
+      }
+      // zod's own bound of integers would show up in error messages.
+      if (json.maximum === Number.MAX_SAFE_INTEGER) delete json.maximum
+      // With a type, Ajv would coerce other values into the allowed ones: 1 into true, ["approve"] into "approve".
+      if (json.const !== undefined || json.enum !== undefined) delete json.type
+    },
+  })
+  return converted
+}
+
+/** A copy of `value` with JSON Schema in place of each zod schema. */
+function described(value: unknown, all: Components): unknown {
+  if (typeof value === 'function') return jsonSchema((value as Deferred)(all), all)
+  if (value instanceof z.ZodType) return jsonSchema(value)
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
+  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, described(one, all)]))
+}
+
+/** Applies to the routes that are registered later. Returns what makes their OpenAPI document. */
+export function useSchemas(app: FastifyInstance, version: string): () => Promise<object> {
+  app.setSerializerCompiler(() => (data) => JSON.stringify(data))
+  app.addHook('onRoute', ({ schema = {} }) => {
+    for (const part of ['params', 'querystring', 'headers', 'body'] as const) {
+      if (schema[part] instanceof z.ZodType) schema[part] = jsonSchema(schema[part])
+    }
+  })
+  let all: Components
+  const schemas: Record<string, object> = {}
+  app.register(swagger, {
+    exposeHeadRoutes: true,
+    transform: ({ schema: { sent, ...rest }, url }) => ({
+      schema: described({ ...rest, ...(sent && { body: sent }) }, all) as FastifySchema,
+      url,
+    }),
+    openapi: {
+      openapi: '3.1.0',
+      components: { schemas },
+      info: {
+        title: 'hearsay control socket',
+        version,
+        description:
+          'HTTP/1.1 on a unix socket: curl --unix-socket PATH http://localhost/v1/status. ' +
+          'Every response carries Hearsay-Version.',
+      },
+    },
+  })
+  return async () => {
+    all = (await import('./components.ts')).COMPONENTS
+    for (const [name, one] of Object.entries(all)) schemas[name] ??= jsonSchema(one, all, name)
+    return app.swagger()
+  }
+}

@@ -1,0 +1,52 @@
+/** What the routes share in their `response`: errors, headers, and the forms of an answer. */
+import * as z from 'zod'
+import { text } from '../../api/fields.ts'
+import { NDJSON } from '../format/headers.ts'
+import type { Components } from './components.ts'
+
+/**
+ * The schema of a response, as a function of the named schemas. Only the OpenAPI document needs those, and building them
+ * would add some 30 ms of CPU time to the start.
+ */
+export type Deferred<S extends z.ZodType = z.ZodType> = (all: Components) => S
+
+export function named<N extends keyof Components>(name: N): Deferred<Components[N]> {
+  return (all) => all[name]
+}
+
+type Headers = Record<string, z.ZodType>
+
+export const COMPLETENESS_HEADERS = {
+  'Hearsay-Completeness': text
+    .regex(/^(complete|complete-as-of=[0-9]+|syncing)$/)
+    .describe('how far the answer can be trusted; while syncing, absent does not mean deleted'),
+}
+export const ETAG = { ETag: text.describe('version token of the key') }
+
+export const binary = text.meta({ format: 'binary' })
+
+export function json<S extends Deferred>(description: string, schema: S, headers?: Headers) {
+  return { description, ...(headers && { headers }), content: { 'application/json': { schema } } }
+}
+
+/** Every route can fail with the HTTP status of its error code. */
+export const ERRORS = {
+  '4xx': json('refused: {code, message}', named('ErrorBody')),
+  '5xx': json('failed: {code, message}', named('ErrorBody')),
+}
+
+/** A JSON answer, or an error. The compiler checks the handler's result against `schema`. */
+export function answer<S extends Deferred>(description: string, schema: S, headers?: Headers) {
+  return { 200: json(description, schema, headers), ...ERRORS }
+}
+
+/** An answer in newline-delimited JSON, or an error. */
+export function lines(description: string, line: Deferred, headers?: Headers): object {
+  const content = { [NDJSON]: { schema: line } }
+  return { 200: { description, ...(headers && { headers }), content }, ...ERRORS }
+}
+
+/** A line of a stream that may break off. */
+export function orFailure(name: keyof Components): Deferred {
+  return (all) => z.union([all[name], all.Failure])
+}
