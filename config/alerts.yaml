@@ -104,7 +104,7 @@ groups:
           description: 'Check the machine. "hearsay members" on any other machine says more. If it will not return: "hearsay forget --fleet {{ $labels.name }}".'
 
       - alert: HearsayMetricsOld
-        # For the textfile collector of node_exporter, which serves the last file for ever.
+        # For the textfile collector of node_exporter, which serves the last file forever.
         expr: time() - node_textfile_mtime_seconds{file=~".*hearsay.*"} > 600
         labels: { severity: page }
         annotations:

@@ -92,7 +92,7 @@ function checkTogether(config: DaemonConfig): void {
   }
   if (config.bootstrapExpect !== undefined && config.first) {
     const message =
-      'first and bootstrapExpect exclude each other: with first, this daemon founds the fleet alone; with bootstrapExpect, it waits for the others'
+      'first and bootstrapExpect exclude each other: with first, this daemon bootstraps the fleet alone; with bootstrapExpect, it waits for the others'
     throw new HearsayError('BAD_CONFIG', message)
   }
 }

@@ -77,5 +77,5 @@ async function blamed(error: unknown, client: ControlClient): Promise<unknown> {
 export function parseCount(text: string, flag: string): number {
   const count = /^\d+$/.test(text) ? Number(text) : 0
   if (count >= 1 && Number.isSafeInteger(count)) return count
-  throw new HearsayError('BAD_ARGUMENT', `${flag}: expected a whole number from 1, found ${text}`)
+  throw new HearsayError('BAD_ARGUMENT', `${flag}: expected an integer from 1, found ${text}`)
 }

@@ -17,7 +17,7 @@ export interface OperationOptions extends GlobalOptions, FormOptions {
 
 export function withOperationOptions(command: Command): Command {
   return withFormOptions(command)
-    .option('--wait <peers>', 'wait until this many other daemons have saved it')
+    .option('--wait <peers>', 'wait until this many other daemons have it on disk')
     .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
 }
 
@@ -49,5 +49,5 @@ export async function needFound(
 /** Of a change by a number. */
 export function parseNumber(text: string): bigint {
   if (/^[+-]?\d{1,19}$/.test(text)) return BigInt(text.replace('+', ''))
-  throw new HearsayError('BAD_ARGUMENT', `N: expected a whole number, found ${text}`)
+  throw new HearsayError('BAD_ARGUMENT', `N: expected an integer, found ${text}`)
 }

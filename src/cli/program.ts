@@ -110,7 +110,9 @@ const COMMANDS: Record<string, (() => Command)[]> = {
 
 export function program(): Command {
   const hearsay = new Command('hearsay')
-    .description('Reads and writes the map of the hearsayd on this machine.')
+    .description(
+      'Reads and writes a leaderless, eventually consistent key-value map, through the hearsayd on this machine.',
+    )
     .version(VERSION, '-v, --version', 'print the version')
     .helpOption('-h, --help', 'explain, with examples')
     .helpCommand(false)
@@ -123,8 +125,8 @@ export function program(): Command {
 Keys and values are bytes, typed and shown as text unless --hex or --base64 says otherwise.
 A key that is no plain text is shown in quotes, $'job\\n', and can be typed like that.
 
-Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 3 key not found, 4 no daemon,
-5 other daemons did not confirm in time (your write is saved here).
+Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 3 key not found, 4 no
+daemon, 5 other daemons did not confirm in time (your write is durable here).
 
 ${topicList()}
 

@@ -26,7 +26,7 @@ function report(error: unknown, json: boolean): void {
   if (error instanceof CommanderError) return
   if (!(error instanceof HearsayError)) {
     say(
-      `a defect of this program: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
+      `a bug in hearsay: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
     )
   } else if (json) {
     const { code, message } = error

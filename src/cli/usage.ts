@@ -10,7 +10,7 @@ const STARTING = '"hearsayd" starts a daemon'
 /** Commands of similar programs, and what does the same here. */
 const ELSEWHERE = new Map([
   ['agent', STARTING],
-  ['info', '"status" says how the daemon is'],
+  ['info', '"status" shows the health of the daemon'],
   ['kv', '"put", "get", "del" and "list" read and write keys'],
   ['restart', STOPPING],
   ['run', STARTING],

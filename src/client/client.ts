@@ -95,13 +95,13 @@ export class Client {
   /** Path of the daemon's socket. */
   readonly socket: string
   readonly #control: ControlClient
-  readonly #patienceMs: number
+  readonly #retryTimeoutMs: number
 
   /** Use `connect` instead. */
-  constructor(control: ControlClient, options: { socket: string; patienceMs: number }) {
+  constructor(control: ControlClient, options: { socket: string; retryTimeoutMs: number }) {
     this.#control = control
     this.socket = options.socket
-    this.#patienceMs = options.patienceMs
+    this.#retryTimeoutMs = options.retryTimeoutMs
   }
 
   /**
@@ -199,7 +199,7 @@ export class Client {
     { as, changesOnly = false, signal }: WatchOptions = {},
   ): AsyncGenerator<Change<Value>, void> {
     const begin = bytesOfKey(prefix, 'the prefix')
-    const options = { patienceMs: this.#patienceMs, signal }
+    const options = { retryTimeoutMs: this.#retryTimeoutMs, signal }
     for await (const { key, value, kind, isFirst } of keyChanges(this.#control, begin, options)) {
       const name = textOfKey(key)
       if (name === undefined || (isFirst && changesOnly)) continue
@@ -320,11 +320,11 @@ export class Client {
   }
 
   #reading<T>(ask: () => Promise<T>): Promise<T> {
-    return lastingRead(this.#patienceMs, ask)
+    return lastingRead(this.#retryTimeoutMs, ask)
   }
 
   #writing<T>(ask: () => Promise<T>): Promise<T> {
-    return lasting(this.#patienceMs, ask)
+    return lasting(this.#retryTimeoutMs, ask)
   }
 }
 

@@ -8,7 +8,7 @@ import { Client } from './client.ts'
 import { lasting } from './restarts.ts'
 
 /** A daemon is back after a restart long before that. */
-const PATIENCE_MS = 10_000
+const RETRY_TIMEOUT_MS = 10_000
 
 export interface ConnectOptions {
   /** Path of the daemon's socket. If absent, it is found as the command `hearsay` finds it, also by `HEARSAY_SOCKET`. */
@@ -17,10 +17,12 @@ export interface ConnectOptions {
    * How long each call waits for a daemon that does not run, `connect` itself included. If absent, `connect` fails at once, and later
    * calls wait for 10,000, because a daemon that is restarted is soon back.
    */
+  retryTimeoutMs?: number
+  /** The same as `retryTimeoutMs`, which wins if both are given. */
   patienceMs?: number
   /**
    * No read is answered from a map that is still syncing. `connect` waits until the daemon has copied the map. If the daemon
-   * later syncs again, as with a new disk, reads wait for `patienceMs` and then throw NOT_READY.
+   * later syncs again, as with a new disk, reads wait for `retryTimeoutMs` and then throw NOT_READY.
    */
   waitForReady?: boolean
   /** With `waitForReady`: `connect` throws NOT_READY after this time. If absent, it waits for ever. */
@@ -29,21 +31,22 @@ export interface ConnectOptions {
 
 /** The map of the daemon on this machine. Throws NO_DAEMON if none runs. */
 export async function connect(options: ConnectOptions = {}): Promise<Client> {
-  const { socket: named, patienceMs, waitForReady = false, readyTimeoutMs = Infinity } = options
+  const { socket: named, waitForReady = false, readyTimeoutMs = Infinity } = options
+  const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
   }
   const { path: socket, others } = findSocket(surroundings(), named)
   const control = new ControlClient({ socketPath: socket, refusesSyncing: waitForReady })
   try {
-    await lasting(patienceMs ?? 0, () => control.id())
+    await lasting(retryTimeoutMs ?? 0, () => control.id())
     if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'NO_DAEMON'
       ? withHint(error, others)
       : error
   }
-  return new Client(control, { socket, patienceMs: patienceMs ?? PATIENCE_MS })
+  return new Client(control, { socket, retryTimeoutMs: retryTimeoutMs ?? RETRY_TIMEOUT_MS })
 }
 
 function withHint(error: HearsayError, others: string[]): HearsayError {

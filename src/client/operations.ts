@@ -70,11 +70,11 @@ function spanOf(ttlMs: number): number {
   if (Number.isSafeInteger(ttlMs) && ttlMs > 0) return ttlMs
   throw new HearsayError(
     'BAD_REQUEST',
-    `ttlMs must be a whole number of milliseconds above 0, not ${ttlMs}`,
+    `ttlMs must be an integer of milliseconds above 0, not ${ttlMs}`,
   )
 }
 
 function wholeOf(by: number | bigint = 1): bigint {
   if (typeof by === 'bigint' || Number.isSafeInteger(by)) return BigInt(by)
-  throw new HearsayError('BAD_REQUEST', `by must be a whole number, not ${by}`)
+  throw new HearsayError('BAD_REQUEST', `by must be an integer, not ${by}`)
 }

@@ -12,22 +12,22 @@ const NOT_TAKEN: readonly ErrorCode[] = ['NO_DAEMON', 'STOPPING']
 /** The daemon may have received it before the connection broke. Reading twice does no harm. */
 const NOT_READ: readonly ErrorCode[] = [...NOT_TAKEN, 'DAEMON_FAILED', 'NOT_READY']
 
-/** Tries again for `patienceMs` while no daemon accepts the request. Then it throws the last error. */
-export function lasting<T>(patienceMs: number, ask: () => Promise<T>): Promise<T> {
-  return again(patienceMs, NOT_TAKEN, ask)
+/** Tries again for `retryTimeoutMs` while no daemon accepts the request. Then it throws the last error. */
+export function lasting<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
+  return again(retryTimeoutMs, NOT_TAKEN, ask)
 }
 
 /** The same for a request that changes nothing. */
-export function lastingRead<T>(patienceMs: number, ask: () => Promise<T>): Promise<T> {
-  return again(patienceMs, NOT_READ, ask)
+export function lastingRead<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
+  return again(retryTimeoutMs, NOT_READ, ask)
 }
 
 async function again<T>(
-  patienceMs: number,
+  retryTimeoutMs: number,
   codes: readonly ErrorCode[],
   ask: () => Promise<T>,
 ): Promise<T> {
-  const until = performance.now() + patienceMs
+  const until = performance.now() + retryTimeoutMs
   for (;;) {
     try {
       return await ask()

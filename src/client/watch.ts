@@ -28,7 +28,7 @@ export interface KeyChange {
 export async function* keyChanges(
   control: ControlClient,
   prefix: Uint8Array,
-  { patienceMs, signal: outer }: { patienceMs: number; signal: AbortSignal | undefined },
+  { retryTimeoutMs, signal: outer }: { retryTimeoutMs: number; signal: AbortSignal | undefined },
 ): AsyncGenerator<KeyChange> {
   const left = new AbortController()
   const signal = outer === undefined ? left.signal : AbortSignal.any([outer, left.signal])
@@ -37,7 +37,7 @@ export async function* keyChanges(
   let completed: Promise<'complete'> | undefined
   try {
     const begin = () => control.follow(prefix, { after: '', signal })
-    const events = (await lastingRead(patienceMs, begin))[Symbol.asyncIterator]()
+    const events = (await lastingRead(retryTimeoutMs, begin))[Symbol.asyncIterator]()
     let next = events.next()
     for (;;) {
       if (keys.missing.size > 0) completed ??= complete(control, signal)

@@ -24,7 +24,7 @@ export function pathOfVariable(env: Environment, name: string): string | undefin
 /** Characters that are at the ends of a path only by mistake. */
 export function pathFault(value: string): string | undefined {
   if (/[\r\n]$/.test(value)) {
-    return 'there is a line end behind it: the file that it comes from may have been edited on Windows'
+    return 'it ends with a newline: the file that it comes from may have been edited on Windows'
   }
   const [quote] = value
   if (value.length > 1 && (quote === '"' || quote === "'") && value.endsWith(quote)) {

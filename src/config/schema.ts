@@ -97,7 +97,7 @@ function toNumber(found: unknown): number | undefined {
 }
 
 const count = (min: number, max: number) =>
-  knob(`a whole number from ${min} to ${max}`, (found) => {
+  knob(`an integer from ${min} to ${max}`, (found) => {
     const value = within(toNumber(found), min, max)
     return Number.isInteger(value) ? value : undefined
   })

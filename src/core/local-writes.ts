@@ -281,7 +281,7 @@ export class LocalWrites {
     id.set(random.bytes(ACTOR_SALT_BYTES))
     id.set(peerHash, ACTOR_SALT_BYTES)
     const actor = toBinary(id)
-    invariant(this.#host.replica.context.get(actor).length === 0, 'R7', 'an actor begins anew')
+    invariant(this.#host.replica.context.get(actor).length === 0, 'R7', 'an actor restarts')
     return { actor, head: 0 }
   }
 

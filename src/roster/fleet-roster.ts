@@ -213,7 +213,7 @@ export class FleetRoster implements RosterAdmin {
     }
     if (roster.bytes >= ROSTER_BYTES_MAX.remove) {
       const message =
-        'the roster is full: "hearsay fleet init --new-key" begins one without a history'
+        'the roster is full: "hearsay fleet init --new-key" creates one without history'
       throw new HearsayError('ROSTER_FULL', message)
     }
   }

@@ -104,7 +104,7 @@ export async function redeem(
   const { invite, usedBy } = state
   if (roster.standingOf(peer) === 'removed') {
     throw refusal(
-      'this peer id was removed from the fleet for ever. Join with an empty data directory',
+      'this peer id was removed from the fleet permanently. Join with an empty data directory',
     )
   }
   // It has not got the answer, or could not save it.

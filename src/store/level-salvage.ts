@@ -31,7 +31,7 @@ export async function damageOf(directory: string): Promise<string[]> {
   if (death === undefined) return damage
   throw damaged(
     directory,
-    `${damage.join('; ')}; LevelDB would end the process because of it (${death})`,
+    `${damage.join('; ')}; LevelDB would crash the process because of it (${death})`,
   )
 }
 

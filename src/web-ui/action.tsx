@@ -27,7 +27,7 @@ export function Failure({ error }: { error: Error | undefined }) {
   if (error === undefined) return null
   return (
     <p class="failure" role="alert">
-      Not done: {error.message}
+      Failed: {error.message}
     </p>
   )
 }

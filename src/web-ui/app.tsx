@@ -79,9 +79,9 @@ function Outage({ status: { failure, at } }: { status: Polled<Status> }) {
   const age = at === undefined ? '' : ` What you see is from ${span(now - at)} ago.`
   const [title, help] =
     failure.code === LOST
-      ? ['The page has lost its server', `${failure.message} Start it again, and open its link.`]
+      ? ['The web UI has lost its server', `${failure.message} Start it again, and open its link.`]
       : failure.code === NO_ACCESS
-        ? ['This page has no access', `Open the link that "hearsay web" has printed.`]
+        ? ['Access denied', `Open the link that "hearsay web" has printed.`]
         : ['The daemon does not answer', `${failure.message.replace(/\.$/, '')}.`]
   return (
     <div class="outage" role="alert">

@@ -21,7 +21,7 @@ interface Chart {
 
 const CHARTS: Chart[] = [
   {
-    title: 'Changes that are missing somewhere',
+    title: 'Replication lag, in changes',
     lines: [
       { label: 'elsewhere', colour: '--line-1', read: ({ lackedElsewhere }) => lackedElsewhere },
       { label: 'here', colour: '--line-2', dash: [5, 4], read: ({ lackedHere }) => lackedHere },
@@ -32,7 +32,7 @@ const CHARTS: Chart[] = [
     lines: [{ label: 'all daemons', colour: '--line-1', read: ({ changes }, s) => changes / s }],
   },
   {
-    title: 'Values repaired per second',
+    title: 'Values repaired by anti-entropy per second',
     lines: [{ label: 'repaired', colour: '--line-1', read: ({ repaired }, s) => repaired / s }],
   },
 ]

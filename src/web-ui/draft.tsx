@@ -48,7 +48,7 @@ export function Draft({ name, text: first, token, expiresAt, close }: Props) {
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
       {!hasCrlf && first.includes('\r') && (
-        <p class="hint">Some lines end differently. If you change the text, all get a line feed.</p>
+        <p class="hint">The line endings are mixed. If you change the text, all become LF.</p>
       )}
       {seen !== token && (
         <p class="hint">

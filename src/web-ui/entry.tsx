@@ -44,7 +44,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
   const again = (): void => setReads((n) => n + 1)
   const isThere = entry !== undefined && entry !== 'absent'
   return (
-    <section class="panel entry" aria-label="Chosen key">
+    <section class="panel entry" aria-label="Selected key">
       <header>
         <h3 class="mono">{textOf(name)}</h3>
         {isThere && (
@@ -110,7 +110,7 @@ function Content({ name, entry, nameOf, again }: ContentProps) {
       <dl class="facts">
         {isOne && (
           <div>
-            <dt>{kind === 'hash' || kind === 'set' ? 'Begun' : 'Written'}</dt>
+            <dt>{kind === 'hash' || kind === 'set' ? 'Created' : 'Written'}</dt>
             <dd>
               by {nameOf({ peer: writer })}, <Time at={time.ms} now={now} />
             </dd>
@@ -147,7 +147,7 @@ function Counter({ name, sibling, again }: { name: string; sibling: Sibling; aga
         <input
           class="short"
           inputMode="numeric"
-          aria-label="How much"
+          aria-label="Amount"
           value={by}
           onInput={({ currentTarget }) => setBy(currentTarget.value)}
         />

@@ -39,17 +39,17 @@ export function Expiry({ name, at, now, again }: Props) {
       </span>
       <input
         class="short writes"
-        aria-label="Expires after"
+        aria-label="TTL"
         placeholder="30s, 2h, 7d"
         value={text}
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
       <button class="writes" disabled={isRunning || ms === undefined || ms === 0}>
-        Expire after
+        Set TTL
       </button>
       {at !== undefined && (
         <button type="button" class="writes" disabled={isRunning} onClick={end}>
-          Keep for ever
+          Remove TTL
         </button>
       )}
       <Failure error={failure} />

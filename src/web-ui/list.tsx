@@ -147,11 +147,11 @@ function isMarked(row: Row | undefined, marked: ReadonlyMap<string, number>): bo
 function Nothing({ pages, prefix, search }: { pages: RowPages; prefix: string; search: string }) {
   if (pages.failure !== undefined) return <p class="empty">{pages.failure.message}</p>
   if (!pages.isLoaded && search !== '') {
-    return <p class="empty">Searching… Press Enter for only the keys that begin like this.</p>
+    return <p class="empty">Searching… Press Enter to search by prefix only.</p>
   }
   if (!pages.isLoaded) return <p class="empty">Loading…</p>
   if (search !== '') return <p class="empty">No key here contains this text.</p>
-  if (prefix !== '') return <p class="empty">No key begins like this.</p>
+  if (prefix !== '') return <p class="empty">No key has this prefix.</p>
   return (
     <p class="empty">
       The map is empty. Write the first key here, or with <code>hearsay put greeting hello</code>.

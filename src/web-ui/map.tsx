@@ -102,7 +102,7 @@ export function MapView({ place, go, status, members }: Props) {
         />
       ) : key === undefined ? (
         <section class="panel entry none">
-          <p class="empty">Choose a key to see its value, who wrote it, and when.</p>
+          <p class="empty">Select a key to see its value, who wrote it, and when.</p>
         </section>
       ) : (
         <Entry

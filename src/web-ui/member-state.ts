@@ -1,4 +1,4 @@
-/** How a daemon of the fleet is, and what it waits for, in words. */
+/** The state of a member, in words. */
 import { count, span } from '../text/quantities.ts'
 import type { Member, PeerStatus, Status } from '../api/daemon.ts'
 
@@ -7,7 +7,7 @@ export type Level = 'good' | 'busy' | 'bad' | 'quiet'
 export interface MemberState {
   level: Level
   state: string
-  waits: string
+  details: string
   /** Why it is not connected, as the last attempt ended. */
   reason?: string
 }
@@ -28,15 +28,15 @@ export function memberState(
     case 'self':
       return ownState(status)
     case 'away':
-      return { level: 'bad', state: `Away${since}`, waits: 'its return', ...reason }
+      return { level: 'bad', state: `Away${since}`, details: 'offline', ...reason }
     case 'refused':
-      return { level: 'bad', state: 'Refused', waits: 'to be accepted', ...reason }
+      return { level: 'bad', state: 'Refused', details: 'connection not accepted', ...reason }
     case 'unreached':
-      return { level: 'bad', state: 'Never reached', waits: 'a first answer', ...reason }
+      return { level: 'bad', state: 'Never reached', details: 'no response yet', ...reason }
     case 'replaced':
-      return { level: 'quiet', state: 'Replaced', waits: 'nothing: a newer daemon has its name' }
+      return { level: 'quiet', state: 'Replaced', details: 'a newer daemon has its name' }
     case 'known':
-      return { level: 'quiet', state: 'Linked with others', waits: 'nothing that is known here' }
+      return { level: 'quiet', state: 'Known', details: 'reached through other daemons' }
     case 'linked':
     default:
       return linkedState(member, peer, keepsUp)
@@ -45,14 +45,14 @@ export function memberState(
 
 function ownState({ completeness, store }: Status): MemberState {
   const self = { state: 'This daemon' }
-  if (store.failing !== undefined) return { ...self, level: 'bad', waits: 'its disk' }
+  if (store.failing !== undefined) return { ...self, level: 'bad', details: 'store is failing' }
   if (completeness.state === 'syncing') {
-    return { ...self, level: 'busy', waits: 'the rest of the map' }
+    return { ...self, level: 'busy', details: 'initial sync' }
   }
   if (completeness.state === 'complete-as-of') {
-    return { ...self, level: 'busy', waits: 'a complete daemon to compare with' }
+    return { ...self, level: 'busy', details: 'waiting for a complete peer' }
   }
-  return { ...self, level: 'good', waits: 'nothing' }
+  return { ...self, level: 'good', details: 'up to date' }
 }
 
 function linkedState(
@@ -60,23 +60,23 @@ function linkedState(
   peer: PeerStatus | undefined,
   keepsUp: boolean,
 ): MemberState {
-  const linked = { level: 'busy', state: 'Linked' } as const
-  if (peer === undefined) return { ...linked, waits: 'the first comparison' }
+  const linked = { level: 'busy', state: 'Connected' } as const
+  if (peer === undefined) return { ...linked, details: 'not compared yet' }
   const { unansweredMs = 0, dotsBehind = 0, behindMs, lastDigest } = peer
   if (unansweredMs >= SILENT_MS) {
-    return { level: 'bad', state: 'Silent', waits: `an answer, for ${span(unansweredMs)}` }
+    return { level: 'bad', state: 'Unresponsive', details: `no response for ${span(unansweredMs)}` }
   }
-  if (keepsUp) return { level: 'good', state: 'Linked', waits: 'nothing' }
-  if (lastDigest === undefined) return { ...linked, waits: 'the first comparison' }
-  const waits = [
-    ...(behind > 0 ? [`${count(behind, 'change')} from here`] : []),
+  if (keepsUp) return { level: 'good', state: 'Connected', details: 'up to date' }
+  if (lastDigest === undefined) return { ...linked, details: 'not compared yet' }
+  const details = [
+    ...(behind > 0 ? [`${count(behind, 'change')} behind`] : []),
     ...(dotsBehind > 0
       ? [
-          `to send ${count(dotsBehind, 'change')}${behindMs === undefined ? '' : `, for ${span(behindMs)}`}`,
+          `${count(dotsBehind, 'change')} ahead${behindMs === undefined ? '' : `, for ${span(behindMs)}`}`,
         ]
       : []),
   ]
-  if (waits.length > 0) return { ...linked, waits: waits.join('; ') }
-  if (!lastDigest.agreed) return { ...linked, waits: 'the next comparison' }
-  return { level: 'good', state: 'Linked', waits: 'nothing' }
+  if (details.length > 0) return { ...linked, details: details.join('; ') }
+  if (!lastDigest.agreed) return { ...linked, details: 'differed at the last comparison' }
+  return { level: 'good', state: 'Connected', details: 'up to date' }
 }

@@ -36,8 +36,12 @@ export function Members({ members, ...context }: Context & { members: readonly M
             <tr>
               <th scope="col">Name</th>
               <th scope="col">State</th>
-              <th scope="col">Waits for</th>
-              <th scope="col" class="number" title="Changes that are here and not there">
+              <th scope="col">Details</th>
+              <th
+                scope="col"
+                class="number"
+                title="Replication lag: changes that this daemon has and that one lacks"
+              >
                 Behind
               </th>
               <th scope="col" class="wide">
@@ -74,7 +78,7 @@ function Row({
   peer,
   ...context
 }: Context & { member: Member; peer: PeerStatus | undefined }) {
-  const { level, state, waits, reason } = memberState(member, peer, context)
+  const { level, state, details, reason } = memberState(member, peer, context)
   const { behind, addresses, release } = member
   return (
     <tr class={level}>
@@ -82,8 +86,8 @@ function Row({
       <td class="state">
         <Sign level={level} /> {state}
       </td>
-      <td class="waits">
-        {waits}
+      <td class="details">
+        {details}
         {reason !== undefined && <small>{reason}</small>}
       </td>
       <td class="number">

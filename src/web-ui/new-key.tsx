@@ -7,7 +7,7 @@ import type { Change } from './server.ts'
 
 const KINDS = {
   string: { label: 'String', first: 'Value' },
-  counter: { label: 'Counter', first: 'Begins at' },
+  counter: { label: 'Counter', first: 'Initial value' },
   hash: { label: 'Hash', first: 'Value of the first field' },
   set: { label: 'Set', first: 'First member' },
 }
@@ -56,7 +56,7 @@ export function NewKey({ prefix, close, made }: Props) {
           />
         </label>
         <fieldset class="kinds">
-          <legend>Kind</legend>
+          <legend>Type</legend>
           {Object.entries(KINDS).map(([one, { label }]) => (
             <label key={one}>
               <input

@@ -63,7 +63,7 @@ export function Roster({ roster, now }: { roster: RosterSummary; now: number }) 
                   <td class="state">
                     <Sign level={level} /> {state}
                   </td>
-                  <td class="waits">{detail}</td>
+                  <td class="details">{detail}</td>
                 </tr>
               ))}
             </tbody>

@@ -22,7 +22,7 @@ async function ask(path: string, options: RequestInit = {}): Promise<Response> {
   const response = await fetch(path, { ...options, headers: authorization() }).catch(
     (cause: unknown) => {
       if (options.signal?.aborted === true) throw cause
-      throw new Refused(LOST, 'The command "hearsay web" has ended, or cannot be reached.')
+      throw new Refused(LOST, 'The command "hearsay web" has stopped, or cannot be reached.')
     },
   )
   if (response.ok) return response

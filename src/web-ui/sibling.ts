@@ -28,5 +28,5 @@ export function shownValue(sibling: Sibling): string {
   const bytes = bytesOfBase64(valueBase64)
   const hex = Array.from(bytes.subarray(0, HEX_BYTES), (byte) => byte.toString(16).padStart(2, '0'))
   const more = bytes.length > HEX_BYTES ? ' …' : ''
-  return `${count(bytes.length, 'byte')} that are no text:\n${hex.join(' ')}${more}`
+  return `${count(bytes.length, 'byte')} of binary data:\n${hex.join(' ')}${more}`
 }

@@ -44,7 +44,7 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
         <Failure error={failure} />
         {undo !== undefined && (
           <p class="done" role="status">
-            Settled.{' '}
+            Resolved.{' '}
             <button type="button" disabled={isRunning} onClick={() => act(undo, undefined)}>
               Undo
             </button>
@@ -67,11 +67,11 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
   return (
     <div class="siblings">
       <p>
-        <strong>{siblings.length} values.</strong> They were written without knowing of each other.{' '}
+        <strong>{siblings.length} values.</strong> They were written concurrently.{' '}
         <span class="writes">
           {isText
             ? 'Choose the one that stays, or write another.'
-            : 'They are of different kinds. A new value replaces all of them.'}
+            : 'They are of different types. A new value replaces all of them.'}
         </span>
       </p>
       <ul>

@@ -9,9 +9,9 @@ const SHAPES: Record<Level, string> = {
 }
 const NAMES: Record<Level, string> = {
   good: 'fine',
-  busy: 'on its way',
+  busy: 'in progress',
   bad: 'needs attention',
-  quiet: 'no news',
+  quiet: 'idle',
 }
 
 export function Sign({ level, large = false }: { level: Level; large?: boolean }) {

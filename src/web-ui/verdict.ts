@@ -25,7 +25,7 @@ export function verdictOf(
   const all = count(present.length, 'daemon')
   if (status.completeness.state === 'syncing') {
     const detail = `${status.name} is still copying the map. Missing keys may arrive soon.`
-    return { level: 'busy', title: 'Copying the map', detail }
+    return { level: 'busy', title: 'Syncing', detail }
   }
   if (missing.length > 0) {
     const names = listed(missing.map(nameOf))
@@ -37,12 +37,16 @@ export function verdictOf(
         : fleet?.converged === true
           ? `The other ${others} have the same data.`
           : `The other ${others} are exchanging changes.`
-    return { level: 'bad', title, detail: `${rest} A daemon that returns catches up by itself.` }
+    return {
+      level: 'bad',
+      title,
+      detail: `${rest} A daemon that returns catches up automatically.`,
+    }
   }
   if (present.length === 1) {
-    return { level: 'good', title: 'Alone', detail: 'No other daemon is known.' }
+    return { level: 'good', title: 'Single daemon', detail: 'No other daemon is known.' }
   }
-  if (fleet === undefined) return { level: 'busy', title: 'Comparing', detail: `${all} are asked.` }
+  if (fleet === undefined) return { level: 'busy', title: 'Checking', detail: `Comparing ${all}.` }
   if (fleet.converged) {
     return { level: 'good', title: 'Converged', detail: `All ${all} have the same data.` }
   }
@@ -52,7 +56,7 @@ export function verdictOf(
     return `${nameOf({ ...who, addresses: [] })}${lag}${age}`
   })
   const detail =
-    late.length === 0 ? 'Changes are on their way.' : `Still exchanging changes: ${listed(late)}.`
+    late.length === 0 ? 'Changes are replicating.' : `Still exchanging changes: ${listed(late)}.`
   return { level: 'busy', title: 'Converging', detail }
 }
 

@@ -50,7 +50,7 @@ describe('arguments', () => {
       [1, 250],
     )
     for (const text of ['0', '1e3', '0x10', '9007199254740993']) {
-      refuses(() => parseCount(text, '--n'), `--n: expected a whole number from 1, found ${text}`)
+      refuses(() => parseCount(text, '--n'), `--n: expected an integer from 1, found ${text}`)
     }
   })
 

@@ -112,7 +112,7 @@ describe('a command', () => {
     it('reports a defect with its stack if the versions are the same', async () => {
       await serve(200, () => ({ version: VERSION }))
       const { err, ...rest } = await type('peers')
-      assert.match(err, /^hearsay: a defect of this program: TypeError.*\n +at /)
+      assert.match(err, /^hearsay: a bug in hearsay: TypeError.*\n +at /)
       assert.deepEqual(rest, { code: 1, out: '' })
     })
   })

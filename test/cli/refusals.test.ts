@@ -9,9 +9,9 @@ describe('hearsay refuses', () => {
     ['forget', /name one daemon, or say --away/],
     [`forget ${PEER} --away 7d`, /name one daemon, or say --away/],
     ['forget --away 7', /--away: expected a duration/],
-    ['allow add', /name a peer, or use --linked/],
+    ['allow add', /name a peer, or use --connected/],
     ['put k v --timeout 1s', /--timeout: works only with --wait/],
-    ['put k v --wait 0', /--wait: expected a whole number from 1/],
+    ['put k v --wait 0', /--wait: expected an integer from 1/],
     ['put k v --wait 9999999', /--wait: /],
     ['del a b --version-token x', /--version-token: a token belongs to one key/],
     ['get k --timeout 1s', /--timeout: works only with --after or --max-staleness/],
@@ -21,9 +21,9 @@ describe('hearsay refuses', () => {
     ['web --port 65536', /--port: expected a number up to 65535/],
     ['restore nowhere --overwrite', /--overwrite goes with --revive/],
     ['converged --wait soon', /--wait/],
-    ['import - --from-line 0', /--from-line: expected a whole number from 1/],
+    ['import - --from-line 0', /--from-line: expected an integer from 1/],
     ['hset h f 1 g', /the field g has no value/],
-    ['incr n 1.5', /N: expected a whole number/],
+    ['incr n 1.5', /N: expected an integer/],
   ]
   for (const [line, why] of cases) {
     it(line, async () => {

@@ -30,7 +30,7 @@ describe('the watch of the small client', () => {
     }
     const control = { follow: () => Promise.resolve(events()) } as unknown as ControlClient
     const seen: string[] = []
-    const options = { patienceMs: 0, signal: undefined }
+    const options = { retryTimeoutMs: 0, signal: undefined }
     for await (const { key, isFirst } of keyChanges(control, utf8(''), options)) {
       seen.push(`${Buffer.from(key).toString()} ${isFirst ? 'was there' : 'is a change'}`)
     }
@@ -58,7 +58,7 @@ describe('the watch of the small client', () => {
         return Promise.resolve({ found: false })
       },
     } as unknown as ControlClient
-    const options = { patienceMs: 0, signal: undefined }
+    const options = { retryTimeoutMs: 0, signal: undefined }
     for await (const { key, value } of keyChanges(control, utf8(''), options)) {
       if (value !== undefined) continue
       assert.equal(Buffer.from(key).toString(), 'b', 'told as deleted')
@@ -85,7 +85,7 @@ function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
     ready: async () => ({ ready: true }),
     get: async (_key: Uint8Array) => ({ found: false }),
   }
-  const map = new Client(daemon as unknown as ControlClient, { socket: '', patienceMs: 0 })
+  const map = new Client(daemon as unknown as ControlClient, { socket: '', retryTimeoutMs: 0 })
   const seen: string[] = []
   const read = async (): Promise<void> => {
     for await (const { key, value } of map.watch('', options)) {

@@ -19,7 +19,7 @@ describe('a lease', function () {
 
   before(async () => {
     await daemons.start('a')
-    map = await connect({ socket: daemons.path('a', 'hearsay.sock'), patienceMs: 0 })
+    map = await connect({ socket: daemons.path('a', 'hearsay.sock'), retryTimeoutMs: 0 })
   })
   afterEach(() => Promise.all(leases.splice(0).map((one) => one.release())))
   after(() => daemons.end())

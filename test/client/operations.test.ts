@@ -24,9 +24,9 @@ const TAKEN: [Write, object][] = [
 
 const bad = (message: RegExp) => ({ code: 'BAD_REQUEST', message })
 const REFUSED: [object, object][] = [
-  [{ op: 'expire', ttlMs: 0 }, bad(/^ttlMs must be a whole number .* above 0, not 0$/)],
-  [{ op: 'expire', ttlMs: 1.5 }, bad(/^ttlMs must be a whole number/)],
-  [{ op: 'incr', by: 2 ** 53 }, bad(/^by must be a whole number/)],
+  [{ op: 'expire', ttlMs: 0 }, bad(/^ttlMs must be an integer .* above 0, not 0$/)],
+  [{ op: 'expire', ttlMs: 1.5 }, bad(/^ttlMs must be an integer/)],
+  [{ op: 'incr', by: 2 ** 53 }, bad(/^by must be an integer/)],
   [{ op: 'put', value: 'v', ttl: 5 }, bad(/did you mean "ttlMs"/)],
   [{ op: 'incr', ttlMs: 5 }, bad(/^incr does not take ttlMs: add .*'expire'/)],
   [{ op: 'hset', field: 'f', value: 'v', ttlMs: 5 }, bad(/^hset does not take ttlMs/)],

@@ -308,7 +308,7 @@ describe('config', () => {
       ],
       'a fraction of a session': [
         ['repair: {sessionsMax: 1.5}'],
-        'x.yaml:1: repair.sessionsMax: expected a whole number from 1 to 64, found 1.5',
+        'x.yaml:1: repair.sessionsMax: expected an integer from 1 to 64, found 1.5',
       ],
       'a section that is none': [
         ['gossip: off'],
@@ -388,7 +388,7 @@ describe('config', () => {
       assert.match(refusal([], { HEARSAY_DATA: '"/srv/x"' }), /^HEARSAY_DATA: .*quotation marks/)
       assert.match(
         refusal([], { HEARSAY_DATA: '/srv/x\r' }),
-        /^HEARSAY_DATA: [^]*line end behind it/,
+        /^HEARSAY_DATA: [^]*ends with a newline/,
       )
     })
 

@@ -35,7 +35,7 @@ describe('the setting', () => {
   }
 
   const refused: [setting: string, value: string, message: RegExp][] = [
-    ['limits.siblings', '0x10', /a whole number from 1 to 64, found 0x10$/],
+    ['limits.siblings', '0x10', /an integer from 1 to 64, found 0x10$/],
     ['data', '', /expected a path, found ""$/],
     ['data', 'a\0b', /expected a path, found "a\\u0000b"$/],
     ['allow', 'db1', /expected a peer id .*, found db1$/],

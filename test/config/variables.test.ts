@@ -76,7 +76,7 @@ describe('variables', () => {
   it('a path with them is refused, unless it exists', () => {
     const found: [value: string, message: RegExp][] = [
       ['"d"', /^HEARSAY_DATA: expected a path, found "d"; the quotation marks/],
-      ['d\r', /^HEARSAY_DATA: expected a path, found "d\\r"; there is a line end/],
+      ['d\r', /^HEARSAY_DATA: expected a path, found "d\\r"; it ends with a newline/],
       ['d ', /^HEARSAY_DATA: expected a path, found "d "; there is a space/],
       ['d\u00a0', /^HEARSAY_DATA: .*; there is a space/],
     ]

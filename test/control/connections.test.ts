@@ -87,7 +87,7 @@ describe('control: the server', () => {
     await pass(BODY_STALL_MS)
     for (const caller of all) {
       assert.deepEqual(caller.state, ['408', 'closed'])
-      assert.match(caller.received, /arrived for 10 s, so the request was given up/)
+      assert.match(caller.received, /arrived for 10 s, so the request timed out/)
     }
     assert.equal(time.timers(), 0, 'a timer is left')
   })

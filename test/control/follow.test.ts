@@ -82,7 +82,7 @@ describe('a watch that follows', () => {
   it('throws how the daemon ended when none is back in time', async () => {
     const many = Array.from({ length: 100 }, () => gone)
     const { watch } = daemons([notice('caught-up', '1'), ended], ...many)
-    await assert.rejects(readUntil('-', await follow(watch, { patienceMs: 300 })), ended)
+    await assert.rejects(readUntil('-', await follow(watch, { retryTimeoutMs: 300 })), ended)
     const { watch: impatient } = daemons([notice('caught-up', '1'), ended])
     await assert.rejects(readUntil('-', await follow(impatient, { patienceMs: 0 })), ended)
   })

@@ -103,8 +103,8 @@ const REFUSED: [line: JsonObject, message: string | RegExp][] = [
   [{ siblings: 'a' }, '"siblings" must be a list of at least one value'],
   [{ siblings: [{ kind: 'set' }], members: 'a' }, '"members" must be a list'],
   [{ siblings: [{ kind: 'set' }], members: ['a'] }, 'one of "members" is not a JSON object'],
-  [{ value: 'a', expiresAt: -1 }, /^"expiresAt" must be a whole number/],
-  [{ value: 'a', expiresAt: expiresAt + 0.5 }, /^"expiresAt" must be a whole number/],
+  [{ value: 'a', expiresAt: -1 }, /^"expiresAt" must be an integer/],
+  [{ value: 'a', expiresAt: expiresAt + 0.5 }, /^"expiresAt" must be an integer/],
 ]
 
 describe('control: an import', () => {

@@ -124,7 +124,7 @@ describe('control: requests', () => {
         '/v1/keys/a?colour=1',
         /^unknown parameter colour; known are ttl, expires-at, wait, t/,
       ],
-      ['PUT', '/v1/keys/a?ttl=soon', /^ttl: expected a whole number from 1 to \d+, found soon$/],
+      ['PUT', '/v1/keys/a?ttl=soon', /^ttl: expected an integer from 1 to \d+, found soon$/],
       ['PUT', '/v1/keys/a?ttl=0', /^ttl: expected .* found 0$/],
       [
         'PUT',
@@ -132,7 +132,7 @@ describe('control: requests', () => {
         /^expires-at is 1893456000.*write 1893456000000 \(2030/,
       ],
       ['GET', '/v1/keys/a?all=maybe', 'all: expected true or false, found maybe'],
-      ['GET', '/v1/keys?limit=-1', /^limit: expected a whole number from 1, found -1$/],
+      ['GET', '/v1/keys?limit=-1', /^limit: expected an integer from 1, found -1$/],
       ['PUT', '/v1/keys/a?ttl=', /^ttl: expected .* found nothing$/],
       ['PUT', '/v1/keys/a?ttl=5&ttl=6', 'ttl is given more than once; give it once'],
       ['POST', '/v1/peers', 'the body must be a JSON object; its fields are address', '["a"]'],

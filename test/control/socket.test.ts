@@ -122,7 +122,7 @@ describe('control: socket', () => {
     assert.ok((await stat(socketPath)).isSocket(), 'left over')
     await assert.rejects(
       new ControlClient({ socketPath }).status(),
-      refused('NO_DAEMON', socketPath, 'has ended'),
+      refused('NO_DAEMON', socketPath, 'has exited'),
     )
     await start()
     assert.equal((await new ControlClient({ socketPath }).ready()).ready, true)

@@ -38,7 +38,7 @@ describe('the health of a daemon', () => {
 
   for (const [cause, processorMs, words] of [
     ['busy', 500, /it was busy/],
-    ['not-scheduled', 499, /did not get the processor/],
+    ['not-scheduled', 499, /got no CPU time/],
   ] as const) {
     it(`has a stall as "${cause}" if the process ran for ${processorMs} of its 1,000 ms`, () => {
       // Earlier work does not count.

@@ -35,7 +35,7 @@ const REACHABLE = { isReachable: true }
 const failure = (mono: number, changes: Partial<Failure> = {}): Failure => ({
   peer: X,
   kind: 'unreachable',
-  reason: 'nobody listens there',
+  reason: 'nothing listens there',
   at: NOW,
   mono,
   ...changes,
@@ -124,7 +124,7 @@ describe('members of a fleet', () => {
     const [away] = look([x()], { failures: [failure(51)] })
     assert.deepEqual(
       [away?.name, away?.behind, away?.lastSeen, away?.cause, away?.reason],
-      ['x', 10, LAST_SEEN, 'unreachable', 'nobody listens there'],
+      ['x', 10, LAST_SEEN, 'unreachable', 'nothing listens there'],
     )
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })

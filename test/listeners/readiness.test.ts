@@ -77,7 +77,7 @@ describe('a daemon that is still syncing', function () {
 
   it('gives a client with waitForReady no answer, also after its disk was replaced', async () => {
     const { daemon, sync } = await start()
-    const options = { socket: socket(), waitForReady: true, patienceMs: 0 }
+    const options = { socket: socket(), waitForReady: true, retryTimeoutMs: 0 }
     await assert.rejects(connect({ ...options, readyTimeoutMs: 1 }), { code: 'NOT_READY' })
     const reading = connect(options).then(async (map) => [map, await map.get('blocked')] as const)
     await sync()

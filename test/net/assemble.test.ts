@@ -219,7 +219,7 @@ describe('the parts of a transport', () => {
     upkeep.stop()
     await time.pass(2_000)
     assert.deepEqual(logged.slice(1), [
-      { level: 'debug', message: 'peers not told', fields: { peer: B, err } },
+      { level: 'debug', message: 'peer exchange not sent', fields: { peer: B, err } },
       { level: 'debug', message: 'peer store not swept', fields: { err } },
     ])
   })
@@ -247,7 +247,7 @@ describe('the parts of a transport', () => {
     const given = lines.filter(({ fate }) => fate !== 'open')
     assert.deepEqual(
       given.map((line) => [line.fate, tellingsOn(line).at(-1)?.leaving]),
-      [['there are links enough', true]],
+      [['there are enough links', true]],
     )
     assert.deepEqual(
       [host.counters.linksGivenUp, dialled, failures()],

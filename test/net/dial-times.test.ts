@@ -92,7 +92,7 @@ describe('the dial loop', () => {
       assert.deepEqual(log.slice(0, 2), [
         {
           level: 'warn',
-          message: 'bootstrap peer not reached; it keeps trying',
+          message: 'bootstrap peer not reached; retrying',
           fields: { address: at(1), reason },
         },
         {

@@ -127,7 +127,7 @@ describe('discovery', () => {
 
   it('warns once each time that the machine stops sending multicast', async () => {
     const warning =
-      'warn: daemons on the local network are not found: this machine cannot send multicast; it keeps trying'
+      'warn: daemons on the local network are not found: this machine cannot send multicast; retrying'
     await search.start()
     for (const fails of ['send', undefined, 'send'] as const) {
       lan.fails = fails

@@ -191,7 +191,7 @@ describe('links', () => {
       await time.pass(TUNING.settleMs + TUNING.reopenMs)
       await net.peerOpens(second)
       assert.deepEqual(net.fates(), ['closed', 'linked'])
-      assert.deepEqual(net.events, ['down: the peer connected anew', 'connections changed', 'up'])
+      assert.deepEqual(net.events, ['down: the peer reconnected', 'connections changed', 'up'])
     })
 
     it('abort a surplus connection that cannot be closed', async () => {

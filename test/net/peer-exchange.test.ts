@@ -281,7 +281,7 @@ describe('what a peer hears of others', () => {
   it('must come within ten seconds', async () => {
     const hearing = follow(exchange.receive((await line.peerOpens()).near, A))
     await time.pass(10_000)
-    assert.equal(await hearing(), 'no telling in time')
+    assert.equal(await hearing(), 'peer exchange timed out')
   })
 
   const broken = {

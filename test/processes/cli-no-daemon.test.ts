@@ -113,7 +113,7 @@ describe('commands without a daemon', function () {
       spawnSync(process.execPath, ['-e', script, left])
       const overLeft = await home.hearsay('id', '--socket', left)
       assert.equal(overLeft.code, 4)
-      assert.match(overLeft.err, /no daemon: the daemon of the socket .* has ended\./)
+      assert.match(overLeft.err, /no daemon: the daemon of the socket .* has exited\./)
       writeFileSync(home.path('file'), '')
       const overFile = await home.hearsay('id', '--socket', home.path('file'))
       assert.deepEqual([overFile.code, / is not a socket\./.test(overFile.err)], [4, true])

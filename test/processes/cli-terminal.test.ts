@@ -30,7 +30,7 @@ describe('command line on a terminal', function () {
     assert.equal(await said('put greeting hello'), 'hearsay: wrote greeting, 5 bytes\n')
     assert.match(await said('put greeting hello --ttl 90m'), /; it expires in 1h 30m\n$/)
     assert.equal(await said('del greeting'), 'hearsay: deleted greeting\n')
-    assert.equal(await said('list gr'), 'hearsay: there is no key that begins with gr\n')
+    assert.equal(await said('list gr'), 'hearsay: there is no key with the prefix gr\n')
     assert.equal(await said("put empty ''"), 'hearsay: wrote empty, 0 bytes\n')
     assert.equal(await said('get empty'), 'hearsay: the value is empty\n')
   })
@@ -39,7 +39,7 @@ describe('command line on a terminal', function () {
     await home.ok('put', 'user:1', 'ann')
     assert.match(
       await said("keys 'user:*'"),
-      /no key that begins with user:\*; .* without a star\n$/,
+      /no key with the prefix user:\*; .* without a star\n$/,
     )
     assert.match(await said('get user:', 3), /not in the map; "hearsay list user:" prints the keys/)
     const file = path.resolve('package.json')

@@ -13,7 +13,7 @@ describe('watch on the command line', function () {
     const child = home.spawn('hearsay', ['watch', 'w/'])
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
     const [note] = (await once(child.stderr, 'data')) as [Buffer]
-    assert.match(note.toString(), /watching keys that begin with w\//)
+    assert.match(note.toString(), /watching keys with the prefix w\//)
     await home.ok('put', 'elsewhere', '1')
     await home.ok('put', 'w/a', 'one\ntwo')
     assert.equal((await lines.next()).value, '+ w/a\tone\\ntwo')

@@ -87,7 +87,7 @@ describe('hearsay doctor, of real daemons', function () {
     })
     const { level, text } = finding(told, 'bootstrap')!
     assert.equal(level, 'note')
-    assert.ok(text.includes(`${nobody}: nobody listens there. The others can be reached`), text)
+    assert.ok(text.includes(`${nobody}: nothing listens there. The others can be reached`), text)
     await a.stop()
     const alone = await until('a to be missed', async () => {
       const now = await doctor(b)

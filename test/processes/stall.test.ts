@@ -42,10 +42,7 @@ describe('a daemon that stood still', function () {
     const ran = await run(process.execPath, [bin, '--socket', a.socket, 'doctor']).catch(
       (error: { code: number; stdout: string }) => error,
     )
-    assert.match(
-      ran.stdout,
-      /^ok +event loop +stood still \d times? since the start, \d+s in total/m,
-    )
+    assert.match(ran.stdout, /^ok +event loop +stalled \d times? since the start, \d+s in total/m)
     assert.equal((ran as { code?: number }).code, undefined, ran.stdout)
   })
 

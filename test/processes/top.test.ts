@@ -165,7 +165,7 @@ describe('hearsay top', function () {
     await a.stop()
     await terminal.seen(/no daemon/)
     await a.start()
-    await terminal.seen(/q ends/)
+    await terminal.seen(/q quits/)
     terminal.type('q')
     await terminal.ended()
     restored()

@@ -78,7 +78,7 @@ describe('a watch over a restart', function () {
       const child = home.spawn('hearsay', ['--socket', daemon.socket, 'watch', 'w/'])
       const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
       const said = createInterface({ input: child.stderr })[Symbol.asyncIterator]()
-      assert.match(String((await said.next()).value), /watching keys that begin with w\//)
+      assert.match(String((await said.next()).value), /watching keys with the prefix w\//)
       await daemon.client.put(bytes('w/a'), bytes('one'))
       assert.equal((await lines.next()).value, '+ w/a\tone')
       await daemon.kill()

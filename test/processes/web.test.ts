@@ -115,7 +115,7 @@ describe('hearsay web', function () {
     it('has no access in a browser that has not opened the link', async () => {
       const stranger = await browser!.newPage()
       await stranger.goto(new URL('/?token=wrong', link).href)
-      await stranger.getByText('This page has no access').waitFor()
+      await stranger.getByText('Access denied').waitFor()
       await stranger.close()
     })
 
@@ -148,7 +148,7 @@ describe('hearsay web', function () {
       const choices = page.getByRole('button', { name: 'Keep this one' })
       await choices.nth(1).waitFor()
       await page.locator('li', { hasText: 'ciao' }).getByRole('button').click()
-      await shows('Settled.')
+      await shows('Resolved.')
       const { entry } = await berlin.client.getAll(bytes('greeting'))
       assert.deepEqual(
         entry?.siblings.map(({ value }) => Buffer.from(value).toString()),

@@ -18,7 +18,7 @@ export function wholeNumber(least: number): (text: string) => number {
   return (text) => {
     const value = text.trim() === '' ? Number.NaN : Number(text)
     if (Number.isSafeInteger(value) && value >= least) return value
-    throw new InvalidArgumentError(`It wants a whole number from ${least}.`)
+    throw new InvalidArgumentError(`It wants an integer from ${least}.`)
   }
 }
 

@@ -11,6 +11,7 @@ import { fleetNames, peerNamed } from '../options/peer-argument.ts'
 import { count } from '../../text/quantities.ts'
 
 interface AddOptions extends GlobalOptions {
+  connected?: true
   linked?: true
   force?: true
 }
@@ -28,12 +29,12 @@ export function allowCommand(): Command {
 Without a list every peer that has the network key may connect. With a list only
 the peers on it may: others are disconnected at once, and new changes from them
 are ignored, also if another peer passes them on. What they wrote before stays.
-Each daemon has its own list and keeps it over restarts. To exclude a peer from
-the fleet, remove it on every daemon. Then replace the secret, because the peer
-knows it ("hearsay network-key rotate").`,
+Each daemon has its own list and keeps it across restarts. To exclude a peer
+from the fleet, remove it on every daemon. Then rotate the secret, because the
+peer knows it ("hearsay network-key rotate").`,
     )
   return withExamples(command, [
-    'hearsay allow add --linked          # begin a list with all connected peers',
+    'hearsay allow add --connected       # create a list with all connected peers',
     'hearsay allow add 12D3KooW…         # before a new daemon joins',
     'hearsay allow remove 12D3KooW…',
     'hearsay allow list',
@@ -49,25 +50,26 @@ function listCommand(): Command {
 function addCommand(): Command {
   return new Command('add')
     .description(
-      'add peers; the first time this begins a list, and peers that are not on it are disconnected',
+      'add peers; the first time this creates a list, and peers that are not on it are disconnected',
     )
     .argument(
       '[peer...]',
       'peer ids, as "hearsay id" prints them, or names that "hearsay members" shows',
     )
-    .option('--linked', 'add all peers that are connected now')
-    .option('--force', 'begin a list although it disconnects peers')
+    .option('--connected', 'add all peers that are connected now')
+    .option('--linked', 'the same as --connected')
+    .option('--force', 'create a list although it disconnects peers')
     .action(async (peers: string[], _options: unknown, self: Command) => {
-      const { linked, force, ...options } = self.optsWithGlobals<AddOptions>()
-      if (peers.length === 0 && linked !== true) {
+      const { linked, connected = linked, force, ...options } = self.optsWithGlobals<AddOptions>()
+      if (peers.length === 0 && connected !== true) {
         throw new HearsayError(
           'BAD_ARGUMENT',
-          'name a peer, or use --linked to add all connected peers',
+          'name a peer, or use --connected to add all connected peers',
         )
       }
       return change(options, {
         add: peers,
-        ...(linked === true ? { addLinked: true } : {}),
+        ...(connected === true ? { addLinked: true } : {}),
         ...(force === true ? { force: true } : {}),
       })
     })

@@ -23,10 +23,10 @@ export function backupCommand(): Command {
     .addHelpText(
       'after',
       `
-The backup shows one moment. It is checked while it is written: a damaged store
-gives no backup. "hearsay help restore" says how to use it. It contains every
-value: keep it as safe as the data directory. With --with-identity run this as
-the daemon's user.`,
+The backup is a point-in-time snapshot. It is checked while it is written: a
+damaged store gives no backup. "hearsay help restore" says how to use it. It
+contains every value: keep it as safe as the data directory. With
+--with-identity run this as the daemon's user.`,
     )
   return withExamples(command, [
     'hearsay backup /backup/$(date +%F)',

@@ -13,8 +13,8 @@ import { count } from '../../text/quantities.ts'
 
 export function batchCommand(): Command {
   const command = new Command('batch')
-    .description('do several writes in one step, or none')
-    .argument('<file>', 'one write a line; "-" reads standard input')
+    .description('apply several writes atomically')
+    .argument('<file>', 'one write per line; "-" reads standard input')
     .action(async (file: string, _options: unknown, self: Command) =>
       batch(file, self.optsWithGlobals<OperationOptions>()),
     )
@@ -32,11 +32,12 @@ Each line is a JSON object:
 "keyBase64", "valueBase64" and so on are for bytes that are not text. A batch
 can change 10,000 fields, members and strings.
 
-On this daemon nobody sees a part of a batch. On another one it arrives whole if
-it is small (60 KiB, without values above gossip.inlineBytes).`,
+A batch is atomic on this daemon. It is no transaction across the fleet: on
+another daemon it arrives atomically only if it is small (60 KiB, without values
+above gossip.inlineBytes).`,
     )
   return withExamples(withOperationOptions(command), [
-    'hearsay batch transfer.ndjson',
+    'hearsay batch changes.ndjson',
     `printf '%s\\n' '{"op":"srem","key":"open","member":"42"}' '{"op":"sadd","key":"done","member":"42"}' | hearsay batch -`,
   ])
 }
@@ -65,7 +66,7 @@ async function naming<T>(name: string, task: () => Promise<T>): Promise<T> {
 }
 
 async function input(): Promise<Buffer> {
-  if (process.stdin.isTTY) say('type the writes, one a line, and end with Ctrl-D')
+  if (process.stdin.isTTY) say('type the writes, one per line, and end with Ctrl-D')
   const chunks: Buffer[] = []
   let length = 0
   for await (const chunk of process.stdin) {

@@ -7,9 +7,9 @@ import { add } from './incr.ts'
 
 export function decrCommand(): Command {
   const command = new Command('decr')
-    .description('subtract from a counter, and print its value')
+    .description('decrement a counter, and print its value')
     .argument('<key>')
-    .argument('[n]', 'a whole number', '1')
+    .argument('[n]', 'an integer', '1')
     .action(async (key: string, n: string, _options: unknown, self: Command) =>
       add(key, -parseNumber(n), self.optsWithGlobals<OperationOptions>()),
     )

@@ -89,7 +89,7 @@ async function delPrefix(text: string, keys: string[], options: Options): Promis
     )
     if (found > 0) return
     const shown = formatKey(prefix, formOf(options))
-    throw new HearsayError('NOT_FOUND', `nothing to delete: no key begins with ${shown}`)
+    throw new HearsayError('NOT_FOUND', `nothing to delete: no key has the prefix ${shown}`)
   }
   await withClient(options, task, awaitedBy(options))
 }

@@ -12,7 +12,7 @@ import { count } from '../../text/quantities.ts'
 
 export function doctorCommand(): Command {
   const command = new Command('doctor')
-    .description('check everything, and say what to do; exit code 1 when something needs you')
+    .description('check everything, and say what to do; exit code 1 if something needs attention')
     .action(async (_options: unknown, self: Command) =>
       doctor(self.optsWithGlobals<GlobalOptions>()),
     )

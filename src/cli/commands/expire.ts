@@ -10,7 +10,7 @@ import { span } from '../../text/quantities.ts'
 
 export function expireCommand(): Command {
   const command = new Command('expire')
-    .description('let a key expire after a time')
+    .description('set the TTL of a key')
     .argument('<key>')
     .argument('<time>', '500ms, 90s, 10m, 24h, 7d')
     .action(async (key: string, time: string, _options: unknown, self: Command) =>

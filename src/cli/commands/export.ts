@@ -19,7 +19,7 @@ const LINE_FEED = 0x0a
 
 export function exportCommand(): Command {
   const command = new Command('export')
-    .description('write every key with all its values, one JSON object a line')
+    .description('write every key with all its values, one JSON object per line')
     .argument('[file]', '"-", the default, is standard output', '-')
     .option('--prefix <prefix>', 'only the keys that "list PREFIX" shows')
     .action(async (file: string, _options: unknown, self: Command) => {
@@ -32,8 +32,8 @@ export function exportCommand(): Command {
       `
 The export keeps expiry times and concurrent values, and "import" reads them. A
 new file gets its name when it is complete, and only you can read it. Links are
-followed, and pipes and devices are written to. The export does not show one
-moment: a key that changes meanwhile is written with its value at that time.`,
+followed, and pipes and devices are written to. The export is no snapshot: a key
+that changes meanwhile is written with its value at that time.`,
     )
   return withExamples(command, [
     'hearsay export backup.ndjson',

@@ -14,7 +14,7 @@ import { count, span } from '../../text/quantities.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')
-    .description('the roster: invite a machine with a ticket, or remove one for ever')
+    .description('the roster: invite a machine with a ticket, or remove one permanently')
     .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals()))
     .addCommand(initCommand())
     .addCommand(inviteCommand())
@@ -72,7 +72,7 @@ function inviteCommand(): Command {
 
 function removeCommand(): Command {
   return new Command('remove')
-    .description('shut a machine out for ever, or revoke its ticket')
+    .description('remove a machine permanently, or revoke its ticket')
     .argument('<name>', 'its name, or its peer id')
     .option('--wait <duration>', 'how long to wait for the members to confirm', '10s')
     .action(async (name: string, _options: unknown, self: Command) =>

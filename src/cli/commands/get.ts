@@ -33,7 +33,7 @@ export function getCommand(): Command {
     .argument('<key>')
     .option(
       '--all',
-      'every concurrent value with its name (dot), time and writer, and the version token',
+      'every concurrent value with its id (dot), time and writer, and the version token',
     )
     .option('--after <token>', 'wait for the write that gave this token, on this or another daemon')
     .option(
@@ -93,7 +93,7 @@ async function getWinner(key: Uint8Array, form: Form, options: Options): Promise
 function hintOfPrefix(text: string): string {
   const prefix = text.replace(/\*$/, '')
   return /[/:.]$/.test(prefix) || prefix !== text
-    ? `; "hearsay list ${quote(prefix)}" prints the keys that begin with it`
+    ? `; "hearsay list ${quote(prefix)}" prints the keys with this prefix`
     : ''
 }
 

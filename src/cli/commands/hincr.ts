@@ -8,10 +8,10 @@ import { printJson, printLine } from '../output/output.ts'
 
 export function hincrCommand(): Command {
   const command = new Command('hincr')
-    .description('add to a number in a field')
+    .description('increment a field of a hash')
     .argument('<key>')
     .argument('<field>')
-    .argument('[n]', 'a whole number', '1')
+    .argument('[n]', 'an integer', '1')
     .action(async (key: string, field: string, n: string, _options: unknown, self: Command) =>
       hincr(key, field, parseNumber(n), self.optsWithGlobals<OperationOptions>()),
     )

@@ -17,7 +17,7 @@ export function hsetCommand(): Command {
     .action(async (key: string, field: string, rest: string[], _options: unknown, self: Command) =>
       hset(key, [field, ...rest], self.optsWithGlobals<OperationOptions>()),
     )
-    .addHelpText('after', '\nAll of them are written in one step.')
+    .addHelpText('after', '\nAll of them are written atomically.')
   return withExamples(withOperationOptions(command), [
     'hearsay hset users/anna name Anna',
     'hearsay hset users/anna name Anna city Bern',

@@ -11,7 +11,7 @@ interface Options extends GlobalOptions {
 export function idCommand(): Command {
   const command = new Command('id')
     .description('print the peer id of the daemon')
-    .option('--addresses', 'print its addresses instead, one a line, as --bootstrap takes them')
+    .option('--addresses', 'print its addresses instead, one per line, as --bootstrap takes them')
     .action(async (_options: unknown, self: Command) => id(self.optsWithGlobals<Options>()))
   return withExamples(command, [
     'hearsay id',

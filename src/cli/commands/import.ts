@@ -28,8 +28,8 @@ export function importCommand(): Command {
     )
     .argument('<file>', 'a file, a directory or a URL, as below; "-" reads standard input')
     .option('--dry-run', 'print the keys of the file, but write nothing')
-    .option('--prefix <prefix>', 'put this before each key')
-    .option('--from-line <n>', 'begin at this line, to continue an import')
+    .option('--prefix <prefix>', 'add this prefix to each key')
+    .option('--from-line <n>', 'start at this line, to resume an import')
     .addOption(
       new Option('--format <format>', 'if it is not recognised').choices([
         'json',
@@ -40,7 +40,7 @@ export function importCommand(): Command {
     )
     .option('--encoding <name>', 'of text that is not UTF-8, such as windows-1252')
     .option('--key <column>', 'CSV: each row becomes a hash under this column')
-    .option('--literal', '.env: take ${VAR} and the like as they stand')
+    .option('--literal', '.env: take ${VAR} and the like literally')
     .option('--empty-values', 'etcd: take an export in which all values are empty')
     .option('--user <name>', 'Redis server: the ACL user')
     .option('--password-file <file>', 'Redis server: the password; or set REDISCLI_AUTH')

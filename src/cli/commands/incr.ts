@@ -8,23 +8,23 @@ import { printJson, printLine } from '../output/output.ts'
 
 export function incrCommand(): Command {
   const command = new Command('incr')
-    .description('add to a counter, and print its value')
+    .description('increment a counter, and print its value')
     .argument('<key>')
-    .argument('[n]', 'a whole number', '1')
+    .argument('[n]', 'an integer', '1')
     .action(async (key: string, n: string, _options: unknown, self: Command) =>
       add(key, parseNumber(n), self.optsWithGlobals<OperationOptions>()),
     )
     .addHelpText(
       'after',
       `
-A key that is absent begins at 0. Increments on both sides of a cut network all
-count. The value is what this daemon knows: two machines can print the same
-number, so do not use it as a unique id.`,
+A missing key starts at 0. The counter is a CRDT: increments on both sides of a
+partition all count. The value is what this daemon knows: two machines can print
+the same number, so do not use it as a unique id.`,
     )
   return withExamples(withOperationOptions(command), [
     'hearsay incr visits',
     'hearsay incr bytes/sent 1500',
-    'hearsay incr visits --wait 1    # done when another daemon has saved it, too',
+    'hearsay incr visits --wait 1    # done when another daemon has it on disk, too',
   ])
 }
 

@@ -18,9 +18,9 @@ export function leaveCommand(): Command {
       'after',
       `
 For a machine that is retired. The daemon refuses writes, waits until a peer has
-stored all it has, tells the fleet, and ends with exit code 0. The others no
-longer list it, dial it or wait for it. Its data directory stays: if it is
-started again, it joins with its data.
+stored all it has, tells the fleet, and exits with code 0. The others no longer
+list it, dial it or wait for it. Its data directory stays: if it is started
+again, it joins with its data.
 
 Exit code 5: it has stopped, but no running peer confirmed within drainTimeout.
 Keep its disk, start it again, and repeat this when it is connected.

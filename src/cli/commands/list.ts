@@ -33,8 +33,8 @@ const SHOWN_BYTES_MAX = 200
 export function listCommand(): Command {
   const command = new Command('list')
     .aliases(['ls', 'keys'])
-    .description('list keys in byte order, one a line')
-    .argument('[prefix]', 'only keys that begin with this')
+    .description('list keys in byte order, one per line')
+    .argument('[prefix]', 'only keys with this prefix')
     .option('--values', 'with the value, after a tab')
     .option('--limit <n>', 'at most this many')
     .option('--after <key>', 'only keys after this one')
@@ -75,10 +75,8 @@ async function list(prefix: string, options: Options): Promise<void> {
     }
     await lines.flush()
     if (isEmpty && options.json !== true) {
-      const like = prefix === '' ? '' : ` that begins with ${formatKey(begin, form)}`
-      const star = prefix.endsWith('*')
-        ? '; "list" takes the beginning of keys, without a star'
-        : ''
+      const like = prefix === '' ? '' : ` with the prefix ${formatKey(begin, form)}`
+      const star = prefix.endsWith('*') ? '; "list" takes a prefix, without a star' : ''
       tell(`there is no key${like}${after === undefined ? '' : ' after that one'}${star}`)
     }
   })

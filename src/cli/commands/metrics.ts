@@ -7,7 +7,7 @@ import { forTextfile } from '../output/textfile.ts'
 
 export function metricsCommand(): Command {
   const command = new Command('metrics')
-    .description('numbers for Prometheus, in its text format')
+    .description('print metrics in the Prometheus text format')
     .action(async (_options: unknown, self: Command) => {
       const options = self.optsWithGlobals<GlobalOptions>()
       await print(forTextfile(await withClient(options, (client) => client.metrics())))

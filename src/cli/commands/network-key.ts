@@ -13,7 +13,7 @@ import { count } from '../../text/quantities.ts'
 
 export function networkKeyCommand(): Command {
   const command = new Command('network-key')
-    .description('print a key file for a new fleet; the subcommands replace its secret')
+    .description('print a key file for a new fleet; the subcommands rotate its secret')
     .action(async () => newKey())
     .addCommand(rotateCommand())
     .addCommand(statusCommand())
@@ -25,7 +25,7 @@ All daemons of a fleet have the same key file: make it once, and copy it over a
 safe channel. If you redirect it into a file, that file becomes readable by you
 alone (mode 0600). hearsayd requires this.
 
-The secret can be replaced while the fleet runs, without interrupting any
+The secret can be rotated while the fleet runs, without interrupting any
 connection. It takes three rounds: change the file with "rotate", copy it to
 every machine, run "reload" there, and check with "status" that all daemons have
 it.`,
@@ -41,7 +41,7 @@ it.`,
 
 function rotateCommand(): Command {
   return new Command('rotate')
-    .description('take the next of three steps that replace the secret in a key file')
+    .description('take the next of three steps that rotate the secret in a key file')
     .argument('<file>', 'the key file; its comments, owner and mode are kept')
     .action(async (file: string, _options: unknown, self: Command) =>
       rotate(file, self.optsWithGlobals<GlobalOptions>()),
@@ -149,7 +149,7 @@ async function reload(options: GlobalOptions): Promise<void> {
   if (view.hungUp.length > 0) {
     const { length } = view.hungUp
     say(
-      `${count(length, 'connection')} ${length === 1 ? 'was' : 'were'} closed because the secret was removed; members connect again by themselves`,
+      `${count(length, 'connection')} ${length === 1 ? 'was' : 'were'} closed because the secret was removed; members reconnect automatically`,
     )
   }
 }

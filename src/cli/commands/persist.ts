@@ -8,7 +8,7 @@ import { printJson, tell } from '../output/output.ts'
 
 export function persistCommand(): Command {
   const command = new Command('persist')
-    .description('keep a key that would expire')
+    .description('remove the TTL of a key')
     .argument('<key>')
     .action(async (key: string, _options: unknown, self: Command) =>
       persist(key, self.optsWithGlobals<OperationOptions>()),

@@ -29,12 +29,12 @@ export function putCommand(): Command {
     .description('write a value; done when it is on the disk of this daemon')
     .argument('<key>')
     .argument('<value>', 'the value; "-" reads it from standard input')
-    .option('--ttl <duration>', 'the value expires after this time: 500ms, 90s, 10m, 24h, 7d')
+    .option('--ttl <duration>', 'TTL of the value: 500ms, 90s, 10m, 24h, 7d')
     .option(
       '--version-token <token>',
       'replace only the values that this token names ("get --all" prints it)',
     )
-    .option('--wait <peers>', 'wait until this many other daemons have saved it')
+    .option('--wait <peers>', 'wait until this many other daemons have it on disk')
     .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
     .action(async (key: string, value: string, _options: unknown, self: Command) =>
       put(key, value, self.optsWithGlobals<Options>()),

@@ -14,7 +14,10 @@ interface Options extends GlobalOptions {
 export function readyCommand(): Command {
   const command = new Command('ready')
     .description('has this daemon copied the map? exit code 1 if not')
-    .option('--wait [seconds]', 'wait until it has: for ever, or at most this long (30, 90s, 5m)')
+    .option(
+      '--wait [seconds]',
+      'wait until it has: indefinitely, or at most this long (30, 90s, 5m)',
+    )
     .action(async (_options: unknown, self: Command) => ready(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',

@@ -33,7 +33,7 @@ repair.removalsMax keys in an hour. (Changes that this daemon missed raise that
 limit.) The keys stay here until two peers confirm the deletion independently,
 until repair.removalHold has passed, or until you decide:
 
-  approve   the keys were deleted: delete them here, too, and believe peers for
+  approve   the keys were deleted: delete them here, too, and trust peers for
             the next hour
   refuse    the keys were not deleted: write them again from this daemon's copy,
             for the whole fleet. Then check the peer that said it: run "hearsay

@@ -18,7 +18,7 @@ export function renderCommand(): Command {
     .argument('<template>', 'a file in the Liquid template language')
     .argument('<file>', 'where the result goes; "-" prints it')
     .argument('[command...]', 'runs after the file has changed, without a shell')
-    .option('--watch', 'keep the file up to date; Ctrl-C ends it')
+    .option('--watch', 'keep the file up to date; Ctrl-C stops it')
     .addOption(debounceOption())
     .option(
       '--timeout <duration>',

@@ -11,7 +11,7 @@ import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 export function repairCommand(): Command {
   const command = new Command('repair')
-    .description('compare data with a peer, or with all, and copy what is missing here')
+    .description('run anti-entropy now: compare with peers, and copy what is missing here')
     .argument('[peer]', 'its name or its peer id, as "hearsay peers" shows it')
     .action(async (peer: string | undefined, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<GlobalOptions>()
@@ -20,9 +20,9 @@ export function repairCommand(): Command {
     .addHelpText(
       'after',
       `
-This happens by itself every few seconds (repair.interval). A repair copies only
-to this daemon: the peer gets what it lacks when it runs its own repair. The
-exit code is 1 when a peer was busy or a repair failed.`,
+This happens automatically every few seconds (repair.interval). A repair copies
+only to this daemon: the peer gets what it lacks when it runs its own repair.
+The exit code is 1 when a peer was busy or a repair failed.`,
     )
   return withExamples(command, ['hearsay repair', 'hearsay repair edge-7 --json'])
 }
@@ -45,7 +45,7 @@ async function repair(
   if (undone.length > 0) {
     throw new HearsayError(
       undone.every(({ outcome }) => outcome === 'busy') ? 'BUSY' : 'CONNECT_FAILED',
-      `${undone.length} of ${receipts.length} repairs were not done; they are tried again by themselves`,
+      `${undone.length} of ${receipts.length} repairs were not done; they are retried automatically`,
     )
   }
 }

@@ -7,7 +7,7 @@ import { statusText } from '../health/status-text.ts'
 
 export function statusCommand(): Command {
   const command = new Command('status')
-    .description('how this daemon is, whether it agrees with its peers, and what to do if not')
+    .description('show the health of this daemon, and whether it agrees with its peers')
     .action(async (_options: unknown, self: Command) =>
       status(self.optsWithGlobals<GlobalOptions>()),
     )

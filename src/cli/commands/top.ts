@@ -38,8 +38,8 @@ export function topCommand(): Command {
       `
 LACK is the number of changes that the peer has and this daemon does not have
 yet; FOR says how long they have been missing. Peers that need attention come
-first. Rates are averages since the last update. Press q or Ctrl-C to end, space
-to update now.`,
+first. Rates are averages since the last update. Press q or Ctrl-C to quit,
+space to update now.`,
     )
   return withExamples(command, [
     'hearsay top',
@@ -98,7 +98,7 @@ async function live(client: ControlClient, intervalMs: number): Promise<void> {
   let awake = new AbortController()
   const quit = new AbortController()
   const draw = (): void => {
-    const footer = trouble ?? `every ${formatDuration(intervalMs)}; q ends, space updates now`
+    const footer = trouble ?? `every ${formatDuration(intervalMs)}; q quits, space updates now`
     const style = styleFor(process.stdout)
     screen.draw(frame(now, before, { ...screen.size, style, footer }))
   }
@@ -130,7 +130,7 @@ async function live(client: ControlClient, intervalMs: number): Promise<void> {
       } catch (error) {
         if (!(error instanceof HearsayError)) throw error
         // The old frame stays; its time shows how old it is.
-        trouble = `${refusalText(error)}; trying on`
+        trouble = `${refusalText(error)}; retrying`
       }
     }
   } finally {

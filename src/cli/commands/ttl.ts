@@ -12,7 +12,7 @@ type Options = GlobalOptions & FormOptions
 
 export function ttlCommand(): Command {
   const command = new Command('ttl')
-    .description('print how long a key still lives')
+    .description('print the remaining TTL of a key')
     .argument('<key>')
     .action(async (key: string, _options: unknown, self: Command) =>
       ttl(key, self.optsWithGlobals<Options>()),

@@ -11,7 +11,7 @@ type Options = GlobalOptions & FormOptions
 
 export function typeCommand(): Command {
   const command = new Command('type')
-    .description('print the kind of a key')
+    .description('print the data type of a key')
     .argument('<key>')
     .action(async (key: string, _options: unknown, self: Command) =>
       type(key, self.optsWithGlobals<Options>()),

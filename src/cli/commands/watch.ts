@@ -20,8 +20,8 @@ const EXEC_USAGE = '[prefix] --exec -- <command...>'
 
 export function watchCommand(): Command {
   const command = new Command('watch')
-    .description('print changes of keys as they happen; Ctrl-C ends it')
-    .argument('[prefix]', 'only keys that begin with this')
+    .description('print changes of keys as they happen; Ctrl-C stops it')
+    .argument('[prefix]', 'only keys with this prefix')
     .argument('[command...]', 'for --exec, after --')
     .addOption(
       new Option('--exec', 'run the command at the start, and when values have changed').conflicts(
@@ -51,8 +51,8 @@ when the key is gone. Several changes of a key in quick succession may come as
 one.
 ${PIPED_VALUES}
 
-When the daemon is restarted, the watch continues by itself, and prints what has
-changed meanwhile. A script can do the same: with --json, each line has a
+When the daemon is restarted, the watch resumes automatically, and prints what
+has changed meanwhile. A script can do the same: with --json, each line has a
 "cursor". Keep the last one, and give it to --after. If the daemon does not know
 the cursor, or it is empty, every key is printed. Lines with a "notice" then say
 where this begins ("anew") and when it is done ("caught-up"). Keys that were not
@@ -89,15 +89,15 @@ async function watch(prefix: string, options: Options): Promise<void> {
   const form = formOf(options)
   const prefixBytes = parseKey(prefix, form, 'PREFIX')
   const { after, timeout } = options
-  const patienceMs = parseDuration(timeout)
-  if (patienceMs === undefined) {
+  const retryTimeoutMs = parseDuration(timeout)
+  if (retryTimeoutMs === undefined) {
     const message = `--timeout: expected a duration such as 30s or 5m, found ${timeout}`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  const what = prefix === '' ? 'all keys' : `keys that begin with ${formatKey(prefixBytes, form)}`
+  const what = prefix === '' ? 'all keys' : `keys with the prefix ${formatKey(prefixBytes, form)}`
   await withClient(options, async (client) => {
     const changes = await client.follow(prefixBytes, {
-      patienceMs,
+      retryTimeoutMs,
       ...(after === undefined ? {} : { after }),
     })
     warnIfIncomplete(changes.completeness)
@@ -130,7 +130,7 @@ class Progress {
 
   note(notice: NonNullable<FollowEvent['notice']>): void {
     if (notice === 'waiting') {
-      say(`the daemon has ended; waiting ${this.#timeout} for it to return`)
+      say(`the daemon has stopped; waiting ${this.#timeout} for it to return`)
       this.#next = 'the daemon is back, and the watch continues; no change is missing'
     } else if (notice === 'anew') {
       say(`the daemon does not know where this watch was; printing ${this.#what}`)

@@ -18,23 +18,23 @@ const PORT_MAX = 65_535
 
 export function webCommand(): Command {
   const command = new Command('web')
-    .description('show the fleet and the map on a page in the browser; Ctrl-C ends it')
-    .option('--open', 'also open the page in the browser')
+    .description('serve the web UI, which shows the fleet and the map; Ctrl-C stops it')
+    .option('--open', 'also open the web UI in the browser')
     .option('--port <number>', 'port on 127.0.0.1; any free one if 0', '0')
     .option('--read-only', 'the link can read everything, and change nothing')
     .action(async (_options: unknown, self: Command) => web(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
       `
-Prints a link. The page shows whether all daemons have the same data, who is
+Prints a link. The web UI shows whether all daemons have the same data, who is
 missing or behind, the last hour, and the map, which can be changed there.
 
-The page is served on 127.0.0.1 until the command ends. Everybody who has the
+The web UI listens on 127.0.0.1 until the command stops. Everybody who has the
 link can read and change everything, as you can. With --read-only they can only
 read.
 
-To see the page of another machine, run "hearsay web --port 8642" there, and on
-your own machine:
+To see the web UI of another machine, run "hearsay web --port 8642" there, and
+on your own machine:
   ssh -L 8642:127.0.0.1:8642 MACHINE
 Then open the link.`,
     )

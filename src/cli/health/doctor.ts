@@ -96,7 +96,7 @@ function clonesFinding({ counters }: Status): Finding {
     return { check, level: 'ok', text: 'no sign of a data directory that was copied or restored' }
   }
   const text =
-    `${count(conflicts, 'change')} arrived with two different contents under one name: a data directory was copied, or replaced ` +
+    `${count(conflicts, 'change')} arrived with two different contents under one dot: a data directory was copied, or replaced ` +
     'by an older copy. One content is kept everywhere; the other one is in conflicts.jsonl in the data directory. The log names ' +
     'the peers. Give each daemon its own data directory, and use "hearsay restore" for backups.'
   return { check, level: 'problem', text }
@@ -194,11 +194,11 @@ function isLoopback(host: string | undefined): boolean {
 }
 
 const REASONS: Record<string, string> = {
-  ECONNREFUSED: 'nobody listens there',
+  ECONNREFUSED: 'nothing listens there',
   EHOSTUNREACH: 'no route to that machine',
   ENETUNREACH: 'no route to that network',
-  ENOTFOUND: 'the name is not known',
-  EAI_AGAIN: 'the name server does not answer',
+  ENOTFOUND: 'the DNS name does not resolve',
+  EAI_AGAIN: 'the DNS server does not answer',
   ETIMEDOUT: 'no answer',
 }
 

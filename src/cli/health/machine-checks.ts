@@ -38,7 +38,7 @@ const STALLED_RECENT_MS_MIN = 30_000
 const CAUSES: Record<NonNullable<EventLoop['last']>['cause'], string> = {
   busy: 'It was busy. Are there very large values or batches, or is the heap nearly full?',
   'not-scheduled':
-    'It did not get the processor. Was the machine paused, swapping (vmstat 1), or overloaded (top)?',
+    'It got no CPU time. Was the machine paused, swapping (vmstat 1), or overloaded (top)?',
 }
 
 export const loop: Check = {
@@ -48,14 +48,14 @@ export const loop: Check = {
     const { stalls, stalledMs } = recent
     if (stalls < STALLS_RECENT_MIN || stalledMs < STALLED_RECENT_MS_MIN) return undefined
     return (
-      `The daemon often stands still: ${count(stalls, 'time')} in the last ten minutes, for ${span(stalledMs)} in ` +
+      `The event loop often stalls: ${count(stalls, 'time')} in the last ten minutes, for ${span(stalledMs)} in ` +
       `total, and for ${span(last.ms)} the last time. ${CAUSES[last.cause]}`
     )
   },
   fine: ({ eventLoop: { stalls, stalledMs } }) =>
     stalls === 0
-      ? 'has not stood still'
-      : `stood still ${count(stalls, 'time')} since the start, ${span(stalledMs)} in total`,
+      ? 'has not stalled'
+      : `stalled ${count(stalls, 'time')} since the start, ${span(stalledMs)} in total`,
 }
 
 /** When a larger share of the heap is in use, garbage collection takes more and more time, until the daemon fails. */

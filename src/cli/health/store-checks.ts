@@ -7,8 +7,8 @@ export const store: Check = {
   problem({ store: { failing, commitMs = 0 }, dataDir }) {
     if (failing !== undefined) {
       return (
-        `The store has failed: ${failing}. Writes are refused; reads go on. Check the disk of ${dataDir} ` +
-        '(full? read-only? broken?). No restart is needed: the daemon tries again at least every half a minute.'
+        `The store has failed: ${failing}. Writes are refused; reads still work. Check the disk of ${dataDir} ` +
+        '(full? read-only? broken?). No restart is needed: the daemon retries at least every 30 seconds.'
       )
     }
     if (commitMs < COMMIT_SLOW_MS) return undefined

@@ -29,7 +29,7 @@ const repeatable = (value: string, before: string[] | undefined) => [...(before 
 
 export function daemonCommand(): Command {
   return new Command('hearsayd')
-    .description('Runs one daemon of the fleet in the foreground.')
+    .description('Runs one peer-to-peer daemon of the fleet in the foreground.')
     .version(VERSION, '-v, --version', 'print the version')
     .helpOption('-h, --help', 'explain, with examples')
     .option(
@@ -48,7 +48,7 @@ export function daemonCommand(): Command {
     .option('--network-key <file>', 'key file of the fleet ("hearsay network-key" makes one)')
     .option('--join <ticket>', 'join a fleet with a ticket of "hearsay fleet invite"')
     .option('--join-file <file>', 'the same, with the ticket in a file')
-    .option('--adopt', 'take a map that was begun without a key file into this fleet')
+    .option('--adopt', 'take a map that was created without a key file into this fleet')
     .option('--name <name>', 'name of this daemon in status and logs; by default the host name')
     .option('--first', 'first daemon of a new fleet: it has no other daemon to copy the map from')
     .option(
@@ -72,8 +72,7 @@ second one immediately. SIGHUP makes it read the key file again, like "hearsay
 network-key reload", and the Redis password, except on a terminal, where closing
 it stops the daemon.
 
-Exit codes: 0 stopped, 1 could not start, 2 wrong usage, 70 a defect of the
-program.
+Exit codes: 0 stopped, 1 could not start, 2 wrong usage, 70 a bug.
 
 Examples:
   hearsayd

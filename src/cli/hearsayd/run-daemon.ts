@@ -129,10 +129,7 @@ function stopSignal(): Promise<string> {
 function exitOnDefects(log: Logger): void {
   for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
     process.on(event, (error: unknown) => {
-      log.fatal(
-        { err: error, event },
-        'a defect of this program: it ends now, and should be started again',
-      )
+      log.fatal({ err: error, event }, 'a bug in hearsayd: it exits now, and should be restarted')
       process.exit(EXIT.defect)
     })
   }

@@ -91,7 +91,7 @@ export class ServiceManager {
     if (ailment !== undefined && !this.#ailing && this.#watchdogMs !== undefined) {
       this.#log.error(
         { code: 'WATCHDOG_WITHHELD', ailment },
-        'the watchdog of systemd gets no sign of life while this lasts',
+        'the systemd watchdog gets no ping while this lasts',
       )
     }
     this.#ailing = ailment !== undefined

@@ -37,7 +37,7 @@ export function readEnvFile(content: string, leftOut: LeftOut, literal: boolean)
         throw new BadLine(
           line,
           `the value of ${name} ${value.dispute}: dotenv and Docker Compose read it differently. ` +
-            'Put it in single quotes, or add --literal to take such values as they stand',
+            'Put it in single quotes, or add --literal to take such values literally',
         )
       }
       if (keys.delete(name)) leftOut.add('earlier value', ' of a name that is set again')

@@ -18,7 +18,7 @@ export const hearsay: JsonForm = {
     }
     const known = siblings.filter((sibling) => sibling.unknownKind !== true)
     const unknown = siblings.length - known.length
-    if (unknown > 0) leftOut.add('value', ' of a kind that this version does not know', unknown)
+    if (unknown > 0) leftOut.add('value', ' of a type that this version does not know', unknown)
     return { key, siblings: known }
   },
 }

@@ -64,7 +64,7 @@ export class Import {
     const goOn =
       oldest === undefined || !this.#hasLines
         ? ''
-        : `; to go on, import again with --from-line ${oldest.line}`
+        : `; to resume, import again with --from-line ${oldest.line}`
     return `imported until then: ${count(this.#keys, 'key')}${goOn}`
   }
 
@@ -175,7 +175,7 @@ export class Import {
         : `, and ${count(this.#keysAfterFailure, 'key')} after it, which had been sent already`
     const before = `imported before this ${this.#hasLines ? 'line' : 'key'}: ${count(this.#keys, 'key')}${after}`
     const goOn = this.#hasLines
-      ? `. To go on, correct the line and import again with --from-line ${line}`
+      ? `. To resume, correct the line and import again with --from-line ${line}`
       : ''
     const place = this.#hasLines || key === undefined ? line : ` key ${formatKey(key, 'text')}`
     const message = `${this.#source}:${place}: ${error.message}; ${before}${goOn}`

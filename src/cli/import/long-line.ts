@@ -32,7 +32,7 @@ export function readLongLine(line: Buffer, form: JsonForm, leftOut: LeftOut): Im
   const head = textOf(line, 0, at)
   while (line[at] !== END_OF_LIST) {
     const end = objectEnd(line, at)
-    if (end === undefined) throw badFile('the line is cut off before its end')
+    if (end === undefined) throw badFile('the line is truncated')
     // Each value is read like a separate key, so that the same code checks all of them.
     const one = readWith(form, parseJson(`${head}${textOf(line, at, end)}]}`), leftOut)
     key = one.key

@@ -153,7 +153,7 @@ function nameOf(line: string): string {
   if (line.startsWith('<')) return 'it looks like XML'
   if (/^(?:\/[/*]|```)/.test(line)) return `its first line begins with ${line.slice(0, 2)}`
   if (line.startsWith('[')) return 'it looks like an INI or TOML file'
-  return 'it is text of another kind'
+  return 'it is text in another format'
 }
 
 /** Undefined if the first line is not a key: then the file is one document. */

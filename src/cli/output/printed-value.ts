@@ -26,6 +26,6 @@ export function valueText(
 ): string {
   if (kind === 'hash') return `(hash, ${count(size, 'field')})`
   if (kind === 'set') return `(set, ${count(size, 'member')})`
-  if (kind === 'unknown') return '(this version does not know its kind)'
+  if (kind === 'unknown') return '(this version does not know its type)'
   return formatValue(value, form)
 }

@@ -130,6 +130,6 @@ function partsOf(replica: Replica, key: string): Pick<Restorable, 'fields' | 'me
 function unknownKind({ kind, key }: Item): HearsayError {
   return new HearsayError(
     'STORE_FROM_FUTURE',
-    `the backup has ${formatKey(fromBinary(key), 'text')}, of a kind (${kind}) that this version cannot write; use the version that made the backup`,
+    `the backup has ${formatKey(fromBinary(key), 'text')}, of a type (${kind}) that this version cannot write; use the version that made the backup`,
   )
 }

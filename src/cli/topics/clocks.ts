@@ -16,10 +16,10 @@ EXPIRY
 A value that was written with --ttl expires at a fixed time. Each daemon hides
 it when its own clock reaches that time. It is deleted only when the clocks of
 the other members have reached it too. So one fast clock loses nothing. "put
---ttl" and "import" warn when the clock of the machine may be wrong: on other
-machines the value may expire earlier or later.
+--ttl" and "import" warn when the local clock may be wrong: on other machines
+the value may expire earlier or later.
 
-A CLOCK IN DOUBT
+CLOCK SKEW
 
 While a daemon doubts its clock, it deletes by itself only values whose TTL it
 has seen elapse. It doubts its clock

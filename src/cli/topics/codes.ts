@@ -28,35 +28,35 @@ const MEANINGS: Record<ErrorCode, string> = {
   EMPTY_KEY: 'A key has at least one byte.',
   KEY_TOO_LARGE: 'A key has at most 1 KiB.',
   VALUE_TOO_LARGE:
-    'A value has at most 16 MiB (or limits.valueBytes on this daemon), and a counter the counts of at most 4,096 starts of one daemon.',
+    'A value has at most 16 MiB (or limits.valueBytes on this daemon), and a counter at most 4,096 shards of one daemon, one for each start.',
   TOO_MANY_SIBLINGS:
     'The key has too many concurrent values. Read them with "hearsay get KEY --all", then write the right one without a token: it replaces all. See "hearsay help siblings".',
   WRONG_KIND:
-    'The key holds another kind of value than the command is for: a string, a counter, a hash or a set. "hearsay type KEY" prints which.',
+    'The command does not fit the data type of the key. "hearsay type KEY" prints the type.',
   NOT_AN_INTEGER:
-    'Only a whole number of at most 64 bits can be counted up or down. The value is unchanged.',
+    'Only a 64-bit integer can be incremented or decremented. The value is unchanged.',
   OUT_OF_RANGE: 'The result would need more than 64 bits. The value is unchanged.',
   WRITE_TOO_LARGE:
-    'Too many changes for one write that is done as a whole. Nothing was changed: use several writes.',
+    'Too many changes for one atomic write. Nothing was changed: use several writes.',
   RESERVED_KEY: 'The daemon uses keys of this form for fields and members. Use another key.',
   NOT_FOUND:
     'The key is not here. While the daemon is syncing, it may still arrive: "hearsay help completeness".',
   READ_ONLY:
-    'This socket or page may only read, and nothing was done. Changes need the main socket of the daemon, or "hearsay web" without --read-only.',
+    'This socket or web UI is read-only, and nothing was done. Changes need the main socket of the daemon, or "hearsay web" without --read-only.',
   NOT_READY:
     'The daemon is still copying the map for the first time. "hearsay ready --wait" waits for it, and "hearsay status" says what it waits for.',
   OVERLOADED:
     'The daemon is too busy, and nothing was done. Try again after a moment. The message names the limit.',
   STOPPING: 'The daemon is being stopped. Try again when it is back.',
   STORE_FAILED:
-    'The disk refused a write. This write may be saved or not: read the key when the daemon is well again. Is the disk full or broken? Reads go on. Writes go on soon after the disk works again, without a restart.',
+    'The disk refused a write. This write may or may not be on disk: read the key after the daemon has recovered. Is the disk full or broken? Reads still work. Writes resume soon after the disk works again, without a restart.',
   MEMORY_FULL:
-    'The memory of the daemon is nearly full, and this write would make the map larger. Nothing was written. Delete keys, or restart the daemon with more memory: "hearsay doctor" says how. Reads, deletes and other writes go on. From hearsayd: the map does not fit into its memory.',
+    'The memory of the daemon is nearly full, and this write would make the map larger. Nothing was written. Delete keys, or restart the daemon with more memory: "hearsay doctor" says how. Reads, deletes and other writes still work. From hearsayd: the map does not fit into its memory.',
   WATCH_OVERFLOW:
     'The reader of a watch was too slow, and missed changes. List the keys again, then watch again.',
   BUSY: 'The peer is busy with other repairs. The daemon asks it again by itself.',
   PROGRAM_REPLACED:
-    'The program was updated or removed after this daemon was started, and this request needs one of its old files. Restart the daemon. Everything else goes on.',
+    'The program was updated or removed after this daemon was started, and this request needs one of its old files. Restart the daemon. Everything else still works.',
   DATA_DIR_UNUSABLE: 'The data directory cannot be created, read or written. The message says why.',
   DATA_DIR_LOCKED: 'Another hearsayd runs on this data directory.',
   STORE_DAMAGED:
@@ -73,7 +73,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   NO_DAEMON:
     'Nothing answers on the socket. Is hearsayd running (systemctl status hearsayd)? Does it use another socket (--socket, HEARSAY_SOCKET)? May you open it?',
   DAEMON_FAILED:
-    'The answer was not valid: the daemon ended or has a defect, or another program uses the socket. Its log says more.',
+    'The answer was not valid: the daemon crashed or has a bug, or another program uses the socket. Its log says more.',
   LISTEN_FAILED:
     'The daemon cannot listen on this address: it is in use, or it does not belong to this machine.',
   CONNECT_FAILED:
@@ -81,12 +81,12 @@ const MEANINGS: Record<ErrorCode, string> = {
   UNKNOWN_PEER:
     'This daemon is not connected to that peer, or does not know it. "hearsay members" lists all that it knows.',
   ALLOW_LIST_NOT_IN_FORCE:
-    'There is no allow list yet, and this would begin one that disconnects connected peers. "hearsay allow add --linked" begins one with all that are connected.',
+    'There is no allow list yet, and this would create one that disconnects connected peers. "hearsay allow add --connected" creates one with all that are connected.',
   NO_ROSTER:
     'This daemon has no roster in force. "hearsay fleet init" makes one, and "hearsayd --join" joins one.',
   ROSTER_EXISTS: 'The fleet has a roster already. "hearsay fleet status" shows it.',
   ROSTER_FULL:
-    'The roster has too many members, or too long a history. "hearsay fleet init --new-key" begins one without a history.',
+    'The roster has too many members, or too long a history. "hearsay fleet init --new-key" creates one without history.',
   NO_ADMIN_KEY:
     'Only the admin key can change the roster. Use a machine that has the file admin.key in its data directory, or copy that file here.',
   TICKET_REFUSED:
@@ -97,12 +97,12 @@ const MEANINGS: Record<ErrorCode, string> = {
   UNKNOWN_VERSION:
     'One daemon has switched to a format that the other does not offer. Upgrade the older one, or remove its setting upgrade.format.',
   DUPLICATE_IDENTITY:
-    'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has ended: start it with an empty data directory.',
+    'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has exited: start it with an empty data directory.',
   PROTOCOL_VIOLATION:
     'A peer broke the protocol and was disconnected. Its log or version may say why.',
   TIMEOUT: 'There was no answer in time. The request may have been carried out or not.',
   TOO_FEW_PEERS:
-    'The write is saved here, but too few other daemons confirmed it in time. It will still reach them, so do not write again. The message names those that have it.',
+    'The write is durable here, but too few other daemons confirmed it in time. It will still reach them, so do not write again. The message names those that have it.',
   NOT_HERE_YET:
     'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind. "render" and "watch --exec" say the same if the daemon is still syncing after --timeout.',
   TOO_STALE:
@@ -118,7 +118,7 @@ const LOGGED: Record<string, string> = {
   DOT_CONFLICT:
     'A change has two different contents: a data directory was copied, or replaced by an older copy. All daemons keep the same content; the other one is in conflicts.jsonl in the data directory.',
   EVENT_LOOP_STALLED:
-    'The daemon did nothing for a second or more. The message says why: it was busy, or it did not get the processor.',
+    'The event loop stalled for a second or more. The message says why: it was busy, or it got no CPU time.',
   NOTIFY_FAILED:
     'The program systemd-notify failed, so systemd does not learn the state of this daemon. Is it installed?',
   RANGE_BELIEVED:
@@ -130,13 +130,13 @@ const LOGGED: Record<string, string> = {
   REMOVALS_HELD:
     'A peer says that very many keys were deleted, and nothing proves it. The keys are kept until you decide: "hearsay removals".',
   STORE_MISSING:
-    'The data directory was in use before, but its store is missing. The daemon begins with an empty store, and copies the map from its peers.',
+    'The data directory was in use before, but its store is missing. The daemon starts with an empty store, and copies the map from its peers.',
   EXTENSION_LOST:
     'This daemon was away for long, and keys whose TTL it had extended are gone: the others deleted them as expired. Write them again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
   STORE_ROLLED_BACK:
-    'The store is an old copy: it was restored or copied, or set back by its disk. Peers send back what they have.',
+    'The store is an old copy: it was restored or copied, or rolled back by its disk. Peers send back what they have.',
   WATCHDOG_WITHHELD:
-    'The daemon cannot do its work, so it gives systemd no sign of life. If this lasts, systemd restarts it.',
+    'The daemon cannot do its work, so it sends no watchdog ping to systemd. If this lasts, systemd restarts it.',
 }
 
 const ALL = [

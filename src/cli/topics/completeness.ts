@@ -9,7 +9,7 @@ three states:
                    confirmed it a moment ago. A daemon without any peers is
                    always complete.
   complete as of   It had the whole map at that time. Later writes from other
-                   machines may be missing: it was restarted, or is cut off.
+                   machines may be missing: it restarted, or is partitioned.
   syncing          It is still copying the map for the first time. Missing keys
                    may arrive soon.
 
@@ -27,10 +27,11 @@ as of" the last confirmation, until a peer confirms again.
 
 A NEW FLEET
 
-Identical daemons found a fleet together with --bootstrap-expect N. Otherwise
-the first daemon has nobody to copy from. Start exactly one daemon with --first,
-or without bootstrap peers. Later --first changes nothing: a daemon whose disk
-was replaced tries the addresses that it knows, and copies the map from there.
+Identical daemons bootstrap a fleet together with --bootstrap-expect N.
+Otherwise the first daemon has nobody to copy from. Start exactly one daemon
+with --first, or without bootstrap peers. Later --first changes nothing: a
+daemon whose disk was replaced tries the addresses that it knows, and copies the
+map from there.
 
 WHAT PROGRAMS SHOULD DO
 

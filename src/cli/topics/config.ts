@@ -14,7 +14,7 @@ A daemon runs without any. Settings come from flags ("hearsayd --help"), then th
 environment, then a YAML file (--config FILE or HEARSAY_CONFIG), then defaults.
 If a setting is wrong, the daemon does not start, and names its file and line.
 
-READY PROFILES
+PROFILES
 
   ${path.join(CONFIG_DIR, 'one-machine.yaml')}
   ${path.join(CONFIG_DIR, 'lan.yaml')}

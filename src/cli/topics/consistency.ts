@@ -1,15 +1,15 @@
 export const consistency = `
-WHAT HEARSAY PROMISES, AND WHAT NOT
+EVENTUAL CONSISTENCY
 
-Every machine has the whole map. The daemon on your machine answers reads from
-memory and asks nobody. A write is done when it is on the disk of your machine.
-So both work while the machine is cut off from all others.
+hearsay is leaderless, and every machine has a full replica of the map. The
+local daemon answers reads from memory. A write is acknowledged when it is on
+the local disk. So both stay available during a network partition.
 
-Writes travel to the other machines by gossip, usually within milliseconds. If
-gossip loses one, repair brings it within seconds ("hearsay help repair"). When
-writes stop and all daemons can reach each other, all have the same map.
+Writes replicate by gossip, usually within milliseconds. If gossip loses one,
+anti-entropy fetches it within seconds ("hearsay help repair"). When writes stop
+and all daemons can reach each other, all converge to the same map.
 
-WHAT YOU CAN RELY ON
+GUARANTEES
 
   Durable    An acknowledged write survives a crash and a loss of power. Nobody
              can read it before it is on disk.
@@ -21,40 +21,42 @@ WHAT YOU CAN RELY ON
   Equal      Two daemons that have seen the same changes show the same value for
              every key.
 
-TO ASK FOR MORE
+STRONGER GUARANTEES
 
 Usually no command waits for other daemons. These do:
 
-  put --wait N          wait until N other daemons have saved it
+  put --wait N          wait until N other daemons have it on disk
   get --after TOKEN     wait until this daemon has the write that gave the token
   get --max-staleness   answer only if the data is at most this old
   converged --wait      wait until every connected daemon has everything that
                         was written before
 
-If other daemons do not confirm in time, the exit code is 5. Your write is saved
-here all the same, and goes on to the others.
+If other daemons do not confirm in time, the exit code is 5. Your write is still
+durable here, and keeps replicating.
 
-WHAT YOU CANNOT RELY ON
+NOT GUARANTEED
 
-  Locks      There is no transaction and no compare-and-set. When the network is
-             cut, both sides accept writes. Do not keep stock, seats, balances,
-             locks or leaders here. Timestamps and version tokens do not make
-             that safe.
-  The latest A read may miss a write that another machine made a moment ago.
-             "hearsay status" says how far this daemon is behind.
-  Absence    A missing key may still be on its way. Every answer says whether
-             this daemon is complete ("hearsay help completeness").
+  Locks      There is no transaction or compare-and-set across machines. During
+             a partition, both sides accept writes. Do not keep stock, seats,
+             balances, locks or leaders here. Timestamps and version tokens do
+             not make that safe.
+  Freshness  A read may miss a write that another machine made a moment ago.
+             "hearsay status" shows the replication lag.
+  Absence    A missing key may still be replicating. The command line and HTTP
+             say whether this daemon is complete ("hearsay help completeness").
 
 WHEN A WRITE CAN STILL BE LOST
 
-In three cases, each with an alarm:
+In four cases, each with an alarm:
 
-  - the only disk that has it is destroyed or put back to an earlier state
-    before any peer has it;
-  - one bit of it changes on that disk before any peer has it;
+  - the only disk that has it is destroyed or rolled back before any peer has
+    it;
+  - it is corrupted on that disk before any peer has it;
   - two copies of one data directory run at the same time, and both write
-    ("hearsay help codes", DUPLICATE_IDENTITY).
+    ("hearsay help codes", DUPLICATE_IDENTITY);
+  - a member extends a TTL, and stays offline until a quorum has deleted the key
+    as expired ("hearsay help expiry").
 
 SEE ALSO
-  hearsay help siblings, completeness, deletes, repair
+  hearsay help partitions, crdt, siblings, completeness, deletes, repair
 `

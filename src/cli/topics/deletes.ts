@@ -1,12 +1,12 @@
 export const deletes = `
 WHAT WAS DELETED STAYS DELETED
 
-hearsay keeps no list of deleted keys. Every change has a name: the run of a
-daemon that made it, and a number. Each daemon remembers the names of all
-changes that it has seen, in a few bytes for each run. If it has seen a value
-and does not have it any more, the value was deleted.
+hearsay keeps no tombstones for deleted keys. Every change has an id, its dot:
+the run of a daemon that made it, and a sequence number. Each daemon keeps the
+set of all dots that it has seen, like a version vector, in a few bytes for each
+run. If it has seen a value and no longer holds it, the value was deleted.
 
-WHAT FOLLOWS
+CONSEQUENCES
 
   No growth    A million deletes take no space.
   Final        There is no undelete. Nothing comes back when a machine returns
@@ -15,7 +15,7 @@ WHAT FOLLOWS
                token) had seen. A value that another machine wrote at the same
                time stays.
 
-DAMAGE
+CORRUPTION
 
 A value that a disk has lost looks like a deleted one. So a daemon that lost
 data must not make others delete it. Each daemon checks its whole store at every
@@ -28,11 +28,11 @@ are kept until that is confirmed ("hearsay help removals").
 
 BACKUPS
 
-Do not copy data directories. Two daemons on copies of one directory write under
-the same name (DUPLICATE_IDENTITY), and an old copy lacks what was written
+Do not copy data directories. Two daemons on copies of one directory write with
+the same identity (DUPLICATE_IDENTITY), and an old copy lacks what was written
 since. Use
 
-  hearsay backup DIR     a copy of one moment of a running daemon
+  hearsay backup DIR     a consistent snapshot of a running daemon
   hearsay restore DIR    after a disk was lost: peers send the rest
 
 "hearsay export" and "hearsay import" move values between fleets.

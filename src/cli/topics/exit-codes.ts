@@ -12,7 +12,7 @@ hearsay
   ${EXIT.notFound}   the key is not there ("get", "del")
   ${EXIT.noDaemon}   no daemon answers on the socket
   ${EXIT.waited}   other daemons did not confirm in time (--wait, --after,
-      --max-staleness); your write is saved here
+      --max-staleness); your write is durable here
   "register" and "render" pass on the exit code of their command. 126 and 127
   mean that it could not start.
 
@@ -20,8 +20,8 @@ hearsayd
   ${EXIT.done}   stopped by a signal
   ${EXIT.failed}   could not start, or had to stop; the last line says why
   ${EXIT.usage}   wrong usage
-  ${EXIT.defect}  a defect of the program: it should be started again
-  130 a second signal ended it at once; no acknowledged write is lost
+  ${EXIT.defect}  a bug in hearsayd: restart it
+  130 a second signal stopped it at once; no acknowledged write is lost
 
 EXAMPLES
   hearsay get feature/x || [ $? -eq ${EXIT.notFound} ]     a missing key is fine

@@ -1,22 +1,21 @@
 export const expiry = `
-VALUES THAT EXPIRE
+TTL AND EXPIRY
 
   $ hearsay put services/api 10.0.0.5:8080 --ttl 30s
 
-After 30 seconds the key is gone on every machine, also on one that is cut off.
-A duration is a number with ms, s, m, h or d.
+After 30 seconds the key is gone on every machine, also during a partition. A
+duration is a number with ms, s, m, h or d.
 
-  Renew     "hearsay expire KEY 30s", before the time is over. It works for
+  Renew     "hearsay expire KEY 30s", before the TTL runs out. It works for
             every key, also for a counter, a hash or a set.
   Lease     "hearsay register KEY VALUE -- COMMAND" renews the key while the
             command runs.
   Keep      "hearsay persist KEY": then it stays.
-  Look      "hearsay ttl KEY" prints how long the key still lives.
-  Be told   "hearsay watch" prints "- KEY" when the key is gone.
+  Inspect   "hearsay ttl KEY" prints the remaining TTL.
+  Notify    "hearsay watch" prints "- KEY" when the key is gone.
 
-Use it for what is true only while somebody says so: services that run, devices
-that are present, caches. A lock cannot be made of it ("hearsay help
-consistency").
+Use it for service discovery, presence and caches. It cannot implement a lock
+("hearsay help consistency").
 
 Changing a TTL writes no value, so it never undoes a delete on another machine.
 Of two concurrent TTLs the longer one wins. A TTL that was set before the fleet

@@ -7,15 +7,20 @@ import { codeText, codes } from './codes.ts'
 import { completeness } from './completeness.ts'
 import { config } from './config.ts'
 import { consistency } from './consistency.ts'
+import { containers } from './containers.ts'
+import { crdt } from './crdt.ts'
 import { deletes } from './deletes.ts'
 import { exitCodes } from './exit-codes.ts'
 import { expiry } from './expiry.ts'
 import { join } from './join.ts'
 import { metrics } from './metrics.ts'
 import { monitoring } from './monitoring.ts'
+import { partitions } from './partitions.ts'
+import { redis } from './redis.ts'
 import { repair } from './repair.ts'
 import { security } from './security.ts'
 import { siblings } from './siblings.ts'
+import { upgrade } from './upgrade.ts'
 
 interface Topic {
   about: string
@@ -23,17 +28,45 @@ interface Topic {
   words: readonly string[]
 }
 
-// prettier-ignore -- a line for each topic
 export const TOPICS: Record<string, Topic> = {
   consistency: {
-    about: 'what reads and writes promise',
+    about: 'eventual consistency: what reads and writes guarantee',
     text: consistency,
-    words: ['consistent', 'promises', 'durability', 'lock', 'locks', 'transactions'],
+    words: [
+      'consistent',
+      'eventual',
+      'guarantees',
+      'promises',
+      'durability',
+      'lock',
+      'locks',
+      'transactions',
+    ],
   },
   siblings: {
-    about: 'concurrent values of one key',
+    about: 'conflicts: concurrent values of one key',
     text: siblings,
     words: ['sibling', 'concurrent', 'conflict', 'conflicts', 'merge'],
+  },
+  crdt: {
+    about: 'data types, and how they merge',
+    text: crdt,
+    words: [
+      'crdts',
+      'types',
+      'data-types',
+      'kinds',
+      'counter',
+      'counters',
+      'hash',
+      'hashes',
+      'sets',
+    ],
+  },
+  partitions: {
+    about: 'during and after a network partition',
+    text: partitions,
+    words: ['partition', 'split-brain', 'netsplit', 'offline', 'cap', 'availability'],
   },
   completeness: {
     about: 'why a missing key may still exist',
@@ -41,12 +74,12 @@ export const TOPICS: Record<string, Topic> = {
     words: ['complete', 'syncing', 'missing'],
   },
   expiry: {
-    about: 'values that expire: leases, presence, caches',
+    about: 'TTLs: leases, presence, caches',
     text: expiry,
     words: ['ttl', 'expire', 'expires', 'expired', 'expiration', 'lease', 'leases'],
   },
   deletes: {
-    about: 'deletes, damage, backups',
+    about: 'deletes, corruption, backups',
     text: deletes,
     words: [
       'deleted',
@@ -56,19 +89,39 @@ export const TOPICS: Record<string, Topic> = {
       'tombstone',
       'tombstones',
       'damage',
+      'corruption',
       'backups',
     ],
   },
   clocks: {
-    about: 'timestamps, expiry, clocks that are wrong',
+    about: 'timestamps, expiry, clock skew',
     text: clocks,
-    words: ['clock', 'time', 'timestamp', 'timestamps', 'ntp'],
+    words: ['clock', 'time', 'timestamp', 'timestamps', 'ntp', 'skew'],
   },
-  repair: { about: 'how daemons find what they missed', text: repair, words: ['sync', 'gossip'] },
+  repair: {
+    about: 'gossip and anti-entropy',
+    text: repair,
+    words: ['sync', 'gossip', 'anti-entropy', 'antientropy', 'replication', 'merkle'],
+  },
+  redis: {
+    about: 'Redis clients',
+    text: redis,
+    words: ['valkey', 'resp', 'redis-cli', 'lua', 'pubsub', 'pub/sub'],
+  },
   join: {
     about: 'add a machine to a fleet',
     text: join,
     words: ['joining', 'fleet', 'cluster', 'bootstrap', 'machine', 'machines', 'node', 'peer'],
+  },
+  upgrade: {
+    about: 'rolling upgrades and rollback',
+    text: upgrade,
+    words: ['upgrades', 'upgrading', 'update', 'rollback', 'downgrade'],
+  },
+  containers: {
+    about: 'Docker, Compose, Kubernetes',
+    text: containers,
+    words: ['container', 'docker', 'podman', 'compose', 'kubernetes', 'k8s', 'sidecar', 'deploy'],
   },
   security: {
     about: 'who may join, read and write',
@@ -83,19 +136,7 @@ export const TOPICS: Record<string, Topic> = {
   monitoring: {
     about: 'status, top, doctor, Prometheus, systemd',
     text: monitoring,
-    words: [
-      'monitor',
-      'prometheus',
-      'systemd',
-      'health',
-      'log',
-      'logs',
-      'alerts',
-      'deploy',
-      'docker',
-      'compose',
-      'kubernetes',
-    ],
+    words: ['monitor', 'prometheus', 'systemd', 'health', 'log', 'logs', 'alerts'],
   },
   metrics: { about: 'every metric', text: metrics, words: ['metric'] },
   codes: {

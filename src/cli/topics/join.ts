@@ -27,7 +27,7 @@ THE FIRST MACHINE
 --first is for one machine of a new fleet: it has nobody to copy the map from.
 Identical daemons behind one DNS name use --bootstrap-expect N instead.
 
-IF IT DOES NOT WORK
+TROUBLESHOOTING
 
   hearsay connect 10.0.0.1:4001    dials now, and says what is wrong
   hearsay members                  who is in the fleet, and who is missing

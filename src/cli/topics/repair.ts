@@ -1,29 +1,30 @@
 export const repair = `
-HOW DAEMONS COME TO AGREE AGAIN
+GOSSIP AND REPAIR
 
-Gossip sends changes at once, but may lose them: a buffer is full, a cable is
-cut, a machine is off. Repair finds and fetches what is missing. It runs by
-itself.
+Gossip broadcasts changes at once, but may lose them: a buffer is full, the
+network is partitioned, a machine is off. Anti-entropy finds and fetches what is
+missing, automatically. Commands, settings and metrics call it "repair".
 
   compare   Every few seconds (repair.interval), and on every new connection,
-            two daemons exchange summaries of about 100 bytes. If they are
+            two daemons exchange digests of about 100 bytes. If they are
             equal, nothing more is sent. A daemon with many peers compares
             itself with four of them each time.
   pull      If changes are missing, this daemon says which ones it has, and the
             peer sends the others. An interrupted pull continues where it
             stopped.
   search    If both have seen the same changes and still have different values,
-            they compare smaller and smaller parts until they find the keys.
+            they compare hashes of ever smaller key ranges, as with a Merkle
+            tree, until they find the keys.
 
-Data moves to the daemon that asks. The peer asks in its turn.
+Anti-entropy only pulls: data moves to the daemon that asks.
 
-BY HAND
+RUN IT NOW
 
   $ hearsay repair                 now, with every connected peer
   $ hearsay repair edge-7          with one
 
 It prints what was done: keys changed, bytes, rounds. The exit code is 1 if a
-peer was busy or a repair failed. The daemon tries again by itself.
+peer was busy or a repair failed. The daemon retries automatically.
 
 WHAT "hearsay peers" SAYS
 
@@ -46,7 +47,7 @@ WHEN IT IS SLOW
   budget   All pulls together send at most repair.bytesPerSecond.
   clients  While programs read or write, a daemon sends at most 10,000 keys a
            second to its peers, so that the programs do not wait.
-  window   A pull over a long distance needs a larger repair.windowBytes.
+  window   A pull over a high-latency link needs a larger repair.windowBytes.
 
 "hearsay top" shows repairs live, and "hearsay doctor" says when one is stuck.
 

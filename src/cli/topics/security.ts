@@ -1,7 +1,7 @@
 export const security = `
-WHO MAY JOIN, AND WHO MAY READ AND WRITE
+AUTHENTICATION AND ACCESS CONTROL
 
-TWO DOORS
+TWO KINDS OF ACCESS
 
   The network   Daemons talk to each other over TCP, encrypted. Everybody who
                 has the fleet's key file can join, read the whole map and change
@@ -18,13 +18,13 @@ THE KEY FILE
   $ hearsay network-key > fleet.key
 
 makes one, readable by you alone. Copy it to every machine over a safe channel
-(scp, your secret store). If a stranger got it, replace the secret, and assume
-that the stranger knows what was in the map.
+(scp, your secret store). If it leaks, rotate the secret, and assume that the
+map has leaked too.
 
 Without a key file a daemon listens on loopback only, and refuses any other
 address.
 
-REPLACING THE SECRET
+ROTATING THE SECRET
 
 It takes three rounds, without interrupting any connection. Finish each round on
 every daemon before you begin the next:
@@ -40,10 +40,10 @@ EXCLUDING A MEMBER
 
 Without a roster:
 
-  $ hearsay allow add --linked                once: allow all that are connected
+  $ hearsay allow add --connected             once: allow all that are connected
   $ hearsay allow remove edge-7               on every daemon; disconnects it
 
-Then replace the secret, because the member knows it. What it wrote stays.
+Then rotate the secret, because the member knows it. What it wrote stays.
 
 FILES
 

@@ -38,8 +38,8 @@ HOW TO AVOID THEM
 Give each writer its own keys (services/api/HOST instead of services/api), or
 write each key from one machine only.
 
-Counters, hashes and sets merge by themselves ("hearsay help incr", "hset",
-"sadd").
+Or use a CRDT, such as a counter, a hash or a set: those merge automatically
+("hearsay help crdt").
 
 SEE ALSO
   hearsay help consistency, clocks, deletes

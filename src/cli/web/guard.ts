@@ -21,7 +21,7 @@ export class Guard {
   /** Why a request comes from elsewhere; undefined if it does not. */
   foreign({ method, headers }: Pick<IncomingMessage, 'method' | 'headers'>): string | undefined {
     const { host = '', origin } = headers
-    if (!LOOPBACK.test(host)) return 'this page is only at 127.0.0.1 and localhost'
+    if (!LOOPBACK.test(host)) return 'the web UI is served only at 127.0.0.1 and localhost'
     if (origin === undefined) {
       const reads = method === 'GET' || method === 'HEAD'
       return reads ? undefined : 'a change must come from the page itself: Origin is missing'

@@ -96,7 +96,7 @@ export async function startWeb(socketPath: string, port: number, readOnly = fals
 function listen(server: Server, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause) => {
-      const message = `the page cannot be served at ${HOST}:${port}: ${cause.message}. Choose another --port`
+      const message = `the web UI cannot listen on ${HOST}:${port}: ${cause.message}. Choose another --port`
       reject(new HearsayError('LISTEN_FAILED', message, { cause }))
     })
     server.listen(port, HOST, resolve)
@@ -131,7 +131,7 @@ async function answer(
     return refuse(response, 'open the link that "hearsay web" has printed')
   }
   if (name === WRITE && context.readOnly) {
-    throw new HearsayError('READ_ONLY', 'this page is read-only: it was started with --read-only')
+    throw new HearsayError('READ_ONLY', 'the web UI is read-only: it was started with --read-only')
   }
   if (PASSED.has(name) || name === WRITE) return pass(context, request, response, url)
   if (name === 'GET /access') return sendJson(response, await access(context))

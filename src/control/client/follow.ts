@@ -30,6 +30,8 @@ export interface FollowOptions {
    * For how long to wait for a daemon that has ended, milliseconds; for ever if absent. After that it throws the reason of
    * the end.
    */
+  retryTimeoutMs?: number
+  /** The same as `retryTimeoutMs`, which wins if both are given. */
   patienceMs?: number
   signal?: AbortSignal
 }
@@ -42,7 +44,8 @@ export type FollowEvent = Omit<WatchEvent, 'notice'> & {
 type Watch = (after: { after?: string }, signal: AbortSignal) => Promise<Stream<WatchEvent>>
 
 export async function follow(watch: Watch, options: FollowOptions): Promise<Stream<FollowEvent>> {
-  const { after = 'now', patienceMs = Infinity, signal: outer } = options
+  const { after = 'now', signal: outer } = options
+  const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs ?? Infinity
   const ended = new AbortController()
   const signal = outer === undefined ? ended.signal : AbortSignal.any([outer, ended.signal])
   const first = await begin(watch, after, signal)
@@ -66,9 +69,9 @@ export async function follow(watch: Watch, options: FollowOptions): Promise<Stre
           }
           if (signal.aborted) return
           loss ??= new HearsayError('DAEMON_FAILED', 'the daemon ended the watch without a reason')
-          if (!isOutage(loss) || patienceMs === 0) throw loss
+          if (!isOutage(loss) || retryTimeoutMs === 0) throw loss
           yield { key: new Uint8Array(0), notice: 'waiting' }
-          changes = await again(watch, cursor, signal, { loss, patienceMs })
+          changes = await again(watch, cursor, signal, { loss, retryTimeoutMs })
         }
       } catch (error) {
         // A caller that ended it need not be told that the wait was interrupted.
@@ -105,9 +108,9 @@ async function again(
   watch: Watch,
   after: string,
   signal: AbortSignal,
-  { loss, patienceMs }: { loss: unknown; patienceMs: number },
+  { loss, retryTimeoutMs }: { loss: unknown; retryTimeoutMs: number },
 ): Promise<Stream<WatchEvent>> {
-  const until = performance.now() + patienceMs
+  const until = performance.now() + retryTimeoutMs
   while (performance.now() < until) {
     await setTimeout(RETRY_MS, undefined, { signal })
     try {

@@ -260,6 +260,6 @@ function statOf(file: string): Stats | undefined {
 function whatIsAt(socketPath: string): string {
   const found = statOf(socketPath)
   if (found === undefined) return `there is no socket ${socketPath}`
-  if (found.isSocket()) return `the daemon of the socket ${socketPath} has ended`
+  if (found.isSocket()) return `the daemon of the socket ${socketPath} has exited`
   return `${socketPath} is ${found.isDirectory() ? 'a directory, ' : ''}not a socket`
 }

@@ -101,7 +101,7 @@ export function expiryOf(object: JsonObject): { expiresAt?: number } {
   const { expiresAt } = object
   if (expiresAt === undefined) return {}
   if (!Number.isSafeInteger(expiresAt) || (expiresAt as number) < 0) {
-    throw bad('"expiresAt" must be a whole number of milliseconds since 1970')
+    throw bad('"expiresAt" must be an integer of milliseconds since 1970')
   }
   return { expiresAt: expiresAt as number }
 }

@@ -141,5 +141,5 @@ function byOf({ by }: JsonObject): { by?: bigint } {
   const isNumber = Number.isSafeInteger(by)
   const isDigits = typeof by === 'string' && /^-?\d{1,19}$/.test(by)
   if (isNumber || isDigits) return { by: BigInt(by as number | string) }
-  throw bad('"by" must be a whole number; one of more than 15 digits as text')
+  throw bad('"by" must be an integer; one of more than 15 digits as text')
 }

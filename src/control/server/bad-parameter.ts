@@ -82,7 +82,7 @@ function expectedBy({
   if (type === 'string') return 'one text'
   if (type !== 'integer') return undefined
   const most = maximum === undefined ? '' : ` to ${maximum}`
-  return `a whole number from ${minimum ?? 0}${most}`
+  return `an integer from ${minimum ?? 0}${most}`
 }
 
 function foundIn(request: FastifyRequest, name: string): string {

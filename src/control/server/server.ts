@@ -197,7 +197,7 @@ function admission(app: FastifyInstance, context: ControlContext) {
       if (context.closing) setImmediate(() => app.server.closeIdleConnections())
     })
     if (context.closing) done(stopping())
-    else if (underWay > REQUESTS_MAX) done(overloaded(`${REQUESTS_MAX} requests are under way`))
+    else if (underWay > REQUESTS_MAX) done(overloaded(`${REQUESTS_MAX} requests are in flight`))
     else done()
   }
 }

@@ -21,7 +21,7 @@ export function giveUpWhenStalled(
     const before = read
     read = raw.socket.bytesRead
     if (read !== before || reply.sent) return
-    const message = `nothing more of the request body arrived for ${stallMs / 1000} s, so the request was given up, and nothing was done`
+    const message = `nothing more of the request body arrived for ${stallMs / 1000} s, so the request timed out, and nothing was done`
     reply.raw.once('finish', () => raw.destroy())
     void reply
       .code(408)

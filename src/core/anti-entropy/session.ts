@@ -186,7 +186,7 @@ export class RepairSession {
     const small =
       prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
     if (!this.thorough && !small && !host.mayPull()) {
-      return this.#talk.end('postponed', 'another pull is under way, or the store has failed')
+      return this.#talk.end('postponed', 'another pull is in progress, or the store has failed')
     }
     this.#startPull()
   }

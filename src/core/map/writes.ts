@@ -77,7 +77,7 @@ export function refuseBySize(mutation: LocalMutation, limits: WriteLimits): Refu
   }
   if (parseCell(key) !== undefined) {
     const message =
-      'keys of this form, which begins with the bytes 00 ff, are names of fields and members: use another key'
+      'keys with the prefix 00 ff are reserved for fields and members: use another key'
     return { code: 'RESERVED_KEY', message }
   }
   if (value !== undefined && value.length > limits.valueBytes) {

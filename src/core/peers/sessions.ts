@@ -178,7 +178,7 @@ export class Sessions {
       type: 'log',
       level: 'error',
       message:
-        'the store is an old copy: it was restored, copied, or set back by its disk. Peers send back what they have. Changes that no peer had received are lost',
+        'the store is an old copy: it was restored, copied, or rolled back by its disk. Peers send back what they have. Changes that no peer had received are lost',
       fields: { code: 'STORE_ROLLED_BACK', peer: peer.id, dots: this.rollback.found?.dots },
     })
   }

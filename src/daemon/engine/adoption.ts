@@ -76,7 +76,7 @@ export async function assertStoreFits(
   throw new HearsayError(
     'STORE_OF_OTHER_CLUSTER',
     isLocal
-      ? `the map in ${data.path} was begun without a network key: add --adopt to take it into the fleet of the ticket, or use another data directory`
+      ? `the map in ${data.path} was created without a network key: add --adopt to take it into the fleet of the ticket, or use another data directory`
       : `the ticket belongs to another fleet than the map in ${data.path}: use another data directory`,
   )
 }

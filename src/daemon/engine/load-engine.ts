@@ -108,15 +108,15 @@ export async function rewrite(
 function ofOtherCluster(path: string, map: Uint8Array): HearsayError {
   const local = Buffer.compare(map, clusterOf(undefined).map) === 0
   const message = local
-    ? `the map in ${path} was begun without a network key: start once with --adopt to take it into the fleet of this key, ` +
+    ? `the map in ${path} was created without a network key: start once with --adopt to take it into the fleet of this key, ` +
       'or use another data directory'
-    : `${path} has the map of another fleet than this network key: use the key file with which it was begun, or another data directory`
+    : `${path} has the map of another fleet than this network key: use the key file with which it was created, or another data directory`
   return new HearsayError('STORE_OF_OTHER_CLUSTER', message)
 }
 
 function missing(path: string): string {
   return (
-    `${path} was in use before, but its store is missing. The map begins empty, and peers send back what they have. ` +
+    `${path} was in use before, but its store is missing. The map starts empty, and peers send back what they have. ` +
     'What no peer has is lost, unless you restore a backup'
   )
 }
@@ -124,6 +124,6 @@ function missing(path: string): string {
 function strange(path: string, damage: readonly string[]): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
-    `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and nothing in it can be read with this network key. Start with the key file with which it was begun. If that is this one, move ${path}/store away: then the daemon copies the map from its peers`,
+    `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and nothing in it can be read with this network key. Start with the key file with which it was created. If that is this one, move ${path}/store away: then the daemon copies the map from its peers`,
   )
 }

@@ -33,9 +33,9 @@ export interface Stalls {
 }
 
 const EXPLAINED: Record<StallCause, string> = {
-  busy: 'the event loop stood still: it was busy',
+  busy: 'the event loop stalled: it was busy',
   'not-scheduled':
-    'the event loop stood still: the process was paused or swapped out, or did not get the processor',
+    'the event loop stalled: the process was paused or swapped out, or got no CPU time',
 }
 
 export class LoopWatch {

@@ -153,7 +153,7 @@ export class AllowList {
     if ((change.add ?? []).length === 0 && change.addLinked !== true) {
       throw new HearsayError(
         'ALLOW_LIST_NOT_IN_FORCE',
-        'there is no allow list yet, so no peer can be removed. Begin one with all connected peers: "hearsay allow add --linked"',
+        'there is no allow list yet, so no peer can be removed. Create one with all connected peers: "hearsay allow add --connected"',
       )
     }
     const cut = linked.filter((peer) => !added.has(peer))
@@ -161,7 +161,7 @@ export class AllowList {
     throw new HearsayError(
       'ALLOW_LIST_NOT_IN_FORCE',
       `there is no allow list yet. A list with only these peers would disconnect ${cut.join(', ')}. ` +
-        'Use --linked to include all connected peers, or --force to disconnect them',
+        'Use --connected to include all connected peers, or --force to disconnect them',
     )
   }
 

@@ -71,7 +71,7 @@ async function moveAside(
   const aside = `${file}.${why}`
   log.warn(
     { file, aside, err },
-    `the list of members is ${why}: it was moved aside, and a new list begins`,
+    `the list of members is ${why}: it was moved aside, and a new list is started`,
   )
   await rename(file, aside).catch(() => undefined)
 }

@@ -173,7 +173,7 @@ export class FleetMembership implements Membership {
     if (!same) {
       throw new HearsayError(
         'BAD_KEY_FILE',
-        `${key.file} is the key of another fleet than this daemon's, which goes on with the secrets it has: only the list ` +
+        `${key.file} is the key of another fleet than this daemon's, which keeps the secrets it has: only the list ` +
           'of secrets may differ from what the daemon was started with',
       )
     }

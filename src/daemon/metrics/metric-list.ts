@@ -61,12 +61,12 @@ export const GAUGES: readonly GaugeEntry[] = [
   },
   {
     name: 'hearsay_context_actors',
-    help: 'Writers that this daemon knows; each run of a daemon counts as one.',
+    help: 'Writers (actors) that this daemon knows; each run of a daemon counts as one.',
     read: (s) => s.context.actors,
   },
   {
     name: 'hearsay_context_dots',
-    help: 'Changes that have arrived here.',
+    help: 'Changes (dots) that have arrived here.',
     read: (s) => s.context.dots,
   },
   {
@@ -111,7 +111,7 @@ export const GAUGES: readonly GaugeEntry[] = [
   },
   {
     name: 'hearsay_store_commit_under_way_seconds',
-    help: 'How long the disk has been writing the current commit; 0 without one.',
+    help: 'Age of the commit that is being written to disk; 0 without one.',
     read: (s) => (s.store.commitMs ?? 0) / SECOND_MS,
   },
   {
@@ -173,17 +173,17 @@ export const GAUGES: readonly GaugeEntry[] = [
   },
   {
     name: 'hearsay_dots_behind',
-    help: 'Greatest number of changes that one connected peer has and this daemon lacks.',
+    help: 'Replication lag in changes: the most that one connected peer has and this daemon lacks.',
     read: (s) => greatest(s.peers, (peer) => peer.dotsBehind),
   },
   {
     name: 'hearsay_behind_seconds',
-    help: 'Longest time for which changes of a connected peer have been missing here without a pause.',
+    help: 'Replication lag in time: the longest that changes of a connected peer have been missing here without a pause.',
     read: (s) => greatest(s.peers, (peer) => peer.behindMs) / SECOND_MS,
   },
   {
     name: 'hearsay_stuck_seconds',
-    help: 'Longest time for which changes of a connected peer have been missing here without getting fewer.',
+    help: 'Longest time for which replication from a connected peer has made no progress.',
     read: (s) => greatest(s.peers, (peer) => peer.stuckMs) / SECOND_MS,
   },
   {
@@ -196,7 +196,7 @@ export const GAUGES: readonly GaugeEntry[] = [
 export const PEER_GAUGES: readonly PeerGaugeEntry[] = [
   {
     name: 'hearsay_peer_dots_behind',
-    help: 'Changes that this peer has and this daemon lacks, by the last comparison.',
+    help: 'Replication lag: changes that this peer has and this daemon lacks, by the last digest.',
     read: (p) => p.dotsBehind,
   },
   {
@@ -216,7 +216,7 @@ export const PEER_GAUGES: readonly PeerGaugeEntry[] = [
   },
   {
     name: 'hearsay_peer_clock_offset_seconds',
-    help: 'The clock of this peer minus the clock of this machine.',
+    help: 'Clock skew: the clock of this peer minus the clock of this machine.',
     read: (p) => (p.clockOffsetMs === undefined ? undefined : p.clockOffsetMs / SECOND_MS),
   },
 ]
@@ -250,7 +250,7 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_items_left_out_total',
-    help: 'Values of peers that were not taken because the memory is full; repair brings them when there is room.',
+    help: 'Values of peers that were not taken because the memory is full; anti-entropy fetches them when there is room.',
     from: 'counters.itemsLeftOut',
   },
   {
@@ -280,7 +280,7 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_actors_retired_total',
-    help: 'Times that this daemon began to write under a new name.',
+    help: 'Times that this daemon began to write as a new actor.',
     from: 'counters.actorsRetired',
   },
   {
@@ -290,7 +290,7 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_gossip_deltas_dropped_total',
-    help: 'Changes from gossip that were dropped because too many were waiting; repair brings them.',
+    help: 'Changes from gossip that were dropped because too many were waiting; anti-entropy fetches them.',
     from: 'counters.gossipDropped',
   },
   {
@@ -305,7 +305,7 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_gossip_duplicates_total',
-    help: 'Copies of broadcasts that had arrived before.',
+    help: 'Duplicate broadcasts received.',
     from: 'transport.gossipDuplicates',
   },
   {
@@ -330,7 +330,7 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_repair_sessions_total',
-    help: 'Repairs that this daemon asked for, by outcome.',
+    help: 'Anti-entropy sessions (repairs) that this daemon started, by outcome.',
     from: {
       label: 'outcome',
       values: {
@@ -344,17 +344,17 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_repair_items_received_total',
-    help: 'Values that repair brought.',
+    help: 'Values received through anti-entropy.',
     from: 'counters.repairItemsReceived',
   },
   {
     name: 'hearsay_repair_items_removed_total',
-    help: 'Values that repair removed.',
+    help: 'Values removed by anti-entropy.',
     from: 'counters.repairItemsRemoved',
   },
   {
     name: 'hearsay_repair_bytes_total',
-    help: 'Messages of the repairs that this daemon asked for, in both directions.',
+    help: 'Messages of the anti-entropy sessions that this daemon started, in both directions.',
     from: 'counters.repairMessageBytes',
   },
   {
@@ -404,12 +404,12 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_messages_unknown_total',
-    help: 'Messages of a kind that this version does not know; they are ignored.',
+    help: 'Messages of a type that this version does not know; they are ignored.',
     from: 'counters.messagesUnknown',
   },
   {
     name: 'hearsay_protocol_violations_total',
-    help: 'Connections ended because the peer broke the protocol, by layer.',
+    help: 'Connections closed because the peer broke the protocol, by layer.',
     from: {
       label: 'layer',
       values: { message: 'counters.protocolViolations', frame: 'transport.protocolViolations' },
@@ -427,7 +427,7 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_link_messages_dropped_total',
-    help: 'Messages dropped because a connection ended or its queue was full; repair brings what was lost.',
+    help: 'Messages dropped because a connection closed or its queue was full; anti-entropy fetches what was lost.',
     from: 'transport.messagesDropped',
   },
   {
@@ -447,17 +447,17 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_dials_failed_total',
-    help: 'Attempts to connect that failed.',
+    help: 'Failed dials.',
     from: 'transport.dialsFailed',
   },
   {
     name: 'hearsay_inbound_connections_total',
-    help: 'Incoming connections, also from strangers.',
+    help: 'Incoming connections, also unauthenticated ones.',
     from: 'transport.connectionsInbound',
   },
   {
     name: 'hearsay_inbound_handshakes_total',
-    help: 'Incoming connections that proved to have a secret of the fleet.',
+    help: 'Incoming connections that authenticated with a secret of the fleet.',
     from: 'transport.handshakesInbound',
   },
   {
@@ -472,12 +472,12 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_event_loop_stalls_total',
-    help: 'Times that the event loop stood still for a second or more.',
+    help: 'Times that the event loop stalled for a second or more.',
     from: 'counters.eventLoopStalls',
   },
   {
     name: 'hearsay_event_loop_stalled_seconds_total',
-    help: 'Time for which the event loop stood still, in stalls of a second or more.',
+    help: 'Time for which the event loop stalled, in stalls of a second or more.',
     from: 'counters.eventLoopStalledSeconds',
   },
 ]

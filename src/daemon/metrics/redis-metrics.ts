@@ -69,7 +69,7 @@ export const REDIS_METRICS: readonly RedisMetric[] = [
     name: LATENCY,
     type: 'histogram',
     label: 'kind',
-    help: 'Time from the start of a Redis command until its reply is ready, with the disk. Kinds: read, write, transaction, script, other.',
+    help: 'Latency of a Redis command until its reply is ready, including fsync. Kinds: read, write, transaction, script, other.',
     read: ({ latency }) =>
       latency.flatMap(({ kind, buckets, count, totalMs }): Sample[] => [
         ...[...buckets, { ms: Infinity, count }].map(({ ms, count: value }) => ({

@@ -123,7 +123,7 @@ export class AddressBook {
 
   async #moveAside(file: string, why: 'damaged' | 'unreadable', err: unknown): Promise<void> {
     const aside = `${file}.${why}`
-    this.#log.warn({ file, aside, err }, `address book ${why}; moved aside, beginning anew`)
+    this.#log.warn({ file, aside, err }, `address book ${why}; moved aside, starting a new one`)
     await rename(file, aside).catch(() => {})
   }
 

@@ -147,7 +147,7 @@ export class Bootstrap {
       source.addresses ??= []
       source.failure = failureNow(error)
       const fields = { address: configured, reason: source.failure.reason }
-      if (isFirst) this.#host.log.warn(fields, 'bootstrap peer not reached; it keeps trying')
+      if (isFirst) this.#host.log.warn(fields, 'bootstrap peer not reached; retrying')
     }
     if (!this.#isRunning) return
     const listed = new Set(this.addresses())

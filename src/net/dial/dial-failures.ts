@@ -63,7 +63,7 @@ export class DialFailures {
 
   /** The link was given up, or will be. Both daemons are well. */
   parted(peer: PeerId): void {
-    this.#note(peer, { peer, kind: 'parted', reason: 'there are links enough' })
+    this.#note(peer, { peer, kind: 'parted', reason: 'there are enough links' })
   }
 
   /** One of these addresses led to a link. */

@@ -333,7 +333,7 @@ export class Dialler {
     if (target.bootstrap === undefined || isOwn(target.bootstrap) || target.failures % 8 !== 1) {
       log.debug({ addresses, failures: target.failures, reason }, 'dial failed')
     } else {
-      log.warn({ address: target.bootstrap, reason }, 'bootstrap peer not reached; it keeps trying')
+      log.warn({ address: target.bootstrap, reason }, 'bootstrap peer not reached; retrying')
     }
   }
 

@@ -27,7 +27,7 @@ export class ExchangeSchedule {
     try {
       await this.#host.exchange?.tell(peer, leaving)
     } catch (error) {
-      this.#host.log.debug({ peer, err: error }, 'peers not told')
+      this.#host.log.debug({ peer, err: error }, 'peer exchange not sent')
     }
   }
 

@@ -31,7 +31,7 @@ export interface Discovery {
 }
 
 const UNSENT =
-  'daemons on the local network are not found: this machine cannot send multicast; it keeps trying'
+  'daemons on the local network are not found: this machine cannot send multicast; retrying'
 
 export function discovery(
   node: Node,

@@ -280,7 +280,7 @@ export function decodeExchangeMessage(bytes: Uint8Array): ExchangeMessage {
 
 async function readExchangeMessage(stream: Stream): Promise<ExchangeMessage | undefined> {
   const source = read(stream)
-  const timer = setTimeout(() => stream.abort(new Error('no telling in time')), DEADLINE_MS)
+  const timer = setTimeout(() => stream.abort(new Error('peer exchange timed out')), DEADLINE_MS)
   try {
     for await (const bytes of decode(source, { maxDataLength: TELLING_BYTES_MAX })) {
       return decodeExchangeMessage(bytes.subarray())

@@ -376,7 +376,7 @@ export class Links {
       // A linked peer dials again only if both dialled at the same moment. If it dials much later, it has lost the old
       // connection, even if that still looks open here.
       const anew = openedAt(newest) - openedAt(carrier) > SIMULTANEOUS_DIAL_MS
-      if (anew) state.link?.end('the peer connected anew')
+      if (anew) state.link?.end('the peer reconnected')
       else keep = carrier
     }
     for (const connection of connections) {

@@ -36,7 +36,7 @@ export function giveUpSurplus(
     dialler.pause(peer, GIVEN_UP_FOR_MS)
     void exchangeSchedule.tell(peer, true).then(() => {
       dialFailures.parted(peer)
-      links.hangUp(peer, 'there are links enough')
+      links.hangUp(peer, 'there are enough links')
     })
   }
   return given.length

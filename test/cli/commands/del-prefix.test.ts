@@ -25,7 +25,7 @@ describe('hearsay del --prefix', () => {
   })
 
   const refused: [line: string, code: number, message: RegExp][] = [
-    ['del --prefix new/', 3, /no key begins with new\//],
+    ['del --prefix new/', 3, /no key has the prefix new\//],
     ['del --prefix=', 2, /--prefix is empty/],
     ['del --prefix old/ old', 2, /keys or --prefix, not both/],
     ['del --prefix old/ --version-token 0', 2, /cannot be used with/],

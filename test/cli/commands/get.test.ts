@@ -67,8 +67,8 @@ describe('reading one key', () => {
       })
       await shows('get user', missing(''))
       await shows('get user --all', missing(''))
-      await shows('get user:', missing('; "hearsay list user:" prints the keys that begin with it'))
-      await shows('get user*', missing('; "hearsay list user" prints the keys that begin with it'))
+      await shows('get user:', missing('; "hearsay list user:" prints the keys with this prefix'))
+      await shows('get user*', missing('; "hearsay list user" prints the keys with this prefix'))
     })
 
     it('prints the entry and its completeness as JSON', async () => {
@@ -125,7 +125,7 @@ describe('reading one key', () => {
       hasParts('Bern', 'Oslo')
       await shows('get k --all', {
         out:
-          block('(this version does not know its kind)') +
+          block('(this version does not know its type)') +
           block('(hash, 1 field)') +
           block('(set, 1 member)') +
           lines('fields', '  city\tBern', '  city\tOslo', '', 'members', '  anna', '') +

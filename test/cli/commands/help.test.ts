@@ -31,6 +31,20 @@ describe('help', () => {
     await shows('help Conflict', { out: siblings.trimStart() })
   })
 
+  it('answers for the standard terms of the field', async () => {
+    const expected = {
+      redis: /redis-cli -s /,
+      crdt: /conflict-free replicated data type/,
+      'anti-entropy': /Anti-entropy finds and fetches/,
+      partition: /DURING A PARTITION/,
+      kubernetes: /statefulset\.yaml/,
+      docker: /--stop-timeout/,
+      upgrade: /one daemon at a time/,
+    }
+    for (const [term, answer] of Object.entries(expected))
+      assert.match(await text(`help ${term}`), answer)
+  })
+
   it('explains first the command and then the topic, if a word is both', async () => {
     assert.equal(await text('help repair'), `${await text('repair --help')}\n${repair.trimStart()}`)
   })

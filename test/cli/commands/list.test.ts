@@ -31,12 +31,10 @@ describe('list', () => {
     holds()
     await showsPeople('list', { err: said('there is no key') })
     await showsPeople('list a --after ab', {
-      err: said('there is no key that begins with a after that one'),
+      err: said('there is no key with the prefix a after that one'),
     })
     await showsPeople('list a*', {
-      err: said(
-        'there is no key that begins with a*; "list" takes the beginning of keys, without a star',
-      ),
+      err: said('there is no key with the prefix a*; "list" takes a prefix, without a star'),
     })
     await showsPeople('list --json', {})
     await shows('list', {}, { terminals: ['err'] })

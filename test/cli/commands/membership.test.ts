@@ -58,6 +58,7 @@ describe('commands for members', () => {
 
     const changes: [words: string, change: AllowChange][] = [
       [`add anna ${STRANGER}`, { add: [ANNA, STRANGER] }],
+      ['add --connected', { add: [], addLinked: true }],
       ['add --linked', { add: [], addLinked: true }],
       ['add anna --force', { add: [ANNA], force: true }],
       ['remove ben', { remove: [BEN] }],

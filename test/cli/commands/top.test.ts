@@ -64,7 +64,7 @@ describe('the command top', () => {
       await pass(1_999)
       assert.match(
         screen(),
-        /03:00:00Z[^]*writes {2}- here[^]*\nevery 2s; q ends, space updates now$/,
+        /03:00:00Z[^]*writes {2}- here[^]*\nevery 2s; q quits, space updates now$/,
       )
       await pass(1)
       assert.match(screen(), /03:00:02Z[^]*writes {2}2\.0\/s here/)
@@ -89,10 +89,10 @@ describe('the command top', () => {
     top([], async () => {
       answer = () => Promise.reject(new HearsayError('NO_DAEMON', 'no daemon'))
       await pass(1_000)
-      assert.match(screen(), /03:00:00Z[^]*\nno daemon \(NO_DAEMON\); trying on$/)
+      assert.match(screen(), /03:00:00Z[^]*\nno daemon \(NO_DAEMON\); retrying$/)
       answer = working
       await pass(1_000)
-      assert.match(screen(), /03:00:02Z[^]*\nevery 1s; q ends/)
+      assert.match(screen(), /03:00:02Z[^]*\nevery 1s; q quits/)
     }))
 
   it('says after a second that the daemon does not answer, and still ends at q', () =>

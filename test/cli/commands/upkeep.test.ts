@@ -29,7 +29,7 @@ describe('commands for upkeep', () => {
     const done = '1 key changed, 2 items received, 3 items removed, 4 bytes, 5 rounds, 6ms'
     const ends = (...all: Partial<RepairReceipt>[]) =>
       replace(daemon, 'repair', async () => all.map((one) => ({ ...receipt, ...one })))
-    const undone = 'repairs were not done; they are tried again by themselves'
+    const undone = 'repairs were not done; they are retried automatically'
 
     it('says what it did with each peer', async () => {
       ends({}, { peer: 'B', outcome: 'equal' }, { peer: 'C', keysByRangeStep: 1 })

@@ -44,8 +44,8 @@ describe('watch', () => {
   it('says when the daemon is syncing, and when it prints all keys again', async () => {
     replace(daemon, 'completeness', () => ({ state: 'syncing' }))
     const asked = sends([CAUGHT_UP, ANEW, CAUGHT_UP])
-    const watching = 'watching keys that begin with g'
-    const anew = 'the daemon does not know where this watch was; printing keys that begin with g'
+    const watching = 'watching keys with the prefix g'
+    const anew = 'the daemon does not know where this watch was; printing keys with the prefix g'
     await shows('watch g --after c0', {
       code: 1,
       err: said(SYNCING, watching, anew, watching, END),
@@ -68,7 +68,7 @@ describe('watch', () => {
       code: 1,
       err: said(
         'watching all keys',
-        'the daemon has ended; waiting 5m for it to return',
+        'the daemon has stopped; waiting 5m for it to return',
         'the daemon is back, and the watch continues; no change is missing',
         END,
       ),

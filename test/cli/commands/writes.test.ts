@@ -128,7 +128,7 @@ describe('commands that write', () => {
 
     it('reads "-" from standard input, and says so if that is the keyboard', async () => {
       await shows('batch -', {}, piped(PUT, INCR))
-      const err = said('type the writes, one a line, and end with Ctrl-D')
+      const err = said('type the writes, one per line, and end with Ctrl-D')
       await shows('batch -', { err }, { ...piped(INCR), terminals: ['in'] })
       await shows('list --values', { out: lines('k\tv', 'n\t10') })
     })

@@ -93,7 +93,7 @@ describe('a check without a problem says', () => {
     ['clock', { clock: { doubt: true } }, 'not trusted yet: it must be compared for longer'],
     ['gossip', {}, 'works with every peer'],
     ['gossip', alone, 'no peer is connected'],
-    ['event loop', {}, 'has not stood still'],
+    ['event loop', {}, 'has not stalled'],
   ]
   const fine = (name: string, of: Status) => CHECKS.find((one) => one.name === name)?.fine(of)
 

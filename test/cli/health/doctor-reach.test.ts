@@ -32,12 +32,12 @@ describe('the doctor and a bootstrap address', () => {
     assert.deepEqual(await reach(address).finally(() => server.close()), [
       { address, failure: undefined },
     ])
-    assert.deepEqual(await reach(address), [{ address, failure: 'nobody listens there' }])
+    assert.deepEqual(await reach(address), [{ address, failure: 'nothing listens there' }])
   })
 
   const failures: [failure: string, event: string, error?: object][] = [
     ['no answer in 3s', 'timeout'],
-    ['the name is not known', 'error', { code: 'ENOTFOUND' }],
+    ['the DNS name does not resolve', 'error', { code: 'ENOTFOUND' }],
     ['too many open files', 'error', { code: 'EMFILE', message: 'too many open files' }],
   ]
   for (const [failure, event, error] of failures) {

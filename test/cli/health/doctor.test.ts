@@ -136,7 +136,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('a daemon that often stands still, with the cause, but not one that was paused once', () => {
+  it('a daemon that often stalls, with the cause, but not one that was paused once', () => {
     const stalled = (stalls: number, ms: number, cause: 'busy' | 'not-scheduled') => ({
       eventLoop: {
         stalls: stalls + 1,
@@ -147,7 +147,7 @@ describe('hearsay doctor', () => {
     })
     assert.match(
       problem('event loop', stalled(4, 9_000, 'not-scheduled')),
-      /often stands still: 4 times .* 36s in total, and for 9s the last time.*did not get the processor/,
+      /often stalls: 4 times .* 36s in total, and for 9s the last time.*got no CPU time/,
     )
     assert.match(
       problem('event loop', stalled(30, 2_000, 'busy')),
@@ -160,7 +160,7 @@ describe('hearsay doctor', () => {
     ]) {
       const loop = examine(harmless).find(({ check }) => check === 'event loop')
       assert.equal(loop?.level, 'ok')
-      assert.match(loop?.text ?? '', /stood still \d times since the start/)
+      assert.match(loop?.text ?? '', /stalled \d times since the start/)
     }
   })
 
@@ -212,14 +212,14 @@ describe('hearsay doctor', () => {
   })
 
   it('bootstrap addresses: one that is down is a note; if none works and no peer is connected, it is a problem', () => {
-    const down = { address: '/ip4/10.0.0.1/tcp/4001', failure: 'nobody listens there' }
+    const down = { address: '/ip4/10.0.0.1/tcp/4001', failure: 'nothing listens there' }
     const up = { address: '/ip4/10.0.0.2/tcp/4001', failure: undefined }
     const both = { bootstrap: [down.address, up.address] }
     const one = { bootstrap: [down.address] }
     const note = only('note', examine(both, { reach: [down, up] }))
     assert.match(
       note.text,
-      /10\.0\.0\.1\/tcp\/4001: nobody listens there\. The others can be reached/,
+      /10\.0\.0\.1\/tcp\/4001: nothing listens there\. The others can be reached/,
     )
     assert.equal(only('note', examine(one, { reach: [down] })).check, 'bootstrap')
     assert.match(

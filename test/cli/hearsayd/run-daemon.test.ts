@@ -91,7 +91,7 @@ describe('a run of hearsayd', () => {
   for (const event of ['uncaughtException', 'unhandledRejection']) {
     it(`logs an ${event}, and ends with 70`, async () => {
       await serve(() => own.emit(event, new Error('oops')))
-      assert.equal(line('a defect of this program')['event'], event)
+      assert.equal(line('a bug in hearsayd')['event'], event)
       assert.equal(own.exitCode, 70)
     })
   }

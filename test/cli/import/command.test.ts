@@ -162,7 +162,7 @@ describe('hearsay import', () => {
       await hearsay('import ~/file'),
       ended(
         1,
-        `${reason}; imported before this line: 1 key. To go on, correct the line and import again with --from-line 2 (BAD_IMPORT_LINE)`,
+        `${reason}; imported before this line: 1 key. To resume, correct the line and import again with --from-line 2 (BAD_IMPORT_LINE)`,
       ),
     )
     assert.deepEqual(map(), { a: '1' })
@@ -209,7 +209,7 @@ describe('hearsay import', () => {
     beforeWrite(hangUp)
     assert.match(
       (await hearsay('import ~/file --from-line 2')).err,
-      /^hearsay: interrupted; imported until then: 0 keys; to go on, import again with --from-line 2\n/,
+      /^hearsay: interrupted; imported until then: 0 keys; to resume, import again with --from-line 2\n/,
     )
   })
 

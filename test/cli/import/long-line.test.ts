@@ -83,7 +83,7 @@ describe('import: a long line', () => {
       }),
       { seed: 26, numRuns: 500 },
     )
-    assert.throws(() => read(line.slice(0, -9)), /cut off/)
+    assert.throws(() => read(line.slice(0, -9)), /truncated/)
     assert.throws(() => read('{"key":"a","value":"b"}'), /no value can be that long/)
   })
 
@@ -110,7 +110,7 @@ describe('import: a long line', () => {
   for (const [values, message] of [
     ['{"value":"a"} {"value":"b"}]}', /need one comma/],
     ['{"value":"a"},]}', /need one comma/],
-    ['{"value":"a', /cut off/],
+    ['{"value":"a', /truncated/],
     ['{"value":"a"}]', /not JSON/],
     ['{"value":"\xff"}]}', /not UTF-8/],
   ] as const) {

@@ -253,7 +253,7 @@ describe('import: files', () => {
     [
       `my password ${SECRET}\n`,
       undefined,
-      /another kind, which import cannot read. It reads .*Consul/,
+      /another format, which import cannot read. It reads .*Consul/,
     ],
     [`[db]\npassword=${SECRET}\n`, undefined, /INI or TOML/],
     [`<password>${SECRET}</password>`, undefined, /XML/],
@@ -264,7 +264,7 @@ describe('import: files', () => {
     [`A=1\nPASSWORD=#${SECRET}\n`, 2, /value of PASSWORD begins with #/],
     [`A=1\nPASSWORD=${SECRET}$HOME\n`, 2, /value of PASSWORD has a \$/],
     [`A=1\nPASSWORD="${SECRET}"x\n`, 2, /has text after its closing "/],
-    [`put a ${SECRET}`, undefined, /text of another kind/],
+    [`put a ${SECRET}`, undefined, /text in another format/],
     [`A=1\nPASSWORD="${SECRET}$HOME"\n`, 2, /value of PASSWORD has a \$.*single quotes/],
     [`A=1\nPASSWORD=${SECRET}#1\n`, 2, /value of PASSWORD has a #/],
     [`A=1\nPASSWORD="${SECRET}\\t"\n`, 2, /value of PASSWORD has a backslash/],

@@ -116,7 +116,7 @@ describe('import: Redis commands', () => {
     [
       ['SET a 1', 'MULTI', 'SET a 2', 'SET b 2'],
       { a: '1' },
-      ['1 transaction that is cut off at the end of the file'],
+      ['1 transaction that is truncated at the end of the file'],
     ],
     [[`SET a 1 PXAT ${far}`, 'GETEX a PERSIST'], { a: '1' }],
     [
@@ -245,7 +245,7 @@ describe('import: Redis commands', () => {
     for (const cut of [1, 5, 20, 26]) {
       const { found, leftOut } = await read(bytes.subarray(0, -cut))
       assert.deepEqual(found, { a: '1' })
-      assert.deepEqual(leftOut, ['1 command that is cut off at the end of the file'])
+      assert.deepEqual(leftOut, ['1 command that is truncated at the end of the file'])
     }
   })
 

@@ -189,7 +189,7 @@ describe('import: an append-only directory', () => {
 
   it('drops a transaction that the last file does not finish', async () => {
     directory({ 'a.3.incr.aof': commands('MULTI', 'INCR a', 'INCR b', 'EXEC').subarray(0, -3) })
-    assert.match((await hearsay('import ~/dir')).err, /left out: 1 transaction that is cut off/)
+    assert.match((await hearsay('import ~/dir')).err, /left out: 1 transaction that is truncated/)
     assert.deepEqual(map(), { a: '101', b: '1' })
   })
 

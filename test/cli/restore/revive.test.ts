@@ -62,7 +62,7 @@ describe('hearsay restore --revive', () => {
     await backUp('a', { key: 'b', kind: 99 })
     assert.match(
       (await hearsay(REVIVE)).err,
-      /the backup has b, of a kind \(99\).*STORE_FROM_FUTURE/,
+      /the backup has b, of a type \(99\).*STORE_FROM_FUTURE/,
     )
     assert.deepEqual(map(), {})
   })

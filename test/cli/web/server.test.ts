@@ -126,7 +126,7 @@ describe('the server of the page', () => {
       'refuses another name of the server',
       'GET /',
       { host: 'other.example' },
-      '403 this page is only at 127.0.0.1 and localhost\n',
+      '403 the web UI is served only at 127.0.0.1 and localhost\n',
     ],
     [
       'refuses another page',

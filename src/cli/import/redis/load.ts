@@ -161,7 +161,7 @@ async function readLogs(
 
 function countUnfinished(unfinished: Unfinished | undefined, leftOut: LeftOut): void {
   if (unfinished !== undefined)
-    leftOut.add(unfinished.what, ' that is cut off at the end of the file')
+    leftOut.add(unfinished.what, ' that is truncated at the end of the file')
 }
 
 /** Adds the place to an error. Lines count from the byte `from`. */
