@@ -7,6 +7,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import * as z from 'zod'
+import type { Collection, ValueKind } from '../core/data-types/table.ts'
 import type { KindMutation, KindWritten } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
 import type { Membership } from './membership.ts'
@@ -38,7 +39,7 @@ export interface SiblingView {
    * writer are those of its first field or member. `unknown`: this version does not know the kind of the value. The value is kept and
    * passed on unchanged.
    */
-  kind: 'register' | 'counter' | 'hash' | 'set' | 'unknown'
+  kind: ValueKind
   value: Uint8Array
   /** How many fields a hash has, or members a set. */
   size?: number
@@ -154,6 +155,8 @@ export interface PartView {
   name: Uint8Array
   /** Of a field its concurrent values, the one that is shown first. A member has none. */
   siblings: SiblingView[]
+  /** Of a part whose concurrent values merge into one. */
+  value?: Uint8Array
 }
 
 export interface PartsOptions {
@@ -163,6 +166,8 @@ export interface PartsOptions {
 }
 
 export interface Kinds {
+  /** The parts of a collection in the byte order of their names, also where another type is shown. At most `limit` of them. */
+  parts(key: Uint8Array, kind: Collection, options: PartsOptions): PartView[]
   /** The fields of a hash in byte order, at most `limit` of them. */
   fields(key: Uint8Array, options: PartsOptions): PartView[]
   members(key: Uint8Array, options: PartsOptions): PartView[]

@@ -1,4 +1,6 @@
 /** The map, as a program beside its daemon uses it. */
+import { COLLECTIONS, isCollection } from '../core/data-types/table.ts'
+import type { Collection } from '../core/data-types/table.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
@@ -21,8 +23,8 @@ interface As {
   as?: 'text' | 'bytes'
 }
 
-/** `counter`: the value has its digits. `hash`, `set`: the value is empty; `hgetall` and `smembers` read them. */
-export type Kind = 'counter' | 'hash' | 'set'
+/** `counter`: the value has its digits. The value of a collection is empty: `hgetall`, `smembers` and so on read it. */
+export type Kind = 'counter' | Collection
 
 export interface Entry<V = string> {
   key: string
@@ -334,11 +336,11 @@ function valueAs(bytes: Uint8Array, as: 'text' | 'bytes' | undefined): Value {
 
 /** Throws WRONG_KIND for what has no value of its own. */
 function refuseWhole(key: string, kind: SiblingView['kind'] | undefined): void {
-  if (kind !== 'hash' && kind !== 'set') return
-  const reader = kind === 'hash' ? 'hgetall' : 'smembers'
-  throw new HearsayError('WRONG_KIND', `${key} is a ${kind}: read it with ${reader}`)
+  if (!isCollection(kind)) return
+  const { label, reader } = COLLECTIONS[kind]
+  throw new HearsayError('WRONG_KIND', `${key} is a ${label}: read it with ${reader}`)
 }
 
 function kindOf(kind: SiblingView['kind'] | undefined): { kind?: Kind } {
-  return kind === 'counter' || kind === 'hash' || kind === 'set' ? { kind } : {}
+  return kind === 'counter' || isCollection(kind) ? { kind } : {}
 }

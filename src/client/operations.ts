@@ -1,4 +1,6 @@
 /** What `batch` takes, and how it is told to the daemon. */
+import { argumentOf, isOperationName, OPERATIONS } from '../core/data-types/table.ts'
+import type { Argument } from '../core/data-types/table.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { Operation } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
@@ -36,30 +38,28 @@ export function operationOf(write: Write): Operation {
 function translated(write: Write): Operation {
   const { op } = write
   const key = bytesOfKey(write.key)
-  switch (op) {
-    case 'put':
-      return { op, key, value: bytesOfValue(write.value), ...expiryOf(write.ttlMs) }
-    case 'hset': {
-      const field = bytesOfKey(write.field, 'the field')
-      return { op, key, field, value: bytesOfValue(write.value) }
-    }
-    case 'hdel':
-      return { op, key, field: bytesOfKey(write.field, 'the field') }
-    case 'incr':
-      return { op, key, by: wholeOf(write.by) }
-    case 'hincr':
-      return { op, key, field: bytesOfKey(write.field, 'the field'), by: wholeOf(write.by) }
-    case 'sadd':
-    case 'srem':
-      return { op, key, member: bytesOfValue(write.member, 'the member') }
-    case 'expire':
-      return { op, key, expiresAt: Date.now() + spanOf(write.ttlMs) }
-    case 'delete':
-    case 'persist':
-      return { op, key }
-    default:
-      throw new TypeError(`op must be put, delete, incr and so on, not ${String(op)}`)
+  if (op === 'put') return { op, key, value: bytesOfValue(write.value), ...expiryOf(write.ttlMs) }
+  if (op === 'delete') return { op, key }
+  if (op === 'expire') return { op, key, expiresAt: Date.now() + spanOf(write.ttlMs) }
+  if (!isOperationName(op)) {
+    throw new TypeError(`op must be put, delete, incr and so on, not ${String(op)}`)
   }
+  const all = OPERATIONS[op].map((one) => [
+    one.name,
+    translatedArgument(one, argumentOf(write, one)),
+  ])
+  return {
+    op,
+    key,
+    ...Object.fromEntries(all.filter(([, value]) => value !== undefined)),
+  } as Operation
+}
+
+function translatedArgument({ name, type }: Argument, value: unknown): unknown {
+  if (type === 'integer') return wholeOf(value as number | bigint | undefined)
+  if (type !== 'bytes') return value
+  if (name === 'field') return bytesOfKey(value as string, 'the field')
+  return bytesOfValue(value as Value, `the ${name}`)
 }
 
 function expiryOf(ttlMs: number | undefined): { expiresAt?: number } {

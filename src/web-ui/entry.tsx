@@ -1,5 +1,6 @@
 /** One key: its values with who wrote them and when, and everything that can be done with it. */
 import { useEffect, useState } from 'preact/hooks'
+import { COLLECTIONS, isCollection } from '../core/data-types/table.ts'
 import { number } from '../text/quantities.ts'
 import { Failure, useAction } from './action.tsx'
 import { Confirm } from './confirm.tsx'
@@ -101,16 +102,13 @@ function Content({ name, entry, nameOf, again }: ContentProps) {
           A newer version of hearsay wrote this value. This one keeps it unchanged.
         </p>
       )}
-      {kind === 'hash' && (
-        <Parts name={name} of="fields" entry={entry} nameOf={nameOf} again={again} />
-      )}
-      {kind === 'set' && (
-        <Parts name={name} of="members" entry={entry} nameOf={nameOf} again={again} />
+      {isCollection(kind) && (
+        <Parts name={name} type={COLLECTIONS[kind]} entry={entry} nameOf={nameOf} again={again} />
       )}
       <dl class="facts">
         {isOne && (
           <div>
-            <dt>{kind === 'hash' || kind === 'set' ? 'Created' : 'Written'}</dt>
+            <dt>{isCollection(kind) ? 'Created' : 'Written'}</dt>
             <dd>
               by {nameOf({ peer: writer })}, <Time at={time.ms} now={now} />
             </dd>

@@ -1,5 +1,7 @@
 /** Folders and keys. Only the rows on the screen are in the document, however many there are. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { collectionSummary } from '../text/data-types.ts'
+import { isCollection } from '../core/data-types/table.ts'
 import type { KeyRow, Row } from '../api/web-ui.ts'
 import { bytesInWords, count, number } from '../text/quantities.ts'
 import { RowPages } from './row-pages.ts'
@@ -182,8 +184,7 @@ function RowText({ row }: { row: Row }) {
 }
 
 function contentOf({ kind, size = 0, preview, bytes }: KeyRow): string {
-  if (kind === 'hash') return `hash, ${count(size, 'field')}`
-  if (kind === 'set') return `set, ${count(size, 'member')}`
+  if (isCollection(kind)) return collectionSummary(kind, size)
   if (kind === 'counter') return number(Number(preview))
   if (preview === '') return bytes === 0 ? '(empty)' : bytesInWords(bytes)
   return preview

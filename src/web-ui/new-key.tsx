@@ -1,17 +1,22 @@
 /** The form for a new key of any kind. */
 import { useState } from 'preact/hooks'
+import {
+  COLLECTION_KINDS,
+  COLLECTIONS,
+  columnsOf,
+  isCollection,
+  labelOf,
+} from '../core/data-types/table.ts'
+import type { Column } from '../core/data-types/table.ts'
+import { capitalised } from '../text/data-types.ts'
 import { Failure, useAction } from './action.tsx'
 import { useFocus } from './hooks.ts'
+import { addition } from './parts.tsx'
 import { encodeText, exists, textOf, write } from './server.ts'
 import type { Change } from './server.ts'
 
-const KINDS = {
-  string: { label: 'String', first: 'Value' },
-  counter: { label: 'Counter', first: 'Initial value' },
-  hash: { label: 'Hash', first: 'Value of the first field' },
-  set: { label: 'Set', first: 'First member' },
-}
-type Kind = keyof typeof KINDS
+const KINDS = ['string', 'counter', ...COLLECTION_KINDS] as const
+type Kind = (typeof KINDS)[number]
 
 interface Props {
   prefix: string
@@ -22,8 +27,7 @@ interface Props {
 export function NewKey({ prefix, close, made }: Props) {
   const [name, setName] = useState(textOf(prefix))
   const [kind, setKind] = useState<Kind>('string')
-  const [field, setField] = useState('')
-  const [value, setValue] = useState('')
+  const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
   const begin = useFocus<HTMLInputElement>()
   const { run, failure, isRunning } = useAction()
   const key = encodeText(name)
@@ -31,7 +35,7 @@ export function NewKey({ prefix, close, made }: Props) {
     event.preventDefault()
     void run(async () => {
       if (await exists(key)) throw new Error('this key exists already; open it to change it')
-      await write(operationOf(kind, key, field, value))
+      await write(operationOf(kind, key, typed))
       made(key)
     })
   }
@@ -56,48 +60,43 @@ export function NewKey({ prefix, close, made }: Props) {
           />
         </label>
         <fieldset class="kinds">
-          <legend>Type</legend>
-          {Object.entries(KINDS).map(([one, { label }]) => (
+          <legend>Kind</legend>
+          {KINDS.map((one) => (
             <label key={one}>
               <input
                 type="radio"
                 name="kind"
                 checked={kind === one}
-                onChange={() => setKind(one as Kind)}
+                onChange={() => setKind(one)}
               />
-              {label}
+              {capitalised(labelOf(one))}
             </label>
           ))}
         </fieldset>
-        {kind === 'hash' && (
-          <label>
-            First field
-            <input
-              class="mono"
-              value={field}
-              required
-              onInput={({ currentTarget }) => setField(currentTarget.value)}
-            />
-          </label>
+        {(isCollection(kind) ? columnsOf(COLLECTIONS[kind]) : (['value'] as const)).map(
+          (column) => {
+            const input = {
+              class: 'mono',
+              value: typed[column] ?? '',
+              onInput: ({ currentTarget }: { currentTarget: { value: string } }) =>
+                setTyped({ ...typed, [column]: currentTarget.value }),
+            }
+            return (
+              <label key={column}>
+                {kind === 'string' ? 'Value' : kind === 'counter' ? 'Initial value' : `First ${column}`}
+                {kind === 'string' ? (
+                  <textarea {...input} rows={6} />
+                ) : (
+                  <input
+                    {...input}
+                    required={column !== 'value'}
+                    {...(kind === 'counter' ? { pattern: '-?[0-9]{1,18}', placeholder: '0' } : {})}
+                  />
+                )}
+              </label>
+            )
+          },
         )}
-        <label>
-          {KINDS[kind].first}
-          {kind === 'string' ? (
-            <textarea
-              class="mono"
-              rows={6}
-              value={value}
-              onInput={({ currentTarget }) => setValue(currentTarget.value)}
-            />
-          ) : (
-            <input
-              class="mono"
-              value={value}
-              {...(kind === 'counter' ? { pattern: '-?[0-9]{1,18}', placeholder: '0' } : {})}
-              onInput={({ currentTarget }) => setValue(currentTarget.value)}
-            />
-          )}
-        </label>
         <Failure error={failure} />
         <div class="actions">
           <button class="main" disabled={isRunning}>
@@ -109,16 +108,8 @@ export function NewKey({ prefix, close, made }: Props) {
   )
 }
 
-function operationOf(kind: Kind, key: string, field: string, value: string): Change {
-  switch (kind) {
-    case 'counter':
-      return { op: 'incr', key, by: value === '' ? '0' : value }
-    case 'hash':
-      return { op: 'hset', key, field, value }
-    case 'set':
-      return { op: 'sadd', key, member: value }
-    case 'string':
-    default:
-      return { op: 'put', key, value }
-  }
+function operationOf(kind: Kind, key: string, typed: Partial<Record<Column, string>>): Change {
+  if (isCollection(kind)) return addition(COLLECTIONS[kind], key, typed)
+  const { value = '' } = typed
+  return kind === 'counter' ? { op: 'incr', key, by: value || '0' } : { op: 'put', key, value }
 }

@@ -1,5 +1,8 @@
-/** The fields of a hash, or the members of a set. */
+/** The parts of a collection, with a form to add one. */
 import { useEffect, useState } from 'preact/hooks'
+import { columnsOf } from '../core/data-types/table.ts'
+import type { CollectionType, Column } from '../core/data-types/table.ts'
+import { capitalised } from '../text/data-types.ts'
 import { number } from '../text/quantities.ts'
 import { Failure, useAction } from './action.tsx'
 import { shownValue } from './sibling.ts'
@@ -10,34 +13,29 @@ import type { Change } from './server.ts'
 
 const STEP = 500
 
-interface Part {
-  field?: string
-  fieldBase64?: string
-  member?: string
-  memberBase64?: string
-  siblings?: Sibling[]
-}
+/** A line of the daemon. */
+type Part = Partial<Record<Column | `${Column}Base64`, string>> & { siblings?: Sibling[] }
 
 interface Props {
   name: string
-  of: 'fields' | 'members'
+  type: CollectionType
   entry: Values
   nameOf: NameOf
   again: () => void
 }
 
-export function Parts({ name, of, entry, nameOf, again }: Props) {
+export function Parts({ name, type, entry, nameOf, again }: Props) {
   const [limit, setLimit] = useState(STEP)
   const [parts, setParts] = useState<Part[]>([])
-  const [part, setPart] = useState('')
-  const [value, setValue] = useState('')
+  const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
+  const columns = columnsOf(type)
   const { run, failure, isRunning } = useAction()
   const size = entry.siblings[0]?.size ?? 0
   useEffect(() => {
     const ended = new AbortController()
     const read = async (): Promise<void> => {
       const found: Part[] = []
-      for await (const one of lines<Part>(`/key?key=${name}&parts=${of}`, ended.signal)) {
+      for await (const one of lines<Part>(`/key?key=${name}&parts=${type.parts}`, ended.signal)) {
         found.push(one)
         if (found.length >= limit) break
       }
@@ -46,7 +44,7 @@ export function Parts({ name, of, entry, nameOf, again }: Props) {
     // A key that has just ended has no parts.
     read().catch(() => undefined)
     return () => ended.abort()
-  }, [name, of, limit, entry])
+  }, [name, type, limit, entry])
   const act = (change: Change): void => {
     void run(async () => {
       await write(change)
@@ -55,48 +53,55 @@ export function Parts({ name, of, entry, nameOf, again }: Props) {
   }
   const add = (event: Event): void => {
     event.preventDefault()
-    if (of === 'members') act({ op: 'sadd', key: name, member: part })
-    else act({ op: 'hset', key: name, field: part, value })
-    setPart('')
-    setValue('')
+    act(addition(type, name, typed))
+    setTyped({})
   }
   return (
     <div class="parts">
       <table>
         <thead>
           <tr>
-            <th scope="col">{of === 'fields' ? 'Field' : 'Member'}</th>
-            {of === 'fields' && <th scope="col">Value</th>}
+            {columns.map((column) => (
+              <th key={column} scope="col">
+                {capitalised(column)}
+              </th>
+            ))}
             <th scope="col">
               <span class="hidden">Remove</span>
             </th>
           </tr>
         </thead>
         <tbody>
-          {parts.map((one) => {
-            const bytes = one.field ?? one.member
-            const label = bytes ?? `base64 ${one.fieldBase64 ?? one.memberBase64}`
+          {parts.map((one, at) => {
+            const [first, second] = columns
+            const label = textIn(one, first!)
             return (
-              <tr key={label}>
+              <tr key={type.name === undefined ? at : label}>
                 <th scope="row" class="mono">
                   {label}
                 </th>
-                {of === 'fields' && (
+                {second !== undefined && (
                   <td class="mono">
-                    <FieldValue name={name} part={one} nameOf={nameOf} act={act} />
+                    {type.hasSiblings ? (
+                      <FieldValue name={name} part={one} nameOf={nameOf} act={act} />
+                    ) : (
+                      textIn(one, second)
+                    )}
                   </td>
                 )}
                 <td>
-                  <button
-                    type="button"
-                    class="plain writes"
-                    aria-label={`Remove ${label}`}
-                    title="Remove"
-                    disabled={isRunning}
-                    onClick={() => act(removal(name, one))}
-                  >
-                    ×
-                  </button>
+                  {type.remove !== undefined && (
+                    <button
+                      type="button"
+                      class="plain writes"
+                      aria-label={`Remove ${label}`}
+                      title="Remove"
+                      disabled={isRunning}
+                      onClick={() => act(removal(type, name, one))}
+                    >
+                      ×
+                    </button>
+                  )}
                 </td>
               </tr>
             )
@@ -113,35 +118,41 @@ export function Parts({ name, of, entry, nameOf, again }: Props) {
       )}
       <Failure error={failure} />
       <form class="actions writes" onSubmit={add}>
-        <input
-          class="mono"
-          aria-label={of === 'fields' ? 'Field' : 'New member'}
-          placeholder={of === 'fields' ? 'field' : 'new member'}
-          value={part}
-          required
-          onInput={({ currentTarget }) => setPart(currentTarget.value)}
-        />
-        {of === 'fields' && (
+        {columns.map((column) => (
           <input
+            key={column}
             class="mono"
-            aria-label="Value of the field"
-            placeholder="value"
-            value={value}
-            onInput={({ currentTarget }) => setValue(currentTarget.value)}
+            aria-label={`New ${column}`}
+            placeholder={column}
+            value={typed[column] ?? ''}
+            required={column !== 'value'}
+            onInput={({ currentTarget }) => setTyped({ ...typed, [column]: currentTarget.value })}
           />
-        )}
-        <button disabled={isRunning}>{of === 'fields' ? 'Write' : 'Add'}</button>
+        ))}
+        <button disabled={isRunning}>{type.hasSiblings ? 'Write' : 'Add'}</button>
       </form>
     </div>
   )
 }
 
+function textIn(part: Part, column: Column): string {
+  return String(part[column] ?? `base64 ${part[`${column}Base64`]}`)
+}
+
+/** The write that adds what was typed. */
+export function addition(
+  type: CollectionType,
+  key: string,
+  typed: Partial<Record<Column, string>>,
+): Change {
+  const all = columnsOf(type).map((column) => [column, typed[column] ?? ''])
+  return { op: type.add, key, ...Object.fromEntries(all) } as Change
+}
+
 /** The exact bytes, in the form in which they came. */
-function removal(key: string, { field, fieldBase64, member, memberBase64 }: Part): Change {
-  if (field !== undefined) return { op: 'hdel', key, field }
-  if (fieldBase64 !== undefined) return { op: 'hdel', key, fieldBase64 }
-  if (member !== undefined) return { op: 'srem', key, member }
-  return { op: 'srem', key, memberBase64: memberBase64 ?? '' }
+function removal({ remove, name }: CollectionType, key: string, part: Part): Change {
+  const form = part[name!] === undefined ? (`${name!}Base64` as const) : name!
+  return { op: remove!, key, [form]: part[form] }
 }
 
 interface FieldProps {

@@ -1,9 +1,12 @@
 /** The values of a key, as the daemon sends them. */
+import { collectionSummary } from '../text/data-types.ts'
+import { isCollection } from '../core/data-types/table.ts'
+import type { ValueKind } from '../core/data-types/table.ts'
 import { count } from '../text/quantities.ts'
 import { bytesOfBase64 } from './server.ts'
 
 export interface Sibling {
-  kind: 'register' | 'counter' | 'hash' | 'set' | 'unknown'
+  kind: ValueKind
   value?: string
   valueBase64?: string
   size?: number
@@ -22,8 +25,7 @@ const HEX_BYTES = 256
 /** For people: text as it is, other bytes as hexadecimal digits. */
 export function shownValue(sibling: Sibling): string {
   const { kind, size = 0, valueBase64, value } = sibling
-  if (kind === 'hash') return `hash, ${count(size, 'field')}`
-  if (kind === 'set') return `set, ${count(size, 'member')}`
+  if (isCollection(kind)) return collectionSummary(kind, size)
   if (valueBase64 === undefined) return value ?? ''
   const bytes = bytesOfBase64(valueBase64)
   const hex = Array.from(bytes.subarray(0, HEX_BYTES), (byte) => byte.toString(16).padStart(2, '0'))

@@ -127,7 +127,12 @@ describe('control: an import', () => {
 
   it('does not bring back the members that a string hides', () => {
     assert.equal(
-      restoreOperations(key, { kind: 'register', value: a, members: [b], continued: false }),
+      restoreOperations(key, {
+        kind: 'register',
+        value: a,
+        parts: [{ member: b }],
+        continued: false,
+      }),
       undefined,
     )
   })

@@ -52,7 +52,7 @@ describe('control: routes', () => {
   before(async () => {
     control = await openControl()
     daemon = control.daemon
-    daemon.kinds.fields = daemon.kinds.members = () => [FIELD]
+    daemon.kinds.parts = (_key, kind) => [kind === 'hash' ? FIELD : { ...FIELD, siblings: [] }]
     daemon.kinds.has = (_key, member) => Buffer.compare(member, name) === 0
     daemon.kinds.field = (_key, field) => (daemon.kinds.has(key, field) ? FIELD : undefined)
   })

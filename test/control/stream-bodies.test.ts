@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { stopping } from '../../src/control/server/context.ts'
 import { exportedLines, isLong } from '../../src/control/format/export-lines.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../src/control/format/limits.ts'
-import { partLines } from '../../src/control/format/parts.ts'
+import { COLLECTIONS } from '../../src/core/data-types/table.ts'
+import { pagesOf, partLines } from '../../src/control/format/parts.ts'
 import { scanned, watched, type Pages } from '../../src/control/server/streams.ts'
 import type { Daemon, EntryView, PartView } from '../../src/api/daemon.ts'
 import { collect, utf8 } from '../support/control.ts'
@@ -79,7 +80,7 @@ describe('control: the chunks of a listing', () => {
 function withParts(parts: PartView[]): Daemon {
   const daemon: Daemon = new MapDaemon()
   let steps = 0
-  daemon.kinds.fields = daemon.kinds.members = (_key, { after = utf8(''), limit }) => {
+  daemon.kinds.parts = (_key, _kind, { after = utf8(''), limit }) => {
     assert.ok(++steps < 10, 'the listing does not end')
     return parts.filter(({ name }) => Buffer.compare(name, after) > 0).slice(0, limit)
   }
@@ -90,8 +91,15 @@ const withMembers = (members: string[]): Daemon =>
   withParts(members.map((name) => ({ name: utf8(name), siblings: [] })))
 
 describe('control: the chunks of a hash or a set', () => {
+  const type = COLLECTIONS.set
   const chunksOf = (members: string[], stop = signal): Promise<string[]> =>
-    collect(partLines(withMembers(members), utf8('k'), { of: 'members', all: false, signal: stop }))
+    collect(
+      partLines(pagesOf(withMembers(members).kinds, utf8('k'), type), {
+        type,
+        all: false,
+        signal: stop,
+      }),
+    )
   const linesOf = (members: string[]): string =>
     members.map((member) => `{"member":"${member}"}\n`).join('')
 

@@ -1,7 +1,7 @@
 /** What readers see of the map: values with their writers, pages of keys, fields and members. */
 import assert from 'node:assert/strict'
 import { toBinary, toHex } from '../../src/core/dots/bytes.ts'
-import { addMember, setField, setExpiry } from '../../src/core/data-types/write/writing.ts'
+import { addMember, setExpiry, setField } from '../../src/core/data-types/index.ts'
 import { peerHash } from '../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { KindsView, Views } from '../../src/daemon/data/views.ts'

@@ -8,12 +8,7 @@
 import { cellName } from '../../src/core/data-types/cells/cells.ts'
 import type { Command } from '../../src/core/data-types/write/transaction.ts'
 import { readCell } from '../../src/core/data-types/read/reading.ts'
-import {
-  addMember,
-  increment,
-  removeCell,
-  removeKey,
-} from '../../src/core/data-types/write/writing.ts'
+import { addMember, increment, removeCell, removeKey } from '../../src/core/data-types/index.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { binary, Fleet } from '../support/fleet.ts'
 import { stateOf } from '../support/fleet-text.ts'

@@ -14,9 +14,9 @@ import {
   increment,
   removeCell,
   removeKey,
-  setField,
   setExpiry,
-} from '../../src/core/data-types/write/writing.ts'
+  setField,
+} from '../../src/core/data-types/index.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { binary, Fleet } from '../support/fleet.ts'
 import { stateOf } from '../support/fleet-text.ts'

@@ -70,7 +70,13 @@ export class MapDaemon implements Daemon {
     (peer) => this.#links.delete(peer),
   )
   /** A map of plain strings. */
-  readonly kinds = { fields: () => [], members: () => [], field: () => undefined, has: () => false }
+  readonly kinds = {
+    parts: () => [],
+    fields: () => [],
+    members: () => [],
+    field: () => undefined,
+    has: () => false,
+  }
   readonly #startedAt = Date.now()
   #sortedKeys: string[] | undefined
   #counter = 0

@@ -1,6 +1,8 @@
 /** `hearsay watch --exec`: runs a command with the keys of a prefix as JSON, and again when they differ. */
 import { createHash } from 'node:crypto'
 
+import { partJson } from '../../control/format/parts.ts'
+import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { bytesField } from '../../control/format/json.ts'
 import { say } from '../output/output.ts'
@@ -44,16 +46,10 @@ function* stateJson(items: readonly Item[]): Generator<string> {
   yield ']\n'
 }
 
-function contentJson({ kind, value, fields, members }: Item): string {
-  if (fields !== undefined) {
-    const all = fields.map(
-      (one) => `{${bytesField('field', one.field)},${bytesField('value', one.value)}}`,
-    )
-    return `"kind":"hash","fields":[${all.join(',')}]`
-  }
-  if (members !== undefined) {
-    const all = members.map((member) => `{${bytesField('member', member)}}`)
-    return `"kind":"set","members":[${all.join(',')}]`
+function contentJson({ kind, value, parts = [] }: Item): string {
+  if (isCollection(kind)) {
+    const type = COLLECTIONS[kind]
+    return `"kind":"${kind}","${type.parts}":[${parts.map((part) => partJson(type, part)).join(',')}]`
   }
   return `${kind === 'register' ? '' : `"kind":"${kind}",`}${bytesField('value', value)}`
 }

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
 import { ForTag, Liquid, LiquidError, toValue } from 'liquidjs'
 
+import { COLLECTIONS, columnsOf, isCollection } from '../../core/data-types/table.ts'
 import { textOf } from '../../client/text.ts'
 import { reasonOf } from '../../config/yaml-file.ts'
 import { isOutage } from '../../control/client/follow.ts'
@@ -116,14 +117,16 @@ async function get(view: View, key: Uint8Array, fallback: unknown[]): Promise<un
   throw new Error(`${formatKey(key, 'text')} is not in the map ("get: DEFAULT" allows that)`)
 }
 
-function valueOf({ key, value, fields, members }: Item): unknown {
+function valueOf({ key, kind, value, parts = [] }: Item): unknown {
   const text = (bytes: Uint8Array): string => {
     if (isUtf8(bytes)) return textOf(bytes)
     throw new Error(`the value of ${formatKey(key, 'text')} is not UTF-8 text`)
   }
-  if (members !== undefined) return members.map(text)
-  if (fields === undefined) return text(value)
-  return Object.fromEntries(fields.map((one) => [text(one.field), text(one.value)]))
+  if (!isCollection(kind)) return text(value)
+  const columns = columnsOf(COLLECTIONS[kind])
+  const rows = parts.map((part) => columns.map((column) => text(part[column as 'field']!)))
+  if (columns.length === 1) return rows.flat()
+  return Object.fromEntries(rows)
 }
 
 function parseJson(text: unknown, ...fallback: unknown[]): unknown {

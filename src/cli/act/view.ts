@@ -1,5 +1,10 @@
 /** One reading of parts of the map. It remembers what was read, so it can tell a change from the renewal of a TTL. */
-import type { ControlClient, Stream } from '../../control/client/client.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import type { Stream } from '../../control/client/stream.ts'
+import type { JsonObject } from '../../control/format/json.ts'
+import { partOfJson } from '../../control/format/parts.ts'
+import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import type { Part } from '../../core/data-types/table.ts'
 import type { Completeness, SiblingView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
@@ -12,10 +17,9 @@ const VIEW_BYTES_MAX = 256 * 1024 * 1024
 export interface Item {
   key: Uint8Array
   kind: SiblingView['kind']
-  /** Empty for a hash or a set. */
+  /** Empty for a collection. */
   value: Uint8Array
-  fields?: { field: Uint8Array; value: Uint8Array }[]
-  members?: Uint8Array[]
+  parts?: Part[]
 }
 
 /** Reads throw NOT_HERE_YET while the daemon is syncing. In the maps, keys are bytes as Latin-1. */
@@ -83,17 +87,12 @@ export class View {
 
   /** Undefined if the key was deleted or replaced meanwhile; a watch reports that. */
   async #withParts(item: Item): Promise<Item | undefined> {
-    const { kinds } = this.#client
+    if (!isCollection(item.kind)) return item
+    const type = COLLECTIONS[item.kind]
     try {
-      if (item.kind === 'hash') {
-        const fields = await this.#all(
-          kinds.fields(item.key),
-          ({ field, value }) => field.length + value.length,
-        )
-        return { ...item, fields }
-      }
-      if (item.kind !== 'set') return item
-      return { ...item, members: await this.#all(kinds.members(item.key), ({ length }) => length) }
+      const lines = this.#client.kinds.lines(item.key, type)
+      const parts = (await this.#all(lines, sizeOfLine)).map((line) => partOfJson(type, line))
+      return { ...item, parts }
     } catch (error) {
       const code = error instanceof HearsayError ? error.code : undefined
       if (code === 'NOT_FOUND' || code === 'WRONG_KIND') return undefined
@@ -124,13 +123,17 @@ export class View {
   }
 }
 
+function sizeOfLine(line: JsonObject): number {
+  return Object.values(line).reduce<number>((sum, value) => sum + String(value).length, 0)
+}
+
 export function refuseSyncing({ state }: Completeness): void {
   if (state === 'syncing') throw new HearsayError('NOT_HERE_YET', 'the daemon is still syncing')
 }
 
-/** The event of a hash or a set does not have its contents. */
+/** The event of a collection does not have its contents. */
 function mayDiffer(read: Item | undefined, now: SiblingView | undefined): boolean {
   if (read === undefined || now === undefined) return read !== now
-  if (read.kind !== now.kind || now.kind === 'hash' || now.kind === 'set') return true
+  if (read.kind !== now.kind || isCollection(now.kind)) return true
   return Buffer.compare(read.value, now.value) !== 0
 }

@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 
+import { isCollection } from '../../core/data-types/table.ts'
 import type { Completeness, EntryView, SiblingView } from '../../api/daemon.ts'
 import { entryJsonPieces } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
@@ -85,7 +86,7 @@ async function getWinner(key: Uint8Array, form: Form, options: Options): Promise
   if (found.siblingCount > 1) {
     say(`${found.siblingCount} concurrent values; this is the latest; --all shows all`)
   }
-  if (found.kind === 'hash' || found.kind === 'set') await printLines(found.value, found.kind, form)
+  if (isCollection(found.kind)) await printLines(found.value, found.kind, form)
   else await printValue(found.value, form)
 }
 

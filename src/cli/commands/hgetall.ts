@@ -10,7 +10,7 @@ export function hgetallCommand(): Command {
     .description('read all fields of a hash')
     .argument('<key>')
     .action(async (key: string, _options: unknown, self: Command) =>
-      printParts(key, 'fields', self.optsWithGlobals<PartsOptions>()),
+      printParts(key, 'hash', self.optsWithGlobals<PartsOptions>()),
     )
     .addHelpText('after', `\n${PIPED_VALUES}`)
   return withExamples(withFormOptions(command), [

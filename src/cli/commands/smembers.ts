@@ -10,7 +10,7 @@ export function smembersCommand(): Command {
     .description('print the members of a set')
     .argument('<key>')
     .action(async (key: string, _options: unknown, self: Command) =>
-      printParts(key, 'members', self.optsWithGlobals<PartsOptions>()),
+      printParts(key, 'set', self.optsWithGlobals<PartsOptions>()),
     )
   return withExamples(withFormOptions(command), [
     'hearsay smembers online',

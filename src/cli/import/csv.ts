@@ -278,7 +278,7 @@ function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): File
             field: fieldNames[index]!,
             value: Buffer.from(cells[at] ?? ''),
           }))
-          return restoreOperations(key, { kind: 'hash', value, fields, continued: false })!
+          return restoreOperations(key, { kind: 'hash', value, parts: fields, continued: false })!
         },
       },
     }

@@ -1,9 +1,10 @@
 /** Prints one value: its exact bytes for programs, readable text on a terminal. */
+import { isCollection } from '../../core/data-types/table.ts'
 import type { SiblingView } from '../../api/daemon.ts'
 import { formatValue, isPlainText } from '../options/bytes.ts'
 import type { Form } from '../options/bytes.ts'
 import { print, printLine, say } from './output.ts'
-import { count } from '../../text/quantities.ts'
+import { collectionSummary } from '../../text/data-types.ts'
 
 export async function printValue(value: Uint8Array, form: Form): Promise<void> {
   if (form !== 'text') return printLine(formatValue(value, form))
@@ -19,13 +20,12 @@ export async function printValue(value: Uint8Array, form: Form): Promise<void> {
   await printLine(formatValue(value, form))
 }
 
-/** On one line. For a hash or a set, it shows the size. */
+/** On one line. For a collection, it shows the size. */
 export function valueText(
   { kind, size = 0, value }: Pick<SiblingView, 'kind' | 'size' | 'value'>,
   form: Form,
 ): string {
-  if (kind === 'hash') return `(hash, ${count(size, 'field')})`
-  if (kind === 'set') return `(set, ${count(size, 'member')})`
+  if (isCollection(kind)) return `(${collectionSummary(kind, size)})`
   if (kind === 'unknown') return '(this version does not know its type)'
   return formatValue(value, form)
 }

@@ -1,17 +1,18 @@
 /** Writes values of a backup again through the daemon, as if a person had typed them. */
+import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import type { Collection, Part } from '../../core/data-types/table.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { restoreOperations } from '../../control/format/restore-operations.ts'
-import type { Restorable } from '../../control/format/restore-operations.ts'
+import { pagesOf, restoringParts } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
-import { valuesOf } from '../../core/data-types/write/add-sibling.ts'
 import { isOfKinds, keyOfCell } from '../../core/data-types/cells/cells.ts'
-import { entriesOf, viewOf } from '../../core/data-types/read/reading.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/renewing.ts'
 import { shownOf } from '../../core/data-types/read/shown.ts'
 import { DATABASES, keysFrom } from '../../core/data-types/cells/user-keys.ts'
 import type { Item } from '../../core/map/item.ts'
 import { contentOf } from '../../core/map/record-layout.ts'
 import { Replica } from '../../core/map/replica.ts'
+import { KindsView, Views } from '../../daemon/data/views.ts'
 import { clusterOf } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Backup } from '../../store/backup-dir.ts'
@@ -109,22 +110,17 @@ function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey>
     }))
     const [first] = siblings
     if (first === undefined) continue
-    const whole = { ...first, kind: shown[0]!.kind, continued: false }
-    const operations = restoreOperations(key, { ...whole, ...partsOf(replica, name) })
+    const { kind } = shown[0]!
+    const parts = isCollection(kind) ? partsOf(replica, key, kind) : []
+    const operations = restoreOperations(key, { ...first, kind, parts, continued: false })
     yield { line: ++line, key: { key, siblings, ...(operations && { operations }) } }
   }
 }
 
-function partsOf(replica: Replica, key: string): Pick<Restorable, 'fields' | 'members'> {
-  const view = viewOf(replica)
-  const now = Date.now()
-  const members = Array.from(entriesOf(view, key, 'm', now), ({ field }) => fromBinary(field))
-  const fields = Array.from(entriesOf(view, key, 'f', now), ({ field, value: all }) =>
-    valuesOf(all).map((value, i) => {
-      return { field: fromBinary(field), value, ...(i === 0 ? {} : { beside: true }) }
-    }),
-  ).flat()
-  return fields.length > 0 ? { fields } : { members }
+function partsOf(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
+  const type = COLLECTIONS[kind]
+  const pages = pagesOf(new KindsView(new Views(), () => replica), key, type)
+  return [...pages].flat().flatMap((part) => restoringParts(type, part))
 }
 
 function unknownKind({ kind, key }: Item): HearsayError {

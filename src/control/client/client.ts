@@ -35,6 +35,7 @@ import { exportedBytes } from './exported-bytes.ts'
 import { follow } from './follow.ts'
 import type { FollowEvent, FollowOptions } from './follow.ts'
 import type { Found } from './found.ts'
+import { VALUE_KINDS } from '../../core/data-types/table.ts'
 import * as header from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import { mutationJson } from '../format/mutation-json.ts'
@@ -271,7 +272,7 @@ function stampOf(answer: Answer): Pick<SiblingView, 'dot' | 'kind' | 'time' | 'w
   const [actor = '', counter] = (answer.header(header.DOT_HEADER) ?? '').split(':')
   return {
     dot: { actor, counter: Number(counter) },
-    kind: header.KINDS.find((kind) => kind === answer.header(header.KIND_HEADER)) ?? 'unknown',
+    kind: VALUE_KINDS.find((kind) => kind === answer.header(header.KIND_HEADER)) ?? 'unknown',
     time: { ms: Number(ms), tick: Number(tick) },
     writer: answer.header(header.WRITER_HEADER) ?? '',
   }

@@ -1,10 +1,11 @@
-/** The client's side of counters, hashes and sets. */
+/** The client's side of the collections. */
+import type { CollectionType, PartsName } from '../../core/data-types/table.ts'
 import type { Completeness, PartView, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Found } from './found.ts'
 import type { Stream } from './stream.ts'
 import { fieldOfJson, fieldPartOfJson, memberOfJson } from '../format/parts.ts'
-import type { Field, PartsOf } from '../format/parts.ts'
+import type { Field } from '../format/parts.ts'
 import type { JsonObject } from '../format/json.ts'
 
 type Query = Record<string, Uint8Array | boolean | string | undefined>
@@ -45,6 +46,15 @@ export class KindsClient {
     }
   }
 
+  /** The parts of any collection, as the daemon sends them (`parts.ts`). `all`: also where another type is shown. */
+  lines(
+    key: Uint8Array,
+    { parts }: CollectionType,
+    query: { all?: boolean } = {},
+  ): Promise<Stream<JsonObject>> {
+    return this.#keys.stream(key, { parts, ...query }, (object) => object)
+  }
+
   /** One field of a hash. */
   field(key: Uint8Array, field: Uint8Array): Promise<Found> {
     return this.#keys.get(key, { field })
@@ -79,7 +89,7 @@ export class KindsClient {
     return { isMember: found, completeness }
   }
 
-  #parts<T>(key: Uint8Array, parts: PartsOf, decode: (object: JsonObject) => T) {
+  #parts<T>(key: Uint8Array, parts: PartsName, decode: (object: JsonObject) => T) {
     return this.#keys.stream(key, { parts }, decode)
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The lines of an export: a key with all its values. A line of a hash or a set has at most one chunk of fields or members.
+ * The lines of an export: a key with all its values. A line of a collection has at most one chunk of its parts.
  * The rest is in the next lines, which say `continued`:
  *
  *     {"key":K,"siblings":[{"kind":"hash",…}],"fields":[{"field":F,"value":V}, …]}
@@ -9,27 +9,28 @@
  *
  * The sibling has no value, so `import` of version 0.1.0 refuses the line. Otherwise it would read the key as an empty string.
  */
-import type { Daemon, EntryView, PartView, SiblingView } from '../../api/daemon.ts'
+import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import type { CollectionType } from '../../core/data-types/table.ts'
+import type { Daemon, EntryView, SiblingView } from '../../api/daemon.ts'
 import { aboutFields, entryJsonPieces } from './entry-json.ts'
 import { bytesField } from './json.ts'
-import { CHUNK_BYTES, SCAN_KEYS_MAX } from './limits.ts'
-import { memberJson } from './parts.ts'
-import type { PartsOf } from './parts.ts'
+import { CHUNK_BYTES } from './limits.ts'
+import { pagesOf, partJson, restoringParts } from './parts.ts'
 
 /** Without the token: it names what this daemon has seen, which means nothing to the reader of the export. */
 export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<string> {
   const [shown] = entry.siblings
-  if (shown?.size === undefined) {
+  if (!isCollection(shown?.kind)) {
     // Values of other kinds that a string hides would come back as concurrent strings.
     const siblings = entry.siblings.filter((one) => one === shown || STRINGS.has(one.kind))
     return yield* entryJsonPieces({ key: entry.key, siblings })
   }
-  const of = shown.kind === 'hash' ? 'fields' : 'members'
+  const type = COLLECTIONS[shown.kind]
   const key = `${bytesField('key', entry.key)},"siblings":[{${aboutFields(shown)}}]`
   let continued = ''
-  for (const parts of chunks(daemon, entry.key, of)) {
+  for (const parts of chunks(daemon, entry.key, type)) {
     if (continued !== '') yield '\n'
-    yield `{${key},"${of}":[${parts}]${continued}}`
+    yield `{${key},"${type.parts}":[${parts}]${continued}}`
     continued = ',"continued":true'
   }
   return undefined
@@ -44,31 +45,17 @@ export function isLong({ siblings }: EntryView): boolean {
   return (siblings[0]?.size ?? 0) > SHORT_SIZE_MAX
 }
 
-function* chunks(daemon: Daemon, key: Uint8Array, of: PartsOf): Generator<string> {
-  let after: Uint8Array | undefined
+function* chunks(daemon: Daemon, key: Uint8Array, type: CollectionType): Generator<string> {
   let text = ''
-  for (;;) {
-    const options = { limit: SCAN_KEYS_MAX, ...(after === undefined ? {} : { after }) }
-    const parts = daemon.kinds[of](key, options)
-    for (const part of parts) {
-      text += `${text === '' ? '' : ','}${of === 'fields' ? fieldsJson(part) : memberJson(part.name)}`
-      after = part.name
+  for (const page of pagesOf(daemon.kinds, key, type)) {
+    for (const part of page) {
+      for (const one of restoringParts(type, part)) {
+        text += `${text === '' ? '' : ','}${partJson(type, one)}`
+      }
       if (text.length < CHUNK_BYTES) continue
       yield text
       text = ''
     }
-    if (parts.length < SCAN_KEYS_MAX) break
   }
   if (text !== '') yield text
 }
-
-function fieldsJson({ name, siblings: [shown, ...others] }: PartView): string {
-  // Counts that a string hides would come back as strings.
-  const strings = others.filter(({ kind }) => kind === 'register')
-  const field = bytesField('field', name)
-  return [...strings.reverse(), shown!]
-    .map(({ value }, i) => `{${field},${bytesField('value', value)}${i === 0 ? '' : BESIDE}}`)
-    .join(',')
-}
-
-const BESIDE = ',"beside":true'

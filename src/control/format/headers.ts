@@ -14,7 +14,6 @@ export const TIME_HEADER = 'hearsay-time'
 /** The winner's dot: actor, a colon, counter. */
 export const DOT_HEADER = 'hearsay-dot'
 export const KIND_HEADER = 'hearsay-kind'
-export const KINDS = ['register', 'counter', 'hash', 'set', 'unknown'] as const
 /** How many fields a hash has, or members a set. */
 export const SIZE_HEADER = 'hearsay-size'
 export const WRITER_HEADER = 'hearsay-writer'

@@ -2,23 +2,24 @@
  * What a line of an import asks for. It is an entry (`entry-json.ts`), of which only the key, the values and the expiry are
  * used, or {"key":K,"value":V,"expiresAt":E}.
  */
-import type { Operation, SiblingView } from '../../api/daemon.ts'
 import {
-  askedExpiryOf,
-  bad,
-  fieldValueOf,
-  objectOf,
-  refuseUnknownFields,
-  required,
-} from './json.ts'
+  COLLECTION_TYPES,
+  COLLECTIONS,
+  isCollection,
+  VALUE_KINDS,
+} from '../../core/data-types/table.ts'
+import type { CollectionType, Part } from '../../core/data-types/table.ts'
+import type { Operation, SiblingView } from '../../api/daemon.ts'
+import { askedExpiryOf, bad, objectOf, refuseUnknownFields, required } from './json.ts'
 import type { JsonObject } from './json.ts'
+import { partOfJson } from './parts.ts'
 import { restoreOperations } from './restore-operations.ts'
 
 /** Several values are written as siblings. */
 export interface ImportedKey {
   key: Uint8Array
   siblings: ImportedValue[]
-  /** The contents of a counter, a hash or a set; empty if the line does not contain them. */
+  /** The contents of a counter or a collection; empty if the line does not contain them. */
   operations?: Operation[]
   /** This line has more of the key of the previous line. */
   continued?: true
@@ -44,8 +45,7 @@ const ENTRY_FIELDS = new Set([
   'completeness',
   'cursor',
   'notice',
-  'fields',
-  'members',
+  ...COLLECTION_TYPES.map(({ parts }) => parts),
   'continued',
 ])
 const SIBLING_FIELDS = new Set(['value', 'valueBase64', ...STAMP_FIELDS])
@@ -76,8 +76,8 @@ export function importedOfObject(object: JsonObject): ImportedKey & { missing: n
     refuseUnknownFields(one, SIBLING_FIELDS)
     return importedValue(one)
   })
-  const remade = restorableOf(key, objectOf(siblings[0], 'a sibling'), object)
-  return { key, siblings: values, missing: 0, ...remade }
+  const restorable = restorableOf(key, objectOf(siblings[0], 'a sibling'), object)
+  return { key, siblings: values, missing: 0, ...restorable }
 }
 
 /** `shown`: the visible value of the key. `entry`: the object with its fields or members. */
@@ -89,28 +89,25 @@ function restorableOf(
   const kind = shown.kind as SiblingView['kind']
   const continued = entry.continued === true
   const value = valueOf(shown)
-  const fields = listOf(entry, 'fields').map(fieldValueOf)
-  const members = listOf(entry, 'members').map((one) => required(one, 'member'))
-  const whole = { kind, value, ...askedExpiryOf(shown), fields, members, continued }
-  const isWhole = kind === 'hash' || kind === 'set'
-  // Only an export has the contents of a hash or a set.
-  const operations = restoreOperations(key, whole) ?? (isWhole ? [] : undefined)
+  const parts = isCollection(kind) ? partsOf(entry, COLLECTIONS[kind]) : undefined
+  const whole = { kind, value, ...askedExpiryOf(shown), ...(parts && { parts }), continued }
+  // Only an export has the contents of a collection.
+  const operations = restoreOperations(key, whole) ?? (parts && [])
   if (operations === undefined) return {}
   return { operations, ...(continued ? { continued } : {}) }
 }
 
-function listOf(object: JsonObject, name: 'fields' | 'members'): JsonObject[] {
-  const list = object[name] ?? []
-  if (!Array.isArray(list)) throw bad(`"${name}" must be a list`)
-  return list.map((one) => objectOf(one, `one of "${name}"`))
+function partsOf(object: JsonObject, type: CollectionType): Part[] {
+  const list = object[type.parts] ?? []
+  if (!Array.isArray(list)) throw bad(`"${type.parts}" must be a list`)
+  return list.map((one) => partOfJson(type, objectOf(one, `one of "${type.parts}"`)))
 }
 
-const KNOWN_KINDS = new Set<unknown>(['register', 'counter', 'hash', 'set'])
+const KNOWN_KINDS = new Set<unknown>(VALUE_KINDS.filter((kind) => kind !== 'unknown'))
 
-/** An export gives no value to a hash or a set. */
+/** An export gives no value to a collection. */
 function valueOf(object: JsonObject): Uint8Array {
-  const isWhole = object.kind === 'hash' || object.kind === 'set'
-  return isWhole ? new Uint8Array(0) : required(object, 'value')
+  return isCollection(object.kind) ? new Uint8Array(0) : required(object, 'value')
 }
 
 function importedValue(object: JsonObject): ImportedValue {

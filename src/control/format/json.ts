@@ -9,7 +9,6 @@
  * A stream of lines that could not continue ends with {"error":{"code":C,"message":M}}.
  */
 import { isUtf8 } from 'node:buffer'
-import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'
 import { notJson } from './json-fault.ts'
@@ -133,18 +132,6 @@ export function refuseUnknownFields(object: JsonObject, known: Set<string>): voi
         : `; did you mean "${meant}"${meant === 'expiresAt' ? ', milliseconds since 1970' : ''}?`
     throw bad(`unknown field ${JSON.stringify(name)}${proposal}`)
   }
-}
-
-/** One field of a hash, as a write and an export have it. */
-export function fieldValueOf(
-  object: JsonObject,
-): Pick<Extract<Operation, { op: 'hset' }>, 'field' | 'value' | 'beside'> {
-  const { beside } = object
-  if (beside !== undefined && typeof beside !== 'boolean') {
-    throw bad('"beside" must be true or false')
-  }
-  const isBeside = beside === true ? { beside } : {}
-  return { field: required(object, 'field'), value: required(object, 'value'), ...isBeside }
 }
 
 /** No data is older. Not checked while the clock itself is earlier, as on a machine that was just switched on. */

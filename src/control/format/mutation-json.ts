@@ -1,14 +1,14 @@
 /**
  * Writes in JSON, one object for each write. POST /v1/write, POST /v1/batch and `hearsay batch` read them.
  *
- *     put      {"op":"put","key":K,"value":V,"expiresAt":E,"token":T}      delete   {"op":"delete","key":K,"token":T}
- *     incr     {"op":"incr","key":K,"by":N}                                hincr    {"op":"hincr","key":K,"field":F,"by":N}
- *     hset     {"op":"hset","key":K,"field":F,"value":V,"beside":true}     hdel     {"op":"hdel","key":K,"field":F}
- *     sadd     {"op":"sadd","key":K,"member":M}                            srem     {"op":"srem","key":K,"member":M}
- *     expire   {"op":"expire","key":K,"expiresAt":E}                       persist  {"op":"persist","key":K}
+ *     put      {"op":"put","key":K,"value":V,"expiresAt":E,"token":T}
+ *     delete   {"op":"delete","key":K,"token":T}
+ *     others   {"op":"hset","key":K,"field":F,"value":V}, with the arguments that `OPERATIONS` lists
  *
- * With `beside` the values of a field stay, as concurrent ones. N is a whole number. If it has too many digits for a JSON number, write it as text.
+ * A whole number that has too many digits for a JSON number is written as text.
  */
+import { argumentOf, OPERATIONS } from '../../core/data-types/table.ts'
+import type { ArgumentType, OperationName } from '../../core/data-types/table.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'
@@ -17,50 +17,82 @@ import {
   bad,
   bytesField,
   expiryField,
-  fieldValueOf,
   parseObject,
   refuseUnknownFields,
   required,
   tokenOf,
 } from './json.ts'
-import type { JsonObject } from './json.ts'
+import type { BytesName, JsonObject } from './json.ts'
 import { LINE_BYTES_MAX } from './limits.ts'
 import { LineSplitter } from './lines.ts'
 
 type Op = Operation['op']
 
 const KEY = ['op', 'key', 'keyBase64']
-const VALUE = ['value', 'valueBase64']
-const FIELD = ['field', 'fieldBase64']
-const MEMBER = ['member', 'memberBase64']
 
-/** The fields that each of them may have. */
-const FIELDS: Record<Op, Set<string>> = {
-  put: new Set([...KEY, ...VALUE, 'expiresAt', 'token']),
+interface Codec {
+  /** Undefined if it is absent. Throws BAD_REQUEST. */
+  read(object: JsonObject, name: string): unknown
+  write(name: string, value: never): string
+}
+
+const CODECS: Record<ArgumentType, Codec> = {
+  bytes: {
+    read: (object, name) => required(object, name as BytesName),
+    write: (name, bytes: Uint8Array) => bytesField(name as BytesName, bytes),
+  },
+  integer: { read: integerOf, write: (name, integer: bigint) => `"${name}":"${integer}"` },
+  moment: { read: (object) => askedExpiryOf(object).expiresAt, write: plainField },
+  flag: { read: flagOf, write: plainField },
+}
+
+function plainField(name: string, value: number | boolean): string {
+  return `"${name}":${value}`
+}
+
+/** The fields that each write may have. */
+const FIELDS: Record<string, Set<string>> = {
+  put: new Set([...KEY, 'value', 'valueBase64', 'expiresAt', 'token']),
   delete: new Set([...KEY, 'token']),
-  incr: new Set([...KEY, 'by']),
-  hincr: new Set([...KEY, ...FIELD, 'by']),
-  hset: new Set([...KEY, ...FIELD, ...VALUE, 'beside']),
-  hdel: new Set([...KEY, ...FIELD]),
-  sadd: new Set([...KEY, ...MEMBER]),
-  srem: new Set([...KEY, ...MEMBER]),
-  expire: new Set([...KEY, 'expiresAt']),
-  persist: new Set(KEY),
+}
+for (const [op, all] of Object.entries(OPERATIONS)) {
+  const names = all.flatMap(({ name, type }) => (type === 'bytes' ? [name, `${name}Base64`] : name))
+  FIELDS[op] = new Set([...KEY, ...names])
+}
+
+/** The arguments of a write, or the part that it adds, as fields of an object. */
+export function argumentFields(op: OperationName, write: object): string[] {
+  return OPERATIONS[op].flatMap((argument) => {
+    const value = argumentOf(write, argument)
+    if (value === undefined || value === false) return []
+    return CODECS[argument.type].write(argument.name, value as never)
+  })
+}
+
+/** Throws BAD_REQUEST. */
+export function argumentsOf(op: OperationName, object: JsonObject): object {
+  const all: Record<string, unknown> = {}
+  for (const { name, type, isOptional } of OPERATIONS[op]) {
+    const value = CODECS[type].read(object, name)
+    if (value !== undefined) all[name] = value
+    else if (!isOptional) throw bad(`"${name}" is missing`)
+  }
+  return all
 }
 
 export function mutationJson(mutation: Operation): string {
-  const fields = [`"op":"${mutation.op}"`, bytesField('key', mutation.key)]
-  if ('field' in mutation) fields.push(bytesField('field', mutation.field))
-  if ('member' in mutation) fields.push(bytesField('member', mutation.member))
-  if ('value' in mutation) fields.push(bytesField('value', mutation.value))
-  if ('by' in mutation && mutation.by !== undefined) fields.push(`"by":"${mutation.by}"`)
-  if ('beside' in mutation && mutation.beside) fields.push('"beside":true')
-  const expiry = 'expiresAt' in mutation ? expiryField(mutation.expiresAt) : ''
-  const token =
-    'token' in mutation && mutation.token !== undefined
-      ? `,"token":${JSON.stringify(mutation.token)}`
+  const start = `"op":"${mutation.op}",${bytesField('key', mutation.key)}`
+  if (mutation.op !== 'put' && mutation.op !== 'delete') {
+    // The daemon says what is wrong with an unknown one.
+    const rest = isOp(mutation.op) ? argumentFields(mutation.op, mutation) : []
+    return `{${[start, ...rest].join(',')}}`
+  }
+  const value =
+    mutation.op === 'put'
+      ? `,${bytesField('value', mutation.value)}${expiryField(mutation.expiresAt)}`
       : ''
-  return `{${fields.join(',')}${expiry}${token}}`
+  const token = mutation.token === undefined ? '' : `,"token":${JSON.stringify(mutation.token)}`
+  return `{${start}${value}${token}}`
 }
 
 export function mutationOfJson(text: string): Operation {
@@ -94,35 +126,12 @@ export function isOp(op: unknown): op is Op {
 export function mutationOfObject(object: JsonObject): Operation {
   const { op } = object
   if (!isOp(op)) throw unknownOp(op)
-  refuseUnknownFields(object, FIELDS[op])
+  refuseUnknownFields(object, FIELDS[op]!)
   const key = required(object, 'key')
-  switch (op) {
-    case 'put': {
-      const value = required(object, 'value')
-      return { op, key, value, ...askedExpiryOf(object), ...tokenOf(object) }
-    }
-    case 'delete':
-      return { op, key, ...tokenOf(object) }
-    case 'incr':
-      return { op, key, ...byOf(object) }
-    case 'hincr':
-      return { op, key, field: required(object, 'field'), ...byOf(object) }
-    case 'hset':
-      return { op, key, ...fieldValueOf(object) }
-    case 'hdel':
-      return { op, key, field: required(object, 'field') }
-    case 'sadd':
-    case 'srem':
-      return { op, key, member: required(object, 'member') }
-    case 'expire': {
-      const { expiresAt } = askedExpiryOf(object)
-      if (expiresAt === undefined) throw bad('"expiresAt" is missing')
-      return { op, key, expiresAt }
-    }
-    case 'persist':
-    default:
-      return { op, key }
-  }
+  if (op === 'delete') return { op, key, ...tokenOf(object) }
+  if (op !== 'put') return { op, key, ...argumentsOf(op, object) } as Operation
+  const value = required(object, 'value')
+  return { op, key, value, ...askedExpiryOf(object), ...tokenOf(object) }
 }
 
 /** Names that other programs have. */
@@ -136,10 +145,16 @@ function unknownOp(op: unknown): Error {
   return bad(`"op" must be one of ${known.join(', ')}${proposal}`)
 }
 
-function byOf({ by }: JsonObject): { by?: bigint } {
-  if (by === undefined) return {}
-  const isNumber = Number.isSafeInteger(by)
-  const isDigits = typeof by === 'string' && /^-?\d{1,19}$/.test(by)
-  if (isNumber || isDigits) return { by: BigInt(by as number | string) }
-  throw bad('"by" must be an integer; one of more than 15 digits as text')
+function integerOf(object: JsonObject, name: string): bigint | undefined {
+  const value = object[name]
+  if (value === undefined) return undefined
+  const isDigits = typeof value === 'string' && /^-?\d{1,19}$/.test(value)
+  if (isDigits || Number.isSafeInteger(value)) return BigInt(value as number | string)
+  throw bad(`"${name}" must be an integer; one of more than 15 digits as text`)
+}
+
+function flagOf(object: JsonObject, name: string): true | undefined {
+  const value = object[name]
+  if (value === undefined || typeof value === 'boolean') return value || undefined
+  throw bad(`"${name}" must be true or false`)
 }

@@ -1,20 +1,20 @@
 /**
- * The fields of a hash and the members of a set as lines of JSON, in both directions.
+ * The parts of a collection as lines of JSON, in both directions. A line has the arguments of the write that adds the part:
  *
- *     field    {"field":F,"siblingCount":1,"kind":"register","value":V}, or with all values {"field":F,"siblings":[S, …]}
  *     member   {"member":M}
+ *     field    {"field":F,"siblingCount":1,"kind":"register","value":V}, or with all values {"field":F,"siblings":[S, …]}
  *
  * S is as in `entry-json.ts`. They are read in steps, like a listing: each is shown as it is at that moment.
  */
 import { setImmediate } from 'node:timers/promises'
+import type { CollectionType, Part } from '../../core/data-types/table.ts'
 import type { Daemon, PartView, SiblingView } from '../../api/daemon.ts'
 import { failureLine } from './http-errors.ts'
 import { siblingJson, siblingOf } from './entry-json.ts'
 import { bytesField, required } from './json.ts'
 import type { JsonObject } from './json.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from './limits.ts'
-
-export type PartsOf = 'fields' | 'members'
+import { argumentFields, argumentsOf } from './mutation-json.ts'
 
 /** A field of a hash with the value that is shown. */
 export interface Field {
@@ -24,8 +24,35 @@ export interface Field {
   siblingCount: number
 }
 
-export function memberJson(member: Uint8Array): string {
-  return `{${bytesField('member', member)}}`
+export function partJson({ add }: CollectionType, part: Part): string {
+  return `{${argumentFields(add, part).join(',')}}`
+}
+
+export function partOfJson({ add }: CollectionType, object: JsonObject): Part {
+  return argumentsOf(add, object)
+}
+
+function partOf(type: CollectionType, name: Uint8Array, value: Uint8Array | undefined): Part {
+  return { ...(type.name && { [type.name]: name }), ...(type.value && { [type.value]: value }) }
+}
+
+/** What restores a part: one write for each of its concurrent values. The one that is shown comes last. */
+export function restoringParts(type: CollectionType, { name, siblings, value }: PartView): Part[] {
+  const [shown, ...others] = siblings
+  if (shown === undefined) return [partOf(type, name, value)]
+  // Counts that a string hides would come back as strings.
+  const strings = others.filter(({ kind }) => kind === 'register')
+  return [...strings.reverse(), shown].map((one, at) => ({
+    ...partOf(type, name, one.value),
+    ...(at > 0 && { beside: true }),
+  }))
+}
+
+function partLine(type: CollectionType, { name, siblings, value }: PartView, all: boolean): string {
+  const [shown] = siblings
+  if (shown === undefined) return partJson(type, partOf(type, name, value))
+  if (!all) return fieldJson({ ...shown, field: name, siblingCount: siblings.length })
+  return `{${bytesField('field', name)},"siblings":[${siblings.map(siblingJson).join(',')}]}`
 }
 
 export function fieldJson({ field, value, kind, siblingCount }: Field): string {
@@ -33,36 +60,38 @@ export function fieldJson({ field, value, kind, siblingCount }: Field): string {
   return `{${bytesField('field', field)},${about},${bytesField('value', value)}}`
 }
 
-function partLine(of: PartsOf, { name, siblings }: PartView, all: boolean): string {
-  if (of === 'members') return memberJson(name)
-  if (all)
-    return `{${bytesField('field', name)},"siblings":[${siblings.map(siblingJson).join(',')}]}`
-  const { kind, value } = siblings[0]!
-  return fieldJson({ field: name, value, kind, siblingCount: siblings.length })
+/** All parts in the byte order of their names, some at a time. */
+export function* pagesOf(
+  kinds: Pick<Daemon['kinds'], 'parts'>,
+  key: Uint8Array,
+  { kind }: CollectionType,
+): Generator<PartView[]> {
+  let page = kinds.parts(key, kind, { limit: SCAN_KEYS_MAX })
+  yield page
+  while (page.length === SCAN_KEYS_MAX) {
+    page = kinds.parts(key, kind, { limit: SCAN_KEYS_MAX, after: page.at(-1)!.name })
+    yield page
+  }
 }
 
 export async function* partLines(
-  daemon: Daemon,
-  key: Uint8Array,
-  { of, all, signal }: { of: PartsOf; all: boolean; signal: AbortSignal },
+  pages: Iterable<PartView[]>,
+  { type, all, signal }: { type: CollectionType; all: boolean; signal: AbortSignal },
 ): AsyncGenerator<string> {
-  let after: Uint8Array | undefined
   try {
-    for (;;) {
-      signal.throwIfAborted()
-      const options = { limit: SCAN_KEYS_MAX, ...(after === undefined ? {} : { after }) }
-      const parts = daemon.kinds[of](key, options)
+    signal.throwIfAborted()
+    for (const page of pages) {
       let text = ''
-      for (const part of parts) {
-        text += `${partLine(of, part, all)}\n`
-        after = part.name
+      for (const part of page) {
+        text += `${partLine(type, part, all)}\n`
         if (text.length < CHUNK_BYTES) continue
         yield text
         text = ''
       }
       if (text !== '') yield text
-      if (parts.length < SCAN_KEYS_MAX) return
+      if (page.length < SCAN_KEYS_MAX) return
       await setImmediate()
+      signal.throwIfAborted()
     }
   } catch (error) {
     yield failureLine(error)

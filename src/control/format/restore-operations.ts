@@ -1,36 +1,34 @@
-/** The writes that create a counter, a hash or a set again, as it is in an export or a backup. */
+/** The writes that create a counter or a collection again, as it is in an export or a backup. */
+import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import type { Part } from '../../core/data-types/table.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
 
 export interface Restorable {
   kind: SiblingView['kind']
   value: Uint8Array
   expiresAt?: number
-  /** `beside`: one more value of the same field. The one that is shown comes last. */
-  fields?: { field: Uint8Array; value: Uint8Array; beside?: boolean }[]
-  members?: Uint8Array[]
+  parts?: readonly Part[]
   /** More of the key has been written before. */
   continued: boolean
 }
 
 /** Replaces what the key has. Undefined for kinds that are created by writing their values. */
 export function restoreOperations(key: Uint8Array, whole: Restorable): Operation[] | undefined {
-  const { kind, value, expiresAt, fields = [], members = [], continued } = whole
-  const life = expiresAt === undefined ? {} : { expiresAt }
+  const { kind, value, expiresAt, parts = [], continued } = whole
+  const expiry = expiresAt === undefined ? {} : { expiresAt }
   if (kind === 'counter') {
     // If nothing were added to it, the string would not be a counter.
     return [
-      { op: 'put', key, value, ...life },
+      { op: 'put', key, value, ...expiry },
       { op: 'incr', key, by: 0n },
     ]
   }
-  if (kind !== 'hash' && kind !== 'set') return undefined
-  const [first, ...rest]: Operation[] = [
-    ...fields.map((one) => ({ op: 'hset' as const, key, ...one })),
-    ...members.map((member) => ({ op: 'sadd' as const, key, member })),
-  ]
+  if (!isCollection(kind)) return undefined
+  const op = COLLECTIONS[kind].add
+  const [first, ...rest] = parts.map((part) => ({ op, key, ...part }) as Operation)
   if (first === undefined) return undefined
   if (continued) return [first, ...rest]
   // As soon as the key exists: later writes keep its expiry.
-  const expiry: Operation[] = expiresAt === undefined ? [] : [{ op: 'expire', key, expiresAt }]
-  return [{ op: 'delete', key }, first, ...expiry, ...rest]
+  const expire: Operation[] = expiresAt === undefined ? [] : [{ op: 'expire', key, expiresAt }]
+  return [{ op: 'delete', key }, first, ...expire, ...rest]
 }

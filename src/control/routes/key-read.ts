@@ -11,12 +11,20 @@ import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
 import type { Completeness, Daemon, EntryView, SiblingView } from '../../api/daemon.ts'
 import { count, flag, text } from '../../api/fields.ts'
+import {
+  BY_PARTS,
+  COLLECTION_TYPES,
+  COLLECTIONS,
+  isCollection,
+  labelOf,
+  VALUE_KINDS,
+} from '../../core/data-types/table.ts'
+import type { Collection } from '../../core/data-types/table.ts'
 import { HearsayError } from '../../errors.ts'
 import { entryJsonPieces } from '../format/entry-json.ts'
 import * as header from '../format/headers.ts'
 import { WAIT_TIMEOUT_MS } from '../format/limits.ts'
-import { partLines } from '../format/parts.ts'
-import type { PartsOf } from '../format/parts.ts'
+import { pagesOf, partLines } from '../format/parts.ts'
 import { queryBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
 import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
@@ -39,7 +47,7 @@ const WINNER_HEADERS = {
   'Hearsay-Siblings': z.int().min(1),
   'Hearsay-Time': text.describe("the winner's timestamp: milliseconds.tick"),
   'Hearsay-Dot': text.describe('actor:counter'),
-  'Hearsay-Kind': z.enum(header.KINDS),
+  'Hearsay-Kind': z.enum(VALUE_KINDS),
   'Hearsay-Writer': text,
 }
 
@@ -60,7 +68,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
           field: text.describe('percent-encoded bytes; a field of a hash').exactOptional(),
           member: text.describe('percent-encoded bytes; a member of a set').exactOptional(),
           parts: z
-            .enum(['fields', 'members'])
+            .enum(COLLECTION_TYPES.map(({ parts }) => parts))
             .describe('the fields or members; with all=true also where another kind is shown')
             .exactOptional(),
           after: text
@@ -108,11 +116,14 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       if (member !== undefined) return sendMember(reply, daemon, entry, member)
       sendEntryHeaders(reply, entry, entry.siblings)
       const { parts } = request.query
-      if (parts !== undefined && all !== true) needKind(entry, parts === 'fields' ? 'hash' : 'set')
-      const of = parts ?? (all === true ? undefined : PARTS[entry.siblings[0]!.kind])
-      if (of !== undefined) {
+      if (parts !== undefined && all !== true) needKind(entry, BY_PARTS[parts].kind)
+      const { kind } = entry.siblings[0]!
+      const shown = all !== true && isCollection(kind) ? COLLECTIONS[kind] : undefined
+      const type = parts === undefined ? shown : BY_PARTS[parts]
+      if (type !== undefined) {
+        const pages = pagesOf(daemon.kinds, name, type)
         const signal = context.streamSignal(reply)
-        sendNdjson(reply, partLines(daemon, name, { of, all: all === true, signal }))
+        sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
         // In pieces, because all siblings together can be longer than the longest possible string.
         sendNdjson(reply, entryJsonPieces(entry, entry.token), 'application/json')
@@ -121,8 +132,6 @@ export function keyReadRoute(app: App, context: ControlContext): void {
     },
   )
 }
-
-const PARTS: Partial<Record<SiblingView['kind'], PartsOf>> = { hash: 'fields', set: 'members' }
 
 function sendField(
   reply: FastifyReply,
@@ -151,11 +160,13 @@ function sendMember(
   return reply.type(header.BYTES).send(Buffer.alloc(0))
 }
 
-function needKind({ siblings }: EntryView, wanted: 'hash' | 'set'): void {
+function needKind({ siblings }: EntryView, wanted: Collection): void {
   const { kind } = siblings[0]!
   if (kind === wanted) return
-  const found = kind === 'register' ? 'string' : kind
-  throw new HearsayError('WRONG_KIND', `the key is a ${found}, and this is for a ${wanted}`)
+  throw new HearsayError(
+    'WRONG_KIND',
+    `the key is a ${labelOf(kind)}, and this is for a ${labelOf(wanted)}`,
+  )
 }
 
 /** `siblings`: those of the key, or of one of its fields. */

@@ -6,7 +6,13 @@ import * as z from 'zod'
 import { DotView, WriteResult } from '../../api/daemon.ts'
 import type { Written as WrittenType } from '../../api/daemon.ts'
 import { count, flag, ms, text, wallClock } from '../../api/fields.ts'
-import { KINDS } from '../format/headers.ts'
+import {
+  COLLECTION_KINDS,
+  COLLECTION_TYPES,
+  OPERATIONS,
+  VALUE_KINDS,
+} from '../../core/data-types/table.ts'
+import type { Argument, ArgumentType, OperationName } from '../../core/data-types/table.ts'
 import type { BytesName } from '../format/json.ts'
 
 export const ErrorBody = z.strictObject({ code: text, message: text })
@@ -36,15 +42,38 @@ export const Time = z.strictObject({ ms, tick: count })
 const stamp = { dot: DotView, time: Time, writer: text, expiresAt: wallClock.exactOptional() }
 
 const kind = z
-  .enum(KINDS)
+  .enum(VALUE_KINDS)
   .describe(
-    'register: a string; counter: the value has its decimal digits; hash and set: the whole key, with an empty value',
+    'register: a string; counter: the value has its decimal digits; a collection: the whole key, with an empty value',
   )
-const size = count.describe('fields of a hash, members of a set')
+const size = count.describe('how many fields, members or elements a collection has')
 const siblingCount = z.int().min(1)
-const beside = flag
-  .describe('the values that the field has stay, as concurrent ones')
-  .exactOptional()
+
+const ARGUMENTS: Record<Exclude<ArgumentType, 'bytes'>, z.ZodType> = {
+  integer: z.unknown().meta({
+    type: ['integer', 'string'],
+    pattern: '^-?[0-9]{1,19}$',
+    description:
+      'the number to add; 1 if absent. Large numbers as text, because a JSON number would lose digits',
+  }),
+  moment: wallClock,
+  flag,
+}
+
+/** An object with the arguments of a write, and these. */
+function withArguments(
+  op: OperationName,
+  names: BytesName[] = [],
+  fields: z.ZodRawShape = {},
+): z.ZodType {
+  const all: readonly Argument[] = OPERATIONS[op]
+  const bytes = all.filter(({ type }) => type === 'bytes').map(({ name }) => name as BytesName)
+  const others = all.flatMap(({ name, type, isOptional }) => {
+    if (type === 'bytes') return []
+    return [[name, isOptional ? ARGUMENTS[type].exactOptional() : ARGUMENTS[type]] as const]
+  })
+  return withBytes([...names, ...bytes], { ...fields, ...Object.fromEntries(others) })
+}
 
 export const Sibling = withBytes(['value'], { kind, size: size.exactOptional(), ...stamp })
 const siblings = z.array(Sibling)
@@ -52,21 +81,22 @@ const siblings = z.array(Sibling)
 export const Entry = withBytes(['key'], { token: text, siblings: siblings.min(1) })
 
 export const Whole = z
-  .strictObject({ kind: z.enum(['hash', 'set']), size, ...stamp })
-  .describe('a hash or a set in an export, without a value')
+  .strictObject({ kind: z.enum(COLLECTION_KINDS), size, ...stamp })
+  .describe('a collection in an export, without a value')
 
 const exportedParts = (part: z.ZodType) =>
   z
     .array(part)
     .describe(
-      'for a hash or a set; if there are many, the rest is in the next lines, which say continued',
+      'for a collection; if there are many, the rest is in the next lines, which say continued',
     )
     .exactOptional()
 
 export const ExportedKey = withBytes(['key'], {
   siblings: z.array(z.union([Sibling, Whole])).min(1),
-  fields: exportedParts(withBytes(['field', 'value'], { beside })),
-  members: exportedParts(withBytes(['member'])),
+  ...Object.fromEntries(
+    COLLECTION_TYPES.map(({ parts, add }) => [parts, exportedParts(withArguments(add))]),
+  ),
   continued: z.literal(true).exactOptional(),
 })
 
@@ -94,20 +124,15 @@ export const Part = z
   .union([
     withBytes(['field', 'value'], { siblingCount, kind }),
     withBytes(['field'], { siblings: siblings.min(1) }),
-    withBytes(['member']),
+    ...COLLECTION_TYPES.filter(({ hasSiblings }) => !hasSiblings).map(({ add }) =>
+      withArguments(add),
+    ),
   ])
-  .describe('a field of a hash (with all its siblings if all=true), or a member of a set')
+  .describe(
+    'a field of a hash (with all its siblings if all=true), or a part of another collection',
+  )
 
 const token = text.exactOptional()
-const by = z
-  .unknown()
-  .meta({
-    type: ['integer', 'string'],
-    pattern: '^-?[0-9]{1,19}$',
-    description:
-      'the number to add; 1 if absent. Large numbers as text, because a JSON number would lose digits',
-  })
-  .exactOptional()
 
 export const Mutation = z.xor([
   withBytes(['key', 'value'], {
@@ -116,13 +141,9 @@ export const Mutation = z.xor([
     token,
   }),
   withBytes(['key'], { op: z.literal('delete'), token }),
-  withBytes(['key'], { op: z.literal('incr'), by }),
-  withBytes(['key', 'field'], { op: z.literal('hincr'), by }),
-  withBytes(['key', 'field', 'value'], { op: z.literal('hset'), beside }),
-  withBytes(['key', 'field'], { op: z.literal('hdel') }),
-  withBytes(['key', 'member'], { op: z.enum(['sadd', 'srem']) }),
-  withBytes(['key'], { op: z.literal('expire'), expiresAt: wallClock }),
-  withBytes(['key'], { op: z.literal('persist') }),
+  ...(Object.keys(OPERATIONS) as OperationName[]).map((op) =>
+    withArguments(op, ['key'], { op: z.literal(op) }),
+  ),
 ])
 
 export const Written = WriteResult.extend({

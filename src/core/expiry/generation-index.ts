@@ -11,6 +11,8 @@ import type { Item } from '../map/item.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
 import { cellPrefix, keyOfCell, parseCell } from '../data-types/cells/cells.ts'
+import { PART_LETTERS } from '../data-types/table.ts'
+import type { PartLetter } from '../data-types/table.ts'
 import {
   CellCounts,
   followsGeneration,
@@ -175,7 +177,7 @@ export class GenerationIndex {
     share(generation, item)
   }
 
-  #countCell(generation: Generation, item: Item, letter: 'f' | 'm', by: 1 | -1): void {
+  #countCell(generation: Generation, item: Item, letter: PartLetter, by: 1 | -1): void {
     if (generation.cells === undefined) {
       this.#byKey.set(generation.key, [...this.withCells(generation.key), generation])
     }
@@ -255,7 +257,7 @@ export class GenerationIndex {
     if (cells === undefined || cells.items === 0) return 0
     if (cells.atLatest > 0) return cells.latest
     cells.latest = 0
-    for (const prefix of [cellPrefix(key, 'f'), cellPrefix(key, 'm')]) {
+    for (const prefix of PART_LETTERS.map((letter) => cellPrefix(key, letter))) {
       for (const item of this.#held.fromKey(prefix)) {
         if (!item.key.startsWith(prefix)) break
         const deadline = generation.has(item) ? item.deadline() : -1

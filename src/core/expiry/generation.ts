@@ -13,7 +13,15 @@
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
-import { cellName, isOfKinds, parseCell } from '../data-types/cells/cells.ts'
+import {
+  cellName,
+  isOfKinds,
+  parseCell,
+  sumByLetter,
+  zeroByLetter,
+} from '../data-types/cells/cells.ts'
+import { isPartLetter, PART_LETTERS } from '../data-types/table.ts'
+import type { PartLetter } from '../data-types/table.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
 
 export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)
@@ -61,29 +69,32 @@ export function latestDeadline(items: readonly Item[]): number {
 /** Counts the items of one generation in the fields and members of a key, so that nobody has to read them. */
 export class CellCounts {
   /** Of format 2, without tombstones. */
-  f = 0
-  m = 0
+  readonly byLetter = zeroByLetter()
   /** Of format 1, without tombstones; and those of them that have a TTL. */
   old = 0
   timed = 0
   tombstones = 0
 
-  get isEmpty(): boolean {
-    return this.f === 0 && this.m === 0 && this.old === 0 && this.tombstones === 0
+  /** Those of `byLetter` together. */
+  get parts(): number {
+    return sumByLetter(this.byLetter)
   }
 
-  count(item: Item, letter: 'f' | 'm', by: 1 | -1): void {
+  get isEmpty(): boolean {
+    return this.parts === 0 && this.old === 0 && this.tombstones === 0
+  }
+
+  count(item: Item, letter: PartLetter, by: 1 | -1): void {
     if (isTombstone(item)) this.tombstones += by
-    else if (item.generation !== undefined) this[letter] += by
+    else if (item.generation !== undefined) this.byLetter[letter] += by
     else {
       this.old += by
       if (item.expiry !== 0) this.timed += by
     }
   }
 
-  add({ f, m, old, timed, tombstones }: CellCounts): void {
-    this.f += f
-    this.m += m
+  add({ byLetter, old, timed, tombstones }: CellCounts): void {
+    for (const letter of PART_LETTERS) this.byLetter[letter] += byLetter[letter]
     this.old += old
     this.timed += timed
     this.tombstones += tombstones
@@ -106,7 +117,7 @@ export class CountChanges {
 
   count(item: Item, by: 1 | -1): void {
     const cell = parseCell(item.key)
-    if (cell?.letter !== 'f' && cell?.letter !== 'm') return
+    if (cell === undefined || !isPartLetter(cell.letter)) return
     this.#keys ??= new Map()
     let changes = this.#keys.get(cell.key)
     if (changes === undefined) this.#keys.set(cell.key, (changes = new Map()))

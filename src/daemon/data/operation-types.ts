@@ -3,6 +3,8 @@
  * middle of a commit that others share, or be stored in a form that nobody can read.
  */
 import { types } from 'node:util'
+import { argumentOf, isOperationName, OPERATIONS } from '../../core/data-types/table.ts'
+import type { ArgumentType } from '../../core/data-types/table.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { wrongType } from '../../errors.ts'
 
@@ -17,36 +19,34 @@ export function checkTypes(operation: Operation): void {
       return token(operation.token)
     case 'delete':
       return token(operation.token)
-    case 'incr':
-      return whole(operation.by ?? 1n)
-    case 'hincr':
-      bytes('field', operation.field)
-      return whole(operation.by ?? 1n)
-    case 'hset':
-      bytes('field', operation.field)
-      return bytes('value', operation.value)
-    case 'hdel':
-      return bytes('field', operation.field)
-    case 'sadd':
-    case 'srem':
-      return bytes('member', operation.member)
-    case 'expire':
-      return moment(operation.expiresAt)
-    case 'persist':
-      return undefined
-    default: {
-      const { op } = operation as { op: unknown }
-      throw new TypeError(`op must be put, delete, incr and so on, not ${String(op)}`)
-    }
+    default:
+      return checkArguments(operation)
+  }
+}
+
+const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {
+  bytes,
+  integer: (name, value) => {
+    if (typeof value !== 'bigint') throw wrongType(name, 'a bigint', value)
+  },
+  moment: (_, value) => moment(value),
+  flag: () => undefined,
+}
+
+function checkArguments(operation: { op: unknown }): void {
+  const { op } = operation
+  if (!isOperationName(op)) {
+    throw new TypeError(`op must be put, delete, incr and so on, not ${String(op)}`)
+  }
+  for (const argument of OPERATIONS[op]) {
+    const value = argumentOf(operation, argument)
+    const isLeftOut = argument.isOptional && (value === undefined || value === null)
+    if (!isLeftOut) CHECKS[argument.type](argument.name, value)
   }
 }
 
 function bytes(name: string, value: unknown): void {
   if (!types.isUint8Array(value)) throw wrongType(name, 'a Uint8Array', value)
-}
-
-function whole(by: unknown): void {
-  if (typeof by !== 'bigint') throw wrongType('by', 'a bigint', by)
 }
 
 function token(value: unknown): void {

@@ -1,26 +1,15 @@
 /** What clients ask for, as one command of the core. */
 import { toBinary } from '../../core/dots/bytes.ts'
-import { addToField } from '../../core/data-types/write/add-sibling.ts'
-import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
-import type { Command, WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { writesAsCommand } from '../../core/data-types/write/plain-writes.ts'
-import {
-  addMember,
-  increment,
-  removeCell,
-  setField,
-  setExpiry,
-} from '../../core/data-types/write/writing.ts'
+import { operate, RefusedWrite, writesAsCommand } from '../../core/data-types/index.ts'
+import type { Command, Outcome, WriteTransaction } from '../../core/data-types/index.ts'
 import { refuseBySize } from '../../core/map/writes.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { LocalMutation, WriteLimits } from '../../core/map/writes.ts'
-import type { KindMutation, KindWritten, Mutation, Operation } from '../../api/daemon.ts'
+import type { KindMutation, Mutation, Operation } from '../../api/daemon.ts'
 
-interface Step extends KindWritten {
+interface Step extends Outcome {
   /** After a put or a delete: the values of the key, which the next write with its token replaces. */
   held?: readonly Dot[]
-  /** A delete found nothing visible. It may still have removed what had expired. */
-  foundNothing?: boolean
 }
 
 export interface Operated extends Step {
@@ -34,10 +23,9 @@ export function isPlain(operation: Operation): operation is Mutation {
 
 /** About what it takes while it waits for the disk. */
 export function bytesOf(mutation: Operation): number {
-  let bytes = mutation.key.length
-  if ('value' in mutation) bytes += mutation.value?.length ?? 0
-  if ('field' in mutation) bytes += mutation.field.length
-  if ('member' in mutation) bytes += mutation.member.length
+  let bytes = 0
+  for (const value of Object.values(mutation))
+    if (value instanceof Uint8Array) bytes += value.length
   return bytes
 }
 
@@ -97,36 +85,4 @@ function kindStep(mutation: KindMutation, limits: WriteLimits): Command<Step> {
 function check(mutation: LocalMutation, limits: WriteLimits): void {
   const refusal = refuseBySize(mutation, limits)
   if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
-}
-
-function operate(
-  txn: WriteTransaction,
-  key: string,
-  mutation: KindMutation,
-  progress: object,
-): Step {
-  switch (mutation.op) {
-    case 'incr':
-      return { value: String(increment(txn, key, mutation.by ?? 1n)) }
-    case 'hincr':
-      return { value: String(increment(txn, key, mutation.by ?? 1n, toBinary(mutation.field))) }
-    case 'hset': {
-      const { value, beside = false, anySiblings = false } = mutation
-      const field = toBinary(mutation.field)
-      if (beside) return { added: addToField(txn, key, field, { value, anySiblings }) }
-      return { added: setField(txn, key, field, value) }
-    }
-    case 'sadd':
-      return { added: addMember(txn, key, toBinary(mutation.member)) }
-    case 'hdel':
-      return { foundNothing: !removeCell(txn, key, 'f', toBinary(mutation.field)) }
-    case 'srem':
-      return { foundNothing: !removeCell(txn, key, 'm', toBinary(mutation.member)) }
-    case 'expire':
-      return { foundNothing: !setExpiry(txn, key, Math.floor(mutation.expiresAt), progress) }
-    case 'persist':
-    default:
-      setExpiry(txn, key, 0, progress)
-      return {}
-  }
 }

@@ -6,7 +6,7 @@
 import { fromBinary } from '../../core/dots/bytes.ts'
 import type { CoreStatus } from '../../core/status.ts'
 import type { EngineView } from '../../core/view.ts'
-import { keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { keyOfCell } from '../../core/data-types/index.ts'
 import type { Doubts } from '../../api/daemon.ts'
 import type { HeldRemovals } from '../../api/daemon.ts'
 

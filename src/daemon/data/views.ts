@@ -1,11 +1,20 @@
 /** The map for readers: keys with their visible siblings. */
+import {
+  cellName,
+  entriesOf,
+  keysFrom,
+  kindOf,
+  MODULES,
+  readCellOf,
+  shownOf,
+  shownOfCell,
+  viewOf,
+} from '../../core/data-types/index.ts'
+import type { CellValue, Shown } from '../../core/data-types/index.ts'
+import { COLLECTIONS } from '../../core/data-types/table.ts'
+import type { Collection } from '../../core/data-types/table.ts'
 import { fromBinary, toBinary, toHex } from '../../core/dots/bytes.ts'
-import { cellName } from '../../core/data-types/cells/cells.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
-import { entriesOf, kindOf, readCellOf, viewOf } from '../../core/data-types/read/reading.ts'
-import { shownOf, shownOfCell } from '../../core/data-types/read/shown.ts'
-import type { Shown } from '../../core/data-types/read/shown.ts'
-import { keysFrom } from '../../core/data-types/cells/user-keys.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type {
@@ -61,22 +70,39 @@ export class Views {
     }
   }
 
-  /** The fields of a hash, or the members of a set. */
+  /** The parts of a collection, in the byte order of their names. */
   parts(
     replica: Replica,
-    { key, letter, limit, after }: { key: string; letter: 'f' | 'm' } & PartsOptions,
+    { key, kind, limit, after }: { key: string; kind: Collection } & PartsOptions,
     wallMs: number,
   ): PartView[] {
     const view = viewOf(replica)
     const parts: PartView[] = []
     if (kindOf(view, key, wallMs) === undefined) return parts
     const last = after === undefined ? undefined : toBinary(after)
-    for (const { field } of entriesOf(view, key, letter, wallMs, last)) {
+    for (const { field, value } of entriesOf(view, key, COLLECTIONS[kind].letter, wallMs, last)) {
       if (parts.length >= limit) break
-      const siblings = letter === 'm' ? [] : this.#fieldSiblings(replica, key, field, wallMs)
-      parts.push({ name: fromBinary(field), siblings })
+      parts.push(this.#part(replica, { key, kind, field, value }, wallMs))
     }
     return parts
+  }
+
+  #part(
+    replica: Replica,
+    {
+      key,
+      kind,
+      field,
+      value: cell,
+    }: { key: string; kind: Collection; field: string; value: CellValue },
+    wallMs: number,
+  ): PartView {
+    const name = fromBinary(field)
+    if (COLLECTIONS[kind].hasSiblings) {
+      return { name, siblings: this.#fieldSiblings(replica, key, field, wallMs) }
+    }
+    const value = MODULES[kind].merged?.(cell)
+    return { name, siblings: [], ...(value && { value }) }
   }
 
   field(replica: Replica, key: string, field: string, wallMs: number): PartView | undefined {
@@ -121,14 +147,16 @@ export class KindsView implements Kinds {
     this.#replica = replica
   }
 
+  parts(key: Uint8Array, kind: Collection, options: PartsOptions): PartView[] {
+    return this.#views.parts(this.#replica(), { ...options, key: toBinary(key), kind }, Date.now())
+  }
+
   fields(key: Uint8Array, options: PartsOptions): PartView[] {
-    const of = { ...options, key: toBinary(key), letter: 'f' as const }
-    return this.#views.parts(this.#replica(), of, Date.now())
+    return this.parts(key, 'hash', options)
   }
 
   members(key: Uint8Array, options: PartsOptions): PartView[] {
-    const of = { ...options, key: toBinary(key), letter: 'm' as const }
-    return this.#views.parts(this.#replica(), of, Date.now())
+    return this.parts(key, 'set', options)
   }
 
   field(key: Uint8Array, field: Uint8Array): PartView | undefined {

@@ -12,8 +12,7 @@
  */
 import { setImmediate } from 'node:timers/promises'
 import { fromBinary } from '../../core/dots/bytes.ts'
-import { keyOfCell } from '../../core/data-types/cells/cells.ts'
-import { DATABASES } from '../../core/data-types/cells/user-keys.ts'
+import { DATABASES, keyOfCell } from '../../core/data-types/index.ts'
 import type { Missed, WatchPosition } from '../../core/map/missed.ts'
 import type { EntryView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'

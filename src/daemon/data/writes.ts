@@ -1,7 +1,7 @@
 /** Writes of clients: what the core is given, and what it answers. */
 import { toBinary } from '../../core/dots/bytes.ts'
 import type { Target } from '../../core/answers.ts'
-import type { TransactionResult } from '../../core/data-types/write/plain-writes.ts'
+import type { TransactionResult } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { LocalMutation, LocalResult, WriteLimits } from '../../core/map/writes.ts'
 import type { Mutation, Operation, Written } from '../../api/daemon.ts'

@@ -7,7 +7,7 @@
 import type { Answer, Question } from '../../core/asking.ts'
 import type { Engine } from '../../core/engine.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
-import type { Command } from '../../core/data-types/write/transaction.ts'
+import type { Command } from '../../core/data-types/index.ts'
 import type { WatchPosition } from '../../core/map/missed.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
@@ -157,7 +157,7 @@ export class CoreDriver {
   }
 
   /**
-   * One step on counters, hashes and sets (`core/data-types/write/writing.ts`), after all that was written before it; `isWhole`: several that are
+   * One step on the data types (`core/data-types/`), after all that was written before it; `isWhole`: several that are
    * done together or not at all. `bytes` is what its keys and values take while it waits.
    */
   command<T>(

@@ -1,8 +1,8 @@
 /** What clients wait for: each write, command and question has a number, with which the core answers it. */
 import type { Answer, Question } from '../../core/asking.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
-import { Again, RefusedWrite, Unfinished } from '../../core/data-types/write/transaction.ts'
-import type { Command } from '../../core/data-types/write/transaction.ts'
+import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
+import type { Command } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
 import type { HearsayError } from '../../errors.ts'

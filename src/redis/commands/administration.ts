@@ -1,5 +1,5 @@
 /** Commands for operators and monitors: CONFIG, SLOWLOG, LATENCY and MODULE LIST. */
-import { DATABASE_COUNT } from '../../core/data-types/cells/databases.ts'
+import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import { Arguments, wrongNumber } from './arguments.ts'
 import { connectionCommand } from './command.ts'
 import type { Caller, Commands, Shared } from './command.ts'

@@ -1,5 +1,5 @@
 /** The words of a command, and the errors for wrong ones. */
-import { DATABASE_COUNT } from '../../core/data-types/cells/databases.ts'
+import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import { latin1Of } from '../../latin1.ts'
 import { coreKey } from '../db/databases.ts'
 import { Refusal } from '../monitoring/refusals.ts'

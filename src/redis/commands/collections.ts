@@ -1,6 +1,7 @@
-/** The common parts of hashes and sets: their entries, scans, and random choices. */
-import { entriesInOrder } from '../../core/data-types/read/reading.ts'
-import { removeCell } from '../../core/data-types/write/writing.ts'
+/** What the collections share: their entries, scans, and random choices. */
+import { BY_LETTER } from '../../core/data-types/table.ts'
+import type { PartLetter } from '../../core/data-types/table.ts'
+import { entriesInOrder, removeCell } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
 import { read, write } from './command.ts'
@@ -17,26 +18,25 @@ import { isKind, isThere } from '../db/values.ts'
 
 export type { Entry }
 
-const KINDS = { f: 'hash', m: 'set' } as const
-type Letter = keyof typeof KINDS
-
 /** None if the key does not exist. Throws WRONGTYPE for a key of another kind. */
-export function entriesAt(view: ReadView, key: string, letter: Letter): Iterable<Entry> {
-  return isKind(view, key, KINDS[letter]) ? entriesInOrder(view, key, letter, view.wall) : []
+export function entriesAt(view: ReadView, key: string, letter: PartLetter): Iterable<Entry> {
+  return isKind(view, key, BY_LETTER[letter].kind)
+    ? entriesInOrder(view, key, letter, view.wall)
+    : []
 }
 
-export function sizeAt(view: ReadView, key: string, letter: Letter): number {
-  return isKind(view, key, KINDS[letter]) ? sizeIn(view, key, letter) : 0
+export function sizeAt(view: ReadView, key: string, letter: PartLetter): number {
+  return isKind(view, key, BY_LETTER[letter].kind) ? sizeIn(view, key, letter) : 0
 }
 
 /** HDEL and SREM. */
-export function removing(letter: Letter, event: string): WriteCommand {
+export function removing(letter: PartLetter, event: string): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.target(1)
     const fields = args.texts(2)
     return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
-      isKind(txn, key, KINDS[letter])
+      isKind(txn, key, BY_LETTER[letter].kind)
       let removed = 0
       for (const field of fields) if (removeCell(txn, key, letter, field)) removed++
       if (removed > 0) notify(event, key)
@@ -82,14 +82,14 @@ export function scanEntries(
   view: ReadView,
   args: Arguments,
   cursors: Cursors,
-  letter: Letter,
+  letter: PartLetter,
   show: (entry: Entry) => Reply[],
 ): Reply {
   const key = args.key(1)
   const of = `${letter}${key}`
   const cursor = cursorAt(args, 2)
   const { count, matches } = scanOptions(args, 3)
-  if (!isKind(view, key, KINDS[letter])) return ['0', []]
+  if (!isKind(view, key, BY_LETTER[letter].kind)) return ['0', []]
   const after = cursors.after(cursor, of)
   const found: Reply[] = []
   let seen = 0
@@ -104,7 +104,7 @@ const COUNT_OUT_OF_RANGE = 'ERR value is out of range'
 
 /** HRANDFIELD and SRANDMEMBER: one entry; some different ones; or, with a negative count, some that may repeat. */
 export function choosing(
-  letter: Letter,
+  letter: PartLetter,
   show: (chosen: Entry[], args: Arguments) => Reply,
   countsMax: number,
 ): ReadCommand {
@@ -121,8 +121,13 @@ export function choosing(
 }
 
 /** Different ones; with a negative count, ones that may repeat. Throws WRONGTYPE for a key of another kind. */
-export function randomEntries(view: ReadView, key: string, letter: Letter, count: number): Entry[] {
-  if (!isKind(view, key, KINDS[letter])) return []
+export function randomEntries(
+  view: ReadView,
+  key: string,
+  letter: PartLetter,
+  count: number,
+): Entry[] {
+  if (!isKind(view, key, BY_LETTER[letter].kind)) return []
   if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
   const sample = sampleEntries(view, key, letter, { count: Math.abs(count), mayRepeat: count < 0 })
   if (sample !== undefined) return sample

@@ -1,5 +1,5 @@
 /** The description of a command: how many words it needs, and what it does. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Daemon } from '../../api/daemon.ts'
 import type { AccessEvents } from '../pubsub/access-events.ts'
 import type { Arguments } from './arguments.ts'

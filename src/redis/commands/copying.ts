@@ -1,16 +1,18 @@
 /** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
-import { Unfinished } from '../../core/data-types/write/transaction.ts'
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { cellName } from '../../core/data-types/cells/cells.ts'
-import { bytesOf, kindOf, readCellOf } from '../../core/data-types/read/reading.ts'
+import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
 import {
   addMember,
+  cellName,
+  kindOf,
+  MODULES,
+  readCellOf,
   removeCell,
   removeKey,
-  setField,
   setExpiry,
   setString,
-} from '../../core/data-types/write/writing.ts'
+  Unfinished,
+} from '../../core/data-types/index.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { entriesAt } from './collections.ts'
@@ -60,8 +62,8 @@ function transferringCells(
   takesAway: boolean,
 ): Step | undefined {
   const kind = kindOf(txn, from, txn.wall)
-  if (kind !== 'hash' && kind !== 'set') return undefined
-  const letter = kind === 'hash' ? 'f' : 'm'
+  if (!isCollection(kind)) return undefined
+  const { letter } = COLLECTIONS[kind]
   const fields = Array.from(entriesAt(txn, from, letter), ({ field }) => field)
   const until = endOf(txn, from)
   const progress = {}
@@ -69,8 +71,7 @@ function transferringCells(
   return putting(fields, (now, field) => {
     const value = readCellOf(now, from, cellName(from, letter, field), now.wall)
     if (value === undefined) return
-    if (letter === 'f') setField(now, to, field, bytesOf(value))
-    else addMember(now, to, field)
+    MODULES[kind].copy(now, to, field, value)
     // The others get the end that the key has by then.
     if (!hasEnd) setExpiry(now, to, until, progress)
     hasEnd = true

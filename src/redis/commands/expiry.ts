@@ -1,6 +1,6 @@
 /** When keys expire: the options that commands share, and the EXPIRE family. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { removeKey, setExpiry } from '../../core/data-types/write/writing.ts'
+import { removeKey, setExpiry } from '../../core/data-types/index.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { read, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'

@@ -1,8 +1,7 @@
 /** What Redis has no word for: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../../control/format/limits.ts'
-import { cellName } from '../../core/data-types/cells/cells.ts'
+import { cellName, shownOfCell } from '../../core/data-types/index.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
-import { shownOfCell } from '../../core/data-types/read/shown.ts'
 import { askUntil } from '../../control/client/ask-until.ts'
 import type { Arguments } from './arguments.ts'
 import { read, connectionCommand } from './command.ts'

@@ -1,9 +1,13 @@
 /** Hashes. */
-import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { cellName } from '../../core/data-types/cells/cells.ts'
-import { bytesOf, readCellOf } from '../../core/data-types/read/reading.ts'
-import { increment, setField } from '../../core/data-types/write/writing.ts'
+import {
+  bytesOf,
+  cellName,
+  increment,
+  readCellOf,
+  RefusedWrite,
+  setField,
+} from '../../core/data-types/index.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
 import { choosing, entriesAt, removing, scanEntries, sizeAt } from './collections.ts'

@@ -1,9 +1,14 @@
 /** Keys of any kind. */
-import { DATABASE_COUNT } from '../../core/data-types/cells/databases.ts'
-import { Unfinished } from '../../core/data-types/write/transaction.ts'
-import { bytesOf, integerOf, kindOf } from '../../core/data-types/read/reading.ts'
-import type { KeyKind } from '../../core/data-types/read/reading.ts'
-import { removeKey } from '../../core/data-types/write/writing.ts'
+import { isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
+import {
+  bytesOf,
+  DATABASE_COUNT,
+  integerOf,
+  kindOf,
+  removeKey,
+  Unfinished,
+} from '../../core/data-types/index.ts'
+import type { KeyKind } from '../../core/data-types/index.ts'
 import { sizeOf } from '../../core/map/item.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
@@ -99,7 +104,7 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
 function encodingAt(view: ReadView, key: string): string | null {
   const kind: KeyKind | undefined = kindOf(view, key, view.wall)
   if (kind === undefined) return null
-  if (kind === 'hash' || kind === 'set') return 'hashtable'
+  if (isCollection(kind)) return 'hashtable'
   const bytes = bytesOf(stringAt(view, key)!)
   if (integerOf(bytes) !== undefined) return 'int'
   return bytes.length <= 44 ? 'embstr' : 'raw'
@@ -113,7 +118,7 @@ function memoryAt(view: ReadView, key: string): number | null {
     for (const item of view.siblings(name)) bytes += sizeOf(item)
   }
   add(key)
-  for (const letter of ['f', 'm', 't'] as const)
+  for (const letter of [...PART_LETTERS, 't'] as const)
     for (const name of view.cells(key, letter)) add(name)
   return bytes
 }

@@ -1,8 +1,6 @@
 /** Sets. */
-import { cellName } from '../../core/data-types/cells/cells.ts'
-import { readCellOf } from '../../core/data-types/read/reading.ts'
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { addMember, removeCell } from '../../core/data-types/write/writing.ts'
+import { addMember, cellName, readCellOf, removeCell } from '../../core/data-types/index.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { choosing, entriesAt, randomEntries, removing, scanEntries, sizeAt } from './collections.ts'

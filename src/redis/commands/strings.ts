@@ -1,8 +1,7 @@
 /** Strings and counters. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
+import { increment, removeKey, setString } from '../../core/data-types/index.ts'
+import type { Until, WriteTransaction } from '../../core/data-types/index.ts'
 import { VALUE_BYTES_MAX } from '../../control/format/limits.ts'
-import { increment, removeKey, setString } from '../../core/data-types/write/writing.ts'
-import type { Until } from '../../core/data-types/write/writing.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
 import { ALL_KEYS, read, write } from './command.ts'

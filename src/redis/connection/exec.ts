@@ -1,5 +1,5 @@
 /** EXEC and EVAL: several commands in one commit. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
 import type { ScriptCommand } from '../commands/command.ts'

@@ -1,5 +1,5 @@
 /** What a client is told when the core refuses. */
-import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
+import { RefusedWrite } from '../../core/data-types/index.ts'
 import { HearsayError } from '../../errors.ts'
 import { NOT_AN_INTEGER } from '../commands/arguments.ts'
 import { Refusal } from '../monitoring/refusals.ts'

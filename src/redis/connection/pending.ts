@@ -1,5 +1,5 @@
 /** Commands of a client that wait for a commit: writes, and reads that must see them. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/command.ts'
 import { Creations } from '../pubsub/creations.ts'

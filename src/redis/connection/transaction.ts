@@ -1,6 +1,6 @@
 /** MULTI: commands that run together, after everything that was written before; and WATCH. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { keyOfCell } from '../../core/data-types/index.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { isThere } from '../db/values.ts'
 import type { Command } from '../commands/command.ts'

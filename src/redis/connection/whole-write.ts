@@ -1,5 +1,5 @@
 /** Commands that share one draft and are written as a whole: those of a transaction, or of a script. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
 import type { ReadCommand, ScanCommand, WriteCommand } from '../commands/command.ts'

@@ -4,8 +4,8 @@
  * Those that arrive together share one draft, because a draft for each would cost as much as the write itself. If one of
  * them is refused halfway, nothing of the draft is kept, and each of them gets a draft of its own.
  */
-import { Again, RefusedWrite, Unfinished } from '../../core/data-types/write/transaction.ts'
-import type { Command, WriteTransaction } from '../../core/data-types/write/transaction.ts'
+import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
+import type { Command, WriteTransaction } from '../../core/data-types/index.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/local-writes.ts'
 import type { Dot } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'

@@ -1,6 +1,5 @@
 /** The keys of a client's database, as the client and as the core name them. */
-import { isCell } from '../../core/data-types/cells/cells.ts'
-import { prefixOf } from '../../core/data-types/cells/databases.ts'
+import { isCell, prefixOf } from '../../core/data-types/index.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 
 export { databaseOf, isOfDatabase, prefixOf } from '../../core/data-types/cells/databases.ts'

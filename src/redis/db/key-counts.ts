@@ -1,5 +1,5 @@
 /** The keys of each database, for INFO. Counting reads every key, and clients send INFO with each new connection. */
-import { DATABASE_COUNT } from '../../core/data-types/cells/databases.ts'
+import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import type { IndexedView } from './read-view.ts'
 import { shownKeys } from './shown-keys.ts'
 import { endOf } from './values.ts'

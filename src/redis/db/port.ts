@@ -1,6 +1,6 @@
 /** What the door needs of the map that its clients use. */
 import type { Answer, Question } from '../../core/asking.ts'
-import type { Command } from '../../core/data-types/write/transaction.ts'
+import type { Command } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 

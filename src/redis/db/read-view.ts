@@ -1,11 +1,16 @@
 /** The map for commands that read: the committed state, or the state inside a write. */
-import { keyOfCell } from '../../core/data-types/cells/cells.ts'
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
+import type { PartLetter } from '../../core/data-types/table.ts'
+import {
+  CommittedView,
+  entriesOf,
+  keyOfCell,
+  keysFrom,
+  readCellOf,
+  sizeOfKey,
+  viewOf,
+} from '../../core/data-types/index.ts'
+import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
-import { CommittedView, viewOf } from '../../core/data-types/cells/map-view.ts'
-import { entriesOf, readCellOf } from '../../core/data-types/read/reading.ts'
-import type { MapView } from '../../core/data-types/read/reading.ts'
-import { keysFrom, sizeOfKey } from '../../core/data-types/cells/user-keys.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 
@@ -61,7 +66,7 @@ export function transactionView(txn: WriteTransaction): IndexedView {
 }
 
 /** The fields of a hash or the members of a set. Inside a write, it reads only the cells that differ from the committed ones. */
-export function sizeIn(view: ReadView, key: string, letter: 'f' | 'm'): number {
+export function sizeIn(view: ReadView, key: string, letter: PartLetter): number {
   const { committed, wall } = view
   if (changesTtl(view, key)) return [...entriesOf(view, key, letter, wall)].length
   const before = viewOf(committed)

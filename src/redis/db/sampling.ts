@@ -2,9 +2,9 @@
  * Random keys, fields and members, without reading all of them. An item is drawn by its rank, and drawn again if it is not
  * visible. If that keeps failing, few are visible, and the caller reads those.
  */
-import { cellPrefix, keyOfCell } from '../../core/data-types/cells/cells.ts'
-import { readCellOf } from '../../core/data-types/read/reading.ts'
-import type { CellValue } from '../../core/data-types/read/reading.ts'
+import type { PartLetter } from '../../core/data-types/table.ts'
+import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.ts'
+import type { CellValue } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 import type { ReadView } from './read-view.ts'
@@ -39,7 +39,7 @@ const below = (count: number): number => Math.floor(Math.random() * count)
 export function sampleEntries(
   view: ReadView,
   key: string,
-  letter: 'f' | 'm',
+  letter: PartLetter,
   { count, mayRepeat }: { count: number; mayRepeat: boolean },
 ): Entry[] | undefined {
   const prefix = cellPrefix(key, letter)

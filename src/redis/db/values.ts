@@ -1,7 +1,6 @@
 /** Strings and expiry times in the form of Redis. */
-import type { WriteTransaction } from '../../core/data-types/write/transaction.ts'
-import { bytesOf, expiryOf, kindOf, readCellOf } from '../../core/data-types/read/reading.ts'
-import type { CellValue, KeyKind } from '../../core/data-types/read/reading.ts'
+import { bytesOf, expiryOf, kindOf, readCellOf } from '../../core/data-types/index.ts'
+import type { CellValue, KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
 import type { ReadView } from './read-view.ts'
 import { Failure } from '../resp/reply.ts'
 

@@ -4,12 +4,21 @@
  * What Redis clients of this daemon write is told with Redis's names, once it is on the disk. Of all other changes, made on other
  * machines or over HTTP, only the result is known: the event says what changed.
  */
-import { cellName, parseCell } from '../../core/data-types/cells/cells.ts'
-import type { Cell } from '../../core/data-types/cells/cells.ts'
+import { BY_LETTER } from '../../core/data-types/table.ts'
+import {
+  cellName,
+  isOver,
+  isTombstone,
+  isVisible,
+  keyTtlOf,
+  parseCell,
+  readCellOf,
+  stateOf,
+  withName,
+} from '../../core/data-types/index.ts'
+import type { Cell } from '../../core/data-types/index.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
-import { isOver, keyTtlOf, stateOf, withName } from '../../core/data-types/format1/expiry.ts'
 import type { Generation } from '../../core/expiry/generation-index.ts'
-import { isTombstone, isVisible, readCellOf } from '../../core/data-types/read/reading.ts'
 import type { Item } from '../../core/map/item.ts'
 import { databaseOf, userKey } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
@@ -126,7 +135,7 @@ export class KeyspaceEvents {
       if (event === undefined || told.has(event + key)) continue
       told.add(event + key)
       this.#tell(event, key)
-      const isLast = (event === 'hdel' || event === 'srem') && !isThere(now, key)
+      const isLast = cell !== undefined && !isThere(now, key)
       if (isLast && !told.has(`del${key}`)) this.#tell('del', key)
       if (isLast) told.add(`del${key}`)
     }
@@ -184,8 +193,8 @@ function ofCell(view: ReadView, name: string, { key, letter }: Cell): string | u
   }
   const isHere = readCellOf(view, key, name, view.wall) !== undefined
   if (!isHere && isLeftOver(view, key, name)) return undefined
-  if (letter === 'f') return isHere ? 'hset' : 'hdel'
-  return isHere ? 'sadd' : 'srem'
+  const { add, remove } = BY_LETTER[letter]
+  return isHere ? add : remove
 }
 
 /** A cell that was hidden already has changed, so readers see nothing. */

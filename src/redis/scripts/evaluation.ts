@@ -1,5 +1,5 @@
 /** One run of a script. Its commands go into the draft of its client's write, like those of a transaction. */
-import { RefusedWrite } from '../../core/data-types/write/transaction.ts'
+import { RefusedWrite } from '../../core/data-types/index.ts'
 import { readOnlyRefusal } from '../connection/access.ts'
 import { Arguments } from '../commands/arguments.ts'
 import { hasArity } from '../commands/command.ts'

@@ -6,10 +6,10 @@ import {
   addMember,
   increment,
   removeKey,
-  setField,
   setExpiry,
+  setField,
   setString,
-} from '../../../src/core/data-types/write/writing.ts'
+} from '../../../src/core/data-types/index.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'

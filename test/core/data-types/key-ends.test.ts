@@ -1,7 +1,7 @@
 /** Watchers that were away hear that a key has expired, although its cells exist for longer. */
 import assert from 'node:assert/strict'
 
-import { addMember, setExpiry } from '../../../src/core/data-types/write/writing.ts'
+import { addMember, setExpiry } from '../../../src/core/data-types/index.ts'
 import type { WatchPosition } from '../../../src/core/map/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'

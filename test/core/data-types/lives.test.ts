@@ -16,10 +16,10 @@ import {
   increment,
   removeCell,
   removeKey,
-  setField,
   setExpiry,
+  setField,
   setString,
-} from '../../../src/core/data-types/write/writing.ts'
+} from '../../../src/core/data-types/index.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import { stateOf } from '../../support/fleet-text.ts'

@@ -3,12 +3,7 @@ import assert from 'node:assert/strict'
 import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { entriesInOrder, entriesOf, kindOf } from '../../../src/core/data-types/read/reading.ts'
-import {
-  addMember,
-  removeCell,
-  setField,
-  setExpiry,
-} from '../../../src/core/data-types/write/writing.ts'
+import { addMember, removeCell, setExpiry, setField } from '../../../src/core/data-types/index.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { Seeded } from '../../support/seeded.ts'

@@ -1,12 +1,7 @@
 /** What daemons write again by themselves, or because the life of a key changes, is no change of its fields for watchers. */
 import assert from 'node:assert/strict'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
-import {
-  addMember,
-  increment,
-  removeKey,
-  setExpiry,
-} from '../../../src/core/data-types/write/writing.ts'
+import { addMember, increment, removeKey, setExpiry } from '../../../src/core/data-types/index.ts'
 import type { WatchPosition } from '../../../src/core/map/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import { stateOf } from '../../support/fleet-text.ts'

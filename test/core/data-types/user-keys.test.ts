@@ -17,10 +17,10 @@ import {
   increment,
   removeCell,
   removeKey,
-  setField,
   setExpiry,
+  setField,
   setString,
-} from '../../../src/core/data-types/write/writing.ts'
+} from '../../../src/core/data-types/index.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { Change } from '../../../src/core/map/change.ts'
 import { Replica } from '../../../src/core/map/replica.ts'

@@ -6,10 +6,10 @@ import {
   increment,
   removeCell,
   removeKey,
-  setField,
   setExpiry,
+  setField,
   setString,
-} from '../../../src/core/data-types/write/writing.ts'
+} from '../../../src/core/data-types/index.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
 import type { Seeded } from '../../support/seeded.ts'
 import type { Account } from './account.ts'

@@ -1,12 +1,7 @@
 /** Daemons that are cut, restarted and put back to older disks, while clients write and time passes. */
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
-import {
-  addMember,
-  increment,
-  removeCell,
-  setExpiry,
-} from '../../../src/core/data-types/write/writing.ts'
+import { addMember, increment, removeCell, setExpiry } from '../../../src/core/data-types/index.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { applyDelta } from '../../../src/core/map/delta.ts'

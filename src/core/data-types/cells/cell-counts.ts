@@ -5,12 +5,11 @@
  * Invariant: it has exactly the keys that have a held cell with another name than their own. Expiry records do not count.
  */
 import type { Item } from '../../map/item.ts'
-import { isCell, keyOfCell, parseCell } from './cells.ts'
+import { isCell, keyOfCell, parseCell, sumByLetter, zeroByLetter } from './cells.ts'
+import type { ByLetter } from './cells.ts'
 
-export interface CellCounts {
-  /** Cells with a held item, by letter. */
-  f: number
-  m: number
+/** Cells with a held item, by letter. */
+export interface CellCounts extends ByLetter {
   t: number
   /** Cells that have a tombstone beside other items, and may therefore be hidden. */
   withTombstones: number
@@ -60,7 +59,7 @@ export class CellCounter {
     }
     if (cell.letter === 'e') return undefined
     const known = this.#keys.get(cell.key)
-    const counts = known ?? { f: 0, m: 0, t: 0, withTombstones: 0, endsFrom: Infinity }
+    const counts = known ?? { ...zeroByLetter(), t: 0, withTombstones: 0, endsFrom: Infinity }
     if (isFirst) {
       counts[cell.letter]++
       this.#cells++
@@ -88,7 +87,7 @@ export class CellCounter {
     const counts = this.#keys.get(cell.key)!
     counts[cell.letter]--
     this.#cells--
-    if (counts.f + counts.m + counts.t > 0) return undefined
+    if (sumByLetter(counts) + counts.t > 0) return undefined
     this.#keys.delete(cell.key)
     return cell.key
   }

@@ -1,7 +1,7 @@
 /** The held items of a cell, as commands need them. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import type { Letter } from './cells.ts'
+import { PART_LETTERS } from '../table.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
 import { cellsWith } from './map-view.ts'
@@ -9,8 +9,6 @@ import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
 import { MEMORY_MS, peersOf } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
-
-export const FIELD_LETTERS: readonly Letter[] = ['f', 'm']
 
 /** A clock in doubt may be fast. So a tombstone counts even if it seems to have expired; otherwise a reset would be forgotten. */
 export function isCurrent(txn: WriteTransaction, item: Item): boolean {
@@ -34,7 +32,7 @@ export function* cellsAfter(
 ): Generator<string> {
   if (last === undefined) yield key
   const after = last === key ? undefined : last
-  for (const letter of FIELD_LETTERS) yield* cellsWith(view, { key, letter, after }, isWanted)
+  for (const letter of PART_LETTERS) yield* cellsWith(view, { key, letter, after }, isWanted)
 }
 
 /** Whether an item has only shards of this daemon. */

@@ -11,16 +11,17 @@
  * | letter | cell | value |
  * |---|---|---|
  * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
- * | `f` | field of a hash | as a string or a counter |
- * | `m` | member of a set | empty |
+ * | `f` to `s` | a part of a collection (`table.ts`) | as its module in `types/` says |
  * | `t` | TTL of format 1 | milliseconds since 1970 as text; 0 for none (`core/data-types/format1/expiry.ts`) |
  */
 import { GENERATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { isPartLetter, PART_LETTERS } from '../table.ts'
+import type { PartLetter } from '../table.ts'
 
 const MARK = '\0\xff'
 
-export type Letter = 'e' | 'f' | 'm' | 't'
+export type Letter = 'e' | PartLetter | 't'
 
 export interface Cell {
   key: string
@@ -54,7 +55,7 @@ export function parseCell(name: string): Cell | undefined {
   let end = name.indexOf('\0', MARK.length)
   while (end !== -1 && name[end + 1] === '\xff') end = name.indexOf('\0', end + 2)
   const letter = end === -1 ? '' : name.charAt(end + 1)
-  if (letter !== 'e' && letter !== 'f' && letter !== 'm' && letter !== 't') return undefined
+  if (letter !== 'e' && letter !== 't' && !isPartLetter(letter)) return undefined
   const field = name.slice(end + 2)
   if (letter === 't' && field !== '') return undefined
   if (letter === 'e' && field.length !== GENERATION_BYTES) return undefined
@@ -84,6 +85,21 @@ export function* cellsOf(
     name = item.key
     yield name
   }
+}
+
+/** A number for each letter of a collection. */
+export type ByLetter = Record<PartLetter, number>
+
+const ZEROS = Object.fromEntries(PART_LETTERS.map((letter) => [letter, 0])) as ByLetter
+
+export function zeroByLetter(): ByLetter {
+  return { ...ZEROS }
+}
+
+export function sumByLetter(counts: Readonly<ByLetter>): number {
+  let sum = 0
+  for (const letter of PART_LETTERS) sum += counts[letter]
+  return sum
 }
 
 const NONE: ReadonlySet<string> = new Set()

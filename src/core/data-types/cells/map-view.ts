@@ -1,15 +1,13 @@
-/** The map as the kinds read it. */
+/** The map as the data types read it. */
 import type { Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, cellsOf, isCell } from './cells.ts'
 import type { Letter } from './cells.ts'
+import type { PartLetter } from '../table.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
 /** The beginning that all cells of one key and letter have, where they were last found to have nothing to show. */
-export interface Emptiness {
-  f: string | undefined
-  m: string | undefined
-}
+export type Emptiness = { [Letter in PartLetter]?: string | undefined }
 
 /** A view of the map: a replica, a change, or a write that is being prepared. */
 export interface MapView {

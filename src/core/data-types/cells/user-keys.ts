@@ -1,6 +1,7 @@
 /** The keys of users, in a map in which one key can have a million cells. */
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, isCell, parseCell } from './cells.ts'
+import type { PartLetter } from '../table.ts'
 import type { Cell } from './cells.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
 import { entriesOf, hasShown, hidesNoCell, isTombstone, viewOf } from '../read/reading.ts'
@@ -98,13 +99,13 @@ function beforeCells(key: string): string {
 }
 
 /**
- * How many fields of a hash, or members of a set, are shown. They are read only if some may be hidden. A large key is read
+ * How many parts of a collection are shown. They are read only if some may be hidden. A large key is read
  * after each change of it, by watchers for example.
  */
 export function sizeOfKey(
   replica: Replica,
   key: string,
-  letter: 'f' | 'm',
+  letter: PartLetter,
   wallMs: number,
 ): number {
   const counts = replica.cellCounts.of(key)

@@ -6,7 +6,7 @@
  * longer, the key is checked soon, because its fields and members may expire within seconds. Each wait has a random part, so that not all
  * daemons write the same at one moment.
  */
-import { cellName, isCell, keyOfCell, parseCell } from '../cells/cells.ts'
+import { cellName, isCell, keyOfCell, parseCell, sumByLetter } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
 import { Unfinished } from '../write/transaction.ts'
 import { isOver, keyTtlOf, livesIn, namesOf, withName } from '../format1/expiry.ts'
@@ -100,7 +100,7 @@ export class Compactor {
   /** If nothing but its end is left of a key, this goes, too. */
   #checkRest(key: string, mono: number): void {
     const counts = this.#host.replica.cellCounts.of(key)
-    if (counts !== undefined && counts.t > 0 && counts.f + counts.m === 0)
+    if (counts !== undefined && counts.t > 0 && sumByLetter(counts) === 0)
       this.#checkSoon(key, mono)
   }
 

@@ -1,5 +1,5 @@
 /**
- * Writes in format 1, which the releases up to 0.2.0 can read. `../writing.ts` has checked the kind of the key.
+ * Writes in format 1, which the releases up to 0.2.0 can read. The caller has checked the type of the key.
  *
  * EXPIRE writes values again under new dots here. So it can undo a concurrent delete, and costs as much as the values.
  *
@@ -7,7 +7,8 @@
  */
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { cellsAfter, tombstoneExpiry, FIELD_LETTERS, isCurrent } from '../cells/cell-items.ts'
+import { cellsAfter, tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
+import { PART_LETTERS } from '../table.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { Unfinished } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -151,7 +152,7 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 
 export function clearFields(txn: WriteTransaction, key: string): void {
   const { hidden } = stateOf(txn, key, txn.wall)
-  for (const letter of FIELD_LETTERS) {
+  for (const letter of PART_LETTERS) {
     for (const name of txn.cells(key, letter)) {
       const items = ofThisGeneration(txn.siblings(name), hidden)
       // The tombstones that an earlier commit of this command has left stay as they are.

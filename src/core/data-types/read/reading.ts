@@ -1,8 +1,7 @@
 /**
  * The value of a key, read from its cells (docs/internals/data-types.md).
  *
- * Concurrent writes can leave cells of several kinds for one key. Then the string or counter is shown, otherwise the hash,
- * otherwise the set. Nothing is dropped.
+ * Concurrent writes can leave cells of several types for one key. `table.ts` says which one is shown. Nothing is dropped.
  */
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
@@ -16,12 +15,14 @@ import type { MapView } from '../cells/map-view.ts'
 import { clamp, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
+import { BY_LETTER, COLLECTION_TYPES, PART_LETTERS } from '../table.ts'
+import type { Collection, PartLetter } from '../table.ts'
 
 export { viewOf } from '../cells/map-view.ts'
 export type { MapView } from '../cells/map-view.ts'
 export { countsOf, isTombstone } from '../counter/item-counts.ts'
 
-export type KeyKind = 'string' | 'counter' | 'hash' | 'set'
+export type KeyKind = 'string' | 'counter' | Collection
 
 /** What a string or a field of a hash is. */
 export interface CellValue {
@@ -87,8 +88,8 @@ export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | un
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
   const generations = cellGenerations(view, key)
-  if (hasShown(view, { key, letter: 'f', generations }, wallMs)) return 'hash'
-  return hasShown(view, { key, letter: 'm', generations }, wallMs) ? 'set' : undefined
+  return COLLECTION_TYPES.find(({ letter }) => hasShown(view, { key, letter, generations }, wallMs))
+    ?.kind
 }
 
 /** The generations of which a key shows something, and their deadlines. Only for a key that exists. */
@@ -107,7 +108,7 @@ export function shownGenerations(view: MapView, key: string, wallMs: number): Ma
     add(generationOf(item), deadlineOfItem(view, key, item))
   }
   for (const { id, deadline, counts } of view.hasKinds ? cellGenerations(view, key) : []) {
-    if (deadline > wallMs && counts.f + counts.m > 0) add(id, deadline)
+    if (deadline > wallMs && counts.parts > 0) add(id, deadline)
     const mayShowOld = counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
     const old = mayShowOld ? firstOfFormat1(view, key, wallMs) : undefined
     if (old !== undefined) add(GENERATION_ZERO, deadlineOfItem(view, key, old))
@@ -123,7 +124,7 @@ function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | unde
     isVisible(item, wallMs) &&
     isUnexpired(item) &&
     !isTombstone(item)
-  for (const letter of ['f', 'm'] as const) {
+  for (const letter of PART_LETTERS) {
     for (const name of cellsWith(view, { key, letter }, isWanted)) {
       const item = view.siblings(name).find(isWanted)
       if (item !== undefined) return item
@@ -143,23 +144,27 @@ export function expiryOf(view: MapView, key: string, wallMs: number): number {
   return latest === NEVER ? 0 : latest
 }
 
-interface Collection {
+interface CellsOfKey {
   key: string
-  letter: 'f' | 'm'
+  letter: PartLetter
   generations: readonly CellGeneration[]
 }
 
 /**
- * Whether a hash or a set has anything to show. This is asked for every command, so it reads as few cells as possible: a
+ * Whether a collection has anything to show. This is asked for every command, so it reads as few cells as possible: a
  * hash can have very many that have expired, or only say what was deleted.
  */
-export function hasShown(view: MapView, collection: Collection, wallMs: number): boolean {
+export function hasShown(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
   const { key, letter, generations } = collection
   const isLive = ({ deadline, counts }: CellGeneration): boolean =>
-    deadline > wallMs && counts[letter] > 0
+    deadline > wallMs && counts.byLetter[letter] > 0
   if (generations.some(isLive)) {
     // A tombstone can cancel the counts beside it.
-    if (letter === 'm' || generations.every(({ counts }) => counts.tombstones === 0)) return true
+    if (
+      !BY_LETTER[letter].hasCounters ||
+      generations.every(({ counts }) => counts.tombstones === 0)
+    )
+      return true
   } else {
     const mayShowOld = ({ deadline, counts }: CellGeneration): boolean =>
       counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
@@ -187,7 +192,7 @@ export function hidesNoCell(
 
 function searchShown(
   view: MapView,
-  { key, letter, generations }: Collection,
+  { key, letter, generations }: CellsOfKey,
   wallMs: number,
 ): boolean {
   const { cellCounts } = view.committed
@@ -219,7 +224,7 @@ function searchShown(
   return held > 0 && shows(nextAfter())
 }
 
-/** The fields of a hash, or the members of a set, after the given one. Those that are not on the disk yet come last, in any order. */
+/** The parts of a collection, after the given one. Those that are not on the disk yet come last, in any order. */
 export const entriesOf = entriesBy(cellsWith)
 
 /** The same, all in the order of their bytes, as a scan needs them. */
@@ -229,7 +234,7 @@ function entriesBy(cells: typeof cellsWith) {
   return function* (
     view: MapView,
     key: string,
-    letter: 'f' | 'm',
+    letter: PartLetter,
     wallMs: number,
     after?: string,
   ): Generator<{ field: string; value: CellValue }, undefined> {

@@ -1,5 +1,5 @@
 /**
- * A key as readers see it: one value for a string or a counter, and one for a whole hash or set.
+ * A key as readers see it: one value for a string or a counter, and one for a whole collection.
  *
  * Concurrent writes can leave more: other strings, or values of several kinds. All of them are returned, the one that is
  * shown first.
@@ -12,16 +12,18 @@ import { deadlineOfItem, unexpiredIn } from '../../expiry/expiring.ts'
 import { bytesOf, entriesOf, expiryOf, isVisible, readCell, viewOf } from './reading.ts'
 import type { CellValue } from './reading.ts'
 import { clamp, isCounted, valueOf } from '../counter/shards.ts'
+import { COLLECTION_TYPES } from '../table.ts'
+import type { ValueKind } from '../table.ts'
 import { sizeOfKey } from '../cells/user-keys.ts'
 
 export interface Shown {
-  kind: 'register' | 'counter' | 'hash' | 'set' | 'unknown'
-  /** The item whose dot, time and writer are shown. For a hash or a set, this is its first field or member. */
+  kind: ValueKind
+  /** The item whose dot, time and writer are shown. For a collection, this is that of its first cell. */
   item: Item
   value: Uint8Array
   /** Wall-clock milliseconds; 0 for none. */
   expiry: number
-  /** Fields of a hash, members of a set. */
+  /** Parts of a collection. */
   size?: number
 }
 
@@ -43,10 +45,7 @@ export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] 
     return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
   }
   const all = shownOfCell(held, wallMs)
-  for (const [letter, kind] of [
-    ['f', 'hash'],
-    ['m', 'set'],
-  ] as const) {
+  for (const { letter, kind } of COLLECTION_TYPES) {
     const size = sizeOfKey(replica, key, letter, wallMs)
     const [first] = size === 0 ? [] : entriesOf(view, key, letter, wallMs)
     const cell = first && unexpiredIn(view, key, cellName(key, letter, first.field), wallMs)

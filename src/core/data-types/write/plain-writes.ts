@@ -17,8 +17,10 @@ import { isOver } from '../format1/expiry.ts'
 import * as format1 from '../format1/writing.ts'
 import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
 import { isCounted, together } from '../counter/shards.ts'
-import { clearCell, removeKey, replaceString, setString } from './writing.ts'
-import type { Progress } from './writing.ts'
+import { PART_LETTERS } from '../table.ts'
+import { replaceString, setString } from '../types/string.ts'
+import { clearCell, removeKey } from './key-writes.ts'
+import type { Progress } from './key-writes.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -30,7 +32,7 @@ export function needsTransaction(change: Change, mutations: readonly LocalMutati
 function isPlain(change: Change, key: string): boolean {
   if (change.siblings(key).some(({ hasCounts }) => hasCounts)) return false
   if (change.siblings(cellName(key, 't')).length > 0) return false
-  return !isHeld(change, change.cells(key, 'f')) && !isHeld(change, change.cells(key, 'm'))
+  return PART_LETTERS.every((letter) => !isHeld(change, change.cells(key, letter)))
 }
 
 function isHeld(change: Change, names: Iterable<string>): boolean {
@@ -103,7 +105,7 @@ function writeObserved(
   const { op, key, value = NO_BYTES, expiry = 0, anySiblings = false } = mutation
   if (!isOnlyString(txn, key)) {
     const message =
-      'a version token works only for plain strings, and this key has a counter, a hash or a set'
+      'a version token works only for plain strings, and this key has a counter or a collection'
     throw new RefusedWrite('WRONG_KIND', message)
   }
   const held = txn.format === 1 ? format1.itemsOf(txn, key) : txn.siblings(key)
@@ -127,7 +129,7 @@ function writeObserved(
 }
 
 function isOnlyString(txn: WriteTransaction, key: string): boolean {
-  for (const letter of ['f', 'm'] as const) {
+  for (const letter of PART_LETTERS) {
     if (entriesOf(txn, key, letter, txn.wall).next().done !== true) return false
   }
   const visible = unexpiredIn(txn, key, key, txn.wall).filter((item) => isVisible(item, txn.wall))

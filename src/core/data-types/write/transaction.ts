@@ -26,6 +26,7 @@ import type { Letter } from '../cells/cells.ts'
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 import type { Emptiness, MapView } from '../cells/map-view.ts'
+import { PART_LETTERS } from '../table.ts'
 import { peerOf } from '../counter/shards.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -97,7 +98,7 @@ export class WriteTransaction implements MapView {
   readonly clockInDoubt: boolean
   readonly latest: number
   readonly format: Format
-  readonly empty: Emptiness = { f: undefined, m: undefined }
+  readonly empty: Emptiness = {}
   readonly #host: TransactionHost
   readonly #steps: Step[] = []
   /** Cells that are different from those of the change. */
@@ -236,7 +237,7 @@ export class WriteTransaction implements MapView {
   #mayShow(name: string): void {
     const { empty } = this
     if (!isCell(name)) return
-    for (const letter of ['f', 'm'] as const) {
+    for (const letter of PART_LETTERS) {
       const prefix = empty[letter]
       if (prefix === undefined) continue
       const ofKey = prefix.slice(0, -1)

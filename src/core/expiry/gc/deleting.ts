@@ -9,7 +9,7 @@ import { Unfinished } from '../../data-types/write/transaction.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
 import { followsGeneration, generationOf, latestDeadline } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
-import { writeRecord } from '../../data-types/write/writing.ts'
+import { writeRecord } from '../../data-types/write/key-writes.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 
@@ -82,9 +82,7 @@ function hasValues(change: Change, name: string, key: string, id: string): boole
     return true
   const all = [change.replica.generations.named(name)?.cells, change.counts.of(key)?.get(id)]
   return (
-    all.reduce(
-      (sum, counts) => sum + (counts ? counts.f + counts.m + counts.old - counts.timed : 0),
-      0,
-    ) > 0
+    all.reduce((sum, counts) => sum + (counts ? counts.parts + counts.old - counts.timed : 0), 0) >
+    0
   )
 }

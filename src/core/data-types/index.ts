@@ -1,0 +1,34 @@
+/** The one entrance to the data types for the daemon and the Redis commands. `table.ts` has their names. */
+export { cellName, cellPrefix, isCell, keyOfCell, parseCell } from './cells/cells.ts'
+export type { Cell } from './cells/cells.ts'
+export { DATABASE_COUNT, prefixOf } from './cells/databases.ts'
+export { CommittedView, viewOf } from './cells/map-view.ts'
+export type { MapView } from './cells/map-view.ts'
+export { DATABASES, keysFrom, sizeOfKey } from './cells/user-keys.ts'
+export { isTombstone } from './counter/item-counts.ts'
+export { isOver, keyTtlOf, stateOf, withName } from './format1/expiry.ts'
+export {
+  bytesOf,
+  entriesInOrder,
+  entriesOf,
+  expiryOf,
+  integerOf,
+  isVisible,
+  kindOf,
+  readCellOf,
+} from './read/reading.ts'
+export type { CellValue, KeyKind } from './read/reading.ts'
+export { shownOf, shownOfCell } from './read/shown.ts'
+export type { Shown } from './read/shown.ts'
+export { MODULES, operate } from './types/all.ts'
+export { increment } from './types/counter.ts'
+export { setField } from './types/hash.ts'
+export type { Outcome } from './types/module.ts'
+export { addMember } from './types/set.ts'
+export { setString } from './types/string.ts'
+export type { Until } from './types/string.ts'
+export { removeCell, removeKey, setExpiry } from './write/key-writes.ts'
+export { writesAsCommand } from './write/plain-writes.ts'
+export type { TransactionResult } from './write/plain-writes.ts'
+export { Again, RefusedWrite, Unfinished, WriteTransaction } from './write/transaction.ts'
+export type { Command } from './write/transaction.ts'

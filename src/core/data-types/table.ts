@@ -1,0 +1,166 @@
+/**
+ * The data types, as far as code outside of their modules (`types/`) knows them. The core, HTTP, the command line, the client,
+ * export, import, restore, COPY and the web UI read these tables. It imports nothing, so that all of them can.
+ *
+ * A new collection is a module in `types/`, a row in `COLLECTIONS`, and a row in `OPERATIONS` for each of its writes.
+ */
+
+/** A key that consists of parts, each in a cell of its own. */
+export interface CollectionRow {
+  /** For people. */
+  readonly label: string
+  /** Of its cells (`cells/cells.ts`). From `f` to `s`: the cells of TTLs sort before and after them. */
+  readonly letter: string
+  /** One part, for people. */
+  readonly part: string
+  /** Its parts in JSON and in URLs. */
+  readonly parts: string
+  /** The JSON fields of a part: the name of its cell, unless that is internal, and its value, if it has one. */
+  readonly name?: 'field' | 'member'
+  readonly value?: 'value' | 'score'
+  /** The operations that take these fields to add a part, and the name to remove it. */
+  readonly add: string
+  readonly remove?: string
+  /** The method of the client that reads it. */
+  readonly reader: string
+  /** Whether readers see the concurrent values of a part. */
+  readonly hasSiblings: boolean
+  /** Whether a part can be a counter. A tombstone can then hide the items beside it. */
+  readonly hasCounters: boolean
+}
+
+/** If concurrent writes leave several types in one key, a string or a counter is shown, otherwise the first of these. */
+const ROWS = {
+  hash: {
+    label: 'hash',
+    letter: 'f',
+    part: 'field',
+    parts: 'fields',
+    name: 'field',
+    value: 'value',
+    add: 'hset',
+    remove: 'hdel',
+    reader: 'hgetall',
+    hasSiblings: true,
+    hasCounters: true,
+  },
+  set: {
+    label: 'set',
+    letter: 'm',
+    part: 'member',
+    parts: 'members',
+    name: 'member',
+    add: 'sadd',
+    remove: 'srem',
+    reader: 'smembers',
+    hasSiblings: false,
+    hasCounters: false,
+  },
+} as const satisfies Record<string, CollectionRow>
+
+export type Collection = keyof typeof ROWS
+export type PartLetter = (typeof ROWS)[Collection]['letter']
+export type PartsName = (typeof ROWS)[Collection]['parts']
+
+export interface CollectionType extends CollectionRow {
+  readonly kind: Collection
+  readonly letter: PartLetter
+  readonly parts: PartsName
+  readonly add: OperationName
+  readonly remove?: OperationName
+}
+
+export const COLLECTION_KINDS = Object.keys(ROWS) as Collection[]
+export const COLLECTION_TYPES: readonly CollectionType[] = COLLECTION_KINDS.map((kind) => ({
+  kind,
+  ...ROWS[kind],
+}))
+export const PART_LETTERS = COLLECTION_TYPES.map(({ letter }) => letter)
+
+function indexBy<K extends 'kind' | 'letter' | 'parts'>(
+  column: K,
+): Readonly<Record<CollectionType[K], CollectionType>> {
+  const entries = COLLECTION_TYPES.map((type) => [type[column], type])
+  return Object.fromEntries(entries) as Record<CollectionType[K], CollectionType>
+}
+
+export const COLLECTIONS = indexBy('kind')
+export const BY_LETTER = indexBy('letter')
+export const BY_PARTS = indexBy('parts')
+
+export function isCollection(kind: unknown): kind is Collection {
+  return typeof kind === 'string' && Object.hasOwn(COLLECTIONS, kind)
+}
+
+export function isPartLetter(letter: string | undefined): letter is PartLetter {
+  return PART_LETTERS.includes(letter as PartLetter)
+}
+
+/** What a reader is shown. `register` is a string; `unknown` was written by a later version. */
+export const VALUE_KINDS = ['register', 'counter', ...COLLECTION_KINDS, 'unknown'] as const
+export type ValueKind = (typeof VALUE_KINDS)[number]
+
+/** The name of a type for people. */
+export function labelOf(kind: ValueKind | 'string'): string {
+  if (isCollection(kind)) return COLLECTIONS[kind].label
+  return kind === 'register' ? 'string' : kind
+}
+
+/** `integer`: 64 bits. `moment`: wall-clock milliseconds. */
+export type ArgumentType = 'bytes' | 'integer' | 'moment' | 'flag'
+
+/** The arguments of each write besides its key. Put and delete are not here: they have a path of their own. */
+const ARGUMENTS = {
+  incr: { by: 'integer?' },
+  hincr: { field: 'bytes', by: 'integer?' },
+  hset: { field: 'bytes', value: 'bytes', beside: 'flag?' },
+  hdel: { field: 'bytes' },
+  sadd: { member: 'bytes' },
+  srem: { member: 'bytes' },
+  expire: { expiresAt: 'moment' },
+  persist: {},
+} as const satisfies Record<string, Record<string, ArgumentType | `${ArgumentType}?`>>
+
+export type OperationName = keyof typeof ARGUMENTS
+
+export interface Argument {
+  readonly name: string
+  readonly type: ArgumentType
+  readonly isOptional: boolean
+}
+
+export const OPERATIONS = Object.fromEntries(
+  Object.entries(ARGUMENTS).map(([op, all]) => [
+    op,
+    Object.entries<string>(all).map(([name, type]) => ({
+      name,
+      type: type.replace('?', ''),
+      isOptional: type.endsWith('?'),
+    })),
+  ]),
+) as Readonly<Record<OperationName, Argument[]>>
+
+export function isOperationName(op: unknown): op is OperationName {
+  return typeof op === 'string' && Object.hasOwn(OPERATIONS, op)
+}
+
+/** The value of an argument, in a write or in a part. */
+export function argumentOf(write: object, { name }: Pick<Argument, 'name'>): unknown {
+  return (write as Record<string, unknown>)[name]
+}
+
+/** One part of a collection, as the arguments of the write that adds it. */
+export interface Part {
+  field?: Uint8Array
+  member?: Uint8Array
+  value?: Uint8Array
+  /** One more concurrent value of the same field. */
+  beside?: boolean
+}
+
+export type Column = NonNullable<CollectionRow['name' | 'value']>
+
+/** The fields of a part, in the order in which people read them. */
+export function columnsOf({ name, value }: CollectionType): Column[] {
+  return [name, value].filter((column) => column !== undefined)
+}

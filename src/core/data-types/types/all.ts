@@ -1,0 +1,34 @@
+/** The module of each row of `table.ts`. */
+import type { KindMutation } from '../../../api/data-types.ts'
+import type { Collection, OperationName } from '../table.ts'
+import { setExpiry } from '../write/key-writes.ts'
+import type { Progress } from '../write/key-writes.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+import { COUNTER_OPERATIONS } from './counter.ts'
+import { HASH, HASH_OPERATIONS } from './hash.ts'
+import type { CollectionModule, Operations, Outcome } from './module.ts'
+import { SET, SET_OPERATIONS } from './set.ts'
+
+export const MODULES: Readonly<Record<Collection, CollectionModule>> = { hash: HASH, set: SET }
+
+const ALL: Operations<OperationName> = {
+  ...COUNTER_OPERATIONS,
+  ...HASH_OPERATIONS,
+  ...SET_OPERATIONS,
+  expire: (txn, key, { expiresAt }, progress) => ({
+    foundNothing: !setExpiry(txn, key, Math.floor(expiresAt), progress),
+  }),
+  persist: (txn, key, _, progress) => {
+    setExpiry(txn, key, 0, progress)
+    return {}
+  },
+}
+
+export function operate<Op extends OperationName>(
+  txn: WriteTransaction,
+  key: string,
+  write: KindMutation & { op: Op },
+  progress: Progress,
+): Outcome {
+  return ALL[write.op as Op](txn, key, write, progress)
+}

@@ -1,0 +1,77 @@
+/**
+ * Counters: a PN-counter with resets (`counter/shards.ts`) on top of the string or the field that the cell has.
+ *
+ * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
+ */
+import { KIND_PART } from '../../map/item.ts'
+import type { Item, Lifetime } from '../../map/item.ts'
+import { currentItems, isPartOf } from '../cells/cell-items.ts'
+import { cellName } from '../cells/cells.ts'
+import { countsOf, isTombstone } from '../counter/item-counts.ts'
+import { counted, takenOver } from '../counter/own-counts.ts'
+import { isWithinBounds, OWN_SHARDS_MAX, together } from '../counter/shards.ts'
+import * as format1 from '../format1/writing.ts'
+import { integerOf, readCellOf } from '../read/reading.ts'
+import { joined, needKind } from '../write/key-writes.ts'
+import { RefusedWrite } from '../write/transaction.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+import type { Operations } from './module.ts'
+
+export const COUNTER_OPERATIONS: Operations<'incr'> = {
+  incr: (txn, key, { by = 1n }) => ({ value: String(increment(txn, key, by)) }),
+}
+
+/** Adds to a number in a string or in a field of a hash. Returns the sum as this daemon knows it. */
+export function increment(txn: WriteTransaction, key: string, by: bigint, field?: string): bigint {
+  const exists = needKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
+  const name = field === undefined ? key : cellName(key, 'f', field)
+  const shown = readCellOf(txn, key, name, txn.wall)
+  const base = shown?.register === undefined ? 0n : integerOf(shown.register.value())
+  if (base === undefined) {
+    const what = field === undefined ? 'the value' : 'the field'
+    throw new RefusedWrite('NOT_AN_INTEGER', `${what} is not a whole number of at most 64 bits`)
+  }
+  const value = (shown?.number ?? base) + by
+  if (!isWithinBounds(value) || !isWithinBounds(by)) {
+    const message = 'the result would need more than 64 bits: nothing was changed'
+    throw new RefusedWrite('OUT_OF_RANGE', message)
+  }
+  addToCell(txn, { key, name, exists }, by)
+  return value
+}
+
+/** Writes the shards of this daemon again, with one more increment. `exists`: the key does. */
+function addToCell(
+  txn: WriteTransaction,
+  { key, name, exists }: { key: string; name: string; exists: boolean },
+  by: bigint,
+): void {
+  const { items, ...ttl } =
+    txn.format === 1
+      ? format1.beginIncrement(txn, key, name)
+      : beginIncrement(txn, key, name, exists)
+  const counts = counted(txn, name, together(items.map(countsOf)), by)
+  // A new key has no shards, so nothing was written before this refusal.
+  if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyStarts()
+  // A reset must outlive the generation of this increment (E5).
+  const gone = items.filter(
+    (item) => isPartOf(item, txn.peer) && (txn.format === 1 || !isTombstone(item)),
+  )
+  txn.count(name)
+  txn.mutate(name, gone, { kind: KIND_PART, counts, ...ttl })
+}
+
+function beginIncrement(
+  txn: WriteTransaction,
+  key: string,
+  name: string,
+  exists: boolean,
+): { items: Item[]; lifetime: Lifetime } {
+  const lifetime = joined(txn, key, exists)
+  return { items: takenOver(txn, currentItems(txn, key, name), lifetime.generation), lifetime }
+}
+
+function tooManyStarts(): RefusedWrite {
+  const message = `this daemon has started ${OWN_SHARDS_MAX} times and counted here each time. It adds these counts up two weeks after its clock was compared: until then, use another key`
+  return new RefusedWrite('VALUE_TOO_LARGE', message)
+}

@@ -1,0 +1,79 @@
+/**
+ * Hashes: one cell for each field, which merges as a string or a counter does.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import type { Item, Stamp } from '../../map/item.ts'
+import { cellName } from '../cells/cells.ts'
+import { leaveTombstones } from '../counter/resets.ts'
+import * as format1 from '../format1/writing.ts'
+import { bytesOf, countsOf, readCellOf } from '../read/reading.ts'
+import { joined, needKind, removeCell, replaced } from '../write/key-writes.ts'
+import { lifetimeOf } from '../write/renewing.ts'
+import { RefusedWrite } from '../write/transaction.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+import { increment } from './counter.ts'
+import type { CollectionModule, Operations } from './module.ts'
+
+export const HASH: CollectionModule = {
+  copy: (txn, key, field, cell) => setField(txn, key, field, bytesOf(cell)),
+}
+
+export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr'> = {
+  hset: (txn, key, { field, value, beside = false, anySiblings = false }) => ({
+    added: beside
+      ? addToField(txn, key, toBinary(field), { value, anySiblings })
+      : setField(txn, key, toBinary(field), value),
+  }),
+  hdel: (txn, key, { field }) => ({ foundNothing: !removeCell(txn, key, 'f', toBinary(field)) }),
+  hincr: (txn, key, { field, by = 1n }) => ({
+    value: String(increment(txn, key, by, toBinary(field))),
+  }),
+}
+
+/** HSET of one field. Returns whether the field is new. */
+export function setField(
+  txn: WriteTransaction,
+  key: string,
+  field: string,
+  value: Uint8Array,
+): boolean {
+  const exists = needKind(txn, key, ['hash'])
+  const name = cellName(key, 'f', field)
+  if (txn.format === 1) return format1.setField(txn, key, name, value)
+  const isNew = readCellOf(txn, key, name, txn.wall) === undefined
+  const lifetime = joined(txn, key, exists)
+  txn.checkValue(value)
+  const gone = leaveTombstones(txn, key, name, replaced(txn, key, name))
+  txn.mutate(name, gone, { value, lifetime })
+  return isNew
+}
+
+/** As HSET, but the values that the field has stay as siblings: an import brings them back this way. Returns whether the field is new. */
+function addToField(
+  txn: WriteTransaction,
+  key: string,
+  field: string,
+  { value, anySiblings }: { value: Uint8Array; anySiblings: boolean },
+): boolean {
+  const name = cellName(key, 'f', field)
+  const kept = readCellOf(txn, key, name, txn.wall)?.registers ?? []
+  if (kept.length >= txn.siblingsMax && !anySiblings) {
+    const message = `the field would have more than ${txn.siblingsMax} concurrent values`
+    throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
+  }
+  const isNew = setField(txn, key, field, value)
+  for (const item of kept) {
+    const { expiry } = item
+    const again = { value: item.value(), expiry, counts: countsOf(item), after: before(item) }
+    const lifetime = lifetimeOf(txn, item)
+    txn.mutate(name, [], { ...again, ...(lifetime && { lifetime }) })
+  }
+  return isNew
+}
+
+/** What is written after this moment has the time of the item. */
+function before({ ms, tick }: Item): Stamp {
+  return { ms, tick: tick - 1 }
+}

@@ -1,0 +1,28 @@
+/** What the module of a data type provides. `all.ts` lists the modules. */
+import type { KindMutation, KindWritten } from '../../../api/data-types.ts'
+import type { CellValue } from '../read/reading.ts'
+import type { OperationName } from '../table.ts'
+import type { Progress } from '../write/key-writes.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+
+export interface Outcome extends KindWritten {
+  /** A removal found nothing visible. It may still have removed what had expired. */
+  foundNothing?: boolean
+}
+
+/** Its rows of `OPERATIONS`. `progress` is the same object when an operation continues in the next commit. */
+export type Operations<Op extends OperationName> = {
+  [One in Op]: (
+    txn: WriteTransaction,
+    key: string,
+    write: KindMutation & { op: One },
+    progress: Progress,
+  ) => Outcome
+}
+
+export interface CollectionModule {
+  /** Makes one value of the concurrent ones of a cell. Absent where readers see all of them, or there is no value. */
+  merged?(cell: CellValue): Uint8Array
+  /** Adds a part that was read from another key. */
+  copy(txn: WriteTransaction, key: string, name: string, cell: CellValue): void
+}

@@ -1,0 +1,29 @@
+/**
+ * Sets: an observed-remove set with one cell for each member. An add wins over a concurrent remove.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import { cellName } from '../cells/cells.ts'
+import * as format1 from '../format1/writing.ts'
+import { readCellOf } from '../read/reading.ts'
+import { joined, needKind, removeCell, replaced } from '../write/key-writes.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+import type { CollectionModule, Operations } from './module.ts'
+
+export const SET: CollectionModule = { copy: addMember }
+
+export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
+  sadd: (txn, key, { member }) => ({ added: addMember(txn, key, toBinary(member)) }),
+  srem: (txn, key, { member }) => ({ foundNothing: !removeCell(txn, key, 'm', toBinary(member)) }),
+}
+
+/** SADD of one member. It gets a new dot even if it is there already (K8). Returns whether it is new. */
+export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
+  const exists = needKind(txn, key, ['set'])
+  const name = cellName(key, 'm', member)
+  if (txn.format === 1) return format1.addMember(txn, key, name)
+  const isNew = readCellOf(txn, key, name, txn.wall) === undefined
+  txn.mutate(name, replaced(txn, key, name), { lifetime: joined(txn, key, exists) })
+  return isNew
+}

@@ -1,0 +1,63 @@
+/**
+ * Strings: a multi-value register in the cell with the key's own name. Concurrent values stay as siblings.
+ *
+ * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
+ */
+import { NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
+import type { Dot, Item } from '../../map/item.ts'
+import { leaveTombstones } from '../counter/resets.ts'
+import { hasEnd } from '../format1/expiry-writes.ts'
+import * as format1 from '../format1/writing.ts'
+import { expiryOf, kindOf } from '../read/reading.ts'
+import { clearCells, joined } from '../write/key-writes.ts'
+import type { Progress } from '../write/key-writes.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+
+/** The TTL of a new string: a moment in wall-clock milliseconds, 0 for none, or the one that the key has. */
+export type Until = number | 'keep'
+
+/**
+ * SET: a register that replaces everything, also what has expired (E4). It is written first, and hides the rest of a large hash or
+ * set. Returns its dot.
+ */
+export function setString(
+  txn: WriteTransaction,
+  key: string,
+  value: Uint8Array,
+  until: Until,
+  progress: Progress,
+): Dot {
+  progress.written ??= replaceString(txn, key, value, until)
+  // In a map of plain strings there is nothing to look for.
+  if (!txn.hasKinds) return progress.written
+  if (txn.format === 1) format1.clearFields(txn, key)
+  else clearCells(txn, key)
+  return progress.written
+}
+
+/** Puts a string in the place of the values that the key has as a string, or of some of them. Returns its dot. */
+export function replaceString(
+  txn: WriteTransaction,
+  key: string,
+  value: Uint8Array,
+  until: Until,
+  observed?: readonly Item[],
+): Dot {
+  if (txn.format === 1) {
+    const expiry = until === 'keep' ? expiryOf(txn, key, txn.wall) : until
+    return format1.replaceString(txn, key, value, expiry, observed)
+  }
+  const lifetime =
+    until === 'keep'
+      ? joined(txn, key, kindOf(txn, key, txn.wall) !== undefined)
+      : newLifetime(until)
+  // A plain string is the same in both formats, unless a TTL of format 1 could hide it.
+  const isPlain =
+    lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasEnd(txn, key)
+  // Checked first, because tombstones are written before the string.
+  txn.checkValue(value)
+  const gone = leaveTombstones(txn, key, key, observed ?? txn.siblings(key))
+  const dot = txn.nextDot
+  txn.mutate(key, gone, isPlain ? { value } : { value, lifetime })
+  return dot
+}

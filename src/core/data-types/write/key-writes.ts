@@ -1,0 +1,143 @@
+/**
+ * The writes that all data types share: which generation a value joins, deletes, and TTLs.
+ *
+ * Each write checks everything that it needs before it changes anything. So one of several can be refused while the others stay.
+ * Until the fleet has switched to format 2, `format1/writing.ts` does the writing.
+ *
+ * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
+ */
+import { unexpired } from '../../expiry/expiring.ts'
+import { recordName } from '../../expiry/generation.ts'
+import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
+import type { Dot, Item, Lifetime } from '../../map/item.ts'
+import { cellName } from '../cells/cells.ts'
+import { isTombstone } from '../counter/item-counts.ts'
+import { leaveTombstones } from '../counter/resets.ts'
+import { convertTimed } from '../format1/converting.ts'
+import type { Converting } from '../format1/converting.ts'
+import { removeKeyTtl } from '../format1/expiry-writes.ts'
+import * as format1 from '../format1/writing.ts'
+import { kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
+import type { KeyKind } from '../read/reading.ts'
+import { BY_LETTER, labelOf, PART_LETTERS } from '../table.ts'
+import type { PartLetter } from '../table.ts'
+import { RefusedWrite, Unfinished } from './transaction.ts'
+import type { WriteTransaction } from './transaction.ts'
+
+/** What a command has already done that continues in the next commit. */
+export interface Progress extends format1.Progress, Converting {
+  /** The string. */
+  written?: Dot
+  /** EXPIRE has written its records, or has turned out to be a DEL. */
+  hasRecords?: boolean
+  isDelete?: boolean
+}
+
+/** A write joins the visible generation with the latest deadline. If the key shows nothing, it begins one (E1). */
+export function joined(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
+  let best = { generation: OWN_GENERATION, deadline: 0 }
+  for (const [generation, deadline] of exists ? shownGenerations(txn, key, txn.wall) : []) {
+    const isLater =
+      deadline === best.deadline ? generation > best.generation : deadline > best.deadline
+    if (isLater) best = { generation, deadline }
+  }
+  return best.generation === OWN_GENERATION ? newLifetime(0) : best
+}
+
+/** Not what has expired: elsewhere, its TTL may have been extended (E1). */
+export function replaced(txn: WriteTransaction, key: string, name: string): readonly Item[] {
+  const items = txn.siblings(name)
+  return items.length === 0 ? items : items.filter(unexpired(txn, key, txn.wall))
+}
+
+/** Removes one part of a collection, also if it has expired (E4). Returns whether it was there. */
+export function removeCell(
+  txn: WriteTransaction,
+  key: string,
+  letter: PartLetter,
+  field: string,
+): boolean {
+  needKind(txn, key, [BY_LETTER[letter].kind])
+  const name = cellName(key, letter, field)
+  if (txn.format === 1) return format1.removeCell(txn, key, name)
+  const wasThere = readCellOf(txn, key, name, txn.wall) !== undefined
+  clearCell(txn, key, name)
+  return wasThere
+}
+
+/**
+ * DEL, also of what has expired (E4). Returns whether the key was there. If the key has very many cells, this continues in the
+ * next commit.
+ */
+export function removeKey(txn: WriteTransaction, key: string): boolean {
+  if (txn.format === 1) return format1.removeKey(txn, key)
+  const wasThere = kindOf(txn, key, txn.wall) !== undefined
+  // Last, because it may hide the rest.
+  clearCells(txn, key)
+  clearCell(txn, key, key)
+  return wasThere
+}
+
+export function clearCells(txn: WriteTransaction, key: string): void {
+  for (const letter of PART_LETTERS) {
+    for (const name of txn.cells(key, letter)) {
+      // The tombstones that an earlier commit of this command has left stay as they are.
+      if (txn.siblings(name).every(isTombstone)) continue
+      if (txn.isFull) throw new Unfinished()
+      clearCell(txn, key, name)
+    }
+  }
+  removeKeyTtl(txn, key)
+}
+
+/** Removes the items of a cell, or some of them. */
+export function clearCell(
+  txn: WriteTransaction,
+  key: string,
+  name: string,
+  items: readonly Item[] = txn.siblings(name),
+): void {
+  const gone = leaveTombstones(txn, key, name, items)
+  if (gone.length > 0) txn.mutate(name, gone)
+}
+
+/** EXPIRE, and PERSIST with `until` 0: one record for each visible generation, and no value (E2). Returns whether the key exists. */
+export function setExpiry(
+  txn: WriteTransaction,
+  key: string,
+  until: number,
+  progress: Progress,
+): boolean {
+  if (txn.format === 1) return format1.setExpiry(txn, key, until, progress)
+  const deadline = until === 0 ? NEVER : until
+  if (progress.hasRecords !== true) {
+    if (kindOf(txn, key, txn.wall) === undefined) {
+      if (deadline <= txn.wall) removeKey(txn, key)
+      return false
+    }
+    if (deadline <= txn.wall) progress.isDelete = true
+    else {
+      for (const generation of shownGenerations(txn, key, txn.wall).keys()) {
+        writeRecord(txn, key, { generation, deadline })
+      }
+    }
+    progress.hasRecords = true
+  }
+  if (progress.isDelete === true) removeKey(txn, key)
+  else convertTimed(txn, key, deadline, progress)
+  return true
+}
+
+export function writeRecord(txn: WriteTransaction, key: string, lifetime: Lifetime): void {
+  txn.replace(recordName(key, lifetime.generation), { kind: KIND_RECORD, lifetime })
+}
+
+/** Returns whether the key exists. */
+export function needKind(txn: WriteTransaction, key: string, kinds: readonly KeyKind[]): boolean {
+  const kind = kindOf(txn, key, txn.wall)
+  if (kind === undefined || kinds.includes(kind)) return kind !== undefined
+  throw new RefusedWrite(
+    'WRONG_KIND',
+    `the key is a ${labelOf(kind)}, and this command is for a ${labelOf(kinds[0]!)}`,
+  )
+}

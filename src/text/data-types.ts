@@ -1,0 +1,14 @@
+/** Data types in words, for people. */
+import { COLLECTIONS } from '../core/data-types/table.ts'
+import type { Collection } from '../core/data-types/table.ts'
+import { count } from './quantities.ts'
+
+/** "hash, 3 fields" */
+export function collectionSummary(kind: Collection, size: number): string {
+  const { label, part } = COLLECTIONS[kind]
+  return `${label}, ${count(size, part)}`
+}
+
+export function capitalised(word: string): string {
+  return word.charAt(0).toUpperCase() + word.slice(1)
+}
