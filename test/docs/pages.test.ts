@@ -27,20 +27,34 @@ function anchorsOf(page: string): Set<string> {
 describe('pages', () => {
   const pages = ['README.md', 'CHANGELOG.md', ...filesOf('docs', '.md')]
 
+  const { files: packed } = JSON.parse(read('package.json')) as { files: string[] }
+  const isPacked = (file: string): boolean =>
+    packed.some((entry) => file === entry || file.startsWith(`${entry}/`))
+
   for (const page of pages) {
-    it(`${page}: every link leads somewhere`, () => {
+    it(`${page}: every link leads somewhere, also in the installed package`, () => {
       // Not what only looks like a link, in code.
       const prose = read(page).replaceAll(/^```.*?^```$/gms, '')
-      for (const [, target = ''] of prose.matchAll(/\]\(([^)\s]+)\)/g)) {
+      for (const [, target = ''] of prose.matchAll(/(?:\]\(|\bsrc(?:set)?=")([^)"\s]+)/g)) {
         if (/^https?:/.test(target)) continue
         const [file = '', anchor] = target.split('#')
         const led = file === '' ? page : path.join(path.dirname(page), file)
         assert.ok(existsSync(path.join(PROJECT_ROOT, led)), `${target}: no such file`)
+        assert.ok(isPacked(led), `${target}: not in the package`)
         if (anchor !== undefined)
           assert.ok(anchorsOf(led).has(anchor), `${target}: no such heading`)
       }
     })
   }
+
+  it('name only source files that exist', () => {
+    const missing = pages.flatMap((page) =>
+      [...read(page).matchAll(/`((?:src|test)\/[\w./-]+)`/g)]
+        .filter(([, file = '']) => !existsSync(path.join(PROJECT_ROOT, file)))
+        .map(([named]) => `${page}: ${named}`),
+    )
+    assert.deepEqual(missing, [])
+  })
 
   it('there is an entry for every rule that the code cites', () => {
     const entries = new Set(
