@@ -6,7 +6,7 @@ import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
 import { VERSION } from '../version.ts'
 import { say } from './output/output.ts'
-import { patientClient } from './output/slow-notice.ts'
+import { withSlowNotice } from './output/slow-notice.ts'
 import { typed } from './output/shell-words.ts'
 import { findSocket } from '../config/find-socket.ts'
 import type { FoundSocket } from '../config/find-socket.ts'
@@ -40,7 +40,7 @@ export async function withClient<T>(
   const what = awaited ?? `the daemon at ${socket.path}; is it paused, or very busy?`
   const isSilent = awaited === null || options.json === true || !process.stderr.isTTY
   try {
-    return await task(isSilent ? client : patientClient(client, () => say(`waiting for ${what}`)))
+    return await task(isSilent ? client : withSlowNotice(client, () => say(`waiting for ${what}`)))
   } catch (error) {
     if (!(error instanceof HearsayError)) throw await blamed(error, client)
     throw error.code === 'NO_DAEMON' ? await withHint(error, socket) : error

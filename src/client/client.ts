@@ -9,7 +9,7 @@ import { HearsayError } from '../errors.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { operationOf } from './operations.ts'
 import type { Write } from './operations.ts'
-import { lasting, lastingRead } from './restarts.ts'
+import { retrying, retryingRead } from './restarts.ts'
 import { bytesOfKey, bytesOfValue, textOf, textOfKey } from './text.ts'
 import type { Value } from './text.ts'
 import { keyChanges } from './watch.ts'
@@ -322,11 +322,11 @@ export class Client {
   }
 
   #reading<T>(ask: () => Promise<T>): Promise<T> {
-    return lastingRead(this.#retryTimeoutMs, ask)
+    return retryingRead(this.#retryTimeoutMs, ask)
   }
 
   #writing<T>(ask: () => Promise<T>): Promise<T> {
-    return lasting(this.#retryTimeoutMs, ask)
+    return retrying(this.#retryTimeoutMs, ask)
   }
 }
 

@@ -5,7 +5,7 @@ import { notReady } from '../control/client/http.ts'
 import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
 import { Client } from './client.ts'
-import { lasting } from './restarts.ts'
+import { retrying } from './restarts.ts'
 
 /** A daemon is back after a restart long before that. */
 const RETRY_TIMEOUT_MS = 10_000
@@ -39,7 +39,7 @@ export async function connect(options: ConnectOptions = {}): Promise<Client> {
   const { path: socket, others } = findSocket(surroundings(), named)
   const control = new ControlClient({ socketPath: socket, refusesSyncing: waitForReady })
   try {
-    await lasting(retryTimeoutMs ?? 0, () => control.id())
+    await retrying(retryTimeoutMs ?? 0, () => control.id())
     if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'NO_DAEMON'

@@ -13,12 +13,12 @@ const NOT_TAKEN: readonly ErrorCode[] = ['NO_DAEMON', 'STOPPING']
 const NOT_READ: readonly ErrorCode[] = [...NOT_TAKEN, 'DAEMON_FAILED', 'NOT_READY']
 
 /** Tries again for `retryTimeoutMs` while no daemon accepts the request. Then it throws the last error. */
-export function lasting<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
+export function retrying<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
   return again(retryTimeoutMs, NOT_TAKEN, ask)
 }
 
 /** The same for a request that changes nothing. */
-export function lastingRead<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
+export function retryingRead<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
   return again(retryTimeoutMs, NOT_READ, ask)
 }
 

@@ -11,7 +11,7 @@ import { setTimeout } from 'node:timers/promises'
 import type { ControlClient, FollowEvent } from '../control/client/client.ts'
 import type { SiblingView } from '../api/daemon.ts'
 import { bytesOfLatin1, latin1Of } from '../latin1.ts'
-import { lastingRead } from './restarts.ts'
+import { retryingRead } from './restarts.ts'
 
 /** How often to ask a daemon that is copying the map whether it has finished, in milliseconds. */
 const READY_POLL_MS = 500
@@ -37,7 +37,7 @@ export async function* keyChanges(
   let completed: Promise<'complete'> | undefined
   try {
     const begin = () => control.follow(prefix, { after: '', signal })
-    const events = (await lastingRead(retryTimeoutMs, begin))[Symbol.asyncIterator]()
+    const events = (await retryingRead(retryTimeoutMs, begin))[Symbol.asyncIterator]()
     let next = events.next()
     for (;;) {
       if (keys.missing.size > 0) completed ??= complete(control, signal)
@@ -45,7 +45,7 @@ export async function* keyChanges(
       if (got === 'complete') {
         completed = undefined
         for (const key of keys.takeMissing()) {
-          const { found } = await lastingRead(Infinity, () => {
+          const { found } = await retryingRead(Infinity, () => {
             signal.throwIfAborted()
             return control.get(key)
           })

@@ -20,8 +20,8 @@ export function findSocket(at: Surroundings, named: string | undefined): FoundSo
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', '--socket: the path is empty; is a variable not set?')
   }
-  const told = named ?? pathOfVariable(at.env, 'HEARSAY_SOCKET')
-  if (told !== undefined) return { path: path.resolve(told), others: [] }
+  const configured = named ?? pathOfVariable(at.env, 'HEARSAY_SOCKET')
+  if (configured !== undefined) return { path: path.resolve(configured), others: [] }
   const data = pathOfVariable(at.env, 'HEARSAY_DATA')
   if (data !== undefined) return { path: defaultSocket(at, path.resolve(data)), others: [] }
   const own = defaultSocket(at, defaultDataDir(at))

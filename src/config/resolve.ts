@@ -46,9 +46,12 @@ function resolve(sources: Sources): DaemonConfig {
     fromStatements(statementsOf(at.env), 'BAD_CONFIG', cwd, at.home),
     fromStatements(sources.flags ?? [], 'BAD_ARGUMENT', cwd, at.home),
   ]
-  const said = layers.reduce<Settings>((below, above) => overlay(below, above), {})
-  const config = overlay<DaemonConfig>(defaultConfig(said.data ?? defaultDataDir(at), at), said)
-  if (said.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
+  const combined = layers.reduce<Settings>((below, above) => overlay(below, above), {})
+  const config = overlay<DaemonConfig>(
+    defaultConfig(combined.data ?? defaultDataDir(at), at),
+    combined,
+  )
+  if (combined.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
   checkTogether(config)
   return config
 }

@@ -9,7 +9,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import * as z from 'zod'
 
-import { meantAddress, readAddress, ZONE } from '../net/address/address-text.ts'
+import { suggestedAddress, readAddress, ZONE } from '../net/address/address-text.ts'
 import { isPeerId } from '../net/address/addresses.ts'
 import { LOG_LEVELS } from './config.ts'
 import { pathFault } from './environment.ts'
@@ -179,7 +179,7 @@ const addresses = (example: string) =>
     'addresses',
     knob(`an address such as ${example}`, toMultiaddr, (found) => {
       if (ZONE.test(found)) return 'zones are not supported: use an address that is not link-local'
-      const meant = meantAddress(found)
+      const meant = suggestedAddress(found)
       return meant === undefined ? undefined : `did you mean ${meant}?`
     }),
   )
@@ -203,11 +203,11 @@ const permissions = () =>
       const mode = Number.parseInt(digits ?? '', 8)
       return (mode & OWNER_MODE) === OWNER_MODE ? mode : undefined
     },
-    meantMode,
+    suggestedMode,
   )
 
 /** A program that reads 0660 as an octal number writes it as 432. */
-function meantMode(found: string): string | undefined {
+function suggestedMode(found: string): string | undefined {
   const mode = /^\d{3}$/.test(found) ? Number(found) : 0
   const sensible = mode <= 0o777 && (mode & OWNER_MODE) === OWNER_MODE
   return sensible

@@ -42,11 +42,11 @@ export interface YamlFileOptions {
  * Characters that look like a space, but are none for YAML. Text from a web page or a chat may have them, and nobody sees
  * them.
  */
-const FALSE_SPACE = /[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]/
+const LOOKALIKE_SPACE = /[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]/
 
 /** Places where YAML has a space. Inside a word such a character may be intended, for example in a path. */
-const FALSE_SPACE_BETWEEN = new RegExp(
-  `(?<=^|[\\s:,[{-])${FALSE_SPACE.source}|${FALSE_SPACE.source}(?=$|[\\s#,\\]}])`,
+const LOOKALIKE_SEPARATOR = new RegExp(
+  `(?<=^|[\\s:,[{-])${LOOKALIKE_SPACE.source}|${LOOKALIKE_SPACE.source}(?=$|[\\s#,\\]}])`,
 )
 
 /** Throws `code`, with file, line and column, if the file cannot be read or is not YAML. */
@@ -54,7 +54,7 @@ export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOpt
   const file = options.shown
   const lines = new LineCounter()
   const text = readBounded(path, file, code)
-  refuseFalseSpaces(text, options, code)
+  refuseLookalikeSpaces(text, options, code)
   const doc = parseDocument(text, {
     lineCounter: lines,
     prettyErrors: false,
@@ -126,8 +126,8 @@ export function yamlText(bytes: Uint8Array): string {
   return text.replaceAll(/\r(?!\n)/g, '\n')
 }
 
-function refuseFalseSpaces(text: string, options: YamlFileOptions, code: ErrorCode): void {
-  const wrong = options.secret === true ? FALSE_SPACE : FALSE_SPACE_BETWEEN
+function refuseLookalikeSpaces(text: string, options: YamlFileOptions, code: ErrorCode): void {
+  const wrong = options.secret === true ? LOOKALIKE_SPACE : LOOKALIKE_SEPARATOR
   for (const [index, line] of text.split('\n').entries()) {
     const at = line.replace(/(^|\s)#.*$/, '').search(wrong)
     if (at === -1) continue

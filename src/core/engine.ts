@@ -17,8 +17,8 @@ import type { CoreEffect, CoreEvent } from './events.ts'
 import { keepingRecords } from './expiry/gc/deleting.ts'
 import { EngineHost } from './host.ts'
 import { renewing } from './data-types/write/renewing.ts'
-import type { Meta } from './map/record-layout.ts'
-import { stateNow } from './map/records.ts'
+import type { Meta } from './map/records/record-layout.ts'
+import { stateNow } from './map/records/records.ts'
 import type { Replica } from './map/replica.ts'
 import { connectParts } from './parts.ts'
 import type { EngineParts } from './parts.ts'
@@ -189,7 +189,7 @@ export class Engine extends EngineView {
     const { change } = this.#host.commits
     if (change === undefined) return
     const { replica, trust, links, compactor, keyEnds, completeness, format } = this.#parts
-    const keys = change.keysChanged(keyEnds.toldUntil)
+    const keys = change.keysChanged(keyEnds.notifiedUntil)
     const before = replica.format
     links.collector.committing(change)
     change.apply()

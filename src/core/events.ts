@@ -10,10 +10,10 @@ import type {
   PeerFreshness,
   Target,
 } from './answers.ts'
-import type { WatchPosition } from './map/missed.ts'
+import type { WatchPosition } from './map/change-log/missed.ts'
 import type { Command } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
-import type { RawBatch } from './map/raw-batch.ts'
+import type { RawBatch } from './map/records/raw-batch.ts'
 import type { Receipt } from './anti-entropy/receipt.ts'
 import type { LocalMutation, LocalResult } from './map/writes.ts'
 import type { Refusal } from './map/refusal.ts'

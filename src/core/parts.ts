@@ -7,14 +7,14 @@ import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
-import { NO_HISTORY } from './map/record-layout.ts'
-import type { Meta } from './map/record-layout.ts'
+import { NO_HISTORY } from './map/records/record-layout.ts'
+import type { Meta } from './map/records/record-layout.ts'
 import type { Replica } from './map/replica.ts'
 import { PeerLinks } from './peer-links.ts'
-import { ClockWatch } from './self/clock.ts'
-import { CompletenessWatch } from './self/completeness.ts'
+import { ClockMonitor } from './self/clock.ts'
+import { CompletenessTracker } from './self/completeness.ts'
 import { FormatSwitch } from './self/format.ts'
-import { LossWatch } from './self/loss.ts'
+import { LossTracker } from './self/loss.ts'
 import { MapIdentity } from './self/map-identity.ts'
 import { OwnState } from './self/own-state.ts'
 import type { EngineOptions } from './settings.ts'
@@ -23,8 +23,8 @@ import { barrier } from './work.ts'
 
 export interface EngineParts {
   replica: Replica
-  clock: ClockWatch
-  completeness: CompletenessWatch
+  clock: ClockMonitor
+  completeness: CompletenessTracker
   broadcasts: Broadcasts
   trust: Trust
   /** Absent if a network key tells maps apart. */
@@ -35,7 +35,7 @@ export interface EngineParts {
   keyEnds: KeyDeadlines
   purge: Purge
   links: PeerLinks
-  loss: LossWatch
+  loss: LossTracker
   own: OwnState
 }
 
@@ -48,9 +48,9 @@ export function connectParts(
   const { settings, random, hasPeers } = options
   const { now, emit, submit, count, commits } = host
   const shared = { now, emit, submit, count }
-  const clock = new ClockWatch(settings.expiry.skew, hasPeers, now(), meta.clock)
+  const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0
-  const completeness = new CompletenessWatch(options, meta, isEmpty, now())
+  const completeness = new CompletenessTracker(options, meta, isEmpty, now())
   const broadcasts = new Broadcasts({
     ...shared,
     settings,
@@ -82,7 +82,7 @@ export function connectParts(
       isComplete: wasComplete,
       isIdle: () => commits.idle,
       knowsMembers: () => links.members?.isSettled === true,
-      switched: () => links.tellFormat(),
+      switched: () => links.announceFormat(),
       exclusively: (command, done) => writes.exclusively(command, done),
     },
     meta,
@@ -119,7 +119,7 @@ export function connectParts(
     storeFailed: () => commits.failure !== undefined,
     retireActor: (reason) => writes.retire(reason),
   })
-  const loss = new LossWatch(meta.lossAt, { replica, peers: links.peers, hasPeers })
+  const loss = new LossTracker(meta.lossAt, { replica, peers: links.peers, hasPeers })
   const stored = { replica, clock, completeness, loss, identity }
   const format2 = (): NonNullable<Meta['format2']> => ({
     ...history,
@@ -144,7 +144,7 @@ export function connectParts(
       random,
       now,
       store: (done) => submit(barrier((committed) => committed && done())),
-      changed: () => links.tellIdentity(),
+      changed: () => links.announceIdentity(),
     })
   }
 }

@@ -7,7 +7,7 @@
  */
 import { Collector } from './expiry/gc/collector.ts'
 import type { CollectorHost } from './expiry/gc/collector.ts'
-import type { RoundHistory } from './map/record-layout.ts'
+import type { RoundHistory } from './map/records/record-layout.ts'
 import type { FormatSwitch } from './self/format.ts'
 import type { Delta } from './map/delta.ts'
 import type { RecentDots } from './gossip/recent-dots.ts'
@@ -15,15 +15,15 @@ import { isFollowed } from './map/item.ts'
 import type { Dot } from './map/item.ts'
 import { MemberGossip } from './members/member-gossip.ts'
 import { Greeting, REFUSED_RETRY_MS } from './peers/greeting.ts'
-import { NeighbourWatch } from './peers/neighbours.ts'
+import { NeighbourTracker } from './peers/neighbours.ts'
 import { Peer } from './peers/peer.ts'
 import { Schedule } from './peers/schedule.ts'
 import { Sessions } from './peers/sessions.ts'
 import type { SessionsHost } from './peers/sessions.ts'
 import { Questions } from './convergence/questions.ts'
 import { Answerer } from './anti-entropy/answerer.ts'
-import { Budget } from './anti-entropy/budget.ts'
-import { PullScheduler } from './anti-entropy/pull-scheduler.ts'
+import { Budget } from './anti-entropy/pull/budget.ts'
+import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
 import { CatchUp } from './peers/catch-up.ts'
 import type { MapIdentity } from './self/map-identity.ts'
 import type { Now } from './now.ts'
@@ -55,7 +55,7 @@ export class PeerLinks {
   idleMs = 0
   readonly #host: PeerLinksHost
   readonly #schedule: Schedule
-  readonly #neighbours = new NeighbourWatch(this.peers)
+  readonly #neighbours = new NeighbourTracker(this.peers)
   readonly #catchUp: CatchUp
 
   constructor(host: PeerLinksHost) {
@@ -138,13 +138,13 @@ export class PeerLinks {
   }
 
   /** The map has an identity now that some peers do not know yet. */
-  tellIdentity(): void {
-    for (const peer of this.peers.values()) this.greeting.tellIdentity(peer)
+  announceIdentity(): void {
+    for (const peer of this.peers.values()) this.greeting.announceIdentity(peer)
   }
 
   /** This daemon has switched to another format. */
-  tellFormat(): void {
-    for (const peer of this.peers.values()) this.greeting.tellFormat(peer)
+  announceFormat(): void {
+    for (const peer of this.peers.values()) this.greeting.announceFormat(peer)
   }
 
   /** `silentMs`: for how long nothing had come. */
@@ -243,7 +243,7 @@ export class PeerLinks {
     this.questions.tick()
     const peer = this.#schedule.peerForGap()
     if (peer !== undefined) this.sessions.compare(peer)
-    if (now.mono >= this.#neighbours.tellAt) this.#tellNeighbours()
+    if (now.mono >= this.#neighbours.announceAt) this.#announceNeighbours()
   }
 
   /**
@@ -265,7 +265,7 @@ export class PeerLinks {
       this.collector.deadline(),
       this.members?.deadline() ?? Infinity,
     )
-    let deadline = Math.min(this.#schedule.deadline(), this.#neighbours.tellAt, others)
+    let deadline = Math.min(this.#schedule.deadline(), this.#neighbours.announceAt, others)
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
         deadline = Math.min(deadline, peer.helloBy)
@@ -328,7 +328,7 @@ export class PeerLinks {
     this.idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
   }
 
-  #tellNeighbours(): void {
+  #announceNeighbours(): void {
     const message = this.#neighbours.take()
     for (const peer of this.#greeted()) this.#send(peer, 'neighbours', message)
   }

@@ -2,9 +2,9 @@
 import type { ActorId } from './dots/bytes.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
 import type { EngineHost } from './host.ts'
-import { missedSince } from './map/missed.ts'
-import type { Missed, WatchPosition } from './map/missed.ts'
-import type { Meta } from './map/record-layout.ts'
+import { missedSince } from './map/change-log/missed.ts'
+import type { Missed, WatchPosition } from './map/change-log/missed.ts'
+import type { Meta } from './map/records/record-layout.ts'
 import { boundAt, compareBounds } from './map/replica.ts'
 import type { EngineParts } from './parts.ts'
 import { makeDigest } from './anti-entropy/digest.ts'
@@ -152,11 +152,11 @@ export class EngineView {
   get told(): WatchPosition {
     const { purge, keyEnds, replica } = this.#parts
     const { wall } = this.#host.now()
-    const items = purge.toldBefore
-    const keys = boundAt(1, keyEnds.toldUntil + 1)
+    const items = purge.notifiedBefore
+    const keys = boundAt(1, keyEnds.notifiedUntil + 1)
     // Both are told in steps. The one that is further from now counts: a change may be told twice, but none is skipped.
-    const isSetBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
-    const expiredBefore = compareBounds(keys, items) < 0 === isSetBack ? items : keys
+    const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
+    const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }
   }
 

@@ -2,18 +2,18 @@
 
 const EVERY_MS = 1_000
 
-const looks = new Set<() => void>()
+const tasks = new Set<() => void>()
 let timer: NodeJS.Timeout | undefined
 
 /** Returns a function that ends it. The timer alone does not keep the process running. */
-export function everySecond(look: () => void): () => void {
-  looks.add(look)
+export function everySecond(task: () => void): () => void {
+  tasks.add(task)
   timer ??= setInterval(() => {
-    for (const each of looks) each()
+    for (const each of tasks) each()
   }, EVERY_MS).unref()
   return () => {
-    looks.delete(look)
-    if (looks.size > 0) return
+    tasks.delete(task)
+    if (tasks.size > 0) return
     clearInterval(timer)
     timer = undefined
   }

@@ -20,7 +20,7 @@ import { everySecond } from './every-second.ts'
 import { awaitFormation, formationOf } from './members/formation.ts'
 import { greet } from './members/greet.ts'
 import { Health, storeProblem } from './health/health.ts'
-import { HourWatch } from './health/last-hour.ts'
+import { HourSampler } from './health/last-hour.ts'
 import type { Facts } from './health/last-hour.ts'
 import { FleetMembership } from './members/membership.ts'
 import { search } from './members/search.ts'
@@ -64,7 +64,7 @@ import { startRedisServer } from '../redis/server.ts'
 import type { RedisServer } from '../redis/server.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { VERSION } from '../version.ts'
-import { memoryLimit } from './memory/memory-watch.ts'
+import { memoryLimit } from './memory/memory-monitor.ts'
 import { networkEvents } from './network-events.ts'
 
 export interface DaemonOptions {
@@ -101,8 +101,8 @@ export class RunningDaemon implements Daemon {
   #driver!: CoreDriver
   #health!: Health
   #checker!: StoreChecker
-  readonly #hour: HourWatch
-  #endLooking: () => void = () => undefined
+  readonly #hour: HourSampler
+  #stopPolling: () => void = () => undefined
   #control: ControlServer | undefined
   #metricsPort: MetricsPort | undefined
   #redis: RedisServer | undefined
@@ -124,7 +124,7 @@ export class RunningDaemon implements Daemon {
       members: () => parts.membership.members(),
       expectsPeers: () => parts.config.bootstrap.length > 0 && !parts.membership.isLast(),
     })
-    this.#hour = new HourWatch(parts.config.repair.interval, nowOfProcess())
+    this.#hour = new HourSampler(parts.config.repair.interval, nowOfProcess())
     this.#views.knowPeer(this.peerId)
     this.kinds = new KindsView(this.#views, () => this.#driver.read())
     this.#watchers = new Watchers(parts.config.limits, {
@@ -180,7 +180,7 @@ export class RunningDaemon implements Daemon {
       this.#refuseAfterFailure()
       this.membership.start(config.bootstrap, this.#driver)
       await this.membership.startRoster()
-      this.#endLooking = everySecond(() => this.lastHour())
+      this.#stopPolling = everySecond(() => this.lastHour())
       this.#redis = await startRedisServer({
         driver: this.#driver,
         fleet: this,
@@ -272,7 +272,7 @@ export class RunningDaemon implements Daemon {
   }
 
   lastHour(): LastHour {
-    this.#hour.look(this.#facts(), nowOfProcess())
+    this.#hour.observe(this.#facts(), nowOfProcess())
     return this.#hour.view()
   }
 
@@ -388,7 +388,7 @@ export class RunningDaemon implements Daemon {
     // A daemon that must not run has nothing to say to its peers.
     if (this.#isStarted && this.#failure === undefined) await this.#drain()
     await this.#metricsPort?.close()
-    this.#endLooking()
+    this.#stopPolling()
     this.#health.stop()
     await this.membership.stop()
     await this.#driver.stop()

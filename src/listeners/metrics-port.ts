@@ -10,7 +10,7 @@ import { listenOnPort, tcpAddressOf } from './tcp.ts'
 
 const CONNECTIONS_MAX = 256
 /** A connection that is silent for this long, or whose request takes this long, gives up its place. */
-const PATIENCE_MS = 10_000
+const TIMEOUT_MS = 10_000
 const TEXT = 'text/plain; charset=utf-8'
 const METRICS = 'text/plain; version=0.0.4; charset=utf-8'
 
@@ -31,7 +31,7 @@ type Answer = [status: number, body: string, type?: string]
 export async function startMetricsPort(options: MetricsPortOptions): Promise<MetricsPort> {
   const { address, log } = options
   const answer = answerer(options)
-  const limits = { requestTimeout: PATIENCE_MS, connectionsCheckingInterval: PATIENCE_MS }
+  const limits = { requestTimeout: TIMEOUT_MS, connectionsCheckingInterval: TIMEOUT_MS }
   const server = createServer(limits, (request, response) => {
     const send = ([status, body, type = TEXT]: Answer): void => {
       const headers = { 'content-type': type, 'content-length': Buffer.byteLength(body) }
@@ -44,7 +44,7 @@ export async function startMetricsPort(options: MetricsPortOptions): Promise<Met
     })
   })
   server.maxConnections = CONNECTIONS_MAX
-  server.timeout = PATIENCE_MS
+  server.timeout = TIMEOUT_MS
   const port = await listenOnPort(server, tcpAddressOf('metrics.listen', address))
   log.info({ metricsPort: port }, 'open for metrics and probes')
   return {

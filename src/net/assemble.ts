@@ -16,7 +16,7 @@ import type { Node } from './libp2p/node.ts'
 import { Payloads } from './gossip/payloads.ts'
 import { PEERS_PROTOCOL, PeerExchange } from './discovery/peer-exchange.ts'
 import type { Running, TransportHost } from './running.ts'
-import { GIVEN_UP_FOR_MS } from './link/surplus-links.ts'
+import { PRUNE_BACKOFF_MS } from './link/surplus-links.ts'
 import { ExchangeSchedule } from './discovery/exchange-schedule.ts'
 import type { PeerId, TransportHandlers } from './transport.ts'
 
@@ -82,7 +82,7 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     members,
     learned: (peers) => dialler.learned(peers),
     leaving: (peer) => {
-      dialler.pause(peer, GIVEN_UP_FOR_MS)
+      dialler.pause(peer, PRUNE_BACKOFF_MS)
       dialFailures.parted(peer)
     },
   })

@@ -75,8 +75,8 @@ export interface FleetTransport extends Transport {
   /** Ends the link with a peer and removes it from the address book. False if it was unknown. */
   forget(peer: PeerId): boolean
   /** The peers with which linked peers without a member list say that they are linked, by their latest reports. */
-  toldOf(): ReadonlyMap<PeerId, PeerReport>
-  /** The peers that are lost according to linked peers. Some of them may be back: `toldOf` names those. */
+  reportedPeers(): ReadonlyMap<PeerId, PeerReport>
+  /** The peers that are lost according to linked peers. Some of them may be back: `reportedPeers` names those. */
   lostOf(): ReadonlySet<PeerId>
   /** Why peers and configured addresses are not linked: the last failure of each. */
   failures(): Failure[]

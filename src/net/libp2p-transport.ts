@@ -157,8 +157,8 @@ class Libp2pTransport implements FleetTransport {
 
   admit(secrets: AdmissionSecret[]): PeerId[] {
     const ended = this.#host.gate.replaceSecrets(secrets)
-    this.#running?.exchangeSchedule.tellAll()
-    this.#running?.dialler.afresh()
+    this.#running?.exchangeSchedule.sendToAll()
+    this.#running?.dialler.resetBackoff()
     return ended
   }
 
@@ -172,7 +172,7 @@ class Libp2pTransport implements FleetTransport {
 
   recheckAllowed(): PeerId[] {
     const ended = this.#host.gate.recheckAllowed()
-    this.#running?.dialler.afresh()
+    this.#running?.dialler.resetBackoff()
     return ended
   }
 
@@ -190,8 +190,8 @@ class Libp2pTransport implements FleetTransport {
     return linked || known
   }
 
-  toldOf(): ReadonlyMap<PeerId, PeerReport> {
-    return this.#running?.exchange.toldOf() ?? new Map()
+  reportedPeers(): ReadonlyMap<PeerId, PeerReport> {
+    return this.#running?.exchange.reportedPeers() ?? new Map()
   }
 
   lostOf(): ReadonlySet<PeerId> {
@@ -268,7 +268,7 @@ class Libp2pTransport implements FleetTransport {
     if (handshake.direction === 'inbound') this.#host.counters.handshakesInbound++
     if (nonce === undefined) return
     if (peer === this.self) this.#host.own.shook(handshake, nonce)
-    else this.#running?.links.shookHands(peer, address, nonce)
+    else this.#running?.links.onHandshakeDone(peer, address, nonce)
   }
 
   #guard<T>(name: string, call: () => T): T | undefined {

@@ -22,10 +22,10 @@ export class LinkChanges implements LinksEvents {
 
   identified(answer: IdentifyResult): void {
     const running = this.#host.running()
-    const { met, told } = addressesOf(answer)
-    running?.book.saw(answer.peerId.toString(), met, told)
+    const { met, reported } = addressesOf(answer)
+    running?.book.saw(answer.peerId.toString(), met, reported)
     // Only now can others be told where it is.
-    running?.exchangeSchedule.tellAllSoon()
+    running?.exchangeSchedule.sendToAllSoon()
   }
 
   up(peer: PeerId, connection: Connection): void {
@@ -37,7 +37,7 @@ export class LinkChanges implements LinksEvents {
     const address = String(connection.remoteAddr)
     this.#host.log.info({ peer, address }, 'peer connected')
     this.#host.guard('linkUp', () => this.#handlers.linkUp(peer, address))
-    void running.exchangeSchedule.tell(peer)
+    void running.exchangeSchedule.sendTo(peer)
   }
 
   down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void {
@@ -45,7 +45,7 @@ export class LinkChanges implements LinksEvents {
     running?.dialler.linkDown(peer, stable)
     running?.bootstrap.linkDown(peer)
     running?.exchange.gone(peer, !this.#host.dialFailures.hasFailure(peer))
-    running?.exchangeSchedule.tellAllSoon()
+    running?.exchangeSchedule.sendToAllSoon()
     this.#host.log.info({ peer, reason }, 'peer disconnected')
     // A link may end during a call of `send` or `disconnect`. Handlers must not be called from there.
     queueMicrotask(() => {

@@ -12,7 +12,7 @@ export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuni
   /** With more links than this, surplus links are given up. */
   linksMax: number
   /** A younger link is not given up. */
-  linkSparedMs: number
+  linkGraceMs: number
   /** How often surplus links are searched for. */
   surplusIntervalMs: number
   /** How often the local network is searched for other daemons. */
@@ -40,7 +40,7 @@ export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   dialBackoffMaxMs: 30_000,
   linksWanted: 24,
   linksMax: 40,
-  linkSparedMs: 30_000,
+  linkGraceMs: 30_000,
   surplusIntervalMs: 5_000,
   exploreIntervalMs: 5 * 60_000,
   exchangeIntervalMs: 60_000,

@@ -2,7 +2,7 @@
 import { peerIdFromString } from '@libp2p/peer-id'
 import { sweepPeerStore } from './libp2p/node.ts'
 import type { Running, TransportHost } from './running.ts'
-import { giveUpSurplus } from './link/surplus-links.ts'
+import { pruneSurplus } from './link/surplus-links.ts'
 
 export class Upkeep {
   readonly #host: TransportHost
@@ -16,8 +16,8 @@ export class Upkeep {
     this.#timers = [
       setInterval(() => this.#watchGossip(), tuning.watchdogIntervalMs),
       setInterval(() => void this.#sweep(), tuning.sweepIntervalMs),
-      setInterval(() => running.exchangeSchedule.tellAll(), tuning.exchangeIntervalMs),
-      setInterval(() => this.#giveUpSurplus(), tuning.surplusIntervalMs),
+      setInterval(() => running.exchangeSchedule.sendToAll(), tuning.exchangeIntervalMs),
+      setInterval(() => this.#pruneSurplus(), tuning.surplusIntervalMs),
     ]
   }
 
@@ -55,8 +55,8 @@ export class Upkeep {
     }
   }
 
-  #giveUpSurplus(): void {
+  #pruneSurplus(): void {
     const { self, dialFailures, counters, tuning } = this.#host
-    counters.linksGivenUp += giveUpSurplus(self, { ...this.#running, dialFailures }, tuning)
+    counters.linksGivenUp += pruneSurplus(self, { ...this.#running, dialFailures }, tuning)
   }
 }

@@ -60,7 +60,7 @@ export class ServerState implements Shared {
   readonly driver: MapPort
   readonly memoryBytes: number
   readonly clientsMax: number
-  readonly stats = new Stats((key) => this.accessEvents.tell('keymiss', key))
+  readonly stats = new Stats((key) => this.accessEvents.emit('keymiss', key))
   readonly accessEvents = new AccessEvents((channel, text) =>
     this.subscriptions.deliver(channel, text),
   )

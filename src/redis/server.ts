@@ -23,7 +23,7 @@ import { createTlsServer, tlsFilesOf } from './connection/tls.ts'
 import { redisStatusOf } from './monitoring/status.ts'
 
 /** Gossip begins a moment after a connection. */
-const MET_MS = 1_000
+const GOSSIP_SETTLE_MS = 1_000
 const AUTH_MS = 10_000
 const KEEP_ALIVE_MS = 300_000
 const UNENCRYPTED =
@@ -116,11 +116,11 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const close = async (): Promise<void> => {
     const closed = servers.map((server) => new Promise((resolve) => server.close(resolve)))
     for (const connection of connections.values()) connection.end()
-    const cut = setTimeout(() => {
+    const forceClose = setTimeout(() => {
       for (const socket of [...connections.keys(), ...wires]) socket.destroy()
     }, CLOSE_GRACE_MS)
     await Promise.all(closed)
-    clearTimeout(cut)
+    clearTimeout(forceClose)
     serverState.messages.stop()
     serverState.scripts.stop()
   }
@@ -149,7 +149,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         serverState.claims.changed(names)
       },
       status: () => redisStatusOf(serverState),
-      met: () => serverState.messages.audienceChanged(MET_MS),
+      met: () => serverState.messages.audienceChanged(GOSSIP_SETTLE_MS),
       reloadPassword: () => {
         if (password === undefined) return
         password.reload()

@@ -30,9 +30,9 @@ export interface NetworkHost {
 export class RosterNetwork implements RosterPort {
   readonly #host: NetworkHost
   /** Up to which revision each connected member was told. */
-  readonly #told = new Map<PeerId, number>()
-  readonly #telling = new Set<PeerId>()
-  #toldOf: Roster | undefined
+  readonly #sentRevision = new Map<PeerId, number>()
+  readonly #sending = new Set<PeerId>()
+  #reportedPeers: Roster | undefined
   #node: Libp2p | undefined
   #isHandling = false
   #timer: NodeJS.Timeout | undefined
@@ -72,7 +72,9 @@ export class RosterNetwork implements RosterPort {
     this.#node = node
     // The handshake carries no receipts, and the roster may have changed since.
     node.addEventListener('connection:open', () => this.spread())
-    node.addEventListener('peer:disconnect', ({ detail }) => this.#told.delete(detail.toString()))
+    node.addEventListener('peer:disconnect', ({ detail }) =>
+      this.#sentRevision.delete(detail.toString()),
+    )
     await this.handle()
   }
 
@@ -92,7 +94,7 @@ export class RosterNetwork implements RosterPort {
     if (this.#node === undefined || !this.isInForce) return
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined
-      for (const connection of this.#node?.getConnections() ?? []) void this.#tell(connection)
+      for (const connection of this.#node?.getConnections() ?? []) void this.#sendTo(connection)
     }, SPREAD_DELAY_MS)
   }
 
@@ -101,13 +103,13 @@ export class RosterNetwork implements RosterPort {
     this.#node = undefined
   }
 
-  async #tell(connection: Connection): Promise<void> {
+  async #sendTo(connection: Connection): Promise<void> {
     const roster = this.#host.roster()
     const peer = connection.remotePeer.toString()
-    if (roster === undefined || connection.status !== 'open' || this.#telling.has(peer)) return
+    if (roster === undefined || connection.status !== 'open' || this.#sending.has(peer)) return
     const { revision } = roster
     if (this.#since(roster, peer) === revision) return
-    this.#telling.add(peer)
+    this.#sending.add(peer)
     try {
       await this.#exchangeOn(await connection.newStream(ROSTER_PROTOCOL), peer)
       this.spread()
@@ -116,7 +118,7 @@ export class RosterNetwork implements RosterPort {
       if ((err as Error).name === 'UnsupportedProtocolError') this.#note(roster, peer, revision)
       else this.#host.log.debug({ peer, err }, 'roster not exchanged')
     } finally {
-      this.#telling.delete(peer)
+      this.#sending.delete(peer)
     }
   }
 
@@ -134,13 +136,13 @@ export class RosterNetwork implements RosterPort {
   }
 
   #since(roster: Roster, peer: PeerId): number {
-    return roster === this.#toldOf ? (this.#told.get(peer) ?? 0) : 0
+    return roster === this.#reportedPeers ? (this.#sentRevision.get(peer) ?? 0) : 0
   }
 
   #note(roster: Roster, peer: PeerId, revision: number): void {
     // Revisions of a roster that was replaced mean nothing.
-    if (roster !== this.#toldOf) this.#told.clear()
-    this.#toldOf = roster
-    this.#told.set(peer, revision)
+    if (roster !== this.#reportedPeers) this.#sentRevision.clear()
+    this.#reportedPeers = roster
+    this.#sentRevision.set(peer, revision)
   }
 }

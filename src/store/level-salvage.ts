@@ -14,7 +14,7 @@ import { damaged, openFailed, reasonText } from './level-errors.ts'
 import { openLevel } from './level-open.ts'
 import type { Level } from './level-open.ts'
 import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, seal } from './level-records.ts'
-import { readPlainly } from './plain-read.ts'
+import { readRawFiles } from './plain-read.ts'
 import { deadly } from './trial.ts'
 
 /** What is wrong with its tables. Refuses the store if LevelDB would end the process because of them. */
@@ -25,8 +25,8 @@ export async function damageOf(directory: string): Promise<string[]> {
     const refusal = openFailed(directory, error)
     throw refusal.code === 'DATA_DIR_UNUSABLE' ? refusal : damaged(directory, what)
   }
-  const told = (name: string, fault: string): number => damage.push(`${name}: ${fault}`)
-  for await (const _bytes of readPlainly(directory, { unreadable, damaged: told })) continue
+  const listener = (name: string, fault: string): number => damage.push(`${name}: ${fault}`)
+  for await (const _bytes of readRawFiles(directory, { unreadable, damaged: listener })) continue
   const death = damage.length === 0 ? undefined : await deadly(directory)
   if (death === undefined) return damage
   throw damaged(

@@ -70,7 +70,7 @@ import {
 } from './level-records.ts'
 import { damageOf, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
-import { readPlainly } from './plain-read.ts'
+import { readRawFiles } from './plain-read.ts'
 import type { Store, StoreBatch, StoreRecord } from './store.ts'
 
 type Batch = ChainedBatch<Level, Uint8Array, Uint8Array>
@@ -208,14 +208,14 @@ class LevelStore implements Store {
     }
   }
 
-  #wholeOf(entries: [Uint8Array, Uint8Array][], tell: (what: string) => void): StoreRecord[] {
+  #wholeOf(entries: [Uint8Array, Uint8Array][], report: (what: string) => void): StoreRecord[] {
     const records: StoreRecord[] = []
     for (const [key, sealed] of entries) {
       if (sealed.length >= CRC_BYTES && checksum(key, sealed) === CRC_RESIDUE) {
         records.push(unsealed(key, sealed))
       } else {
         const name = Buffer.from(key.subarray(1, 33)).toString('hex')
-        tell(`the checksum of record ${name} is wrong`)
+        report(`the checksum of record ${name} is wrong`)
       }
     }
     return records
@@ -225,7 +225,7 @@ class LevelStore implements Store {
   async *inspect(damaged: (what: string) => void): AsyncIterable<number> {
     this.#refuseClosed()
     await this.#level.compactRange(BEHIND_RECORDS, BEHIND_RECORDS)
-    yield* readPlainly(this.#directory, {
+    yield* readRawFiles(this.#directory, {
       unreadable: damaged,
       damaged: (name, fault) => damaged(`${name}: ${fault}`),
     })

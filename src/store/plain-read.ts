@@ -26,8 +26,11 @@ interface ReadListener {
  * Yields the number of bytes that were read since the last time. Tables that are in no list do not belong to the store, and
  * are skipped.
  */
-export async function* readPlainly(directory: string, told: ReadListener): AsyncGenerator<number> {
-  const listed = await listedTables(directory, told)
+export async function* readRawFiles(
+  directory: string,
+  listener: ReadListener,
+): AsyncGenerator<number> {
+  const listed = await listedTables(directory, listener)
   for (const name of await readdir(directory)) {
     if (!READ_BY_LEVELDB.test(name)) continue
     const number = TABLE.exec(name)?.[1]
@@ -39,7 +42,7 @@ export async function* readPlainly(directory: string, told: ReadListener): Async
     } catch (error) {
       // A compaction may remove files at any moment.
       if (codeOf(error) === 'ENOENT') continue
-      told.unreadable(`${name} cannot be read: ${(error as Error).message}`, error)
+      listener.unreadable(`${name} cannot be read: ${(error as Error).message}`, error)
       continue
     }
     if (bytes.length > 0) yield bytes.length
@@ -48,7 +51,7 @@ export async function* readPlainly(directory: string, told: ReadListener): Async
       size === undefined || size === bytes.length
         ? tableFault(bytes)
         : `it has ${bytes.length} bytes, and had ${size}`
-    if (fault !== undefined) told.damaged(name, fault)
+    if (fault !== undefined) listener.damaged(name, fault)
   }
 }
 
@@ -58,7 +61,7 @@ export async function* readPlainly(directory: string, told: ReadListener): Async
  */
 async function listedTables(
   directory: string,
-  told: ReadListener,
+  listener: ReadListener,
 ): Promise<ReadonlyMap<number, number> | undefined> {
   let name = 'CURRENT'
   try {
@@ -66,7 +69,7 @@ async function listedTables(
     return tablesIn(await readFile(path.join(directory, name)))
   } catch (error) {
     // Missing and unreadable files are reported when all files are read.
-    if (codeOf(error) === undefined) told.damaged(name, (error as Error).message)
+    if (codeOf(error) === undefined) listener.damaged(name, (error as Error).message)
     return undefined
   }
 }

@@ -2,7 +2,7 @@
  * The store port: what the core needs from a disk.
  *
  * A store is an ordered set of records (key and value are bytes) that changes only by atomic batches. It knows nothing about items
- * or contexts: the core decides about the layout of the records (`core/map/record-layout.ts`). The daemon has the whole map in memory,
+ * or contexts: the core decides about the layout of the records (`core/map/records/record-layout.ts`). The daemon has the whole map in memory,
  * so a store is read once, at the start, and after that only written.
  *
  * Within a batch deletes apply before puts. If two puts have the same key, the later one stays. The caller may change the batch when

@@ -13,13 +13,13 @@ export function deadly(directory: string): Promise<string | undefined> {
       execArgv: [],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     })
-    let said = ''
+    let output = ''
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      said = (said + text).slice(0, TEXT_CHARACTERS_MAX)
+      output = (output + text).slice(0, TEXT_CHARACTERS_MAX)
     })
     child.once('error', () => resolve(undefined))
     child.once('close', (_code, signal) => {
-      resolve(signal === null ? undefined : `${signal}: ${said.trim()}`)
+      resolve(signal === null ? undefined : `${signal}: ${output.trim()}`)
     })
   })
 }

@@ -37,14 +37,14 @@ export function usePolled<T>(
       isAsking = false
       if (!ended) timer = window.setTimeout(() => void next(), everyMs)
     }
-    const look = (): void => void next()
-    again.current = look
-    look()
-    document.addEventListener('visibilitychange', look)
+    const onVisibility = (): void => void next()
+    again.current = onVisibility
+    onVisibility()
+    document.addEventListener('visibilitychange', onVisibility)
     return () => {
       ended = true
       clearTimeout(timer)
-      document.removeEventListener('visibilitychange', look)
+      document.removeEventListener('visibilitychange', onVisibility)
     }
   }, [everyMs])
   return { ...polled, again: () => again.current() }

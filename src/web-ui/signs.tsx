@@ -1,5 +1,5 @@
 /** Signs that differ in their shape, so that nobody needs to see their colour. */
-import type { Level } from './member-state.ts'
+import type { Level } from './fleet/member-state.ts'
 
 const SHAPES: Record<Level, string> = {
   good: 'M4.5 8.3 7 10.8l4.5-5.3',

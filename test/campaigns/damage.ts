@@ -4,7 +4,7 @@
  */
 import { program, wholeNumber } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
-import { Damaged } from './harms/damaged.ts'
+import { Damaged } from './scenarios/damaged.ts'
 import { Tally } from './tally.ts'
 
 const options = program(

@@ -1,6 +1,6 @@
 /** How daemons are linked. */
 import type { TestDaemon } from '../support/daemons.ts'
-import { patiently } from './patience.ts'
+import { eventually } from './timeouts.ts'
 
 /** The smallest number of links that a daemon must have in a fleet that is too large for all to be linked. */
 const LINKS_LEAST = 6
@@ -20,7 +20,7 @@ export async function meshed(daemons: readonly TestDaemon[], wanted: number): Pr
   const count = daemons.length
   const least = count <= wanted + 1 ? count - 1 : LINKS_LEAST
   let links: string[][] = []
-  return patiently(
+  return eventually(
     `${count} daemons to have ${least} links each`,
     async () => {
       links = await Promise.all(daemons.map(linksOf))

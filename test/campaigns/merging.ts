@@ -1,16 +1,16 @@
 /**
  * `npm run merging`: both sides of a cut count, add, remove and expire under load, and a daemon is killed twice. Then every
- * value is compared with what clients were told (`harms/apart.ts`).
+ * value is compared with what clients were told (`scenarios/apart.ts`).
  *
  *     npm run merging -- --seconds 60 --runs 5 --seed 1
  *     npm run merging -- --old DIR       with a daemon of an earlier release, from a checkout of it that is built
  */
 import path from 'node:path'
-import { CUT_SETTINGS } from '../support/cut-cases.ts'
+import { PARTITION_SETTINGS } from '../support/partition-cases.ts'
 import { Namespaces } from '../support/network.ts'
 import { program, wholeNumber } from '../support/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
-import { writeApart } from './harms/apart.ts'
+import { writeApart } from './scenarios/apart.ts'
 
 const DAEMONS = 4
 /** The old daemon is on the side of the daemon that is not killed. */
@@ -36,14 +36,14 @@ async function run(each: number): Promise<void> {
         throw new NotPermitted(`a cut needs root and "ip": ${network}`)
       }
       const networkKey = fleet.networkKey().file
-      const daemons = await fleet.startMany(DAEMONS, { ...CUT_SETTINGS, networkKey }, (i) =>
+      const daemons = await fleet.startMany(DAEMONS, { ...PARTITION_SETTINGS, networkKey }, (i) =>
         old === undefined || i !== OLD
           ? network.options(i)
           : { ...network.options(i), program: path.resolve(old, 'bin/hearsayd') },
       )
       const { acknowledged, unanswered, lives, unsure } = await writeApart(
         { network, daemons, left: [0, 1], right: [2, 3] },
-        { seed: each, cutMs: seconds * 1_000, old: old === undefined ? [] : [daemons[OLD]!] },
+        { seed: each, partitionMs: seconds * 1_000, old: old === undefined ? [] : [daemons[OLD]!] },
       )
       console.log(
         `seed ${each}: every value is as clients were told: ${acknowledged} acknowledged changes, ${unanswered} without an answer, ` +

@@ -12,13 +12,13 @@ import { quantile } from '../bench/meter.ts'
 import { bytesInWords } from '../../src/text/quantities.ts'
 import { namesAmong, program, wholeNumber, wholeNumbers } from '../support/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
-import { cut } from './harms/cut.ts'
-import { forming } from './harms/forming.ts'
-import { removed } from './harms/removed.ts'
-import { replaced } from './harms/replaced.ts'
-import { rolling } from './harms/rolling.ts'
-import { rotation } from './harms/rotation.ts'
-import { sideBySide } from './harms/side-by-side.ts'
+import { partition } from './scenarios/partition.ts'
+import { forming } from './scenarios/forming.ts'
+import { removed } from './scenarios/removed.ts'
+import { replaced } from './scenarios/replaced.ts'
+import { rolling } from './scenarios/rolling.ts'
+import { rotation } from './scenarios/rotation.ts'
+import { sideBySide } from './scenarios/side-by-side.ts'
 import { Operator } from './operator.ts'
 import { seconds } from './scenario.ts'
 import type { Plan, Scenario } from './scenario.ts'
@@ -30,7 +30,7 @@ const SCENARIOS: readonly Scenario[] = [
   removed,
   rolling,
   sideBySide,
-  cut,
+  partition,
   replaced,
 ]
 const NAMES = SCENARIOS.map(({ name }) => name)

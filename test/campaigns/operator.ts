@@ -4,7 +4,7 @@ import path from 'node:path'
 import type { DaemonOptions, Fleet, TestDaemon } from '../support/daemons.ts'
 import { profileSettings } from '../support/default-settings.ts'
 import { meshed } from './links.ts'
-import { PATIENCE_MS } from './patience.ts'
+import { TIMEOUT_MS } from './timeouts.ts'
 
 /** Processes that start at the same time. More would only wait for each other. */
 const STARTS_AT_ONCE = 4
@@ -27,7 +27,7 @@ export class Operator {
   async create(told: readonly TestDaemon[], options: DaemonOptions = {}): Promise<TestDaemon> {
     const daemon = await this.#fleet.create({
       name: `d${this.#fleet.daemons.length}`,
-      clientTimeoutMs: PATIENCE_MS,
+      clientTimeoutMs: TIMEOUT_MS,
       ...options,
       settings: {
         ...profileSettings(this.profile),

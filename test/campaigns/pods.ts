@@ -1,7 +1,7 @@
-/** `npm run pods`: replaces every one of five identical daemons ten times under writes (`harms/pods.ts`). Needs root. */
+/** `npm run pods`: replaces every one of five identical daemons ten times under writes (`scenarios/pods.ts`). Needs root. */
 import { program, wholeNumber } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
-import { replacePods } from './harms/pods.ts'
+import { replacePods } from './scenarios/pods.ts'
 
 const { pods, rounds } = program(
   'npm run pods --',

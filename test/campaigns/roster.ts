@@ -107,7 +107,8 @@ class History {
   #cut(): void {
     this.#network.heal()
     for (const from of this.#side) {
-      for (let to = 0; to < MACHINES; to++) if (!this.#side.has(to)) this.#network.cut(from, to)
+      for (let to = 0; to < MACHINES; to++)
+        if (!this.#side.has(to)) this.#network.partition(from, to)
     }
   }
 

@@ -24,7 +24,7 @@ import { program, wholeNumber } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { Growth } from './growth/growth.ts'
 import { Operator } from './operator.ts'
-import { PATIENCE_MS } from './patience.ts'
+import { TIMEOUT_MS } from './timeouts.ts'
 import { seconds } from './scenario.ts'
 import type { Stage } from './scenario.ts'
 import { World } from './world.ts'
@@ -79,7 +79,7 @@ async function fillRemovalLogs({ running }: World): Promise<void> {
       if ('error' in answer) throw answer.error
     }
   }
-  await converged(running, { waitMs: PATIENCE_MS })
+  await converged(running, { waitMs: TIMEOUT_MS })
 }
 
 /** One of those that come and go does so, in one of three ways. */

@@ -8,7 +8,7 @@ import { Seeded } from '../support/seeded.ts'
 import { Judge } from './judge.ts'
 import type { Question } from './judge.ts'
 import { Load } from './load.ts'
-import { patiently, PATIENCE_MS } from './patience.ts'
+import { eventually, TIMEOUT_MS } from './timeouts.ts'
 
 /** All writers write the same keys again and again, so that the map does not grow. Some keys are contested. */
 const KEYS = 150
@@ -101,11 +101,11 @@ export class World {
     await this.load.stopAll()
     const { running } = this
     const from = performance.now()
-    await patiently('a yes of the whole fleet', () =>
+    await eventually('a yes of the whole fleet', () =>
       this.judge.ask(this.random.pick(running), 'fleet'),
     )
     const seconds = (performance.now() - from) / 1000
-    await converged(running, { waitMs: PATIENCE_MS })
+    await converged(running, { waitMs: TIMEOUT_MS })
     const clients = new Set(running.map(({ client }) => client))
     for (const { client, name } of running) {
       await this.ledger.checkOf(

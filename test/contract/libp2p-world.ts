@@ -10,7 +10,7 @@ import { startNoting } from './transport.ts'
 import type { TestPeer, World } from './transport.ts'
 
 /** Much longer than anything here takes on a busy machine, and shorter than mocha's own time limit. */
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 const POLL_MS = 5
 
 export const SECRET = new Uint8Array(32).fill(7)
@@ -42,7 +42,7 @@ export function notingLog(lines: LogLine[]): Log {
 }
 
 export async function until(what: string, condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + PATIENCE_MS
+  const deadline = Date.now() + TIMEOUT_MS
   while (!condition()) {
     assert.ok(Date.now() < deadline, `waited in vain for ${what}`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))

@@ -6,7 +6,7 @@ import { startNoting } from './transport.ts'
 import type { TestPeer, World } from './transport.ts'
 
 /** Virtual time that no condition may exceed, in milliseconds. */
-const PATIENCE_MS = 300_000
+const TIMEOUT_MS = 300_000
 
 export interface SimulatedWorld extends World {
   network: TransportNetwork
@@ -31,7 +31,7 @@ export function simulatedWorld(seed = 1): Promise<SimulatedWorld> {
       return peer
     },
     until: async (what, condition) => {
-      const limit = clock.now + PATIENCE_MS
+      const limit = clock.now + TIMEOUT_MS
       while (!condition()) {
         const ran = clock.step(limit)
         // If no task is left, only promises that are already settled can still change something.

@@ -21,7 +21,7 @@ async function run(seed: number): Promise<string> {
     gossipLoss: 0.1,
     gossipDuplicate: 0.1,
     gossipDelay: [1, 50],
-    linkCut: 0.01,
+    linkReset: 0.01,
   })
   const log: string[] = []
   const peers = [await own.peer('a'), await own.peer('b'), await own.peer('c')]
@@ -61,7 +61,7 @@ describe('simulated network', () => {
   it('keeps a link down that was cut, and links again after it', async () => {
     const [a, b] = await pair(world)
     const { links, nodes } = world.network
-    links.cut(nodes[0]!, nodes[1]!)
+    links.partition(nodes[0]!, nodes[1]!)
     assert.equal(a.transport.send('b', 'bulk', pattern(10)), false)
     await world.until('both down', () => !isUp(a, 'b') && !isUp(b, 'a'))
     await world.advance(60_000)
@@ -130,7 +130,7 @@ describe('simulated network', () => {
 
   it('breaks links at random, and every message that arrives is complete', async () => {
     const [a, b] = await pair(world)
-    world.network.faults.linkCut = 0.02
+    world.network.faults.linkReset = 0.02
     for (let i = 0; i < 100; i++) {
       a.transport.send('b', i % 2 === 0 ? 'bulk' : 'control', pattern(300_000, i + 1))
       await world.advance(200)

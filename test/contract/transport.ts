@@ -252,8 +252,8 @@ export function transportContract(name: string, makeWorld: () => Promise<World>)
     it('refuses a message to a peer without a link, and counts it', async () => {
       const [a] = await pair()
       const before = a.transport.counters().messagesDropped
-      const stranger = (await world.peer('stranger')).self
-      assert.equal(a.transport.send(stranger, 'control', bytesOf('hello')), false)
+      const outsider = (await world.peer('stranger')).self
+      assert.equal(a.transport.send(outsider, 'control', bytesOf('hello')), false)
       assert.equal(a.transport.counters().messagesDropped, before + 1)
     })
 

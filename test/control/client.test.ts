@@ -152,32 +152,32 @@ describe('control: connections of a client', () => {
     await listen((socket, _method, _connection, request) => {
       if (request === 1) socket.write(ANSWER)
     })
-    const impatient = new ControlClient({ socketPath, timeoutMs: 100 })
-    await impatient.status()
-    await assert.rejects(impatient.status(), { code: 'TIMEOUT' })
+    const noRetry = new ControlClient({ socketPath, timeoutMs: 100 })
+    await noRetry.status()
+    await assert.rejects(noRetry.status(), { code: 'TIMEOUT' })
   })
 
   it('waits for as long as the daemon may wait for others, and no longer for anything else', async () => {
-    const impatient = new ControlClient({ socketPath, timeoutMs: 50 })
+    const noRetry = new ControlClient({ socketPath, timeoutMs: 50 })
     // Answers come much later than this client waits for the daemon itself.
     const late = createHttpServer((request, response) => {
       request.resume()
       setTimeout(() => response.writeHead(200, EMPTY).end('{}\n'), 400)
     })
     await open(late)
-    await assert.rejects(impatient.status(), { code: 'TIMEOUT' })
+    await assert.rejects(noRetry.status(), { code: 'TIMEOUT' })
     const [key, value, timeoutMs] = [utf8('k'), utf8('v'), 60_000]
     const confirmed = { wait: 1, timeoutMs }
     const waiting: Promise<unknown>[] = [
-      impatient.get(key, { after: 'token', timeoutMs }),
-      impatient.get(key, { staleMs: 0, timeoutMs }),
-      impatient.getAll(key, { after: 'token', timeoutMs }),
-      impatient.put(key, value, confirmed),
-      impatient.delete(key, confirmed),
-      impatient.batch([{ op: 'put', key, value }], confirmed),
-      collect(impatient.write([{ op: 'put', key, value }], confirmed)),
-      impatient.converged({ timeoutMs }),
-      impatient.convergedFleet({ timeoutMs }),
+      noRetry.get(key, { after: 'token', timeoutMs }),
+      noRetry.get(key, { staleMs: 0, timeoutMs }),
+      noRetry.getAll(key, { after: 'token', timeoutMs }),
+      noRetry.put(key, value, confirmed),
+      noRetry.delete(key, confirmed),
+      noRetry.batch([{ op: 'put', key, value }], confirmed),
+      collect(noRetry.write([{ op: 'put', key, value }], confirmed)),
+      noRetry.converged({ timeoutMs }),
+      noRetry.convergedFleet({ timeoutMs }),
     ]
     // The answers are empty, so some are refused for that.
     const ends = await Promise.allSettled(waiting)

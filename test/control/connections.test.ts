@@ -6,7 +6,7 @@ import {
   CLOSE_GRACE_MS,
   INPUT_BYTES_RESERVED_MAX,
   REQUESTS_MAX,
-  SNAPSHOT_PATIENCE_MS,
+  SNAPSHOT_READ_TIMEOUT_MS,
   VALUE_BYTES_MAX,
 } from '../../src/control/format/limits.ts'
 import { CollectedLog } from '../support/collected-log.ts'
@@ -180,7 +180,7 @@ describe('control: the server', () => {
     control.daemon.snapshot = async function* () {
       while (++parts < 5) {
         yield { records: [{ key: utf8('k'), value: utf8('v') }] }
-        await pass(SNAPSHOT_PATIENCE_MS - 1)
+        await pass(SNAPSHOT_READ_TIMEOUT_MS - 1)
         if (parts === 3) void close()
       }
     }

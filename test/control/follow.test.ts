@@ -83,8 +83,8 @@ describe('a watch that follows', () => {
     const many = Array.from({ length: 100 }, () => gone)
     const { watch } = daemons([notice('caught-up', '1'), ended], ...many)
     await assert.rejects(readUntil('-', await follow(watch, { retryTimeoutMs: 300 })), ended)
-    const { watch: impatient } = daemons([notice('caught-up', '1'), ended])
-    await assert.rejects(readUntil('-', await follow(impatient, { patienceMs: 0 })), ended)
+    const { watch: noRetry } = daemons([notice('caught-up', '1'), ended])
+    await assert.rejects(readUntil('-', await follow(noRetry, { patienceMs: 0 })), ended)
   })
 
   it('throws at once what no restart explains', async () => {

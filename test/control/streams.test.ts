@@ -161,11 +161,11 @@ describe('control: streams', () => {
   })
 
   describe('snapshot', () => {
-    const PATIENCE_MS = 2_000
+    const TIMEOUT_MS = 2_000
 
     it('lasts as long as its reader reads, and ends when that one has stopped', async () => {
       await control.close()
-      control = await openControl({ snapshotPatienceMs: PATIENCE_MS })
+      control = await openControl({ snapshotReadTimeoutMs: TIMEOUT_MS })
       const { daemon, client } = control
       const [key, value] = [utf8('k'), Buffer.alloc(1_000_000)]
       const manifest = await collect(daemon.snapshot())
@@ -186,7 +186,7 @@ describe('control: streams', () => {
       const message = await open('/v1/snapshot')
       message.on('error', () => {}).pause()
       // In all it takes longer than the reader may take for one part.
-      daemon.snapshot = snapshot(6, PATIENCE_MS / 5, 'slow')
+      daemon.snapshot = snapshot(6, TIMEOUT_MS / 5, 'slow')
       const parts = await collect(await client.snapshot())
       assert.equal(parts.length, 6 + manifest.length, 'not all of it came')
       await until('the disk keeps nothing for the one that has stopped', () =>

@@ -53,7 +53,7 @@ describe('fleet of engines', () => {
     fleet.connect(others[0]!, others[1]!)
     for (let i = 0; i < 10; i++) fleet.write(others[0]!, [{ op: 'put', key: `key ${i}` }])
     fleet.pass(20_000)
-    for (const other of others) fleet.cut(first!, other)
+    for (const other of others) fleet.partition(first!, other)
     fleet.pass(5_000)
     fleet.crash(first!)
     fleet.replaceDisk(first!, undefined)

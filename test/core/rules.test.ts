@@ -149,7 +149,7 @@ describe('rules', function () {
     const [image, { run }] = [a.disk.image(), a]
     for (const key of keys) write(key, 1)
     assert.ok(agree(fleet))
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     fleet.crash(a)
     fleet.replaceDisk(a, image)
     a.sameRunAs = run

@@ -59,8 +59,8 @@ describe('an allow list', () => {
       ...refusal,
       message: /no peer can be removed/,
     })
-    const cut = { ...refusal, message: new RegExp(`would disconnect ${B}\\.`) }
-    await assert.rejects(list.change({ add: [A] }, linked), cut)
+    const excluded = { ...refusal, message: new RegExp(`would disconnect ${B}\\.`) }
+    await assert.rejects(list.change({ add: [A] }, linked), excluded)
     assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])
     await list.change({ addLinked: true }, linked)
     assert.deepEqual([list.inForce, allowed(list)], [true, [A, B]])

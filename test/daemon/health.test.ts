@@ -4,7 +4,7 @@ import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock } from 'node:test'
 import { freeBytes, Health, storeProblem } from '../../src/daemon/health/health.ts'
-import { PeerWatch } from '../../src/daemon/health/peer-watch.ts'
+import { PeerMonitor } from '../../src/daemon/health/peer-monitor.ts'
 import type { PeerStatus } from '../../src/api/daemon.ts'
 import { peer } from '../support/status-fixture.ts'
 import { CollectedLog } from '../support/collected-log.ts'
@@ -15,7 +15,7 @@ import { soon } from '../support/turns.ts'
 describe('the health of a daemon', () => {
   const time = useStoppedTime()
   /** The watch looks so often. A stall is the time by which a look is late. */
-  const LOOK_MS = 400
+  const POLL_MS = 400
   let log: CollectedLog
   let health: Health
   let usedMs: number
@@ -31,19 +31,19 @@ describe('the health of a daemon', () => {
     syncBuiltinESMExports()
   })
 
-  function stall(ms: number, processorMs = 0): void {
-    usedMs += processorMs
-    time.stall(LOOK_MS + ms)
+  function stall(ms: number, cpuTimeMs = 0): void {
+    usedMs += cpuTimeMs
+    time.stall(POLL_MS + ms)
   }
 
-  for (const [cause, processorMs, words] of [
+  for (const [cause, cpuTimeMs, words] of [
     ['busy', 500, /it was busy/],
     ['not-scheduled', 499, /got no CPU time/],
   ] as const) {
-    it(`has a stall as "${cause}" if the process ran for ${processorMs} of its 1,000 ms`, () => {
+    it(`has a stall as "${cause}" if the process ran for ${cpuTimeMs} of its 1,000 ms`, () => {
       // Earlier work does not count.
       stall(0, 300)
-      stall(1_000, processorMs)
+      stall(1_000, cpuTimeMs)
       assert.deepEqual(health.view().eventLoop, {
         stalls: 1,
         stalledMs: 1_000,
@@ -51,7 +51,7 @@ describe('the health of a daemon', () => {
         last: { at: Date.now(), ms: 1_000, cause },
       })
       const line = log.take('warn', words)
-      assert.deepEqual(line, { ...line, code: 'EVENT_LOOP_STALLED', ms: 1_000, cause, processorMs })
+      assert.deepEqual(line, { ...line, code: 'EVENT_LOOP_STALLED', ms: 1_000, cause, cpuTimeMs })
     })
   }
 
@@ -113,40 +113,48 @@ describe('the watch over peers', () => {
   const behind = (dotsBehind: number) => at({ dotsBehind, lastDigest: { at: 0, agreed: false } })
 
   it('reports for how long changes have been missing, and for how long they have not become fewer', () => {
-    const watch = new PeerWatch()
-    const look = (one: PeerStatus, mono: number) => {
-      watch.look([one], 1, mono)
+    const watch = new PeerMonitor()
+    const observe = (one: PeerStatus, mono: number) => {
+      watch.observe([one], 1, mono)
       const { linkedMs, ...times } = watch.times(one, mono)
       assert.equal(linkedMs, mono)
       return times
     }
-    assert.deepEqual(look(at({}), 0), {})
-    assert.deepEqual(look(behind(10), 1_000), { behindMs: 0, stuckMs: 0, differsMs: 0 })
-    assert.deepEqual(look(behind(10), 3_000), { behindMs: 2_000, stuckMs: 2_000, differsMs: 2_000 })
-    assert.deepEqual(look(behind(4), 4_000), { behindMs: 3_000, stuckMs: 0, differsMs: 3_000 })
+    assert.deepEqual(observe(at({}), 0), {})
+    assert.deepEqual(observe(behind(10), 1_000), { behindMs: 0, stuckMs: 0, differsMs: 0 })
+    assert.deepEqual(observe(behind(10), 3_000), {
+      behindMs: 2_000,
+      stuckMs: 2_000,
+      differsMs: 2_000,
+    })
+    assert.deepEqual(observe(behind(4), 4_000), { behindMs: 3_000, stuckMs: 0, differsMs: 3_000 })
     // A larger number is not progress.
-    assert.deepEqual(look(behind(40), 6_000), { behindMs: 5_000, stuckMs: 2_000, differsMs: 5_000 })
-    assert.deepEqual(look(behind(0), 7_000), { differsMs: 6_000 })
-    assert.deepEqual(look(behind(5), 8_000), { behindMs: 0, stuckMs: 0, differsMs: 7_000 })
-    assert.deepEqual(look(at({}), 9_000), {})
+    assert.deepEqual(observe(behind(40), 6_000), {
+      behindMs: 5_000,
+      stuckMs: 2_000,
+      differsMs: 5_000,
+    })
+    assert.deepEqual(observe(behind(0), 7_000), { differsMs: 6_000 })
+    assert.deepEqual(observe(behind(5), 8_000), { behindMs: 0, stuckMs: 0, differsMs: 7_000 })
+    assert.deepEqual(observe(at({}), 9_000), {})
   })
 
   it('begins again with a new link, and forgets peers that left', () => {
-    const watch = new PeerWatch()
-    watch.look([behind(1)], 1, 0)
+    const watch = new PeerMonitor()
+    watch.observe([behind(1)], 1, 0)
     const again = { ...behind(1), connectedAt: peer.connectedAt + 1 }
-    watch.look([again], 1, 5_000)
+    watch.observe([again], 1, 5_000)
     assert.equal(watch.times(again, 6_000).behindMs, 1_000)
-    watch.look([], 1, 7_000)
+    watch.observe([], 1, 7_000)
     assert.deepEqual(watch.times(again, 8_000), {})
   })
 
   it('reports for how long the map has not changed', () => {
-    const watch = new PeerWatch()
-    watch.look([], 5, 1_000)
-    watch.look([], 5, 3_000)
+    const watch = new PeerMonitor()
+    watch.observe([], 5, 1_000)
+    watch.observe([], 5, 3_000)
     assert.equal(watch.quietMs(4_000), 3_000)
-    watch.look([], 6, 5_000)
+    watch.observe([], 6, 5_000)
     assert.equal(watch.quietMs(5_500), 500)
   })
 })

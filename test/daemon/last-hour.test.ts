@@ -1,6 +1,6 @@
 /** What a daemon keeps of the last hour: a sample every ten seconds, and since when the fleet has been settled. */
 import assert from 'node:assert/strict'
-import { HourWatch } from '../../src/daemon/health/last-hour.ts'
+import { HourSampler } from '../../src/daemon/health/last-hour.ts'
 import type { Facts } from '../../src/daemon/health/last-hour.ts'
 import type { Member, PeerStatus } from '../../src/api/daemon.ts'
 
@@ -24,17 +24,17 @@ const calm: Facts = {
 }
 
 describe('the last hour', () => {
-  let watch: HourWatch
+  let watch: HourSampler
   let seconds: number
   beforeEach(() => {
     seconds = 0
-    watch = new HourWatch(5_000, { wall: START, mono: 0 })
+    watch = new HourSampler(5_000, { wall: START, mono: 0 })
   })
   /** Looks once a second. */
   const pass = (count: number, factsOf: (second: number) => Partial<Facts> = () => ({})): void => {
     for (let i = 0; i < count; i++, seconds++) {
       const now = { wall: START + seconds * 1_000, mono: seconds * 1_000 }
-      watch.look({ ...calm, ...factsOf(seconds) }, now)
+      watch.observe({ ...calm, ...factsOf(seconds) }, now)
     }
   }
 
@@ -104,7 +104,7 @@ describe('the last hour', () => {
     pass(1, () => ({ quietMs: 0, peers: [{ ...differing[0]!, behindMs: 10_000 }] }))
     assert.equal(watch.view().settled, false)
     // Two intervals of repair.
-    watch = new HourWatch(60_000, { wall: START, mono: 0 })
+    watch = new HourSampler(60_000, { wall: START, mono: 0 })
     pass(1, () => ({ quietMs: 119_000, peers: differing }))
     assert.equal(watch.view().settled, true)
   })

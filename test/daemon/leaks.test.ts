@@ -13,7 +13,7 @@ import { WireClient } from '../support/redis.ts'
 const ROUND = 30
 /** One object of each request, with some room. */
 const LEAK = 0.75 * ROUND
-const LOOKS = 5
+const CHECKS_PER_SILENCE = 5
 const KEY = utf8('key')
 const VALUE = utf8('value')
 
@@ -74,7 +74,8 @@ describe('a daemon keeps nothing of', function () {
     const before = objects()
     for (let i = 0; i < ROUND; i++) for (const ask of asks) await ask()
     let more = objects() - before
-    for (let looks = 0; looks < LOOKS && more >= LEAK; looks++) more = objects() - before
+    for (let looks = 0; looks < CHECKS_PER_SILENCE && more >= LEAK; looks++)
+      more = objects() - before
     return more
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { newNetworkKey } from '../../src/config/key-file.ts'
-import { ITEM, MAP, NO_META } from '../../src/core/map/record-layout.ts'
+import { ITEM, MAP, NO_META } from '../../src/core/map/records/record-layout.ts'
 import type { EngineOptions } from '../../src/core/settings.ts'
 import { clusterOf } from '../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../src/daemon/engine/cluster.ts'
@@ -82,7 +82,7 @@ describe('reading the map from its store', () => {
     assert.deepEqual([replica.keys, meta.lossAt, meta.identity], [2, NOW, identity])
   })
 
-  for (const [what, spoil, damage] of [
+  for (const [what, corrupt, damage] of [
     ['damaged', (data: MemoryData) => data.lose(MAP), 'the record of the map is missing'],
     [
       'outdated',
@@ -93,7 +93,7 @@ describe('reading the map from its store', () => {
     it(`loses nothing of a store that is ${what} while the map is still in memory`, async () => {
       const data = await dataWith(['a', 'b'])
       const { engine } = await load(data)
-      spoil(data)
+      corrupt(data)
       const { loss } = await loadEngine(data, engineOptions(), log.logger, engine)
       assert.deepEqual([loss, data.kept], [undefined, ['store.damaged']])
       assert.deepEqual(log.take('error', /nothing is lost/)['damage'], [damage])

@@ -54,7 +54,7 @@ describe('what a daemon remembers of the members', () => {
       self: 'me',
       addresses: () => [],
       neighbours: () => world.linked,
-      toldOf: () => world.told,
+      reportedPeers: () => world.told,
       lostOf: () => new Set(['old']),
       failures: () => [],
       known: () => [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),

@@ -104,7 +104,7 @@ describe('the membership of a daemon with one link', () => {
       forget: (peer) => peer === 'c',
       labels: () => ['old', 'new'],
       labelsOf: () => ['old'],
-      toldOf: () => new Map(),
+      reportedPeers: () => new Map(),
       lostOf: () => new Set(),
       failures: () => [],
       bootstrapped: () => [],

@@ -1,6 +1,6 @@
 /** A copy of the store for a backup is whole, or ends with an error. */
 import assert from 'node:assert/strict'
-import { ITEM } from '../../src/core/map/record-layout.ts'
+import { ITEM } from '../../src/core/map/records/record-layout.ts'
 import { snapshot } from '../../src/daemon/engine/snapshot.ts'
 import type { Origin } from '../../src/daemon/engine/snapshot.ts'
 import { collect } from '../support/control.ts'

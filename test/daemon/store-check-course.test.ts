@@ -1,6 +1,6 @@
 /** How a check of the store runs: its report, its speed, its second attempts and its end. The store is in memory. */
 import assert from 'node:assert/strict'
-import { ITEM } from '../../src/core/map/record-layout.ts'
+import { ITEM } from '../../src/core/map/records/record-layout.ts'
 import { StoreChecker } from '../../src/daemon/engine/store-check.ts'
 import type { StoreCheckHost } from '../../src/daemon/engine/store-check.ts'
 import { HearsayError } from '../../src/errors.ts'

@@ -248,7 +248,7 @@ describe('the check of a running store', () => {
     await assert.rejects(pause, { name: 'AbortError' })
   })
 
-  for (const [what, spoil] of [
+  for (const [what, corrupt] of [
     ['damaged', () => riddleTables()],
     ['without its latest commits', () => emptyLog()],
     ['gone', () => rm(path.join(directory, 'store'), { recursive: true })],
@@ -257,7 +257,7 @@ describe('the check of a running store', () => {
       await write('lately')
       const fail = (): Promise<void> => Promise.reject(new Error('the disk said no'))
       data.store.commit = fail satisfies Store['commit']
-      await spoil()
+      await corrupt()
       await assert.rejects(write('in doubt'), { code: 'STORE_FAILED' })
       assert.equal(await driver.rewriteStore(data.store), false, 'two write it again')
       await until('the store is open again', () => driver.view.storeFailed === undefined)

@@ -1,6 +1,6 @@
 /** Batches reach the store one after the other, and how long it takes for one is known. */
 import assert from 'node:assert/strict'
-import type { RawBatch } from '../../src/core/map/raw-batch.ts'
+import type { RawBatch } from '../../src/core/map/records/raw-batch.ts'
 import { StoreWriter } from '../../src/daemon/engine/store-writer.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'

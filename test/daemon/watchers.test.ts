@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 
 import { toBinary } from '../../src/core/dots/bytes.ts'
-import type { WatchPosition } from '../../src/core/map/missed.ts'
+import type { WatchPosition } from '../../src/core/map/change-log/missed.ts'
 import { boundAt } from '../../src/core/map/replica.ts'
 import { Watchers } from '../../src/daemon/data/watchers.ts'
 import type { WatchEvent } from '../../src/api/daemon.ts'

@@ -4,7 +4,7 @@
  */
 import { differences, digestText } from '../support/daemons.ts'
 import { claimCount, ClaimFailed } from './claims.ts'
-import { cutAndHeal } from './cut.ts'
+import { partitionAndHeal } from './partition.ts'
 import { deleteWhileAway } from './deletes.ts'
 import { end } from './end.ts'
 import { Interrupted, interruption } from './interruption.ts'
@@ -19,7 +19,7 @@ const hasPage = process.argv.includes('--page')
 
 async function play(stage: Stage): Promise<void> {
   screen.title('hearsay: one map on three daemons')
-  for (const act of [startThree, load, cutAndHeal, killAndRepair, deleteWhileAway, end]) {
+  for (const act of [startThree, load, partitionAndHeal, killAndRepair, deleteWhileAway, end]) {
     await act(stage)
   }
 }

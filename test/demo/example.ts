@@ -37,7 +37,7 @@ async function play(name: string, stage: Stage): Promise<void> {
     oslo: await connect({ socket: oslo.socket }),
     rome: await connect({ socket: rome.socket }),
     partition: async () => {
-      await stage.cutOff(rome)
+      await stage.isolate(rome)
       await until('rome to be cut off', async () => (await rome.client.peers()).length === 0)
     },
     heal: async () => {

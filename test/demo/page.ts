@@ -29,7 +29,7 @@ export async function showPage(stage: Stage): Promise<void> {
   screen.next('Keys:', ['c  cut rome off', 'h  heal the cut', 'q  end'])
   for await (const key of keys()) {
     if (key === 'q') return
-    if (key === 'c') await cut(stage, berlin, rome)
+    if (key === 'c') await partition(stage, berlin, rome)
     if (key === 'h') {
       await stage.heal()
       screen.note('Healed. Rome returns within seconds, and both greetings stand side by side.')
@@ -76,8 +76,8 @@ async function serve(stage: Stage, { socket }: TestDaemon): Promise<string> {
   return line
 }
 
-async function cut(stage: Stage, berlin: TestDaemon, rome: TestDaemon): Promise<void> {
-  await stage.cutOff(rome)
+async function partition(stage: Stage, berlin: TestDaemon, rome: TestDaemon): Promise<void> {
+  await stage.isolate(rome)
   await until('rome to be cut off', async () => (await rome.client.peers()).length === 0)
   await berlin.client.put(Buffer.from('greeting'), Buffer.from('hello from berlin'))
   await rome.client.put(Buffer.from('greeting'), Buffer.from('ciao from rome'))

@@ -39,7 +39,7 @@ export class Proxy {
   }
 
   /** Closes every connection, except those that the daemon sees coming from one of `keep`, and refuses new ones. */
-  cut(keep: ReadonlySet<number>): void {
+  partition(keep: ReadonlySet<number>): void {
     this.#server.close()
     for (const pair of this.#pairs) {
       if (!keep.has(pair.daemon.localPort ?? 0)) end(pair)
@@ -51,7 +51,7 @@ export class Proxy {
   }
 
   close(): void {
-    this.cut(new Set())
+    this.partition(new Set())
   }
 
   /** On the same port each time. */

@@ -49,11 +49,11 @@ export class Stage {
   }
 
   /** Leaves the connections between the others as they are. */
-  async cutOff(daemon: TestDaemon): Promise<void> {
+  async isolate(daemon: TestDaemon): Promise<void> {
     for (const [one, proxy] of this.#proxies) {
       const neighbours = one === daemon ? [] : await one.client.peers()
       const stay = neighbours.filter(({ peer }) => peer !== daemon.peerId)
-      proxy.cut(new Set(stay.map(({ address }) => Number(address.split('/')[4]))))
+      proxy.partition(new Set(stay.map(({ address }) => Number(address.split('/')[4]))))
     }
   }
 

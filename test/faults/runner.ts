@@ -23,8 +23,8 @@ export class Runner {
     this.#build = build
   }
 
-  /** @param patienceMs how long the worker may be silent when this number of tests has passed */
-  run(order: Order, patienceMs: (passed: number) => number): Promise<Result> {
+  /** @param timeoutMs how long the worker may be silent when this number of tests has passed */
+  run(order: Order, timeoutMs: (passed: number) => number): Promise<Result> {
     if (++this.#orders > ORDERS_MAX || this.#worker?.connected === false) this.stop()
     const worker = (this.#worker ??= spawn(
       'bwrap',
@@ -49,7 +49,7 @@ export class Runner {
         if (report.type === 'passed') result.passed++
         if (report.type === 'failed') result.failures.push(`${report.title}: ${report.message}`)
         clearTimeout(deadline)
-        deadline = setTimeout(giveUp, patienceMs(result.passed), 'it hangs')
+        deadline = setTimeout(giveUp, timeoutMs(result.passed), 'it hangs')
         if (report.type !== 'done') return
         result.reach = report.reach
         finish()

@@ -8,7 +8,7 @@ import { compiledName } from './planted-build.ts'
 import type { Runner } from './runner.ts'
 import type { FileReach, TestReach } from './worker.ts'
 
-const PATIENCE_MS = 300_000
+const TIMEOUT_MS = 300_000
 /** What any test costs besides its own time. */
 const OVERHEAD_MS = 30
 /** Every daemon reaches some lines. Their own tests must not wait behind all tests that start one. */
@@ -29,7 +29,7 @@ export async function surveyFile(runner: Runner, file: string, ledger: string): 
   const version = createHash('sha256').update(text).digest('hex').slice(0, 12)
   const kept = path.join(ledger, `${path.basename(file)}.${version}.json`)
   if (!existsSync(kept)) {
-    const result = await runner.run({ file: compiledName(file), fault: '' }, () => PATIENCE_MS)
+    const result = await runner.run({ file: compiledName(file), fault: '' }, () => TIMEOUT_MS)
     runner.stop()
     for (const failure of result.failures) {
       console.error(`${file} fails without a fault: ${failure.split('\n')[0]}`)

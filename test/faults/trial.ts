@@ -72,14 +72,14 @@ async function run(
   const order = { file: compiledName(file), fault, titles: tests.map(({ title }) => title) }
   const crowding = Math.max(1, loadavg()[0]! / availableParallelism())
   // The hooks after one test run in the time of the next.
-  const patienceMs = (passed: number): number =>
+  const timeoutMs = (passed: number): number =>
     crowding *
     tests
       .slice(Math.max(0, passed - 1), passed + 1)
       .reduce((sum, { ms, setupMs }) => sum + HANG.times * (ms + setupMs), HANG.plusMs)
   // Modules are loaded once, and keep what the fault has done to them.
   if (atLoad.has(fault)) runner.stop()
-  const result = await runner.run(order, patienceMs)
+  const result = await runner.run(order, timeoutMs)
   if (atLoad.has(fault)) runner.stop()
   return result
 }

@@ -8,7 +8,7 @@ import { Seeded } from '../support/seeded.ts'
 import type { Target } from './targets.ts'
 
 /** Reading the coverage costs as much as some hundred inputs. */
-const LOOK_EVERY = 500
+const CHECK_EVERY = 500
 const UNDER_TEST = '/dist/src/'
 
 export class Distillery {
@@ -28,9 +28,9 @@ export class Distillery {
     const kept: Uint8Array[] = []
     for (const input of corpus) kept.push(...this.#reachNew(target, [input]))
     const random = new Seeded(1, `${target.name}, distilled`)
-    for (let done = 0; done < runs; done += LOOK_EVERY) {
+    for (let done = 0; done < runs; done += CHECK_EVERY) {
       const pool = [...corpus, ...kept]
-      const inputs = Array.from({ length: LOOK_EVERY }, () =>
+      const inputs = Array.from({ length: CHECK_EVERY }, () =>
         target.mutate(random.pick(pool), random.pick(pool), random),
       )
       kept.push(...this.#reachNew(target, inputs))

@@ -9,7 +9,7 @@
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { namesAmong, program, wholeNumber } from '../support/program.ts'
-import { codeHash, cutUp, StretchLedger } from '../support/stretch-ledger.ts'
+import { codeHash, fragment, StretchLedger } from '../support/stretch-ledger.ts'
 import type { Stretch } from '../support/stretch-ledger.ts'
 import { corpusOf, keep, writeCorpus } from './corpus.ts'
 import { Distillery } from './distil.ts'
@@ -80,7 +80,7 @@ function* jobsOf(ledgers: ReadonlyMap<string, TargetLedger>, runs: number): Gene
   const left = new Map(
     [...ledgers].map(([name, ledger]) => {
       const stretches = ledger.rest({ from: 1, count })
-      return [name, stretches.flatMap((one) => cutUp(one, STRETCH_RUNS)).values()]
+      return [name, stretches.flatMap((one) => fragment(one, STRETCH_RUNS)).values()]
     }),
   )
   while (left.size > 0) {

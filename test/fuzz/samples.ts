@@ -4,7 +4,7 @@ import { decodeLink, encodeLink } from '../../src/core/wire/link.ts'
 import type { LinkType } from '../../src/core/wire/link.ts'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../src/core/map/item.ts'
-import type { RawRecord } from '../../src/core/map/raw-batch.ts'
+import type { RawRecord } from '../../src/core/map/records/raw-batch.ts'
 import { binary, Fleet, hash } from '../support/fleet.ts'
 import type { Observer } from '../support/fleet.ts'
 
@@ -35,7 +35,7 @@ export function everyMessageScene(observer: Observer = {}): Fleet {
   fleet.pass(50)
   fleet.connect(a!, b!)
   fleet.pass(3_000)
-  fleet.cut(a!, b!)
+  fleet.partition(a!, b!)
   fleet.pass(4_000)
   for (let i = 0; i < 5; i++) fleet.write(a!, [{ op: 'delete', key: binary(`key${i}`) }])
   fleet.write(b!, [{ op: 'put', key: binary('key9') }])

@@ -4,13 +4,13 @@ import { Change } from '../../src/core/map/change.ts'
 import { applyKeyState } from '../../src/core/anti-entropy/apply-key-state.ts'
 import { decodeKeyState } from '../../src/core/anti-entropy/key-state.ts'
 import type { KeyStateJudge } from '../../src/core/anti-entropy/apply-key-state.ts'
-import { decodeLoneItems } from '../../src/core/anti-entropy/lone-items.ts'
+import { decodeLoneItems } from '../../src/core/anti-entropy/pull/lone-items.ts'
 import { Answerer } from '../../src/core/anti-entropy/answerer.ts'
 import { compareDigests, decodeDigest, makeDigest } from '../../src/core/anti-entropy/digest.ts'
-import { PullAsk } from '../../src/core/anti-entropy/pull-ask.ts'
-import { nextClaims } from '../../src/core/anti-entropy/ranges.ts'
-import { decodeRangeClaims } from '../../src/core/anti-entropy/range-codec.ts'
-import { Loader } from '../../src/core/map/loader.ts'
+import { PullAsk } from '../../src/core/anti-entropy/pull/pull-ask.ts'
+import { nextClaims } from '../../src/core/anti-entropy/ranges/ranges.ts'
+import { decodeRangeClaims } from '../../src/core/anti-entropy/ranges/range-codec.ts'
+import { Loader } from '../../src/core/map/records/loader.ts'
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import { Replica } from '../../src/core/map/replica.ts'
 import { decodeItem } from '../../src/core/map/item.ts'
@@ -84,7 +84,7 @@ export function fuzzTargets(): Target[] {
     ...textTargets(),
     ...tokenTargets(),
     frameTarget(),
-    tellingTarget(),
+    peerExchangeTarget(),
     linesTarget(),
     queryTarget(),
     ...rosterTargets(),
@@ -381,7 +381,7 @@ const SPLITTING_ERRORS = new Set([
 ])
 
 /** What peers report about others, with their addresses. */
-function tellingTarget(): Target {
+function peerExchangeTarget(): Target {
   const peer = '12D3KooWGRwaHWPNdunu89DZG3r7c2CvHS1qHfqBQ1kbJY9EykZQ'
   const addresses = [`/ip4/192.0.2.1/tcp/7400/p2p/${peer}`, '/dns4/host.example/tcp/7400']
   const exchangeSchedule = [

@@ -3,7 +3,7 @@
  * lie. `SEEDS` and `SEED` choose the number of fleets, and the first one.
  */
 import assert from 'node:assert/strict'
-import { LASTING_MS } from '../../src/core/peers/peer.ts'
+import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
 import type { LocalMutation } from '../../src/core/map/writes.ts'
 import { ConvergeCheck } from '../support/converge-check.ts'
 import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
@@ -45,7 +45,7 @@ class Run {
       settings: { ...SETTINGS, repair: { ...repair, removalHold: 20_000 } },
       faults: {
         linkDelay: [1, draw.pick([3, 40])],
-        linkCut: draw.pick([0, 0.002]),
+        linkReset: draw.pick([0, 0.002]),
         gossipDelay: [1, draw.pick([20, 2_000])],
         gossipLoss: draw.pick([0, 0.2, 0.7]),
         gossipDuplicate: 0.1,
@@ -75,7 +75,7 @@ class Run {
     fleet.heal()
     // What a replica has only heard of empties no key for a while after its start (R5).
     const speaks = (): boolean => fleet.nodes.every(({ live }) => !live.links.keepsHearsay())
-    fleet.until(speaks, LASTING_MS)
+    fleet.until(speaks, PERSISTENT_MS)
     fleet.pass(40_000)
     for (const node of fleet.nodes) {
       const answer = check.ask(node, 5_000)
@@ -114,7 +114,7 @@ class Run {
     else if (kind === 2 && a.engine !== undefined) fleet.stop(a)
     else if (kind === 3) fleet.resume(a)
     else if (a === b) return
-    else if (kind === 4) fleet.cut(a, b)
+    else if (kind === 4) fleet.partition(a, b)
     else if (kind === 5) fleet.connect(a, b)
     else if (kind === 6) fleet.deafen(a, b)
     else fleet.drop(a, b)

@@ -24,7 +24,7 @@ const MUTATIONS = [...RULE_MUTATIONS, ...KIND_MUTATIONS, ...EXPIRY_MUTATIONS]
 const WORKER = fileURLToPath(new URL('worker.js', import.meta.url))
 /** Processor time for one seed: most take a fraction of a second, a heavy one some seconds. */
 const HANG_CPU_MS = 60_000
-const LOOK_EVERY_MS = 2_000
+const POLL_MS = 2_000
 /** The unit of times in `/proc`, the same on every Linux. */
 const TICK_MS = 10
 const HEAP_MIB = 1024
@@ -83,7 +83,7 @@ function runSeeds(
       const property = `no end within ${HANG_CPU_MS / 1000} s of processor time`
       outcome = { kind: 'hung', seed, property }
       child.kill('SIGKILL')
-    }, LOOK_EVERY_MS)
+    }, POLL_MS)
     child.stderr?.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-2_000)))
     child.on('message', (message: Failure | { seed: number }) => {
       cpuAtSeed = cpuMsOf(child.pid)

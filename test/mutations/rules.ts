@@ -35,14 +35,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R2',
     what: 'what the opening does not name is taken to be as it is now, not as it was when the pull began',
-    file: 'anti-entropy/pull-ask.js',
-    find: `this.#told = context.snapshot();`,
-    replace: `this.#told = context;`,
+    file: 'anti-entropy/pull/pull-ask.js',
+    find: `this.#reported = context.snapshot();`,
+    replace: `this.#reported = context;`,
   },
   {
     name: 'R3',
     what: 'the context grows by what a pull opens with, before its ranges have come',
-    file: 'anti-entropy/pull-step.js',
+    file: 'anti-entropy/pull/pull-step.js',
     find: `        host.missing(new Map(this.#missing), !pull.moreBuckets);`,
     replace: `        host.missing(new Map(this.#missing), !pull.moreBuckets);
         this.#talk.commit(0, (change) => {
@@ -54,25 +54,29 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R3 missing',
     what: 'a range is taken whole although an item of it did not come',
-    file: 'anti-entropy/pull-step.js',
+    file: 'anti-entropy/pull/pull-step.js',
     find: `missing.get(actor) ?? intervals.EMPTY`,
     replace: `intervals.EMPTY`,
   },
   {
     name: 'R4',
     what: 'a dot that the answerer does not hold is removed, whether or not it has seen it',
-    file: 'anti-entropy/resolve.js',
+    file: 'anti-entropy/ranges/resolve.js',
     find: `                this.#wanted++;
                 continue;`,
     replace: `                this.#wanted++;`,
     also: [
-      { file: 'anti-entropy/resolve-step.js', find: ` && this.#view.hadSeen(dot)`, replace: `` },
+      {
+        file: 'anti-entropy/ranges/resolve-step.js',
+        find: ` && this.#view.hadSeen(dot)`,
+        replace: ``,
+      },
     ],
   },
   {
     name: 'R4 asker',
     what: 'what the list lacks is removed, whether or not the answerer has seen it',
-    file: 'anti-entropy/pull-step.js',
+    file: 'anti-entropy/pull/pull-step.js',
     find: `(dot) => pull.covers(dot)`,
     replace: `() => true`,
   },
@@ -105,14 +109,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R5 untold',
     what: 'a peer that has something and has not said what, since its turn has not come, is taken to have nothing',
     file: 'peers/peer.js',
-    find: `?? toldPartAt ?? this.#untoldSince`,
-    replace: `?? toldPartAt`,
+    find: `?? partialContextAt ?? this.#unreportedSince`,
+    replace: `?? partialContextAt`,
     from: 24_044_960,
   },
   {
     name: 'R5 asks',
     what: 'a pull removes what nothing shows to be removed but a context',
-    file: 'anti-entropy/pull-step.js',
+    file: 'anti-entropy/pull/pull-step.js',
     find: `mayGo: () => 'ask',`,
     replace: `mayGo: (items, vouched) => this.#talk.host.mayGo(items, vouched),`,
     from: 735_980,
@@ -189,7 +193,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R8',
     what: 'a store that lacks records is used as if it lacked none',
-    file: 'map/loader.js',
+    file: 'map/records/loader.js',
     find: `        if (damage.length === 0) {`,
     replace: `        damage.length = 0;
         if (damage.length === 0) {`,
@@ -197,7 +201,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R8 context',
     what: 'the context of a damaged store is kept',
-    file: 'map/loader.js',
+    file: 'map/records/loader.js',
     find: `        const replica = new Replica(this.#hash);
         for (const [actor, seen] of gather(this.#items.map(rangeOf)))
             replica.context.add(actor, seen);`,
@@ -307,7 +311,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R15 since',
     what: 'what a peer claims since the two compared is believed',
-    file: 'anti-entropy/resolve-step.js',
+    file: 'anti-entropy/ranges/resolve-step.js',
     find: ` && this.#view.hadSeen(dot)`,
     replace: ``,
     from: 609_635,
@@ -337,7 +341,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     replace: `return undefined;`,
     also: [
       {
-        file: 'anti-entropy/lone-items.js',
+        file: 'anti-entropy/pull/lone-items.js',
         find: `return envelopes.map(`,
         replace: `if (envelopes.some((bytes, index) => !decodeChecked(bytes, checks, index, hash)))
         return undefined;
@@ -356,7 +360,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'repair resends',
     what: 'a pull brings all that the answerer has of an actor, whatever the asker has said',
-    file: 'anti-entropy/pull-answer.js',
+    file: 'anti-entropy/pull/pull-answer.js',
     find: `const due = intervals.subtract(missing, intervalsIn(recent, actor));`,
     replace: `const due = mine;`,
   },

@@ -10,7 +10,7 @@ import {
   BOOK_PEERS_MAX,
   FORGET_AFTER_MS,
   MET_ADDRESSES_MAX,
-  TOLD_ADDRESSES_MAX,
+  ADVERTISED_ADDRESSES_MAX,
 } from '../../src/net/address/address-book.ts'
 import { notingLog, until } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
@@ -41,8 +41,8 @@ describe('address book', () => {
     const book = await AddressBook.open(undefined, log)
     book.saw('p', [at(1)], [at(7), at(8)])
     book.saw('p', [at(2)])
-    assert.equal(book.told('p', [at(8), at(1)]), false, 'no news')
-    assert.equal(book.told('p', [at(9), at(1)]), true)
+    assert.equal(book.reported('p', [at(8), at(1)]), false, 'no news')
+    assert.equal(book.reported('p', [at(9), at(1)]), true)
     assert.deepEqual(book.get('p')!.addresses, [at(2), at(1), at(9), at(7), at(8)])
     book.saw('p', [at(9)])
     assert.equal(book.get('p')!.addresses[0], at(9))
@@ -53,7 +53,7 @@ describe('address book', () => {
     const worked = Array.from({ length: MET_ADDRESSES_MAX }, (_, i) => at(i + 1))
     for (const address of worked) book.saw('p', [address])
     const others = Array.from({ length: 2 * BOOK_ADDRESSES_PER_PEER_MAX }, (_, i) => at(100 + i))
-    book.told('p', others)
+    book.reported('p', others)
     book.saw('p', [], others)
     const { addresses } = book.get('p')!
     assert.deepEqual(addresses.slice(0, worked.length), worked.reverse())
@@ -63,8 +63,8 @@ describe('address book', () => {
   it('is limited: a peer that is met replaces the one met longest ago, a peer that is only reported replaces none', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let i = 0; i < BOOK_PEERS_MAX; i++) book.saw(`p${i}`, [at(1)])
-    assert.equal(book.told('rumour', [at(1)]), false)
-    assert.equal(book.told('p5', [at(2)]), true, 'a full book takes no news of its peers')
+    assert.equal(book.reported('rumour', [at(1)]), false)
+    assert.equal(book.reported('p5', [at(2)]), true, 'a full book takes no news of its peers')
     book.saw('p0', [])
     book.saw('met', [at(1)])
     assert.equal(book.size, BOOK_PEERS_MAX)
@@ -76,7 +76,7 @@ describe('address book', () => {
     const book = await AddressBook.open(undefined, log)
     const now = performance.now()
     for (const peer of ['linked', 'met']) book.saw(peer, [at(1)])
-    book.told('heard', [at(1)])
+    book.reported('heard', [at(1)])
     const linked = (peer: string): boolean => peer === 'linked'
     book.age(now + FORGET_AFTER_MS / 2 + 60_000, linked)
     assert.deepEqual(names(book).sort(), ['linked', 'met'])
@@ -103,14 +103,14 @@ describe('address book', () => {
 
   it('keeps all addresses in a form that version 0.1.0 reads, and reads what that has written', async () => {
     const book = await AddressBook.open(file, log)
-    const others = Array.from({ length: 2 * TOLD_ADDRESSES_MAX }, (_, i) => at(100 + i))
+    const others = Array.from({ length: 2 * ADVERTISED_ADDRESSES_MAX }, (_, i) => at(100 + i))
     book.saw('p', [at(1)], others)
     book.hasPort('/ip4/127.0.0.1/tcp/0', 4321)
     await book.close()
     const again = await AddressBook.open(file, log)
     assert.deepEqual(again.get('p')?.addresses, [at(1), ...others])
     assert.equal(again.lastPort('/ip4/127.0.0.1/tcp/0'), 4321)
-    again.told('p', [at(99)])
+    again.reported('p', [at(99)])
     assert.equal(again.get('p')?.addresses[0], at(1), 'it is no longer known to have worked')
     await again.close()
 
@@ -120,7 +120,7 @@ describe('address book', () => {
       addresses,
       lastSeen,
     }))
-    assert.equal(peers[0]?.addresses.length, TOLD_ADDRESSES_MAX)
+    assert.equal(peers[0]?.addresses.length, ADVERTISED_ADDRESSES_MAX)
     await writeFile(file, JSON.stringify({ version: 1, peers }))
     const old = await AddressBook.open(file, log)
     assert.deepEqual(old.get('p')?.addresses, peers[0]?.addresses)
@@ -223,7 +223,7 @@ describe('address book', () => {
       }))
       await writeFile(file, JSON.stringify({ version: 1, peers: peers.reverse() }))
       const book = await AddressBook.open(file, log)
-      book.told('old', [at(1)])
+      book.reported('old', [at(1)])
       book.age(performance.now(), () => false)
       assert.deepEqual(ages(book), expected)
     })
@@ -243,15 +243,15 @@ describe('address book', () => {
 
     it('keeps a reported peer for a week', async () => {
       const book = await AddressBook.open(undefined, log)
-      book.told('p', [at(1)])
+      book.reported('p', [at(1)])
       book.age(performance.now() + 7 * 24 * HOUR_MS, () => false)
       assert.deepEqual(names(book), ['p'])
     })
 
     const changes: [what: string, isWritten: boolean, change: (book: AddressBook) => unknown][] = [
       ['a meeting', true, (book) => book.saw('p', [])],
-      ['a new address', true, (book) => book.told('p', [at(2)])],
-      ['a known address', false, (book) => book.told('p', [at(1)])],
+      ['a new address', true, (book) => book.reported('p', [at(2)])],
+      ['a known address', false, (book) => book.reported('p', [at(1)])],
       ['a new port', true, (book) => book.hasPort('any', 2)],
       ['the same port', false, (book) => book.hasPort('any', 1)],
       ['forgetting a peer', true, (book) => book.forget('p')],

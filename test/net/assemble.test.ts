@@ -36,7 +36,7 @@ const RARELY = {
   sweepIntervalMs: HOUR_MS,
 }
 
-function tellingsOn(line: MemoryConnection): ReturnType<typeof decodeExchangeMessage>[] {
+function exchangesOn(line: MemoryConnection): ReturnType<typeof decodeExchangeMessage>[] {
   const frames = line.opened(PEERS_PROTOCOL).flatMap(({ arrived }) => [...decode(arrived)])
   return frames.map((frame) => decodeExchangeMessage(frame.subarray()))
 }
@@ -165,11 +165,11 @@ describe('the parts of a transport', () => {
     })
     const b = await link(B)
     await link(C)
-    const told = (): object[] => tellingsOn(b).map(({ peers }) => peers)
+    const reported = (): object[] => exchangesOn(b).map(({ peers }) => peers)
     await time.pass(999)
-    assert.deepEqual(told(), [[]])
+    assert.deepEqual(reported(), [[]])
     await time.pass(5_000)
-    assert.deepEqual(told(), [[], [{ peer: C, addresses: [ADDRESS], name: 'db' }]])
+    assert.deepEqual(reported(), [[], [{ peer: C, addresses: [ADDRESS], name: 'db' }]])
   })
 
   it('dial a lost peer again, and tell others of the loss until it is back', async () => {
@@ -178,22 +178,22 @@ describe('the parts of a transport', () => {
     await time.pass(1_000)
     await c.close()
     await time.pass(1_000)
-    assert.deepEqual([dialled, tellingsOn(b).at(-1)?.lost], [[`${ADDRESS}/p2p/${C}`], [C]])
+    assert.deepEqual([dialled, exchangesOn(b).at(-1)?.lost], [[`${ADDRESS}/p2p/${C}`], [C]])
     await link(C)
     await time.pass(1_000)
-    assert.deepEqual(tellingsOn(b).at(-1)?.lost, [])
+    assert.deepEqual(exchangesOn(b).at(-1)?.lost, [])
   })
 
   it('do not repeat a telling that was sent early, and send none after the stop', async () => {
     await start()
     const b = await link(B)
-    running.exchangeSchedule.tellAll()
+    running.exchangeSchedule.sendToAll()
     await time.pass(5_000)
-    assert.equal(tellingsOn(b).length, 2, 'one for the link, and the early one')
-    running.exchangeSchedule.tellAllSoon()
+    assert.equal(exchangesOn(b).length, 2, 'one for the link, and the early one')
+    running.exchangeSchedule.sendToAllSoon()
     running.exchangeSchedule.stop()
     await time.pass(5_000)
-    assert.equal(tellingsOn(b).length, 2, 'a telling after the stop')
+    assert.equal(exchangesOn(b).length, 2, 'a telling after the stop')
   })
 
   it('plan no telling for a change after the stop', async () => {
@@ -201,12 +201,12 @@ describe('the parts of a transport', () => {
     running.exchangeSchedule.stop()
     const b = await link(B)
     await time.pass(5_000)
-    assert.equal(tellingsOn(b).length, 1, 'only the one for the link')
+    assert.equal(exchangesOn(b).length, 1, 'only the one for the link')
   })
 
   it('tell nobody of others if the exchange is off', async () => {
     await start({ tuning: { exchangePeers: false } })
-    assert.deepEqual(tellingsOn(await link(B)), [])
+    assert.deepEqual(exchangesOn(await link(B)), [])
   })
 
   it('log a telling or a sweep that fails, and go on', async () => {
@@ -237,7 +237,7 @@ describe('the parts of a transport', () => {
 
   it('give up a surplus link, say so to its peer first, and do not dial it again', async () => {
     await start({
-      tuning: { linksWanted: 5, linksMax: 4, linkSparedMs: 500, surplusIntervalMs: 500 },
+      tuning: { linksWanted: 5, linksMax: 4, linkGraceMs: 500, surplusIntervalMs: 500 },
     })
     for (let number = 1; number <= 5; number++) await hear(await link(peerId(number)), {})
     const upkeep = new Upkeep(host, running)
@@ -246,7 +246,7 @@ describe('the parts of a transport', () => {
     await time.pass(MINUTE_MS)
     const given = lines.filter(({ fate }) => fate !== 'open')
     assert.deepEqual(
-      given.map((line) => [line.fate, tellingsOn(line).at(-1)?.leaving]),
+      given.map((line) => [line.fate, exchangesOn(line).at(-1)?.leaving]),
       [['there are enough links', true]],
     )
     assert.deepEqual(
@@ -278,10 +278,10 @@ describe('the parts of a transport', () => {
   })
 
   it('dial announced peers, but not this daemon, nor one that is not allowed', async () => {
-    const strangers = Array.from({ length: 64 }, (_, i) => peerId(100 + i))
+    const outsiders = Array.from({ length: 64 }, (_, i) => peerId(100 + i))
     await start({ discovery: 'fleet', allows: (peer) => peer === B })
     await running.discovery?.start()
-    for (const peer of [SELF, ...strangers, B]) lan.announce('fleet', peer, [ADDRESS])
+    for (const peer of [SELF, ...outsiders, B]) lan.announce('fleet', peer, [ADDRESS])
     await time.pass(1_000)
     assert.deepEqual(dialled, [`${ADDRESS}/p2p/${B}`])
   })

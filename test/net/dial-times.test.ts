@@ -121,7 +121,7 @@ describe('the dial loop', () => {
 
     it('does not dial while a dial is under way', async () => {
       answer = hang
-      start([at(1)]).afresh()
+      start([at(1)]).resetBackoff()
       assert.deepEqual(await timesWithin(2 * MINUTE_MS), [0])
     })
 
@@ -195,7 +195,7 @@ describe('the dial loop', () => {
       it('begins again with short pauses when the rules of admission have changed', async () => {
         const dialler = startWithPeer()
         await dialsWithin(2_500)
-        dialler.afresh()
+        dialler.resetBackoff()
         assert.deepEqual(await timesWithin(1_200), [300, 600, 1_200])
         dialler.stop()
         time.assertNoTimers()

@@ -50,13 +50,13 @@ describe('libp2p transport: admission', () => {
 
   it('refuses strangers with plain Noise, in both directions', async () => {
     const a = await net.world.peer('a')
-    const stranger = await net.rawPeer(await generateKeyPair('Ed25519'), [noise()])
+    const outsider = await net.rawPeer(await generateKeyPair('Ed25519'), [noise()])
     await assert.rejects(
-      a.transport.connect(stranger.address),
+      a.transport.connect(outsider.address),
       refused(/another network key, or is not a hearsay daemon/),
     )
-    await assert.rejects(stranger.dial(a.address))
-    assert.equal(stranger.node.getConnections().length, 0)
+    await assert.rejects(outsider.dial(a.address))
+    assert.equal(outsider.node.getConnections().length, 0)
     assert.deepEqual(a.events, [])
   })
 
@@ -68,13 +68,13 @@ describe('libp2p transport: admission', () => {
       const label = labelOfSecret()
       const a = await net.world.peer('a')
       const key = await generateKeyPair('Ed25519')
-      const stranger = await net.rawPeer(key, [pretender(label, prologue)])
+      const outsider = await net.rawPeer(key, [pretender(label, prologue)])
       await assert.rejects(
-        a.transport.connect(stranger.address),
+        a.transport.connect(outsider.address),
         refused(/pretends to have this network key/),
       )
-      await assert.rejects(stranger.dial(a.address))
-      assert.equal(stranger.node.getConnections().length, 0)
+      await assert.rejects(outsider.dial(a.address))
+      assert.equal(outsider.node.getConnections().length, 0)
       assert.deepEqual(a.events, [])
     })
   }

@@ -314,7 +314,7 @@ describe('libp2p transport', () => {
         exchangePeers: true,
         linksWanted: 4,
         linksMax: 7,
-        linkSparedMs: 300,
+        linkGraceMs: 300,
         surplusIntervalMs: 100,
         exploreIntervalMs: 1e9,
       }

@@ -96,9 +96,9 @@ describe('a link', () => {
     it('carries messages both ways, and counts them', async () => {
       for (const text of ['one', 'three']) {
         assert.ok(link.send('control', Buffer.from(text)))
-        assert.ok(link.isTelling)
+        assert.ok(link.hasJustQueued)
         await time.pass(10)
-        assert.ok(!link.isTelling)
+        assert.ok(!link.hasJustQueued)
       }
       theirs.far.send(frame('back'))
       await turns()
@@ -179,7 +179,7 @@ describe('a link', () => {
     it('is down for its user at once when it leaves, and has left when the peer has read everything', async () => {
       link.send('control', Buffer.from('why'))
       link.leave('enough', 1_000, () => events.push('left'))
-      assert.ok(!link.isTelling)
+      assert.ok(!link.hasJustQueued)
       theirs.far.send(frame('late'))
       await turns()
       assert.deepEqual(events, ['down: enough'])

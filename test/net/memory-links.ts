@@ -46,7 +46,7 @@ export class MemoryLinks {
   connect(nonce?: string, line = new MemoryConnection()): MemoryConnection {
     line.remoteAddr = `/ip4/10.0.0.2/tcp/${this.#lines.push(line)}`
     line.addEventListener('close', () => this.links.connectionClosed(line.connection))
-    if (nonce !== undefined) this.links.shookHands('b', line.remoteAddr, nonce)
+    if (nonce !== undefined) this.links.onHandshakeDone('b', line.remoteAddr, nonce)
     this.links.connectionOpened(line.connection)
     return line
   }

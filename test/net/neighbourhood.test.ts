@@ -9,13 +9,13 @@ import { ringNeighbours, shuffled, surplus, toDial } from '../../src/net/discove
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { Seeded } from '../support/seeded.ts'
 
-const { linksWanted: WANTED, linksMax: MAX, linkSparedMs: SPARED_MS } = TUNING_DEFAULTS
+const { linksWanted: WANTED, linksMax: MAX, linkGraceMs: SPARED_MS } = TUNING_DEFAULTS
 /** No more than this is few. */
 const FEW = 16
 const ROUND_MS = 60_000
 const LINKS_MIN = 6
 /** Connections that were closed in a round because there were too many. */
-const LOOKS = ROUND_MS / TUNING_DEFAULTS.surplusIntervalMs
+const CHECKS_PER_SILENCE = ROUND_MS / TUNING_DEFAULTS.surplusIntervalMs
 
 function seeded(seed: number): () => number {
   const random = new Seeded(seed)
@@ -29,7 +29,7 @@ class Model {
   readonly links = new Map<string, Map<string, number>>()
   readonly known = new Map<string, Set<string>>()
   /** Pairs that cannot reach each other. */
-  cut = (_a: string, _b: string): boolean => false
+  partition = (_a: string, _b: string): boolean => false
   now = 0
   dials = 0
 
@@ -74,11 +74,12 @@ class Model {
       }
     }
     for (const name of order) this.dial(name)
-    for (let look = 0; look < LOOKS; look++) for (const name of order) this.giveUp(name)
+    for (let look = 0; look < CHECKS_PER_SILENCE; look++)
+      for (const name of order) this.giveUp(name)
   }
 
   dial(name: string): void {
-    const reachable = (peer: string): boolean => this.alive.has(peer) && !this.cut(name, peer)
+    const reachable = (peer: string): boolean => this.alive.has(peer) && !this.partition(name, peer)
     const unlinked = [...this.known.get(name)!].filter((peer) => !this.links.get(name)!.has(peer))
     const linked = new Set(this.linksOf(name))
     const { ring, others } = toDial(
@@ -110,7 +111,7 @@ class Model {
       upAt,
       links: this.links.get(peer)!.size,
     }))
-    const bounds = { wanted: WANTED, max: MAX, sparedMs: SPARED_MS }
+    const bounds = { wanted: WANTED, max: MAX, graceMs: SPARED_MS }
     for (const peer of surplus(name, views, bounds, this.now, this.random)) this.unlink(name, peer)
   }
 
@@ -174,14 +175,14 @@ describe('neighbourhood', () => {
       const model = new Model(count, count + 2)
       model.rounds(12)
       const half = (name: string): boolean => Number(name.split('-')[1]) < count / 2
-      model.cut = (a, b) => half(a) !== half(b)
+      model.partition = (a, b) => half(a) !== half(b)
       for (const name of model.names) {
         for (const other of model.linksOf(name))
-          if (model.cut(name, other)) model.unlink(name, other)
+          if (model.partition(name, other)) model.unlink(name, other)
       }
       model.rounds(20)
       assert.equal(model.islands().length, 2)
-      model.cut = () => false
+      model.partition = () => false
       model.rounds(10)
       assert.equal(model.islands().length, 1)
     })
@@ -227,7 +228,7 @@ describe('neighbourhood', () => {
 
   describe('surplus', () => {
     const now = 1_000_000
-    const bounds = { wanted: WANTED, max: MAX, sparedMs: SPARED_MS }
+    const bounds = { wanted: WANTED, max: MAX, graceMs: SPARED_MS }
     const view = (i: number, changes = {}) => ({
       peer: `p${i}`,
       upAt: 0,

@@ -4,7 +4,7 @@ import type { Transport } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { onLastPorts } from '../../src/net/libp2p/last-ports.ts'
-import { toldAddresses } from '../../src/net/libp2p/wires.ts'
+import { advertisedAddresses } from '../../src/net/libp2p/wires.ts'
 import { turns } from '../support/turns.ts'
 import { peerId } from './peer-ids.ts'
 
@@ -46,7 +46,7 @@ describe('a daemon that listens', () => {
     const listening = (): Multiaddr[][] =>
       ordered.toReversed().map((address) => [multiaddr(address)])
     const node = { peerId: peerId(1), services: { wires: { listening } } }
-    const told = toldAddresses(node as unknown as Parameters<typeof toldAddresses>[0])
+    const told = advertisedAddresses(node as unknown as Parameters<typeof advertisedAddresses>[0])
     assert.deepEqual(
       told.map(String),
       ordered.map((address) => `${address}/p2p/${peerId(1)}`),

@@ -5,7 +5,7 @@ import type { Connection, Stream } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { decode, encode } from 'it-length-prefixed'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { AddressBook, TOLD_ADDRESSES_MAX } from '../../src/net/address/address-book.ts'
+import { AddressBook, ADVERTISED_ADDRESSES_MAX } from '../../src/net/address/address-book.ts'
 import {
   decodeExchangeMessage,
   PeerExchange,
@@ -25,7 +25,7 @@ describe('what a peer tells of others', () => {
   let book: AddressBook
   let neighbours: string[]
   let excluded: string
-  let told: ReturnType<typeof decodeExchangeMessage>[]
+  let reported: ReturnType<typeof decodeExchangeMessage>[]
   let exchange: PeerExchange
 
   /** A connection to a peer at this address. What is sent over it is noted. */
@@ -33,7 +33,7 @@ describe('what a peer tells of others', () => {
     const stream = Object.assign(new EventTarget(), {
       writeStatus: 'writable',
       send: (bytes: Uint8ArrayList) => {
-        for (const one of decode([bytes])) told.push(decodeExchangeMessage(one.subarray()))
+        for (const one of decode([bytes])) reported.push(decodeExchangeMessage(one.subarray()))
         return true
       },
       close: () => Promise.resolve(),
@@ -48,7 +48,7 @@ describe('what a peer tells of others', () => {
     book = await AddressBook.open(undefined, notingLog([]))
     neighbours = []
     excluded = ''
-    told = []
+    reported = []
     exchange = new PeerExchange({
       self: 'self',
       neighbours: () => neighbours,
@@ -74,11 +74,11 @@ describe('what a peer tells of others', () => {
     neighbours = ['local', 'remote', a, b]
     excluded = b
     for (const peer of [a, b]) book.saw(peer, [NEAR, FAR])
-    for (const to of ['local', 'remote']) await exchange.tell(to)
-    const [near, far] = told.map(({ peers }) => peers.find(({ peer }) => peer === a)!.addresses)
+    for (const to of ['local', 'remote']) await exchange.sendTo(to)
+    const [near, far] = reported.map(({ peers }) => peers.find(({ peer }) => peer === a)!.addresses)
     assert.deepEqual(near!.sort(), [FAR, NEAR])
     assert.deepEqual(far, [FAR], 'loopback of this machine is of no use elsewhere')
-    for (const { peers, links, accepts, leaving } of told) {
+    for (const { peers, links, accepts, leaving } of reported) {
       assert.equal(peers.length, 2, 'neither the receiver nor the one that may not connect')
       assert.ok(peers.every(({ peer }) => peer !== b))
       assert.deepEqual([links, accepts, leaving], [4, ['label'], undefined])
@@ -94,10 +94,10 @@ describe('what a peer tells of others', () => {
       book.saw(peer, [FAR])
       exchange.gone(peer, true)
     }
-    await exchange.tell('remote', true)
-    const [telling] = told
+    await exchange.sendTo('remote', true)
+    const [telling] = reported
     assert.equal(telling!.peers.length, 32)
-    assert.ok(telling!.peers.every((one) => one.addresses.length === TOLD_ADDRESSES_MAX))
+    assert.ok(telling!.peers.every((one) => one.addresses.length === ADVERTISED_ADDRESSES_MAX))
     assert.ok(telling!.peers.every(({ release }) => release === 'r'.repeat(100)))
     assert.equal(telling!.lost?.length, 32)
     assert.equal(telling!.leaving, true)
@@ -107,8 +107,8 @@ describe('what a peer tells of others', () => {
     const [longest, tooLong] = [200, 201].map((length) => `/dns/${'a'.repeat(length - 11)}/tcp/1`)
     neighbours = ['p']
     book.saw('p', [tooLong!, longest!])
-    await exchange.tell('remote')
-    assert.deepEqual(told[0]?.peers[0]?.addresses, [longest])
+    await exchange.sendTo('remote')
+    assert.deepEqual(reported[0]?.peers[0]?.addresses, [longest])
   })
 
   it('names the lost, unless they are back, were given up, or were forgotten', async () => {
@@ -118,8 +118,8 @@ describe('what a peer tells of others', () => {
     exchange.gone(parted, false)
     exchange.linked(back)
     book.forget(forgotten)
-    await exchange.tell('remote')
-    assert.deepEqual(told[0]!.lost, [lost])
+    await exchange.sendTo('remote')
+    assert.deepEqual(reported[0]!.lost, [lost])
   })
 })
 
@@ -171,8 +171,8 @@ describe('what a peer hears of others', () => {
     time.assertNoTimers()
   }
 
-  async function lossesTold(): Promise<object> {
-    await stateOf(exchange.tell(A))
+  async function lossesReported(): Promise<object> {
+    await stateOf(exchange.sendTo(A))
     const { arrived, far } = line.opened(PEERS_PROTOCOL).at(-1)!
     assert.equal(far.remoteWriteStatus, 'closed')
     const [frame] = decode(arrived)
@@ -213,7 +213,7 @@ describe('what a peer hears of others', () => {
     await time.pass(1_000)
     await hear(A, { peers: [entry(X, { name: 'db' })] })
     assert.deepEqual(
-      [...exchange.toldOf()],
+      [...exchange.reportedPeers()],
       [[X, { name: 'db', release: '1.0.0', at: performance.now() }]],
     )
   })
@@ -221,18 +221,18 @@ describe('what a peer hears of others', () => {
   it('of losses is passed on one step, unless it knows better', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
     assert.deepEqual(exchange.lostOf(), new Set([X, B, Y]))
-    assert.deepEqual(await lossesTold(), { lost: [], lostElsewhere: [X] })
+    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
     await hear(B, { peers: [entry(X)] })
-    assert.deepEqual(await lossesTold(), { lost: [], lostElsewhere: [] })
+    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
   it('ends its own report of a loss, unless it was heard before the loss', async () => {
     await hear(B, { peers: [entry(X)] })
     await time.pass(1)
     exchange.gone(X, true)
-    assert.deepEqual(await lossesTold(), { lost: [X], lostElsewhere: [] })
+    assert.deepEqual(await lossesReported(), { lost: [X], lostElsewhere: [] })
     await hear(B, { peers: [entry(X)] })
-    assert.deepEqual(await lossesTold(), { lost: [], lostElsewhere: [] })
+    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
   it('of a farewell counts, also if the link has ended before it is read', async () => {
@@ -240,18 +240,18 @@ describe('what a peer hears of others', () => {
     exchange.gone(X, true)
     await hear(X, { leaving: true })
     assert.deepEqual(
-      [events, await lossesTold()],
+      [events, await lossesReported()],
       [[{ leaving: X }], { lost: [], lostElsewhere: [] }],
     )
   })
 
   it('is answered with changes only, if both keep a member list', async () => {
-    const told: string[][] = []
+    const reported: string[][] = []
     const stream = Object.assign(new EventTarget(), {
       writeStatus: 'writable',
       send: (bytes: Uint8ArrayList) => {
         for (const one of decode([bytes])) {
-          told.push(
+          reported.push(
             decodeExchangeMessage(one.subarray())
               .peers.map(({ peer }) => peer)
               .sort(),
@@ -267,15 +267,16 @@ describe('what a peer hears of others', () => {
     for (const peer of [A, B, X]) book.saw(peer, [FAR])
     await hear(A, { memberList: true })
     await hear(B, {})
-    const tell = async (peer: string): Promise<string[][]> => {
-      await exchange.tell(peer)
-      return told.splice(0)
+    const sendTo = async (peer: string): Promise<string[][]> => {
+      await exchange.sendTo(peer)
+      return reported.splice(0)
     }
-    assert.deepEqual(await tell(A), [[B, X].sort()])
-    assert.deepEqual(await tell(A), [])
+    assert.deepEqual(await sendTo(A), [[B, X].sort()])
+    assert.deepEqual(await sendTo(A), [])
     book.saw(X, ['/ip4/10.0.0.6/tcp/4001'])
-    assert.deepEqual(await tell(A), [[X]])
-    for (let i = 0; i < 2; i++) assert.deepEqual(await tell(B), [[A, X].sort()], 'an older release')
+    assert.deepEqual(await sendTo(A), [[X]])
+    for (let i = 0; i < 2; i++)
+      assert.deepEqual(await sendTo(B), [[A, X].sort()], 'an older release')
   })
 
   it('must come within ten seconds', async () => {
@@ -293,7 +294,7 @@ describe('what a peer hears of others', () => {
       const { near, far } = await line.peerOpens()
       Object.assign(near, { [step]: fail })
       line.newStream = () => Promise.resolve(near)
-      assert.deepEqual([await stateOf(exchange.tell(A)), far.status], ['broken', 'reset'])
+      assert.deepEqual([await stateOf(exchange.sendTo(A)), far.status], ['broken', 'reset'])
     })
   }
 })

@@ -32,7 +32,7 @@ describe('the upkeep of a transport', () => {
     performance.now = now
 
     const stored = new Set([here, gone])
-    const done = { told: 0, hungUp: [] as string[] }
+    const done = { reported: 0, hungUp: [] as string[] }
     const connectionsTo = (peer: PeerId): object[] => (peer.equals(here) ? [{}] : [])
     const linked = new Map([[String(here), { upAt: 0 }]])
     const running = {
@@ -55,7 +55,7 @@ describe('the upkeep of a transport', () => {
           return { reopened: 2, hopeless: done.hungUp.length === 0 ? [String(here)] : [] }
         },
       },
-      exchangeSchedule: { tellAll: () => done.told++ },
+      exchangeSchedule: { sendToAll: () => done.reported++ },
     } as unknown as Running
     const counters = zeroCounters()
     const tuning = { ...TUNING_DEFAULTS, ...SOON }
@@ -65,7 +65,7 @@ describe('the upkeep of a transport', () => {
     )
     try {
       await until('the store to have nobody who is gone', () => !stored.has(gone))
-      await until('others to be told', () => done.told > 0)
+      await until('others to be told', () => done.reported > 0)
       await until('the end of the link without gossip', () => done.hungUp.length > 0)
     } finally {
       upkeep.stop()

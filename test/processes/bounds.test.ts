@@ -26,10 +26,10 @@ describe('bounds of a real daemon', function () {
   this.timeout(600_000)
   const fleet = useFleet()
 
-  type ServerState = (daemon: TestDaemon, key: Uint8Array, value: Uint8Array) => Promise<string>
+  type WritePath = (daemon: TestDaemon, key: Uint8Array, value: Uint8Array) => Promise<string>
 
   /** Each of them puts, and returns the code of the refusal, or `done`. */
-  const doors: Record<string, ServerState> = {
+  const writePaths: Record<string, WritePath> = {
     'PUT of a key': async ({ client }, key, value) => {
       return client.put(key, value).then(
         () => 'done',
@@ -75,19 +75,19 @@ describe('bounds of a real daemon', function () {
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
     const small = bytes('v')
-    for (const [name, door] of Object.entries(doors)) {
+    for (const [name, writePath] of Object.entries(writePaths)) {
       const largest = Buffer.alloc(KEY_BYTES_MAX, name)
-      assert.equal(await door(a, new Uint8Array(0), small), 'EMPTY_KEY', name)
+      assert.equal(await writePath(a, new Uint8Array(0), small), 'EMPTY_KEY', name)
       assert.equal(
-        await door(a, Buffer.alloc(KEY_BYTES_MAX + 1, 'k'), small),
+        await writePath(a, Buffer.alloc(KEY_BYTES_MAX + 1, 'k'), small),
         'KEY_TOO_LARGE',
         name,
       )
-      assert.equal(await door(a, largest, small), 'done', name)
+      assert.equal(await writePath(a, largest, small), 'done', name)
       const tooLarge = Buffer.alloc(VALUE_BYTES_MAX + 1, 'x')
-      assert.equal(await door(a, bytes(name), tooLarge), 'VALUE_TOO_LARGE', name)
+      assert.equal(await writePath(a, bytes(name), tooLarge), 'VALUE_TOO_LARGE', name)
       assert.equal((await a.client.get(bytes(name))).found, false, name)
-      assert.equal(await door(a, bytes(`empty-${name}`), new Uint8Array(0)), 'done', name)
+      assert.equal(await writePath(a, bytes(`empty-${name}`), new Uint8Array(0)), 'done', name)
     }
     await a.client.put(bytes('largest'), Buffer.alloc(VALUE_BYTES_MAX, 'x'))
     await converged([a, b])

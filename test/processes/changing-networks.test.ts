@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { NotPermitted } from '../campaigns/campaign.ts'
-import { replacePods } from '../campaigns/harms/pods.ts'
+import { replacePods } from '../campaigns/scenarios/pods.ts'
 import { bytes, skipBecause, until, useFleet } from '../support/daemons.ts'
 import type { Settings, TestDaemon } from '../support/daemons.ts'
 import { Namespaces } from '../support/network.ts'
@@ -52,7 +52,7 @@ describe('a fleet on real networks', function () {
       return ((await c.client.status()).counters['deltasReceived'] ?? 0) > before
     }
     await until('gossip', arrives)
-    network.cut(0, 2)
+    network.partition(0, 2)
     await until('the suspicion', async () => {
       await arrives()
       return a.logged('gossip goes around it').length > 0

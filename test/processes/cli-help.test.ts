@@ -16,7 +16,7 @@ function loggedCodes(): string[] {
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   const sources = files.filter((file) => file.endsWith('.ts'))
   const text = sources.map((file) => readFileSync(path.join('src', file), 'utf8')).join('\n')
-  const found = text.matchAll(/(?:\bcode: |#tell\('\w+', )'([A-Z]+(?:_[A-Z]+)+)'/g)
+  const found = text.matchAll(/(?:\bcode: |#report\('\w+', )'([A-Z]+(?:_[A-Z]+)+)'/g)
   return [...new Set(Array.from(found, ([, code]) => code!))]
 }
 

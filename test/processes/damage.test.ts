@@ -5,7 +5,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import path from 'node:path'
 import { converged, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
-import { Damaged } from '../campaigns/harms/damaged.ts'
+import { Damaged } from '../campaigns/scenarios/damaged.ts'
 import { Ledger } from '../support/ledger.ts'
 
 const KEYS = 300
@@ -30,12 +30,12 @@ function riddle(file: string, sparedAtEndBytes = 0): void {
 describe('a damaged store', () => {
   const fleet = useFleet()
 
-  async function damage(daemon: TestDaemon, spoil: () => void): Promise<void> {
+  async function damage(daemon: TestDaemon, corrupt: () => void): Promise<void> {
     await daemon.stop()
     // After the store was opened and closed once more, its log has become a table.
     await daemon.start()
     await daemon.stop()
-    spoil()
+    corrupt()
     await daemon.start()
   }
 

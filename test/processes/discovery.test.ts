@@ -63,10 +63,10 @@ describe('discovery on the local network', function () {
   it('cannot connect to an announced daemon without the secret, and connects to members at once', async function () {
     const network = lan(this, 3)
     const key = newNetworkKey()
-    const stranger = { ...key, secrets: newNetworkKey().secrets }
+    const outsider = { ...key, secrets: newNetworkKey().secrets }
     const files = [
       keyFile('key', formatNetworkKey(key)),
-      keyFile('other', formatNetworkKey(stranger)),
+      keyFile('other', formatNetworkKey(outsider)),
     ]
     const a = await start(network, 0, files[0]!, true)
     const s = await start(network, 1, files[1]!, true)

@@ -135,8 +135,8 @@ describe('counters, hashes and sets, with processes', function () {
       { op: 'hset', key: bytes('h'), field: bytes('same'), value: bytes('0') },
     ]
     await a.client.batch(begin, { wait: 1 })
-    network.cut(0, 1)
-    network.cut(1, 0)
+    network.partition(0, 1)
+    network.partition(1, 0)
     const sides = [a, b].map(async (one, i) => {
       for (let step = 0; step < 50; step++) {
         await one.client.batch([
@@ -238,8 +238,8 @@ describe('counters, hashes and sets, with processes', function () {
     const { network, daemons } = await relayedSides(fleet())
     const [a, b] = daemons as [TestDaemon, TestDaemon]
     await a.client.batch([{ op: 'sadd', key: bytes('s'), member: bytes('x') }], { wait: 1 })
-    network.cut(0, 1)
-    network.cut(1, 0)
+    network.partition(0, 1)
+    network.partition(1, 0)
     await ok(a, 'hset', 'h', 'f', 'one', 'g', 'only')
     await ok(b, 'hset', 'h', 'f', 'two')
     network.heal()

@@ -1,15 +1,15 @@
 /** `npm run merging` does the same for longer, with more daemons. */
 import { useFleet } from '../support/daemons.ts'
 import { relayedSides } from '../support/relayed.ts'
-import { writeApart } from '../campaigns/harms/apart.ts'
+import { writeApart } from '../campaigns/scenarios/apart.ts'
 
-const CUT_MS = 5_000
+const PARTITION_MS = 5_000
 
 describe('counters, hashes and sets on both sides of a cut, under load', function () {
   this.timeout(240_000)
   const fleet = useFleet()
 
   it('have what clients were told, although one daemon was killed twice', async () => {
-    await writeApart(await relayedSides(fleet()), { seed: 1, cutMs: CUT_MS })
+    await writeApart(await relayedSides(fleet()), { seed: 1, partitionMs: PARTITION_MS })
   })
 })

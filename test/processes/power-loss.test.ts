@@ -7,9 +7,9 @@ import { useFleet } from '../support/daemons.ts'
 import { PowerLoss, traced } from '../support/power-loss.ts'
 import { Seeded } from '../support/seeded.ts'
 import { needsStrace } from '../support/strace.ts'
-import { endDuringMerges } from '../campaigns/harms/merges.ts'
-import { Kills } from '../campaigns/harms/killed.ts'
-import type { Killed } from '../campaigns/harms/killed.ts'
+import { endDuringMerges } from '../campaigns/scenarios/merges.ts'
+import { Kills } from '../campaigns/scenarios/killed.ts'
+import type { Killed } from '../campaigns/scenarios/killed.ts'
 
 const KILLS = 8
 

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createClient } from '@redis/client'
-import { CUT_SETTINGS } from '../support/cut-cases.ts'
+import { PARTITION_SETTINGS } from '../support/partition-cases.ts'
 import {
   bytes,
   converged,
@@ -46,7 +46,7 @@ describe('Redis libraries on three machines, after a cut and a kill', function (
   before(async function () {
     const network = Namespaces.create(fleet, 3)
     if (typeof network === 'string') skipBecause(this, `not permitted here: ${network}`)
-    const settings = { ...CUT_SETTINGS, networkKey: fleet.networkKey().file }
+    const settings = { ...PARTITION_SETTINGS, networkKey: fleet.networkKey().file }
     daemons = await fleet.startMany(3, settings, (at) => network.options(at))
     sockets = daemons.map(({ dir }) => path.join(dir, 's-redis.sock'))
     for (const [name, library] of Object.entries(libraries)) {
@@ -56,8 +56,8 @@ describe('Redis libraries on three machines, after a cut and a kill', function (
     await converged(daemons)
 
     for (const other of [1, 2]) {
-      network.cut(0, other)
-      network.cut(other, 0)
+      network.partition(0, other)
+      network.partition(other, 0)
     }
     const all = [...programs.values()].flat()
     await Promise.all(all.map((program) => program.write()))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { promisify } from 'node:util'
-import { CUT_SETTINGS } from '../support/cut-cases.ts'
+import { PARTITION_SETTINGS } from '../support/partition-cases.ts'
 import { converged, PROJECT_ROOT, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { Relays } from '../support/network.ts'
@@ -25,7 +25,7 @@ describe('Redis clients of a fleet', function () {
 
   it('go on through a cut and a kill, and nothing is lost', async () => {
     const network = await Relays.create(fleet())
-    const daemons = await fleet().startMany(2, CUT_SETTINGS, (i) => network.options(i))
+    const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const b = daemons[1]!
     const clients = daemons.map(clientOf)
     const [first] = clients as [WireClient]
@@ -37,8 +37,8 @@ describe('Redis clients of a fleet', function () {
       ['SELECT', 0],
     ])
     await converged(daemons)
-    network.cut(0, 1)
-    network.cut(1, 0)
+    network.partition(0, 1)
+    network.partition(1, 0)
     for (const [at, client] of clients.entries()) {
       const writes = Array.from({ length: 100 }, () => ['INCR', 'n'])
       await client.all([...writes, ['SADD', 's', `by ${at}`], ['HSET', 'h', `by ${at}`, at]])
@@ -65,11 +65,11 @@ describe('Redis clients of a fleet', function () {
 
   it('count with scripts in a partition, and doctor names a lock with two holders', async () => {
     const network = await Relays.create(fleet())
-    const daemons = await fleet().startMany(2, CUT_SETTINGS, (i) => network.options(i))
+    const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const clients = daemons.map(clientOf)
     await converged(daemons)
-    network.cut(0, 1)
-    network.cut(1, 0)
+    network.partition(0, 1)
+    network.partition(1, 0)
     const limiter =
       "if redis.call('incr', KEYS[1]) == 1 then redis.call('expire', KEYS[1], 600) end"
     for (const [at, client] of clients.entries()) {

@@ -96,7 +96,7 @@ describe('two daemons that must not meet', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
-  async function strangers(one: TestDaemon, other: TestDaemon): Promise<void> {
+  async function outsiders(one: TestDaemon, other: TestDaemon): Promise<void> {
     await other.client.put(bytes('k'), bytes('v'))
     assert.equal((await one.client.get(bytes('k'))).found, false)
     assert.equal((await one.client.peers()).length, 0)
@@ -114,7 +114,7 @@ describe('two daemons that must not meet', function () {
       return true
     })
     await until('the log to say so', () => b.logged('bootstrap peer not reached').length > 0)
-    await strangers(a, b)
+    await outsiders(a, b)
   })
 
   it('because one has a network key and the other has none', async () => {
@@ -122,7 +122,7 @@ describe('two daemons that must not meet', function () {
     const b = await fleet().start()
     await assert.rejects(b.client.connect(a.bootstrap), { code: 'CONNECT_FAILED' })
     await assert.rejects(a.client.connect(b.bootstrap), { code: 'CONNECT_FAILED' })
-    await strangers(a, b)
+    await outsiders(a, b)
   })
 
   it('because they have different maps and no network key: both say OTHER_MAP, also after a restart', async () => {
@@ -164,7 +164,7 @@ describe('two daemons that must not meet', function () {
       const counts = await Promise.all([a, b].map((one) => one.client.status()))
       return counts.every(({ counters }) => (counters['peersRefused'] ?? 0) > 0)
     })
-    await strangers(a, b)
+    await outsiders(a, b)
   })
 })
 

@@ -16,7 +16,7 @@ describe('under a service manager', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   let dir: string
-  let ear: NotifySocket
+  let notifySocket: NotifySocket
 
   before(function () {
     const reason = notifyUnavailable()
@@ -24,43 +24,46 @@ describe('under a service manager', function () {
   })
   beforeEach(async () => {
     dir = mkdtempSync(path.join(tmpdir(), 'hs-'))
-    ear = await NotifySocket.listen(path.join(dir, 'notify'))
+    notifySocket = await NotifySocket.listen(path.join(dir, 'notify'))
   })
   afterEach(() => {
-    ear.close()
+    notifySocket.close()
     rmSync(dir, { recursive: true })
   })
 
-  const settings = () => [`NOTIFY_SOCKET=${ear.path}`, `WATCHDOG_USEC=${WATCHDOG_MS * 1000}`]
+  const settings = () => [
+    `NOTIFY_SOCKET=${notifySocket.path}`,
+    `WATCHDOG_USEC=${WATCHDOG_MS * 1000}`,
+  ]
 
   it('a daemon reports ready when it answers on its socket, then alive, then stopping, and nothing after that', async () => {
     const daemon = await fleet().create({ wrap: ['env', ...settings()] })
     daemon.launch()
-    await until('READY', () => ear.count('READY=1') === 1)
+    await until('READY', () => notifySocket.count('READY=1') === 1)
     // Not a moment later: whoever was waiting for it sends a request now.
     assert.equal((await daemon.client.id()).name, daemon.name)
-    await until('signs of life', () => ear.count('WATCHDOG=1') >= 3)
-    assert.equal(ear.status, 'complete, 0 peers, 0 agreed when last compared')
+    await until('signs of life', () => notifySocket.count('WATCHDOG=1') >= 3)
+    assert.equal(notifySocket.status, 'complete, 0 peers, 0 agreed when last compared')
     assert.deepEqual(await daemon.stop(), { code: 0, signal: null })
-    const last = ear.heard.filter((lines) => !lines.includes('BARRIER=1')).at(-1)
+    const last = notifySocket.heard.filter((lines) => !lines.includes('BARRIER=1')).at(-1)
     assert.ok(last?.includes('STOPPING=1'), String(last))
-    assert.equal(ear.count('READY=1'), 1)
+    assert.equal(notifySocket.count('READY=1'), 1)
   })
 
   it('gives no sign of life while it stands still, and does again afterwards', async () => {
     const daemon = await fleet().create({ wrap: ['env', ...settings()] })
     await daemon.start()
-    await until('a sign of life', () => ear.count('WATCHDOG=1') >= 1)
+    await until('a sign of life', () => notifySocket.count('WATCHDOG=1') >= 1)
     daemon.pause()
     // A sign that was already sent still arrives. Then there is silence for longer than the manager waits.
     let before = -1
     await until('silence', async () => {
-      before = ear.count('WATCHDOG=1')
+      before = notifySocket.count('WATCHDOG=1')
       await new Promise((resolve) => setTimeout(resolve, WATCHDOG_MS))
-      return ear.count('WATCHDOG=1') === before
+      return notifySocket.count('WATCHDOG=1') === before
     })
     daemon.resume()
-    await until('a sign of life again', () => ear.count('WATCHDOG=1') > before)
+    await until('a sign of life again', () => notifySocket.count('WATCHDOG=1') > before)
   })
 
   it('gives no sign of life while the store cannot be written, says why, and does again afterwards', async function () {
@@ -78,14 +81,16 @@ describe('under a service manager', function () {
         ({ code }: { code: string }) => code === 'STORE_FAILED',
       )
     })
-    await until('the reason', () => ear.status?.includes('the store has failed'))
+    await until('the reason', () => notifySocket.status?.includes('the store has failed'))
     const failed = () =>
-      ear.heard.filter((lines) => lines.some((line) => line.includes('the store has failed')))
+      notifySocket.heard.filter((lines) =>
+        lines.some((line) => line.includes('the store has failed')),
+      )
     await until('several reports of it', () => failed().length >= 3)
     assert.ok(failed().every((lines) => !lines.includes('WATCHDOG=1')))
-    const before = ear.count('WATCHDOG=1')
+    const before = notifySocket.count('WATCHDOG=1')
     rmSync(filler)
-    await until('a sign of life again', () => ear.count('WATCHDOG=1') > before)
+    await until('a sign of life again', () => notifySocket.count('WATCHDOG=1') > before)
     assert.ok(daemon.logged('WATCHDOG_WITHHELD').length > 0)
   })
 
@@ -105,23 +110,23 @@ describe('under a service manager', function () {
 
     it('is absent if nothing listens, and its watchdog is not for another process', async () => {
       assert.equal(ServiceManager.of({}, log), undefined)
-      const env = { NOTIFY_SOCKET: ear.path, WATCHDOG_USEC: '30000', WATCHDOG_PID: '1' }
+      const env = { NOTIFY_SOCKET: notifySocket.path, WATCHDOG_USEC: '30000', WATCHDOG_PID: '1' }
       managerWith(env)
       await manager?.ready(() => well)
       await manager?.stopping()
-      assert.deepEqual([ear.count('READY=1'), ear.count('STOPPING=1')], [1, 1])
-      assert.equal(ear.count('WATCHDOG=1'), 0)
+      assert.deepEqual([notifySocket.count('READY=1'), notifySocket.count('STOPPING=1')], [1, 1])
+      assert.equal(notifySocket.count('WATCHDOG=1'), 0)
     })
 
     it('gets no sign of life for exactly as long as there is a problem', async () => {
-      const env = { NOTIFY_SOCKET: ear.path, WATCHDOG_USEC: '300000' }
+      const env = { NOTIFY_SOCKET: notifySocket.path, WATCHDOG_USEC: '300000' }
       managerWith(env)
       let condition: Condition = { summary: 'ill', ailment: 'the store has failed' }
       await manager?.ready(() => condition)
-      await until('reports', () => ear.count('STATUS=the store has failed') >= 3)
-      assert.equal(ear.count('WATCHDOG=1'), 0)
+      await until('reports', () => notifySocket.count('STATUS=the store has failed') >= 3)
+      assert.equal(notifySocket.count('WATCHDOG=1'), 0)
       condition = well
-      await until('signs of life', () => ear.count('WATCHDOG=1') >= 2)
+      await until('signs of life', () => notifySocket.count('WATCHDOG=1') >= 2)
     })
 
     it('reports once in the log if the manager cannot be reached, and continues', async () => {

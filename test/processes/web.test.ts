@@ -113,10 +113,10 @@ describe('hearsay web', function () {
     })
 
     it('has no access in a browser that has not opened the link', async () => {
-      const stranger = await browser!.newPage()
-      await stranger.goto(new URL('/?token=wrong', link).href)
-      await stranger.getByText('Access denied').waitFor()
-      await stranger.close()
+      const outsider = await browser!.newPage()
+      await outsider.goto(new URL('/?token=wrong', link).href)
+      await outsider.getByText('Access denied').waitFor()
+      await outsider.close()
     })
 
     it('gives its token to no other server of the machine', async () => {
@@ -136,7 +136,7 @@ describe('hearsay web', function () {
     it('shows a cut, the siblings after it, and settles them, without being loaded again', async () => {
       const [berlin, , rome] = stage.daemons as [TestDaemon, TestDaemon, TestDaemon]
       await page.evaluate(() => Object.assign(globalThis, { isSame: true }))
-      await stage.cutOff(rome)
+      await stage.isolate(rome)
       await shows('Not converged: rome is missing')
       await until('rome to be alone', async () => (await rome.client.peers()).length === 0)
       await berlin.client.put(bytes('greeting'), bytes('hello'))

@@ -34,9 +34,9 @@ describe('a connection of a Redis client', () => {
     assert.match(await client.say('AUTH wrong'), /^-WRONGPASS/)
     assert.equal(await client.say('AUTH secret'), '+OK')
     assert.equal(await client.say('PING'), '+PONG')
-    const stranger = world.client(server.port!)
-    assert.match(await stranger.say(`SET ${'x '.repeat(20)}`), /unauthenticated multibulk length/)
-    await stranger.closed()
+    const outsider = world.client(server.port!)
+    assert.match(await outsider.say(`SET ${'x '.repeat(20)}`), /unauthenticated multibulk length/)
+    await outsider.closed()
     assert.equal(await world.client(socket).say('PING'), '+PONG')
   })
 

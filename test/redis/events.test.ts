@@ -84,7 +84,7 @@ describe('keyspace events', () => {
   }
 
   it('cost no read of the map while nobody has asked for them', () => {
-    redis.door.events.changed(['a'], () => assert.fail('the map was read'))
+    redis.serverState.events.changed(['a'], () => assert.fail('the map was read'))
   })
 })
 

@@ -21,7 +21,7 @@ describe('questions of Redis clients about the fleet', () => {
         converged: async ({ timeoutMs = 0 }) => ({ converged: await isConverged(timeoutMs) }),
       },
     }
-    return redis.client(redis.anotherDoor({ fleet: fleet as unknown as Fleet }))
+    return redis.client(redis.anotherServer({ fleet: fleet as unknown as Fleet }))
   }
 
   dialogues(redis, {

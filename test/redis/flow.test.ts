@@ -14,7 +14,7 @@ describe('the flow of a Redis connection', () => {
 
   async function publish(bytes: number): Promise<void> {
     for (let sent = 0; sent < bytes; sent += VALUE.length)
-      redis.door.subscriptions.deliver('a', VALUE)
+      redis.serverState.subscriptions.deliver('a', VALUE)
     await redis.settle()
   }
 
@@ -34,8 +34,8 @@ describe('the flow of a Redis connection', () => {
 
   describe('with a client that does not read', () => {
     /** 4 MiB of replies and 4 MiB of commands for all clients, and half of that for one. */
-    const smallDoor = (password?: string): ServerState =>
-      redis.anotherDoor({ memoryBytes: 64 * MIB, password })
+    const smallServer = (password?: string): ServerState =>
+      redis.anotherServer({ memoryBytes: 64 * MIB, password })
 
     /** Sends numbered commands with large replies, as long as they are read. */
     async function flood(client: MemoryClient): Promise<string[]> {
@@ -70,32 +70,35 @@ describe('the flow of a Redis connection', () => {
     })
 
     it('buffers commands when the replies have no more room', async () => {
-      const door = smallDoor()
-      const client = redis.client(door)
+      const serverState = smallServer()
+      const client = redis.client(serverState)
       await client.say(`SET a ${VALUE}`)
       const read = client.socket.block()
       for (let round = 0; round < 20; round++) await client.say(times(10, 'GET a'))
       assert.equal(stateOf(client), 'reading')
-      assert.ok(door.backlogs.replies.taken < 3.1 * MIB, 'bytes of replies')
+      assert.ok(serverState.backlogs.replies.taken < 3.1 * MIB, 'bytes of replies')
       read()
       await receive(client, 200)
     })
 
     it('stops reading when both buffers are full, and loses nothing if the client reads in time', async () => {
-      const door = smallDoor()
-      const client = redis.client(door)
+      const serverState = smallServer()
+      const client = redis.client(serverState)
       const read = client.socket.block()
       const expected = await flood(client)
       assert.equal(Math.round(((expected.length / 2) * VALUE.length) / MIB), 4, 'MiB taken')
       redis.clock.tick(4_999)
       read()
       assert.deepEqual(await receive(client, expected.length), expected)
-      assert.deepEqual([door.backlogs.replies.taken, door.backlogs.commands.taken], [0, 0])
+      assert.deepEqual(
+        [serverState.backlogs.replies.taken, serverState.backlogs.commands.taken],
+        [0, 0],
+      )
     })
 
     it('disconnects it 5 seconds after both buffers are full, and logs why', async () => {
-      const door = smallDoor()
-      const client = redis.client(door)
+      const serverState = smallServer()
+      const client = redis.client(serverState)
       await client.say('CLIENT SETNAME importer')
       client.socket.block()
       await flood(client)
@@ -104,27 +107,34 @@ describe('the flow of a Redis connection', () => {
       assert.equal(stateOf(client), 'closed')
       const line = redis.log.take('warn', /disconnected: its pipeline does not fit/)
       assert.deepEqual(line['client'], { id: 1, address: 'unix:0', name: 'importer' })
-      assert.deepEqual([door.backlogs.replies.taken, door.backlogs.commands.taken], [0, 0])
+      assert.deepEqual(
+        [serverState.backlogs.replies.taken, serverState.backlogs.commands.taken],
+        [0, 0],
+      )
     })
 
     it('bounds the buffers of all clients together, and goes on when others make room', async () => {
-      const door = smallDoor()
-      const clients = [redis.client(door), redis.client(door), redis.client(door)] as const
+      const serverState = smallServer()
+      const clients = [
+        redis.client(serverState),
+        redis.client(serverState),
+        redis.client(serverState),
+      ] as const
       for (const client of clients) {
         client.socket.block()
         await flood(client)
         redis.clock.tick(1)
       }
-      const { replies, commands } = door.backlogs
+      const { replies, commands } = serverState.backlogs
       assert.ok(replies.taken + commands.taken < 8.3 * MIB, 'bytes in the buffers')
-      assert.equal(await redis.client(door).say('PING'), '+PONG')
+      assert.equal(await redis.client(serverState).say('PING'), '+PONG')
       await redis.clock.tickAsync(5_000)
       await redis.settle()
       assert.deepEqual(clients.map(stateOf), ['closed', 'closed', 'reading'])
     })
 
     it('buffers nothing before the password', async () => {
-      const client = redis.client(smallDoor('secret'))
+      const client = redis.client(smallServer('secret'))
       client.socket.block()
       await client.say(times(1000, 'PING'))
       assert.equal(stateOf(client), 'paused')
@@ -135,7 +145,7 @@ describe('the flow of a Redis connection', () => {
       'sends bytes that are no command': ({ socket }) => socket.push('*x\r\nPING\r\n'),
     })) {
       it(`sends all replies before it ends, when the client ${last}`, async () => {
-        const client = redis.client(smallDoor())
+        const client = redis.client(smallServer())
         await client.say(`SET a ${VALUE}`)
         const read = client.socket.block()
         for (let round = 0; round < 10; round++) await client.say(times(10, 'GET a'))
@@ -245,7 +255,7 @@ describe('the flow of a Redis connection', () => {
   })
 
   it('takes only short commands before the password', async () => {
-    const client = redis.client(redis.anotherDoor({ password: 'secret' }))
+    const client = redis.client(redis.anotherServer({ password: 'secret' }))
     assert.equal(
       await client.say(`AUTH ${VALUE}`),
       '-ERR Protocol error: unauthenticated bulk length',
@@ -253,7 +263,7 @@ describe('the flow of a Redis connection', () => {
   })
 
   it('continues after a value that is too large', async () => {
-    const client = redis.client(redis.anotherDoor({ valueBytesMax: 4 }))
+    const client = redis.client(redis.anotherServer({ valueBytesMax: 4 }))
     assert.match(
       await client.say('SET a 12345; GET a'),
       /^-ERR an argument has 5 bytes, at most 4 are taken.*; \$-1$/,
@@ -266,7 +276,7 @@ describe('the flow of a Redis connection', () => {
     await redis.settle()
     client.socket.destroy(new Error('reset by the client'))
     await redis.settle()
-    assert.equal(redis.door.input.taken, 0, 'bytes that are reserved for its command')
+    assert.equal(redis.serverState.input.taken, 0, 'bytes that are reserved for its command')
     assert.equal(await redis.client().say('PUBSUB CHANNELS'), '*[]')
   })
 

@@ -44,7 +44,7 @@ describe('INFO', () => {
   const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
 
   it('has the memory that the daemon may use, as CONFIG GET has', async () => {
-    const client = redis.client(redis.anotherDoor({ memoryBytes: 256 * 2 ** 20 }))
+    const client = redis.client(redis.anotherServer({ memoryBytes: 256 * 2 ** 20 }))
     const fields = await info(client, `SET a ${'x'.repeat(10_000)}; INFO`)
     assert.deepEqual([fields['maxmemory'], fields['maxmemory_human']], ['268435456', '256.00M'])
     assert.equal(Math.floor(Number(fields['used_memory_dataset']) / 10_000), 1)

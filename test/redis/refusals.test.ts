@@ -28,7 +28,9 @@ describe('a refused Redis command', () => {
     ['a wrong password', 'AUTH somebody private', /command AUTH: WRONGPASS/],
   ] as const) {
     it(`is logged without its arguments: ${what}`, async () => {
-      await redis.client(redis.anotherDoor({ allowFlush: false, valueBytesMax: 65_000 })).say(line)
+      await redis
+        .client(redis.anotherServer({ allowFlush: false, valueBytesMax: 65_000 }))
+        .say(line)
       assert.doesNotMatch(redis.log.text(), /private/i)
       redis.log.take('warn', message)
       assert.equal(redis.log.text(), '')
@@ -36,7 +38,7 @@ describe('a refused Redis command', () => {
   }
 
   it('is not named before the password, because it may be the password', async () => {
-    await redis.client(redis.anotherDoor({ password: 'private' })).say('private; GET a')
+    await redis.client(redis.anotherServer({ password: 'private' })).say('private; GET a')
     assert.doesNotMatch(redis.log.text(), /private/i)
     redis.log.take('warn', /command GET: NOAUTH/)
   })

@@ -61,10 +61,10 @@ describe('a Lua script', function () {
     it(`writes nothing if it ${what}`, async () => {
       const [client, listener] = [redis.client(), await listening()]
       await client.say('SCRIPT LOAD return')
-      redis.door.scripts.budgetMs = 200
+      redis.serverState.scripts.budgetMs = 200
       const reply = await evaluate(client, SET + script)
       assert.match(reply, /nothing was written: it ran for more than 200 ms$/)
-      redis.door.scripts.budgetMs = 30_000
+      redis.serverState.scripts.budgetMs = 30_000
       assert.equal(await evaluate(client, "return redis.call('exists', 'k')"), ':0')
       assert.deepEqual(await listener.received(), [])
     })
@@ -100,7 +100,7 @@ describe('a Lua script', function () {
   ] as const) {
     it(`writes nothing if it ${what}, and the next one runs`, async () => {
       const client = redis.client()
-      redis.door.scripts.budgetMs = 30_000
+      redis.serverState.scripts.budgetMs = 30_000
       assert.match(await evaluate(client, SET + script), error)
       assert.equal(await evaluate(client, "return redis.call('dbsize')"), ':0')
       redis.log.take('warn', /refused the Redis command EVAL: /)
@@ -110,7 +110,7 @@ describe('a Lua script', function () {
   it('that is stopped takes its transaction with it, and is not run again for a pipeline', async () => {
     const client = redis.client()
     const sha = (await client.say('SCRIPT LOAD repeat\tuntil\tfalse')).slice(1, -1)
-    redis.door.scripts.budgetMs = 100
+    redis.serverState.scripts.budgetMs = 100
     const [first, second] = (await client.say(`EVALSHA ${sha} 0; EVALSHA ${sha} 0`)).split('; ')
     assert.match(first!, /ran for more than 100 ms/)
     assert.match(second!, /over its budget a moment ago/)
@@ -128,15 +128,15 @@ describe('a Lua script', function () {
   })
 
   it('sees only the globals of Redis, and cannot flush against the setting', async () => {
-    const door = redis.anotherDoor({ allowFlush: false })
-    const client = redis.client(door)
+    const serverState = redis.anotherServer({ allowFlush: false })
+    const client = redis.client(serverState)
     const names = 'local t = {} for name in pairs(_G) do t[#t + 1] = name end table.sort(t)'
     assert.equal(
       await evaluate(client, `${names} return table.concat(t, ' ')`),
       '"ARGV KEYS _G _VERSION __hearsay assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string struct table tonumber tostring type unpack xpcall"',
     )
     assert.match(await evaluate(client, "redis.call('flushdb')"), /redis\.allowFlush/)
-    door.scripts.stop()
+    serverState.scripts.stop()
   })
 
   it('has its unknown commands and its own lines logged', async () => {
@@ -148,10 +148,10 @@ describe('a Lua script', function () {
   it('that was loaded outlives many generated ones, which are dropped', async () => {
     const client = redis.client()
     const sha = (await client.say('SCRIPT LOAD return(1)')).slice(1, -1)
-    redis.door.scripts.budgetMs = 30_000
+    redis.serverState.scripts.budgetMs = 30_000
     const padding = 'x'.repeat(1024 * 1024)
     for (let at = 0; at < 18; at++) await evaluate(client, `return ${at} --${padding}`)
     assert.equal(await client.say(`EVALSHA ${sha} 0`), ':1')
-    assert.equal(redis.door.scripts.count, 16)
+    assert.equal(redis.serverState.scripts.count, 16)
   })
 })

@@ -82,7 +82,7 @@ describe('the session of a Redis client', () => {
 
   for (const login of ['AUTH secret', 'AUTH default secret', 'HELLO 2 AUTH default secret']) {
     it(`begins with ${login} where a password is needed`, async () => {
-      const client = redis.client(redis.anotherDoor({ password: 'secret' }))
+      const client = redis.client(redis.anotherServer({ password: 'secret' }))
       assert.equal(await client.say(login.replace('secret', 'wrong')), WRONG_PASSWORD)
       assert.match(await client.say('HELLO'), /^-NOAUTH HELLO must be called/)
       await client.say(login)
@@ -92,7 +92,7 @@ describe('the session of a Redis client', () => {
   }
 
   it('cannot flush unless the settings allow it', async () => {
-    const client = redis.client(redis.anotherDoor({ allowFlush: false }))
+    const client = redis.client(redis.anotherServer({ allowFlush: false }))
     assert.match(
       await client.say('SET a 1; FLUSHDB; GET a'),
       /^\+OK; -ERR .*redis\.allowFlush; "1"$/,

@@ -42,7 +42,7 @@ class History {
 
   async #join(admin: Machine): Promise<void> {
     const ticket = await admin.ticket(`m${this.#random.int(0, 5)}`, { uses: 2 })
-    const member = await admin.redeem(ticket, await admin.stranger())
+    const member = await admin.redeem(ticket, await admin.outsider())
     this.#members.add(member)
     this.#tickets.set(member, ticket)
   }
@@ -59,7 +59,7 @@ class History {
   async #tryAgain(): Promise<void> {
     if (this.#outsiders.length === 0) return
     const old = this.#random.pick(this.#outsiders)
-    const next = await old.stranger()
+    const next = await old.outsider()
     for (const { signed } of old.roster.recordsBeyond([])) await next.roster.mergeRecord(signed)
     this.#outsiders.push(next)
     for (const admin of this.#admins) {

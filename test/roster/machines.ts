@@ -34,7 +34,7 @@ export class Machine {
   }
 
   /** Knows the admin public key, and is on no roster. */
-  async stranger(): Promise<Machine> {
+  async outsider(): Promise<Machine> {
     return new Machine(await generateKeyPair('Ed25519'), this.admin)
   }
 
@@ -49,7 +49,7 @@ export class Machine {
   }
 
   async add(name: string): Promise<Machine> {
-    return this.redeem(await this.ticket(name), await this.stranger())
+    return this.redeem(await this.ticket(name), await this.outsider())
   }
 
   remove({ peer }: Machine): Promise<void> {

@@ -30,14 +30,14 @@ describe('the roster', function () {
   })
 
   it('F2: a member cannot invite', async () => {
-    const [x, next] = [await first.add('x'), await first.stranger()]
+    const [x, next] = [await first.add('x'), await first.outsider()]
     await x.roster.append(x.identity, { type: 'member', peer: next.peer, name: 'next' })
     await assert.rejects(meet(first, x), /a record with a wrong signature/)
     assert.deepEqual(first.names(), ['first', 'x'])
   })
 
   it('F3: a copy of the roster does not admit a new peer id', async () => {
-    const next = await first.stranger()
+    const next = await first.outsider()
     for (const signed of allOf(first)) await next.roster.mergeRecord(signed)
     await meet(first, next)
     assert.equal(first.admits(next), false)
@@ -59,7 +59,7 @@ describe('the roster', function () {
     await first.confirm()
     for (const [other, you] of [
       [x, 'removed'],
-      [await first.stranger(), 'unlisted'],
+      [await first.outsider(), 'unlisted'],
     ] as const) {
       const [sent = []] = await meet(first, other)
       for (const { records, receipts } of sent.map(decodeMessage))
@@ -87,7 +87,7 @@ describe('the roster', function () {
   it('F4: no change of a message adds anything but what the admin key has signed', async () => {
     const away = await first.add('away')
     const newer = await first.add('newer')
-    const [, sent = []] = await meet(await first.stranger(), newer)
+    const [, sent = []] = await meet(await first.outsider(), newer)
     const valid = Buffer.from(
       JSON.stringify({ ...decodeMessage(sent[0]!), records: allOf(first).slice(-2) }),
     )
@@ -117,16 +117,16 @@ describe('the roster', function () {
 
   it('F6: a ticket works once, and again only for the same peer id', async () => {
     const ticket = await first.ticket('x')
-    const x = await first.redeem(ticket, await first.stranger())
+    const x = await first.redeem(ticket, await first.outsider())
     await first.redeem(ticket, x)
-    await assert.rejects(first.redeem(ticket, await first.stranger()), /used already/)
+    await assert.rejects(first.redeem(ticket, await first.outsider()), /used already/)
     assert.deepEqual(first.names(), ['first', 'x'])
   })
 
   it('F6: a ticket expires', async () => {
     const ticket = await first.ticket('x', { ttlMs: 1_000, uses: 2 })
-    await first.redeem(ticket, await first.stranger(), 999)
-    await assert.rejects(first.redeem(ticket, await first.stranger(), 1_000), /expired at 1970/)
+    await first.redeem(ticket, await first.outsider(), 999)
+    await assert.rejects(first.redeem(ticket, await first.outsider(), 1_000), /expired at 1970/)
   })
 
   it('F6: no daemon gets the name of another', async () => {
@@ -137,7 +137,7 @@ describe('the roster', function () {
     ]
     const ends: string[] = []
     for (const ticket of [...tickets, tickets[2]!]) {
-      ends.push((await first.redeem(ticket, await first.stranger())).peer.slice(-6))
+      ends.push((await first.redeem(ticket, await first.outsider())).peer.slice(-6))
     }
     const names = ['first', 'x', `x-${ends[1]}`, `pump-${ends[2]}`, `pump-${ends[3]}`]
     assert.deepEqual(first.names(), names.sort())
@@ -146,10 +146,10 @@ describe('the roster', function () {
 
   it('F6: a removed machine cannot use its ticket again, under any peer id', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
-    const x = await first.redeem(ticket, await first.stranger())
+    const x = await first.redeem(ticket, await first.outsider())
     await first.remove(x)
     await assert.rejects(first.redeem(ticket, x), /removed from the fleet/)
-    await assert.rejects(first.redeem(ticket, await first.stranger()), /revoked/)
+    await assert.rejects(first.redeem(ticket, await first.outsider()), /revoked/)
   })
 
   it('stores and passes on records of a later release', async () => {

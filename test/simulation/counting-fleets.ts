@@ -65,7 +65,7 @@ class CountingFleet {
         ...fleet.faults,
         gossipLoss: random.pick([0, 0.3, 1]),
         gossipDuplicate: random.pick([0, 0.3]),
-        linkCut: random.pick([0, 0.05]),
+        linkReset: random.pick([0, 0.05]),
       }
       for (let left = random.int(10, STEPS_MAX); left > 0; left--) {
         this.#step(random.pick(fleet.nodes))
@@ -92,7 +92,7 @@ class CountingFleet {
     const fleet = this.#fleet
     const x = random.float()
     const [a, b] = random.some(fleet.nodes, 2) as [SimNode, SimNode]
-    if (x < 0.05) fleet.cut(a, b)
+    if (x < 0.05) fleet.partition(a, b)
     else if (x < 0.08) fleet.connect(a, b)
     else if (node.engine === undefined) fleet.restart(node)
     else if (x < 0.12) fleet.crash(node)

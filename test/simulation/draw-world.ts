@@ -165,7 +165,7 @@ function drawFaults(random: Seeded, kinds: readonly FaultKind[]): Faults {
     else if (kind === 'duplication') faults.gossipDuplicate = random.pick([0.1, 0.5])
     else if (kind === 'late gossip') faults.gossipDelay = [1, random.pick([1_000, 3_000, 10_000])]
     else if (kind === 'slow links') faults.linkDelay = [1, random.pick([200, 1_000, 10_000])]
-    else if (kind === 'cut in message') faults.linkCut = random.pick([0.01, 0.05, 0.2])
+    else if (kind === 'cut in message') faults.linkReset = random.pick([0.01, 0.05, 0.2])
     else if (kind === 'bandwidth') faults.bandwidth = random.pick([500, 5_000, 50_000])
     else if (kind === 'failing disk') faults.commitFailure = random.pick([0.01, 0.05, 0.2])
     else if (kind === 'slow disk') faults.commitTime = [0, random.pick([100, 500, 3_000])]

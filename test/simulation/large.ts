@@ -23,10 +23,10 @@ const WRITERS_MAX = 100
 const KEYS = 1_000
 const KEYS_PER_HALF = 100
 const VALUE_BYTES = 256
-const CUT_MS = 3_600_000
+const PARTITION_MS = 3_600_000
 /** Time until all have met and compared. */
 const SETTLE_MS = 60_000
-const LOOK_MS = 100
+const POLL_MS = 100
 const AGREED_MS_MAX = 3_600_000
 
 export interface LargeResult {
@@ -48,7 +48,7 @@ export interface LargeResult {
   healedMs: number
   /** All messages of repair until then, per node. The payload is that of KEYS_PER_HALF keys. */
   healBytesPerNode: number
-  processorSeconds: number
+  cpuSeconds: number
 }
 
 export function large(count: number, repairIntervalMs: number): LargeResult {
@@ -76,12 +76,12 @@ export function large(count: number, repairIntervalMs: number): LargeResult {
 
   const idleFrom = fleet.network.bytes
   eachLink(fleet, links, (a, b) => {
-    if (isFar(a, count) !== isFar(b, count)) fleet.cut(a, b)
+    if (isFar(a, count) !== isFar(b, count)) fleet.partition(a, b)
   })
   fleet.pass(SETTLE_MS)
   const halves = [fleet.nodes.slice(0, WRITERS_MAX / 2), fleet.nodes.slice(-WRITERS_MAX / 2)]
   for (const [index, half] of halves.entries()) write(fleet, half, KEYS_PER_HALF, `half${index}`)
-  fleet.pass(CUT_MS)
+  fleet.pass(PARTITION_MS)
   const idleBytes = fleet.network.bytes - idleFrom
 
   const healFrom = fleet.network.bytes
@@ -99,10 +99,10 @@ export function large(count: number, repairIntervalMs: number): LargeResult {
     copiesPerDelivery: copies / deliveries,
     gossipBytesPerKey: bytes / KEYS / count,
     everywhereMs,
-    idleBytesPerSecond: (2 * idleBytes) / count / ((CUT_MS + SETTLE_MS) / 1_000),
+    idleBytesPerSecond: (2 * idleBytes) / count / ((PARTITION_MS + SETTLE_MS) / 1_000),
     healedMs,
     healBytesPerNode: (fleet.network.bytes - healFrom) / count,
-    processorSeconds: (used.user + used.system) / 1e6,
+    cpuSeconds: (used.user + used.system) / 1e6,
   }
 }
 
@@ -156,7 +156,7 @@ function untilAgreed(fleet: Fleet): number {
   const from = fleet.time
   while (!agreed(fleet)) {
     if (fleet.time - from > AGREED_MS_MAX) throw new Error('the fleet does not agree')
-    fleet.pass(LOOK_MS)
+    fleet.pass(POLL_MS)
   }
   return fleet.time - from
 }

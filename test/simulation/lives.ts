@@ -87,7 +87,7 @@ class LivingFleet {
     this.#agree()
     for (let round = 0; round < ROUNDS; round++) {
       this.#begin(a)
-      fleet.cut(a, b)
+      fleet.partition(a, b)
       for (let left = this.#random.int(4, STEPS_MAX); left > 0; left--) {
         this.#operate(this.#random.pick(fleet.nodes), this.#random.pick(KEYS))
         fleet.pass(this.#random.int(50, 2 * MINUTE_MS))

@@ -4,9 +4,9 @@
  */
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import { Change } from '../../src/core/map/change.ts'
-import { encodeBatch } from '../../src/core/map/records.ts'
+import { encodeBatch } from '../../src/core/map/records/records.ts'
 import { Replica } from '../../src/core/map/replica.ts'
-import { LASTING_MS } from '../../src/core/peers/peer.ts'
+import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
 import type { EngineOptions } from '../../src/core/settings.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { differenceBeside } from '../support/checks/poison.ts'
@@ -23,8 +23,8 @@ import { topologyOf } from './topology.ts'
 
 const AGREE_INTERVAL_MS_MIN = 5_000
 /** How often a replica is asked again about held removals. */
-const HELD_BACK_LOOK_MS = 60_000
-const LOOK_EVERY_MS = 250
+const HELD_BACK_POLL_MS = 60_000
+const POLL_MS = 250
 /** Longer than a message takes that was sent on the slowest link before the faults ended. */
 const MEMBERS_AGREE_MS = 30_000
 /** The longest that a lease is drawn for. */
@@ -135,7 +135,7 @@ export class Run {
     const poison = fleet.poisonedKey
     if (poison !== undefined) {
       // The contexts stay different, so items with a time in the future are searched only when that has lasted.
-      const lastsFor = heldFor + LASTING_MS
+      const lastsFor = heldFor + PERSISTENT_MS
       this.#await('poison', lastsFor, () => differenceBeside(poison, checks))
       fleet.poisonedKey = undefined
     }
@@ -154,7 +154,7 @@ export class Run {
   get #holdMs(): number {
     const { fleet } = this
     const holds = this.#scenario.world.kinds.includes(FORGETS) ? fleet.nodes.length : 1
-    return holds * (fleet.settings.repair.removalHold + (holds > 1 ? HELD_BACK_LOOK_MS : 0))
+    return holds * (fleet.settings.repair.removalHold + (holds > 1 ? HELD_BACK_POLL_MS : 0))
   }
 
   /** There must be no difference any more within the time that all faults together may cost. */
@@ -174,8 +174,8 @@ export class Run {
     while (difference !== undefined && fleet.time < bound() + claimsMs) {
       // What was lost with a disk, and what a flipped bit claims, never arrives. Replicas that still wait for it vouch for
       // removals only later.
-      if (fleet.time + LOOK_EVERY_MS >= bound() && isWaiting()) claimsMs = LASTING_MS
-      fleet.pass(LOOK_EVERY_MS)
+      if (fleet.time + POLL_MS >= bound() && isWaiting()) claimsMs = PERSISTENT_MS
+      fleet.pass(POLL_MS)
       difference = differenceNow()
     }
     check(difference === undefined, property, () => {
@@ -214,7 +214,7 @@ export class Run {
     if (this.#scenario.world.memberLists !== true) return
     const difference = (): string | undefined => this.#lists.difference(this.fleet)
     const by = this.fleet.time + this.#linksHeldMs + MEMBERS_AGREE_MS
-    while (difference() !== undefined && this.fleet.time < by) this.fleet.pass(LOOK_EVERY_MS)
+    while (difference() !== undefined && this.fleet.time < by) this.fleet.pass(POLL_MS)
     check(difference() === undefined, 'members', () => difference() ?? '')
   }
 

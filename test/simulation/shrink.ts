@@ -14,7 +14,7 @@ const CALMING: Record<string, (world: World) => Partial<World>> = {
   duplication: ({ faults }) => ({ faults: { ...faults, gossipDuplicate: 0 } }),
   gossip: ({ faults }) => ({ faults: { ...faults, gossipDelay: CALM.gossipDelay } }),
   links: ({ faults }) => ({ faults: { ...faults, linkDelay: CALM.linkDelay } }),
-  cuts: ({ faults }) => ({ faults: { ...faults, linkCut: 0 } }),
+  cuts: ({ faults }) => ({ faults: { ...faults, linkReset: 0 } }),
   bandwidth: ({ faults }) => ({ faults: { ...faults, bandwidth: Infinity } }),
   commits: ({ faults }) => ({ faults: { ...faults, commitFailure: 0 } }),
   disks: ({ faults }) => ({ faults: { ...faults, commitTime: CALM.commitTime } }),

@@ -14,7 +14,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { program, wholeNumber, wholeNumbers } from '../support/program.ts'
-import { cutUp } from '../support/stretch-ledger.ts'
+import { fragment } from '../support/stretch-ledger.ts'
 import type { Stretch } from '../support/stretch-ledger.ts'
 import type { Failure, StretchResult } from './batch.ts'
 import { challenge } from './challenge.ts'
@@ -115,7 +115,7 @@ async function search(options: Options): Promise<boolean> {
   const before = ledger.tally.runs
   const stretches = ledger
     .rest({ from: options.from, count: options.seeds })
-    .flatMap((stretch) => cutUp(stretch, STRETCH_SEEDS))
+    .flatMap((stretch) => fragment(stretch, STRETCH_SEEDS))
   if (before > 0) console.log(`${before} runs of this code stand in ${options.ledger}`)
   const failures: Failure[] = []
   const startedAt = performance.now()

@@ -54,7 +54,7 @@ export class Steps {
   end(): void {
     this.#hasEnded = true
     for (const wake of this.#wakes) wake()
-    for (const mend of this.#mends) mend()
+    for (const repairFault of this.#mends) repairFault()
   }
 
   #act(step: Step, action: Action): void {
@@ -180,7 +180,7 @@ export class Steps {
     for (const [a, b] of across) {
       const name = `${a.index} ${b.index}`
       this.#partitions.set(name, (this.#partitions.get(name) ?? 0) + 1)
-      this.#fleet.cut(a, b)
+      this.#fleet.partition(a, b)
     }
     this.#later(ms, () => {
       for (const [a, b] of across) {
@@ -236,15 +236,15 @@ export class Steps {
     const items = Array.from(replica.fromDot('', 0))
     this.#checks.forgot(items)
     for (const item of items) replica.remove(item)
-    const mend = (): void => {
+    const repairFault = (): void => {
       if (!node.broken || node.gone) return
       if (node.engine !== undefined) this.#fleet.crash(node)
       node.broken = false
       this.#checks.diskLost(node)
       this.#fleet.restart(node)
     }
-    this.#mends.push(mend)
-    this.#later(ms, mend)
+    this.#mends.push(repairFault)
+    this.#later(ms, repairFault)
   }
 
   #flipContext(id: number, node: SimNode, bit: number, ms: number): void {
@@ -260,7 +260,7 @@ export class Steps {
     const from = intervals.head(node.live.replica.context.get(actor)) + 1
     node.broken = true
     node.live.replica.context.add(actor, [from, from + 2 ** bit])
-    const mend = (): void => {
+    const repairFault = (): void => {
       if (!node.broken || node.gone) return
       if (node.engine !== undefined) this.#fleet.crash(node)
       node.broken = false
@@ -272,8 +272,8 @@ export class Steps {
       }
       this.#fleet.restart(node)
     }
-    this.#mends.push(mend)
-    this.#later(ms, mend)
+    this.#mends.push(repairFault)
+    this.#later(ms, repairFault)
   }
 
   #sleep(node: SimNode, ms: number): void {

@@ -23,7 +23,7 @@ export interface BadLink {
   readonly kind: 'tc netem' | 'packets delayed and dropped in user space'
   set(quality: Quality): Promise<void>
   /** From now on nothing gets through, and nobody is told. */
-  cut(): Promise<void>
+  partition(): Promise<void>
   /** Packets that got through, and those that were lost on purpose, as far as this is known. */
   counts(): Promise<string>
 }
@@ -78,7 +78,7 @@ class NetemLink implements BadLink {
     if (refusal !== undefined) throw new Error(refusal)
   }
 
-  async cut(): Promise<void> {
+  async partition(): Promise<void> {
     await this.set({ delayMs: 0, loss: 1 })
   }
 
@@ -130,7 +130,7 @@ class EmulatedLink implements BadLink {
     await this.#command(`set ${delayMs} ${loss}`)
   }
 
-  async cut(): Promise<void> {
+  async partition(): Promise<void> {
     await this.#command('cut')
   }
 

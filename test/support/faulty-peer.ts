@@ -9,7 +9,7 @@
  * A *poisoned* item is one that no other build can read. It is garbage of the same length in everything that anybody sends.
  */
 import { decodeItem } from '../../src/core/map/item.ts'
-import { joinEnvelopes, splitEnvelopes } from '../../src/core/anti-entropy/lone-items.ts'
+import { joinEnvelopes, splitEnvelopes } from '../../src/core/anti-entropy/pull/lone-items.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import { decodeLink, encodeLink } from '../../src/core/wire/link.ts'
 import type { LinkMessage } from '../../src/core/wire/link.ts'
@@ -38,8 +38,8 @@ export type Corruption = 'messages' | 'items'
 
 export function mangleLink(bytes: Uint8Array, random: Seeded, only: Corruption): Uint8Array {
   const spoils = only === 'items' || random.chance(0.5)
-  const spoiled = spoils ? spoilItem(bytes, random) : undefined
-  if (spoiled !== undefined) return spoiled
+  const corrupted = spoils ? corruptItem(bytes, random) : undefined
+  if (corrupted !== undefined) return corrupted
   if (only === 'items') return bytes
   for (let i = 0; i < TRIES; i++) {
     const mangled = mangle(bytes, random)
@@ -59,7 +59,7 @@ function isMalformed(bytes: Uint8Array): boolean {
 }
 
 /** The message with one incomplete item; undefined if it has none. */
-function spoilItem(bytes: Uint8Array, random: Seeded): Uint8Array | undefined {
+function corruptItem(bytes: Uint8Array, random: Seeded): Uint8Array | undefined {
   return changeItems(bytes, (keys) => {
     const { items } = random.pick(keys)
     const at = random.int(0, items.length - 1)

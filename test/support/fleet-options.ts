@@ -38,7 +38,7 @@ export interface Faults extends LinkFaults, GossipFaults {
 
 export const CALM: Faults = {
   linkDelay: [1, 5],
-  linkCut: 0,
+  linkReset: 0,
   bandwidth: Infinity,
   gossipDelay: [1, 20],
   gossipLoss: 0,

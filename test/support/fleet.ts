@@ -7,7 +7,7 @@
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
 import type { Command } from '../../src/core/data-types/write/transaction.ts'
-import { encodeBirth } from '../../src/core/map/records.ts'
+import { encodeBirth } from '../../src/core/map/records/records.ts'
 import type { LocalMutation } from '../../src/core/map/writes.ts'
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
@@ -232,8 +232,8 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
     this.network.connect(a, b)
   }
 
-  cut(a: SimNode, b: SimNode): void {
-    this.network.cut(a, b)
+  partition(a: SimNode, b: SimNode): void {
+    this.network.partition(a, b)
   }
 
   deafen(from: SimNode, to: SimNode): void {

@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs'
 
-const LOOK_EVERY_MS = 20
+const POLL_MS = 20
 
 const file = process.env['CLOCK_OFFSET_FILE'] ?? ''
 const now = Date.now
@@ -20,5 +20,5 @@ function look(): void {
 }
 
 look()
-setInterval(look, LOOK_EVERY_MS).unref()
+setInterval(look, POLL_MS).unref()
 Date.now = () => now() + offset

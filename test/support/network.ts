@@ -19,7 +19,7 @@ export interface Network {
   /** Options with which the daemon of this number is made. */
   options(index: number): DaemonOptions
   /** From now on nothing gets from one daemon to another. */
-  cut(from: number, to: number): void
+  partition(from: number, to: number): void
   heal(): void
 }
 
@@ -166,7 +166,7 @@ export class Namespaces implements Network {
     }
   }
 
-  cut(from: number, to: number): void {
+  partition(from: number, to: number): void {
     const neighbour = ['neigh', 'replace', this.#host(to), 'lladdr', NOBODY, 'dev', 'eth']
     const refusal = ip('-n', this.#name(from), ...neighbour, 'nud', 'permanent')
     if (refusal !== undefined) throw new Error(refusal)
@@ -289,7 +289,7 @@ export class Relays implements Network {
     })
   }
 
-  cut(from: number, to: number): void {
+  partition(from: number, to: number): void {
     this.#cuts.add(`${from}${to}`)
     for (const one of this.#passing) if (this.#cuts.has(one.direction)) one.from.pause()
   }

@@ -55,7 +55,7 @@ function eventOf(message: string): string {
 /** One test for each table. */
 export function dialogues(redis: MemoryRedis, tables: Tables): void {
   const stage: Stage = {
-    client: (name) => redis.client(name === 'remote' ? redis.anotherDoor() : redis.door),
+    client: (name) => redis.client(name === 'remote' ? redis.anotherServer() : redis.serverState),
     pass: (ms) => redis.clock.tickAsync(ms),
   }
   for (const [title, table] of Object.entries(tables)) it(title, () => play(table, stage))

@@ -74,9 +74,9 @@ export class MemoryClient {
   readonly connection: Connection
   readonly #settle: () => Promise<void>
 
-  constructor(door: ServerState, settle: () => Promise<void>) {
-    const options = { address: 'unix:0', needsPassword: door.password !== undefined }
-    this.connection = new Connection(this.socket as unknown as Socket, door, options)
+  constructor(serverState: ServerState, settle: () => Promise<void>) {
+    const options = { address: 'unix:0', needsPassword: serverState.password !== undefined }
+    this.connection = new Connection(this.socket as unknown as Socket, serverState, options)
     this.#settle = settle
   }
 
@@ -109,7 +109,7 @@ export class MemoryRedis {
   clock!: Clock
   driver!: CoreDriver
   /** It tells the keyspace events of the map. */
-  door!: ServerState
+  serverState!: ServerState
   /** Of all doors. */
   log!: CollectedLog
   commits = 0
@@ -140,17 +140,17 @@ export class MemoryRedis {
     const data = { path: '/nonexistent', isNew: true, store, inFormat } as unknown as DataDirectory
     const transport = liveNetwork().transport('a')
     this.driver = await this.#drivers.start('a', transport, data, undefined, (names) =>
-      this.door.events.changed(names, () => committedView(this.driver.map, Date.now())),
+      this.serverState.events.changed(names, () => committedView(this.driver.map, Date.now())),
     )
     this.driver.map.format = format
-    this.door = this.anotherDoor()
+    this.serverState = this.anotherServer()
     this.commits = 0
   }
 
   async #end(): Promise<void> {
     try {
       this.releaseDisk()
-      this.door.scripts.stop()
+      this.serverState.scripts.stop()
       await this.#drivers.end()
     } finally {
       this.clock.uninstall()
@@ -158,7 +158,7 @@ export class MemoryRedis {
   }
 
   /** To the first door, writes through this one look like those of another machine. */
-  anotherDoor({
+  anotherServer({
     password,
     ...options
   }: Partial<Omit<ServerStateOptions, 'password'>> & {
@@ -178,8 +178,8 @@ export class MemoryRedis {
     })
   }
 
-  client(door = this.door): MemoryClient {
-    return new MemoryClient(door, () => this.settle())
+  client(serverState = this.serverState): MemoryClient {
+    return new MemoryClient(serverState, () => this.settle())
   }
 
   /** No commit ends until `releaseDisk`. */

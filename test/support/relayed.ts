@@ -1,11 +1,11 @@
 /** Two daemons with relays between them: a cut that works on every machine. */
-import { CUT_SETTINGS } from './cut-cases.ts'
-import type { Sides } from './cut-cases.ts'
+import { PARTITION_SETTINGS } from './partition-cases.ts'
+import type { Sides } from './partition-cases.ts'
 import type { Fleet } from './daemons.ts'
 import { Relays } from './network.ts'
 
 export async function relayedSides(fleet: Fleet): Promise<Sides> {
   const network = await Relays.create(fleet)
-  const daemons = await fleet.startMany(2, CUT_SETTINGS, (i) => network.options(i))
+  const daemons = await fleet.startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
   return { network, daemons, left: [0], right: [1] }
 }

@@ -4,7 +4,7 @@
  * lose or change records, be replaced by an older copy, lose everything.
  */
 import { toBinary, fromBinary } from '../../src/core/dots/bytes.ts'
-import type { RawBatch, RawRecord } from '../../src/core/map/raw-batch.ts'
+import type { RawBatch, RawRecord } from '../../src/core/map/records/raw-batch.ts'
 import type { Seeded } from './seeded.ts'
 
 /** What a disk had at some moment. */

@@ -32,7 +32,7 @@ export type Span = readonly [number, number]
 export interface LinkFaults {
   linkDelay: Span
   /** Probability for each message that the link is cut while it is on its way. */
-  linkCut: number
+  linkReset: number
   /** Of each direction of each link, bytes a second. */
   bandwidth: number
 }
@@ -114,7 +114,7 @@ export class SimNetwork<Node extends Station> {
   }
 
   /** Cuts the link, and keeps it down until `connect`. */
-  cut(a: Node, b: Node): void {
+  partition(a: Node, b: Node): void {
     if (a === b) return
     const wire = this.#wire(a, b)
     wire.blocked = true
@@ -218,7 +218,7 @@ export class SimNetwork<Node extends Station> {
     const at = Math.max(arrives, way.arrivesAt[lane])
     way.arrivesAt[lane] = at
     const { epoch } = wire
-    if (faults.linkCut > 0 && way.random.chance(faults.linkCut)) {
+    if (faults.linkReset > 0 && way.random.chance(faults.linkReset)) {
       this.#host.schedule(Math.max(at - time - 1, 0), () => {
         if (wire.epoch === epoch) this.#lose(wire, REDIAL_MS)
       })

@@ -24,7 +24,7 @@ const REDIAL_MS = 500
 
 const CALM: LinkFaults & GossipFaults = {
   linkDelay: [1, 3],
-  linkCut: 0,
+  linkReset: 0,
   bandwidth: 100_000_000,
   gossipDelay: [1, 3],
   gossipLoss: 0,

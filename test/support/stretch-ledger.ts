@@ -95,7 +95,7 @@ export class StretchLedger<Tally> {
 }
 
 /** Pieces of at most `most` runs. */
-export function cutUp({ from, count }: Stretch, most: number): Stretch[] {
+export function fragment({ from, count }: Stretch, most: number): Stretch[] {
   const parts: Stretch[] = []
   for (let at = from; at < from + count; at += most) {
     parts.push({ from: at, count: Math.min(most, from + count - at) })

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 
 /** More than any work in memory needs. */
 const TURNS = 20
-const PATIENCE_SECONDS = 20
+const TIMEOUT_SECONDS = 20
 
 /** Lets all work end that waits for no timer, file or other process. */
 export async function turns(count = TURNS): Promise<void> {
@@ -12,7 +12,7 @@ export async function turns(count = TURNS): Promise<void> {
 }
 
 export async function turnsUntil(what: string, holds: () => boolean): Promise<void> {
-  const deadline = process.uptime() + PATIENCE_SECONDS
+  const deadline = process.uptime() + TIMEOUT_SECONDS
   while (!holds()) {
     assert.ok(process.uptime() < deadline, `it never happened that ${what}`)
     await setImmediate()

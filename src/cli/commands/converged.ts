@@ -9,7 +9,7 @@ import type { GlobalOptions } from '../command.ts'
 import { convergedFleetLines, convergedLines } from '../output/converged-text.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printJson, printLine, tell } from '../output/output.ts'
-import { patiently } from '../output/slow-notice.ts'
+import { withSlowNotices } from '../output/slow-notice.ts'
 import { fleetNames } from '../options/peer-argument.ts'
 import { span } from '../../text/quantities.ts'
 
@@ -53,7 +53,7 @@ async function converged(options: Options): Promise<void> {
   const waitMs = options.wait === undefined ? 0 : parseWait(options.wait)
   const ask = options.fleet === true ? ofFleet : ofPeers
   const answer = withClient(options, (client) => ask(client, options, waitMs), null)
-  const isYes = await patiently(answer, () => {
+  const isYes = await withSlowNotices(answer, () => {
     if (options.json !== true) tell('waiting for the other daemons')
   })
   if (isYes) return

@@ -99,7 +99,7 @@ function hintOfPrefix(text: string): string {
 }
 
 async function getAll(key: Uint8Array, form: Form, options: Options): Promise<void> {
-  const forPeople = process.stdout.isTTY && options.json !== true
+  const humanReadable = process.stdout.isTTY && options.json !== true
   const print = async (client: ControlClient): Promise<void> => {
     const found = await namingFlag('--after', client.getAll(key, readOptions(options)))
     const { entry, completeness, message } = found
@@ -109,7 +109,7 @@ async function getAll(key: Uint8Array, form: Form, options: Options): Promise<vo
     }
     warnIfIncomplete(completeness)
     if (options.json === true) return
-    const nameOf = forPeople ? await fleetNames(client) : (peer: PeerId) => peer
+    const nameOf = humanReadable ? await fleetNames(client) : (peer: PeerId) => peer
     await printEntry(entry, form, nameOf)
     await printAllParts(client, entry, form)
     await printLine(`token    ${entry.token}`)

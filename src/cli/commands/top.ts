@@ -9,9 +9,9 @@ import type { GlobalOptions } from '../command.ts'
 import { refusalText } from '../exit.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printLine, say, styleFor } from '../output/output.ts'
-import { patiently } from '../output/slow-notice.ts'
+import { withSlowNotices } from '../output/slow-notice.ts'
 import { frame } from '../top/frame.ts'
-import type { Look } from '../top/frame.ts'
+import type { Sample } from '../top/frame.ts'
 import { Screen } from '../top/screen.ts'
 
 interface Options extends GlobalOptions {
@@ -61,15 +61,15 @@ async function top(options: Options): Promise<void> {
   await withClient(options, (client) => live(client, intervalMs), null)
 }
 
-async function look(client: ControlClient): Promise<Look> {
+async function sample(client: ControlClient): Promise<Sample> {
   return { status: await client.status(), at: Date.now() }
 }
 
 /** Two statuses, because rates need two. */
 async function once(client: ControlClient, intervalMs: number): Promise<void> {
-  const before = await look(client)
+  const before = await sample(client)
   await pause(intervalMs)
-  const now = await look(client)
+  const now = await sample(client)
   // A terminal that does not know its size reports 0.
   const columns = (process.stdout.isTTY && process.stdout.columns) || COLUMNS_ONCE
   const lines = frame(now, before, {
@@ -92,8 +92,8 @@ function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | 
 
 async function live(client: ControlClient, intervalMs: number): Promise<void> {
   // Before the screen is switched: if there is no daemon, the usual error is printed.
-  let now = await patiently(look(client), () => say(`waiting: ${NO_ANSWER}`))
-  let before: Look | undefined
+  let now = await withSlowNotices(sample(client), () => say(`waiting: ${NO_ANSWER}`))
+  let before: Sample | undefined
   let trouble: string | undefined
   let awake = new AbortController()
   const quit = new AbortController()
@@ -122,7 +122,7 @@ async function live(client: ControlClient, intervalMs: number): Promise<void> {
       if (quit.signal.aborted) return
       awake = new AbortController()
       try {
-        const next = await unlessAborted(patiently(look(client), isSilent), quit.signal)
+        const next = await unlessAborted(withSlowNotices(sample(client), isSilent), quit.signal)
         if (next === undefined) return
         before = now
         now = next

@@ -52,9 +52,9 @@ const members: Check = {
     const away = missing.filter(({ state }) => state === 'away')
     const isLong = away.some(({ lastSeen = now }) => now - lastSeen >= AWAY_LONG_MS)
     const isAbsent = missing.some(({ state }) => state !== 'refused')
-    const isCutOff = status.peers.length === 0 && isAbsent
-    if (isLong || isCutOff) {
-      const nobody = isCutOff ? 'No other daemon is connected. ' : ''
+    const isIsolated = status.peers.length === 0 && isAbsent
+    if (isLong || isIsolated) {
+      const nobody = isIsolated ? 'No other daemon is connected. ' : ''
       const gone =
         away.length > 0 ? '"hearsay forget --fleet NAME"' : 'remove it from the setting bootstrap'
       texts.push(

@@ -150,9 +150,9 @@ export const difference: Check = {
   problem(status) {
     const { peers, quietMs } = status
     const nameOf = namesIn(status)
-    const patienceMs = quietMs >= QUIET_MS ? DIFFERS_QUIET_MS : DIFFERS_BUSY_MS
+    const limitMs = quietMs >= QUIET_MS ? DIFFERS_QUIET_MS : DIFFERS_BUSY_MS
     const differing = peers.filter(
-      (peer) => (peer.differsMs ?? 0) >= patienceMs && (peer.dotsBehind ?? 0) === 0,
+      (peer) => (peer.differsMs ?? 0) >= limitMs && (peer.dotsBehind ?? 0) === 0,
     )
     if (differing.length === 0) return undefined
     const each = differing.map((peer) => `${nameOf(peer)} for ${span(peer.differsMs ?? 0)}`)

@@ -126,7 +126,7 @@ function stopSignal(): Promise<string> {
 }
 
 /** After these errors the state is unknown: report it, and let the supervisor restart the daemon. */
-function exitOnDefects(log: Logger): void {
+function exitOnUncaughtErrors(log: Logger): void {
   for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
     process.on(event, (error: unknown) => {
       log.fatal({ err: error, event }, 'a bug in hearsayd: it exits now, and should be restarted')
@@ -144,7 +144,7 @@ export async function runDaemon(): Promise<number> {
     const config = configOf(command.opts())
     const log = await createLogger(config.log, config.name)
     for (const warning of warnings.splice(0)) log.warn(warning)
-    exitOnDefects(log)
+    exitOnUncaughtErrors(log)
     const stopAsked = stopSignal()
     const manager = ServiceManager.of(process.env, log)
     let onLeft = (): void => undefined

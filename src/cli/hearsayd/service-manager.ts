@@ -21,11 +21,11 @@ import type { Log } from '../../log.ts'
  * Reads a status and a state, one line each, sends both to systemd, and prints the exit code. It ends when its input ends.
  * It ignores the signal that stops the whole unit, because the last message is still to be sent.
  */
-const SPEAKER = `trap '' TERM INT HUP
+const NOTIFY_SCRIPT = `trap '' TERM INT HUP
 while IFS= read -r status && IFS= read -r state; do
   systemd-notify --status="$status" $state; echo $?
 done`
-const SIGNS_PER_DEADLINE = 3
+const PINGS_PER_DEADLINE = 3
 /** How often the line for `systemctl status` is renewed if there is no watchdog. */
 const STATUS_INTERVAL_MS = 60_000
 
@@ -39,28 +39,31 @@ export interface Condition {
 export class ServiceManager {
   readonly #log: Log
   readonly #watchdogMs: number | undefined
-  readonly #speaker: Writable
+  readonly #notifier: Writable
   /** Messages that are not answered yet, in order. */
-  readonly #told: ((isTaken: boolean) => void)[] = []
+  readonly #pending: ((isTaken: boolean) => void)[] = []
   #gone = false
   #timer: NodeJS.Timeout | undefined
   #warned = false
-  #ailing = false
+  #isUnhealthy = false
 
   private constructor(env: NodeJS.ProcessEnv, log: Log) {
     this.#log = log
     this.#watchdogMs = watchdogMs(env)
-    const child = spawn('/bin/sh', ['-c', SPEAKER], { env, stdio: ['pipe', 'pipe', 'ignore'] })
-    this.#speaker = child.stdin
+    const child = spawn('/bin/sh', ['-c', NOTIFY_SCRIPT], {
+      env,
+      stdio: ['pipe', 'pipe', 'ignore'],
+    })
+    this.#notifier = child.stdin
     const lost = (): void => {
       this.#gone = true
-      for (const told of this.#told.splice(0)) told(false)
+      for (const pending of this.#pending.splice(0)) pending(false)
     }
     child.once('error', lost)
     child.once('exit', lost)
     child.stdin.on('error', lost)
     createInterface({ input: child.stdout }).on('line', (code) =>
-      this.#told.shift()?.(code === '0'),
+      this.#pending.shift()?.(code === '0'),
     )
   }
 
@@ -72,39 +75,42 @@ export class ServiceManager {
 
   /** Reports that the daemon is ready, and from then on its state. */
   async ready(condition: () => Condition): Promise<void> {
-    await this.#tell(condition().summary, 'READY=1')
+    await this.#notify(condition().summary, 'READY=1')
     const every =
-      this.#watchdogMs === undefined ? STATUS_INTERVAL_MS : this.#watchdogMs / SIGNS_PER_DEADLINE
+      this.#watchdogMs === undefined ? STATUS_INTERVAL_MS : this.#watchdogMs / PINGS_PER_DEADLINE
     this.#timer = setInterval(() => void this.#sign(condition()), every)
   }
 
   /** The last message. */
   async stopping(): Promise<void> {
     clearInterval(this.#timer)
-    await this.#tell('stopping', 'STOPPING=1')
-    this.#speaker.end()
+    await this.#notify('stopping', 'STOPPING=1')
+    this.#notifier.end()
   }
 
   async #sign({ summary, ailment }: Condition): Promise<void> {
     // The last message is not answered yet. Another one would only wait behind it.
-    if (this.#told.length > 0) return
-    if (ailment !== undefined && !this.#ailing && this.#watchdogMs !== undefined) {
+    if (this.#pending.length > 0) return
+    if (ailment !== undefined && !this.#isUnhealthy && this.#watchdogMs !== undefined) {
       this.#log.error(
         { code: 'WATCHDOG_WITHHELD', ailment },
         'the systemd watchdog gets no ping while this lasts',
       )
     }
-    this.#ailing = ailment !== undefined
+    this.#isUnhealthy = ailment !== undefined
     const alive = ailment === undefined && this.#watchdogMs !== undefined
-    await this.#tell(ailment ?? summary, alive ? 'WATCHDOG=1' : '')
+    await this.#notify(ailment ?? summary, alive ? 'WATCHDOG=1' : '')
   }
 
   /** Never fails: a lost message to the service manager must not stop the daemon. */
-  async #tell(status: string, state: '' | 'READY=1' | 'STOPPING=1' | 'WATCHDOG=1'): Promise<void> {
+  async #notify(
+    status: string,
+    state: '' | 'READY=1' | 'STOPPING=1' | 'WATCHDOG=1',
+  ): Promise<void> {
     const isTaken = await new Promise<boolean>((resolve) => {
       if (this.#gone) return resolve(false)
-      this.#told.push(resolve)
-      this.#speaker.write(`${status.replaceAll(/[\r\n]+/g, ' ')}\n${state}\n`)
+      this.#pending.push(resolve)
+      this.#notifier.write(`${status.replaceAll(/[\r\n]+/g, ' ')}\n${state}\n`)
     })
     if (!isTaken && !this.#warned) {
       const message = 'systemd-notify failed: systemd does not learn the state of this daemon'

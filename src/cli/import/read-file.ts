@@ -39,7 +39,7 @@ const DOCUMENT_BYTES_MAX = 256 * 1024 * 1024
 const LONG_LINE_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 1
 
 /** Blank lines and comments, then the first line with content, and whether that line is complete. */
-const TELLING = /^(?:\s|#[^\r\n]*(?=[\r\n]))*([^\r\n]*)(\n|\r[^])?/
+const FIRST_CONTENT = /^(?:\s|#[^\r\n]*(?=[\r\n]))*([^\r\n]*)(\n|\r[^])?/
 
 /** The names of the first two fields, in a line that is too long to be read completely. */
 const FIELDS = /^\{\s*"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|\d+)\s*,\s*"(\w+)"/
@@ -53,10 +53,11 @@ export async function readKeys(
   const { head, all } = await peek(
     utf8Of(input, options.encoding),
     (bytes) =>
-      bytes.length >= HEAD_BYTES_MAX || TELLING.exec(bytes.toString('latin1'))?.[2] !== undefined,
+      bytes.length >= HEAD_BYTES_MAX ||
+      FIRST_CONTENT.exec(bytes.toString('latin1'))?.[2] !== undefined,
   )
   if (isRdb(head)) return readPipedSnapshot(all, leftOut, options)
-  const [, line = '', end] = TELLING.exec(head.toString('utf8')) ?? []
+  const [, line = '', end] = FIRST_CONTENT.exec(head.toString('utf8')) ?? []
   const asText = async (format: Format) => readText(await textOf(all), format, leftOut, options)
   const chosen = options.format ?? (options.key === undefined ? undefined : 'csv')
   const isBlank = line === '' || (line.startsWith('#') && end === undefined)

@@ -3,8 +3,8 @@ import type { ControlClient } from '../../control/client/client.ts'
 
 const SILENCE_MS = 1000
 
-export async function patiently<T>(answer: Promise<T>, whenSilent: () => void): Promise<T> {
-  const timer = setTimeout(whenSilent, SILENCE_MS)
+export async function withSlowNotices<T>(answer: Promise<T>, whenSlow: () => void): Promise<T> {
+  const timer = setTimeout(whenSlow, SILENCE_MS)
   try {
     return await answer
   } finally {
@@ -13,23 +13,23 @@ export async function patiently<T>(answer: Promise<T>, whenSilent: () => void): 
 }
 
 /** The same client, but every wait for an answer is reported like this, once. For a stream this is the wait for its beginning. */
-export function patientClient(client: ControlClient, whenSilent: () => void): ControlClient {
-  let isSaid = false
+export function withSlowNotice(client: ControlClient, whenSlow: () => void): ControlClient {
+  let isNotified = false
   const sayOnce = (): void => {
-    if (!isSaid) whenSilent()
-    isSaid = true
+    if (!isNotified) whenSlow()
+    isNotified = true
   }
-  const patient = <T extends object>(asked: T): T =>
+  const watched = <T extends object>(asked: T): T =>
     new Proxy(asked, {
       get(target, name) {
         const member: unknown = Reflect.get(target, name)
-        if (member === client.kinds) return patient(client.kinds)
+        if (member === client.kinds) return watched(client.kinds)
         if (typeof member !== 'function') return member
         return (...args: unknown[]): unknown => {
           const answer: unknown = member.apply(target, args)
-          return answer instanceof Promise ? patiently(answer, sayOnce) : answer
+          return answer instanceof Promise ? withSlowNotices(answer, sayOnce) : answer
         }
       },
     })
-  return patient(client)
+  return watched(client)
 }

@@ -10,7 +10,7 @@ import type { Intervals } from '../../core/dots/intervals.ts'
 import { isRecordName, keyOfCell } from '../../core/data-types/cells/cells.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
-import { contentOf } from '../../core/map/record-layout.ts'
+import { contentOf } from '../../core/map/records/record-layout.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Backup } from '../../store/backup-dir.ts'
 import type { StoreRecord } from '../../store/store.ts'
@@ -59,13 +59,13 @@ export function forecast(client: ControlClient, directory: string): Promise<Fore
       if (order <= 0) mine = await ours.next()
       if (order >= 0) other = await theirs.next()
     }
-    const told = new Set<string>()
+    const reported = new Set<string>()
     for (const name of removed) {
       const key = keyOfCell(name)
       if (keysNow.has(name)) found.replaced++
-      else if (key === name || !told.has(key)) {
+      else if (key === name || !reported.has(key)) {
         // Once for all the fields of a hash or the members of a set.
-        told.add(key)
+        reported.add(key)
         found.deleted.push(formatKey(fromBinary(key), 'text'))
       }
     }

@@ -11,7 +11,7 @@ import type { Style } from '../output/output.ts'
 import { clockIsOff, clockOf, isSilent } from '../output/peer-lines.ts'
 import { bytesInWords, count, number, span } from '../../text/quantities.ts'
 
-export interface Look {
+export interface Sample {
   status: Status
   /** Wall clock, milliseconds. */
   at: number
@@ -27,15 +27,15 @@ export interface FrameOptions {
 
 const PROBLEMS_MAX = 3
 
-export function frame(look: Look, before: Look | undefined, options: FrameOptions): string[] {
+export function frame(sample: Sample, before: Sample | undefined, options: FrameOptions): string[] {
   const { columns, rows, style, footer } = options
-  const cut = (line: string): string =>
+  const truncate = (line: string): string =>
     line.length > columns ? `${line.slice(0, columns - 1)}…` : line
-  const { status, at } = look
+  const { status, at } = sample
   const head = [
-    style('bold', cut(title(status, at))),
-    ...summary(look, before).map(cut),
-    ...problems(status, at).map((line) => style('yellow', cut(line))),
+    style('bold', truncate(title(status, at))),
+    ...summary(sample, before).map(truncate),
+    ...problems(status, at).map((line) => style('yellow', truncate(line))),
     '',
   ]
   const [header, ...peers] = peerTable(status, at)
@@ -43,12 +43,12 @@ export function frame(look: Look, before: Look | undefined, options: FrameOption
   const shown = peers.length > room ? peers.slice(0, room - 1) : peers
   const more = peers.length - shown.length
   const body = [
-    style('dim', cut(header)),
-    ...shown.map(({ line, well }) => (well ? cut(line) : style('yellow', cut(line)))),
-    ...(more > 0 ? [style('dim', cut(`… and ${count(more, 'more peer')}`))] : []),
+    style('dim', truncate(header)),
+    ...shown.map(({ line, well }) => (well ? truncate(line) : style('yellow', truncate(line)))),
+    ...(more > 0 ? [style('dim', truncate(`… and ${count(more, 'more peer')}`))] : []),
   ]
   const filled = [...head, ...body].slice(0, rows - 1)
-  return [...filled, style('dim', cut(footer))]
+  return [...filled, style('dim', truncate(footer))]
 }
 
 function title(status: Status, at: number): string {
@@ -60,10 +60,10 @@ function title(status: Status, at: number): string {
   return `${name}  hearsay ${version}  up ${span(upMs ?? at - startedAt)}  ${state}  ${fleet}  ${new Date(at).toISOString().slice(11, 19)}Z`
 }
 
-function summary(look: Look, before: Look | undefined): string[] {
-  const { status } = look
+function summary(sample: Sample, before: Sample | undefined): string[] {
+  const { status } = sample
   const { context, store, memory, counters, transport, eventLoop } = status
-  const rate = rates(look, before)
+  const rate = rates(sample, before)
   const gaps = context.gaps === 0 ? '' : `, ${count(context.gaps, 'gap')}`
   const stalls =
     eventLoop.stalls === 0 ? 'none' : `${number(eventLoop.stalls)}, ${span(eventLoop.stalledMs)}`
@@ -98,12 +98,12 @@ function summary(look: Look, before: Look | undefined): string[] {
 }
 
 /** Growth per second between two statuses; a dash while there is only one. */
-function rates(look: Look, before: Look | undefined) {
+function rates(sample: Sample, before: Sample | undefined) {
   return (read: (status: Status) => number | undefined, unit?: 'bytes'): string => {
-    const seconds = before === undefined ? 0 : (look.at - before.at) / 1_000
+    const seconds = before === undefined ? 0 : (sample.at - before.at) / 1_000
     if (before === undefined || seconds <= 0) return '-'
     // The count is lower than before: the daemon was restarted.
-    const grown = Math.max(0, (read(look.status) ?? 0) - (read(before.status) ?? 0)) / seconds
+    const grown = Math.max(0, (read(sample.status) ?? 0) - (read(before.status) ?? 0)) / seconds
     if (unit === 'bytes') return `${bytesInWords(Math.round(grown))}/s`
     return `${grown < 10 ? grown.toFixed(1) : number(Math.round(grown))}/s`
   }

@@ -24,11 +24,11 @@ export async function* changesOf(
   // It is thrown below, after the last changes.
   reading.catch(() => undefined)
   // The first line goes out at once: the page then reads what changed before the watch began.
-  let toldAt = -Infinity
+  let sentAt = -Infinity
   try {
     while (!either.aborted) {
-      if (!heap.isEmpty || performance.now() - toldAt > HEARTBEAT_MS) {
-        toldAt = performance.now()
+      if (!heap.isEmpty || performance.now() - sentAt > HEARTBEAT_MS) {
+        sentAt = performance.now()
         yield `${JSON.stringify(heap.take())}\n`
       }
       await pause(EVERY_MS, undefined, { signal: either }).catch(() => undefined)

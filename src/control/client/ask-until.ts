@@ -4,7 +4,7 @@ import { WAIT_MS_MAX } from '../format/limits.ts'
 /** Time between two questions. Without it, each question would be answered "no" at once while a daemon is behind. */
 const ASK_AGAIN_MS = 500
 
-interface Patience {
+interface PollOptions {
   withinMs: number
   /** How long the first question may take. */
   firstMs: number
@@ -14,7 +14,7 @@ interface Patience {
 
 /** Returns the last answer. Each question may take twice as long as the one before. */
 export async function askUntil<T extends { converged: boolean }>(
-  { withinMs, firstMs, isOver = () => false }: Patience,
+  { withinMs, firstMs, isOver = () => false }: PollOptions,
   ask: (timeoutMs: number) => Promise<T>,
 ): Promise<T> {
   const deadline = performance.now() + withinMs

@@ -103,4 +103,4 @@ export const CLIENT_IDLE_MS = 4_000
  * How long the reader of a snapshot may take for one chunk, milliseconds. While it reads, the disk also keeps what was
  * overwritten meanwhile.
  */
-export const SNAPSHOT_PATIENCE_MS = 60_000
+export const SNAPSHOT_READ_TIMEOUT_MS = 60_000

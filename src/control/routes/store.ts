@@ -8,11 +8,11 @@ import { sendNdjson } from './streams.ts'
 
 /** Calls `giveUp` when the reader has stopped reading. */
 async function* snapshot(
-  { daemon, snapshotPatienceMs }: ControlContext,
+  { daemon, snapshotReadTimeoutMs }: ControlContext,
   signal: AbortSignal,
   giveUp: () => void,
 ): AsyncGenerator<string> {
-  const patience = setTimeout(giveUp, snapshotPatienceMs)
+  const patience = setTimeout(giveUp, snapshotReadTimeoutMs)
   try {
     for await (const part of daemon.snapshot()) {
       signal.throwIfAborted()

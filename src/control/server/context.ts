@@ -2,7 +2,7 @@
 import type { FastifyReply } from 'fastify'
 import type { Daemon } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { whenOver } from './request-end.ts'
+import { onRequestEnd } from './request-end.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
 
 /** Bytes of bodies and lines that have not arrived completely, for all requests together. */
@@ -24,25 +24,28 @@ export class ControlContext {
   readonly daemon: Daemon
   readonly version: string
   readonly watchHeartbeatMs: number
-  readonly snapshotPatienceMs: number
+  readonly snapshotReadTimeoutMs: number
   readonly input = new InputBudget()
   readonly #streams = new Set<AbortController>()
   closing = false
 
   constructor(
-    options: Pick<ControlContext, 'daemon' | 'version' | 'watchHeartbeatMs' | 'snapshotPatienceMs'>,
+    options: Pick<
+      ControlContext,
+      'daemon' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
+    >,
   ) {
     this.daemon = options.daemon
     this.version = options.version
     this.watchHeartbeatMs = options.watchHeartbeatMs
-    this.snapshotPatienceMs = options.snapshotPatienceMs
+    this.snapshotReadTimeoutMs = options.snapshotReadTimeoutMs
   }
 
   /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. */
   streamSignal(reply: FastifyReply): AbortSignal {
     const controller = new AbortController()
     this.#streams.add(controller)
-    whenOver(reply, () => {
+    onRequestEnd(reply, () => {
       this.#streams.delete(controller)
       controller.abort()
     })

@@ -10,7 +10,7 @@ import type { FastifyReply } from 'fastify'
 const underWay = new WeakMap<Socket, Set<() => void>>()
 
 /** Calls `done` once; at once if the connection was closed while the request waited for something. */
-export function whenOver(reply: FastifyReply, done: () => void): void {
+export function onRequestEnd(reply: FastifyReply, done: () => void): void {
   const { socket } = reply.request.raw
   if (socket.destroyed) return done()
   const pending = pendingOf(socket)

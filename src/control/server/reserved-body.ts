@@ -2,7 +2,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { HearsayError } from '../../errors.ts'
 import { overloaded, type ControlContext } from './context.ts'
-import { whenOver } from './request-end.ts'
+import { onRequestEnd } from './request-end.ts'
 
 /** For a body of unknown length, it reserves the largest allowed size. Returns an error if there is not enough. */
 export function reserveBody(
@@ -17,6 +17,6 @@ export function reserveBody(
   // The web framework refuses it because of its length, before any of it is read.
   if (bytes > bytesMax) return undefined
   if (!input.reserve(bytes)) return overloaded('too many large values are arriving at once')
-  whenOver(reply, () => input.reserve(-bytes))
+  onRequestEnd(reply, () => input.reserve(-bytes))
   return undefined
 }

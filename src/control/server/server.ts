@@ -21,7 +21,7 @@ import {
   VERSION_HEADER,
   completenessHeader,
 } from '../format/headers.ts'
-import { whenOver } from './request-end.ts'
+import { onRequestEnd } from './request-end.ts'
 import { httpError } from '../format/http-errors.ts'
 import { parseJson as parseJsonText } from '../format/json.ts'
 import { KEY_ROUTE, rewriteKeyPath } from './key-path.ts'
@@ -33,7 +33,7 @@ import {
   HEADER_BYTES_MAX,
   JSON_BODY_BYTES_MAX,
   REQUESTS_MAX,
-  SNAPSHOT_PATIENCE_MS,
+  SNAPSHOT_READ_TIMEOUT_MS,
   VALUE_BYTES_MAX,
   WATCH_HEARTBEAT_MS,
 } from '../format/limits.ts'
@@ -48,7 +48,7 @@ import { nodeRoutes } from '../routes/node.ts'
 import { storeRoutes } from '../routes/store.ts'
 import { streamRoutes } from '../routes/streams.ts'
 import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
-import { giveUpWhenStalled } from './stalled-body.ts'
+import { abortWhenStalled } from './stalled-body.ts'
 import { useSchemas } from '../schemas/openapi.ts'
 import { listenOnSocket } from './socket-file.ts'
 import { notFound, refuseMalformed } from './no-route.ts'
@@ -66,7 +66,7 @@ export interface ControlServerOptions {
   log: Pick<Log, 'info' | 'error'>
   watchHeartbeatMs?: number
   bodyStallMs?: number
-  snapshotPatienceMs?: number
+  snapshotReadTimeoutMs?: number
 }
 
 export interface ControlServer {
@@ -77,9 +77,11 @@ export interface ControlServer {
 /** Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
 export async function startControlServer(options: ControlServerOptions): Promise<ControlServer> {
   const { daemon, socketPath, version, log } = options
-  const { watchHeartbeatMs = WATCH_HEARTBEAT_MS, snapshotPatienceMs = SNAPSHOT_PATIENCE_MS } =
-    options
-  const context = new ControlContext({ daemon, version, watchHeartbeatMs, snapshotPatienceMs })
+  const {
+    watchHeartbeatMs = WATCH_HEARTBEAT_MS,
+    snapshotReadTimeoutMs = SNAPSHOT_READ_TIMEOUT_MS,
+  } = options
+  const context = new ControlContext({ daemon, version, watchHeartbeatMs, snapshotReadTimeoutMs })
   const app = createApp(context, options)
   const { group, mode = 0o600, isExtra = false } = options
   try {
@@ -100,11 +102,11 @@ export async function startControlServer(options: ControlServerOptions): Promise
 
 async function close(app: FastifyInstance, context: ControlContext): Promise<void> {
   context.closing = true
-  const cut = setTimeout(() => app.server.closeAllConnections(), CLOSE_GRACE_MS)
+  const forceClose = setTimeout(() => app.server.closeAllConnections(), CLOSE_GRACE_MS)
   const closed = app.close()
   context.endStreams()
   await closed
-  clearTimeout(cut)
+  clearTimeout(forceClose)
 }
 
 function createApp(
@@ -143,7 +145,7 @@ function createApp(
     const refusal = isReadOnly === true ? readOnlyRefusal(request) : undefined
     if (refusal !== undefined) return done(refusal)
     // A program may keep its stream of writes open, and write now and then.
-    if (request.routeOptions.url !== WRITE_ROUTE) giveUpWhenStalled(request, reply, bodyStallMs)
+    if (request.routeOptions.url !== WRITE_ROUTE) abortWhenStalled(request, reply, bodyStallMs)
     done()
   })
   app.setNotFoundHandler((request, reply) => notFound(methodsByRoute, request, reply))
@@ -192,7 +194,7 @@ function admission(app: FastifyInstance, context: ControlContext) {
     // Every body is accepted, whatever its content type; the framework would refuse types that it does not know.
     if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = BYTES
     underWay += 1
-    whenOver(reply, () => {
+    onRequestEnd(reply, () => {
       underWay -= 1
       if (context.closing) setImmediate(() => app.server.closeIdleConnections())
     })

@@ -87,7 +87,7 @@ async function removeLeftOver({ socketPath: path, isExtra }: SocketFile): Promis
       `${path} exists, but is not a socket. Remove it, or choose another path ${whereToChoose(isExtra)}`,
     )
   }
-  const answer = await knock(path)
+  const answer = await probe(path)
   if (answer === 'listening') throw inUse(path, isExtra)
   if (answer === 'gone') return
   if (answer !== 'dead') throw unusable(path, answer)
@@ -108,7 +108,7 @@ function statOf(path: string): Stats | undefined {
   }
 }
 
-function knock(path: string): Promise<'listening' | 'dead' | 'gone' | Error> {
+function probe(path: string): Promise<'listening' | 'dead' | 'gone' | Error> {
   return new Promise((resolve) => {
     const socket = connect(path)
     socket.once('connect', () => {

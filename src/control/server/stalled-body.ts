@@ -4,10 +4,10 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { HearsayError } from '../../errors.ts'
-import { whenOver } from './request-end.ts'
+import { onRequestEnd } from './request-end.ts'
 import { errorBody } from '../format/http-errors.ts'
 
-export function giveUpWhenStalled(
+export function abortWhenStalled(
   request: FastifyRequest,
   reply: FastifyReply,
   stallMs: number,
@@ -28,5 +28,5 @@ export function giveUpWhenStalled(
       .header('connection', 'close')
       .send(errorBody(new HearsayError('BAD_REQUEST', message)))
   }, stallMs)
-  whenOver(reply, () => clearInterval(timer))
+  onRequestEnd(reply, () => clearInterval(timer))
 }

@@ -34,11 +34,11 @@ async function* listing(daemon: Daemon, pages: Pages): AsyncGenerator<string> {
   const { prefix, signal } = pages
   let after = pages.after
   let left = pages.limit ?? Number.POSITIVE_INFINITY
-  let look = SCAN_KEYS_MAX
+  let scanKeys = SCAN_KEYS_MAX
   while (left > 0) {
     signal.throwIfAborted()
     const step = nextStep(daemon, pages, {
-      limit: Math.min(look, left),
+      limit: Math.min(scanKeys, left),
       ...(prefix === undefined ? {} : { prefix }),
       ...(after === undefined ? {} : { after }),
     })
@@ -54,7 +54,7 @@ async function* listing(daemon: Daemon, pages: Pages): AsyncGenerator<string> {
       left -= step.taken
     }
     // The number of keys that fill a chunk: looking at more of them would be wasted work.
-    look = 'large' in step ? 1 : Math.min(SCAN_KEYS_MAX, 2 * step.taken)
+    scanKeys = 'large' in step ? 1 : Math.min(SCAN_KEYS_MAX, 2 * step.taken)
     await setImmediate()
   }
 }

@@ -81,7 +81,7 @@ function without(items: readonly Item[], dots: readonly Dot[]): Item[] {
   return items.filter((item) => !texts.has(dotText(item)))
 }
 
-interface Look {
+interface KeyComparison {
   state: KeyState
   /** Items that both hold now. */
   shown: readonly Item[]
@@ -99,8 +99,8 @@ interface Look {
  * without proof (R13), and clocks that run ahead together would delete expiring items everywhere (R12). So each replica
  * removes them by its own clock.
  */
-function removeGone(change: Change, gone: readonly Item[], look: Look): void {
-  const { state, shown, judge, applied } = look
+function removeGone(change: Change, gone: readonly Item[], comparison: KeyComparison): void {
+  const { state, shown, judge, applied } = comparison
   const mutations = new Map(state.logged.map((one) => [dotText(one.removed), one.mutation]))
   const bare: Item[] = []
   for (const own of gone) {

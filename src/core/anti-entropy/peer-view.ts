@@ -10,7 +10,7 @@ import type { Intervals } from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { BareVerdict } from './apply-key-state.ts'
-import type { PullAsk } from './pull-ask.ts'
+import type { PullAsk } from './pull/pull-ask.ts'
 import type { SessionHost } from './session-host.ts'
 
 export class PeerView {

@@ -22,15 +22,15 @@
  */
 import type { Now } from '../now.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
-import { Conversation } from './conversation.ts'
+import { SessionChannel } from './session-channel.ts'
 import { compareDigests, decodeDigest, encodeDigest, makeDigest } from './digest.ts'
 import type { Digest } from './digest.ts'
 import { PeerView } from './peer-view.ts'
-import { PullStep } from './pull-step.ts'
-import { RangeStep } from './range-step.ts'
-import { ResolveStep } from './resolve-step.ts'
+import { PullStep } from './pull/pull-step.ts'
+import { RangeStep } from './ranges/range-step.ts'
+import { ResolveStep } from './ranges/resolve-step.ts'
 import type { Plan, SessionHost } from './session-host.ts'
-import { Taken } from './taken.ts'
+import { SessionProgress } from './session-progress.ts'
 
 /** A proof may pull this many dots even during another pull: getting some of them twice costs less than waiting. */
 const PROOF_PULL_DOTS_MAX = 4096
@@ -52,9 +52,9 @@ export interface SessionOptions {
 export class RepairSession {
   readonly thorough: boolean
   readonly #options: SessionOptions
-  readonly #talk: Conversation
+  readonly #channel: SessionChannel
   readonly #view: PeerView
-  readonly #taken: Taken
+  readonly #taken: SessionProgress
   /** A message that belongs to another phase is ignored. */
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
   #digestsAsked = 0
@@ -72,36 +72,36 @@ export class RepairSession {
   constructor(host: SessionHost, options: SessionOptions, now: Now) {
     this.thorough = options.thorough
     this.#options = options
-    this.#talk = new Conversation(host, options.id, now)
+    this.#channel = new SessionChannel(host, options.id, now)
     this.#view = new PeerView(host)
-    this.#taken = new Taken(this.#talk, this.#view, options.inlineBytes)
-    this.#resolve = new ResolveStep(this.#talk, this.#view, this.#taken, () => this.#resolved())
+    this.#taken = new SessionProgress(this.#channel, this.#view, options.inlineBytes)
+    this.#resolve = new ResolveStep(this.#channel, this.#view, this.#taken, () => this.#resolved())
   }
 
   get id(): number {
-    return this.#talk.id
+    return this.#channel.id
   }
 
   /** Monotonic. */
   get startedAt(): number {
-    return this.#talk.startedAt
+    return this.#channel.startedAt
   }
 
   /** Monotonic time when the peer last sent something. */
   get progressAt(): number {
-    return this.#talk.progressAt
+    return this.#channel.progressAt
   }
 
   /** The wait for the peer begins anew. */
   set progressAt(mono: number) {
-    this.#talk.progressAt = mono
+    this.#channel.progressAt = mono
   }
 
   get pulling(): boolean {
     return this.#pull?.isUnderWay === true
   }
 
-  /** See `Taken`. */
+  /** See `SessionProgress`. */
   get brought(): boolean {
     return this.#taken.brought
   }
@@ -120,12 +120,12 @@ export class RepairSession {
 
   /** Begins by asking for the peer's digest. */
   ask(): void {
-    const { host, now } = this.#talk
+    const { host, now } = this.#channel
     this.#phase = 'digest'
     this.#digestsAsked++
     this.#scopeClock = now.wall
     const digest = makeDigest(host.replica, host.self(), now.wall, now.wall)
-    this.#talk.ask('digestAsk', encodeDigest(digest, this.id))
+    this.#channel.ask('digestAsk', encodeDigest(digest, this.id))
   }
 
   /** Begins with a digest that the peer sent when it asked. `clock` is the one that fixed its scope. */
@@ -135,13 +135,13 @@ export class RepairSession {
   }
 
   handle(message: LinkMessage, bytes: number, now: Now): void {
-    const talk = this.#talk
-    talk.now = now
-    talk.progressAt = now.mono
-    talk.receipt.messageBytes += bytes
+    const channel = this.#channel
+    channel.now = now
+    channel.progressAt = now.mono
+    channel.receipt.messageBytes += bytes
     if (message.type === 'sessionEnd') {
       const { code } = message.body
-      talk.end(code === 'BUSY' ? 'busy' : 'failed', code)
+      channel.end(code === 'BUSY' ? 'busy' : 'failed', code)
     } else if (this.#phase === 'pull') this.#pull?.handle(message, bytes)
     else if (this.#phase === 'ranges') this.#ranges?.handle(message)
     else if (this.#phase === 'resolve') this.#resolve.handle(message)
@@ -150,26 +150,26 @@ export class RepairSession {
 
   /** Gives up the session. Everything that was committed stays. */
   fail(reason: string, now: Now): void {
-    this.#talk.now = now
-    this.#talk.end('failed', reason)
+    this.#channel.now = now
+    this.#channel.end('failed', reason)
   }
 
   #onDigest(wire: LinkBodies['digestAnswer']): void {
     const theirs = decodeDigest(wire)
-    if (theirs === undefined) return this.#talk.violation('digest')
-    const { host, now } = this.#talk
+    if (theirs === undefined) return this.#channel.violation('digest')
+    const { host, now } = this.#channel
     this.#compare(theirs, makeDigest(host.replica, host.self(), this.#scopeClock, now.wall))
   }
 
   #compare(theirs: Digest, mine: Digest): void {
-    const { host, now } = this.#talk
+    const { host, now } = this.#channel
     const { prove, itemsOnly = false } = this.#options
     const comparison = compareDigests(theirs, mine)
     const { contextsEqual, fingerprintsEqual } = comparison
     this.#view.clockAhead = theirs.clock - now.mono
     // An answer from before the machine slept makes no replica complete as of now.
-    const told = this.isOutdated ? { ...theirs, complete: false } : theirs
-    this.#plan = host.compared(told, comparison)
+    const reported = this.isOutdated ? { ...theirs, complete: false } : theirs
+    this.#plan = host.compared(reported, comparison)
     if (this.thorough && contextsEqual && !fingerprintsEqual) {
       this.#plan = { pull: false, ranges: 'all' }
     }
@@ -186,7 +186,7 @@ export class RepairSession {
     const small =
       prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
     if (!this.thorough && !small && !host.mayPull()) {
-      return this.#talk.end('postponed', 'another pull is in progress, or the store has failed')
+      return this.#channel.end('postponed', 'another pull is in progress, or the store has failed')
     }
     this.#startPull()
   }
@@ -196,7 +196,7 @@ export class RepairSession {
     const includeRecent = this.#options.includeRecent || prove || this.thorough
     const done = (): void => this.#afterPull()
     this.#phase = 'pull'
-    this.#pull = new PullStep(this.#talk, this.#view, this.#taken, includeRecent, done)
+    this.#pull = new PullStep(this.#channel, this.#view, this.#taken, includeRecent, done)
     this.#pull.begin()
   }
 
@@ -206,7 +206,7 @@ export class RepairSession {
     if (this.#plan.ranges === 'none' || failsToProve) return this.#startResolve()
     const scope = { clock: this.#scopeClock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startResolve()
-    this.#ranges = new RangeStep(this.#talk, this.#view, this.#taken, scope, done)
+    this.#ranges = new RangeStep(this.#channel, this.#view, this.#taken, scope, done)
     this.#startRanges(this.#ranges)
   }
 
@@ -227,6 +227,6 @@ export class RepairSession {
     if (this.#options.prove && ranges !== undefined) {
       this.proven = ranges.isWhole && !leftOpen && !heldBack
     }
-    this.#talk.end(changes > 0 ? 'repaired' : 'equal')
+    this.#channel.end(changes > 0 ? 'repaired' : 'equal')
   }
 }

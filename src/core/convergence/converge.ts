@@ -197,15 +197,15 @@ export class Converge {
   // The answer to a peer.
 
   onAsk(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
-    if (peer.proofs.length >= PROOFS_MAX) return this.#tell(peer, id, 'busy')
+    if (peer.proofs.length >= PROOFS_MAX) return this.#reply(peer, id, 'busy')
     const by = this.#host.now().mono + Math.min(withinMs, WITHIN_MS_MAX)
     this.#host.proofs.want(peer, by, (outcome) => {
-      if (outcome !== 'has-all') return this.#tell(peer, id, outcome)
-      this.#durably((committed) => this.#tell(peer, id, committed ? outcome : 'store-failed'))
+      if (outcome !== 'has-all') return this.#reply(peer, id, outcome)
+      this.#durably((committed) => this.#reply(peer, id, committed ? outcome : 'store-failed'))
     })
   }
 
-  #tell(peer: Peer, id: number, standing: Standing): void {
+  #reply(peer: Peer, id: number, standing: Standing): void {
     if (this.#host.peers.get(peer.id) !== peer) return
     const hasLoss = standing === 'has-all' && this.#host.hasLoss()
     const { standing: why, missingMs = 0, ...rest } = this.#side(peer, hasLoss ? 'loss' : standing)
@@ -253,8 +253,8 @@ function wireId(query: number, index: number): number {
 export function sideOf(wire: LinkBodies['convergeAnswer']): Side {
   const standing = wire.proven ? 'has-all' : wire.why
   const known = STANDINGS.has(standing) && (wire.proven || standing !== 'has-all')
-  const told = wire.lacking
-  const lacking = wire.proven ? 0 : Number.isSafeInteger(told) ? told : undefined
+  const reported = wire.lacking
+  const lacking = wire.proven ? 0 : Number.isSafeInteger(reported) ? reported : undefined
   const missingMs = Number.isSafeInteger(wire.missingMs) ? wire.missingMs : 0
   return {
     standing: known ? (standing as Standing) : 'other',

@@ -9,7 +9,7 @@ import { keyTtlOf } from '../data-types/format1/expiry.ts'
 import { viewOf } from '../data-types/cells/map-view.ts'
 
 /** How many are reported in one step. */
-const TOLD_MAX = 10_000
+const KEYS_PER_STEP = 10_000
 
 const NONE: ReadonlySet<string> = new Set()
 
@@ -27,24 +27,26 @@ export class KeyDeadlines {
     compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
   })
   /** Watchers have been told of all keys that expire up to this moment, and of no later ones. Wall-clock milliseconds. */
-  #toldUntil: number
+  #notifiedUntil: number
 
   constructor(replica: Replica, { wall }: Now) {
     this.#replica = replica
-    this.#toldUntil = Math.floor(wall)
-    for (const key of replica.cellCounts.names()) this.#look(key)
+    this.#notifiedUntil = Math.floor(wall)
+    for (const key of replica.cellCounts.names()) this.#refresh(key)
   }
 
-  get toldUntil(): number {
-    return this.#toldUntil
+  get notifiedUntil(): number {
+    return this.#notifiedUntil
   }
 
   /** Monotonic time when the next key expires. */
   deadline({ wall, mono }: Now): number {
-    if (Math.floor(wall) < this.#toldUntil) return mono
-    const old = this.#ends.size === 0 ? undefined : this.#after(this.#toldUntil).take()
+    if (Math.floor(wall) < this.#notifiedUntil) return mono
+    const old = this.#ends.size === 0 ? undefined : this.#after(this.#notifiedUntil).take()
     const { generations } = this.#replica
-    const next = generations.expires ? generations.endingAfter(this.#toldUntil).take() : undefined
+    const next = generations.expires
+      ? generations.endingAfter(this.#notifiedUntil).take()
+      : undefined
     const first = Math.min(old?.deadline ?? Infinity, next?.deadline ?? Infinity)
     return mono + Math.max(first - wall, 0)
   }
@@ -54,7 +56,7 @@ export class KeyDeadlines {
     for (const items of [change.added, change.removed]) {
       for (const { key: name } of items) {
         const cell = isCell(name) ? parseCell(name) : undefined
-        if (cell?.letter === 't') this.#look(cell.key)
+        if (cell?.letter === 't') this.#refresh(cell.key)
       }
     }
   }
@@ -63,28 +65,31 @@ export class KeyDeadlines {
   over({ wall }: Now): ReadonlySet<string> {
     const now = Math.floor(wall)
     // This runs with every event, and many happen in one millisecond.
-    if (now === this.#toldUntil) return NONE
-    const { keys, until } = this.between(this.#toldUntil, now)
-    this.#toldUntil = until
+    if (now === this.#notifiedUntil) return NONE
+    const { keys, until } = this.between(this.#notifiedUntil, now)
+    this.#notifiedUntil = until
     return keys
   }
 
   /**
-   * Keys that expired after `told` and up to `until`. If the clock was set back from `told` to `until`: keys that are visible
+   * Keys that expired after `notified` and up to `until`. If the clock was set back from `notified` to `until`: keys that are visible
    * again. `until` of the answer says how far it goes. Keys that expire in the same millisecond stay together.
    */
-  between(told: number, until: number): { keys: Set<string>; until: number } {
+  between(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
-    const from = Math.min(told, until)
-    const reached = gather(this.#after(from), keys, told, until)
-    return { keys, until: gather(this.#replica.generations.endingAfter(from), keys, told, reached) }
+    const from = Math.min(notified, until)
+    const reached = gather(this.#after(from), keys, notified, until)
+    return {
+      keys,
+      until: gather(this.#replica.generations.endingAfter(from), keys, notified, reached),
+    }
   }
 
   #after(moment: number): Cursor<End> {
     return this.#inOrder.from(({ deadline }) => deadline - moment, { inclusive: false })
   }
 
-  #look(key: string): void {
+  #refresh(key: string): void {
     const before = this.#ends.get(key)
     if (before !== undefined) {
       this.#ends.delete(key)
@@ -99,12 +104,12 @@ export class KeyDeadlines {
 }
 
 /** Adds the keys of the ends between two moments. Returns up to which moment these are all. */
-function gather(ends: Iterable<End>, keys: Set<string>, told: number, until: number): number {
-  let last = told
+function gather(ends: Iterable<End>, keys: Set<string>, notified: number, until: number): number {
+  let last = notified
   let count = 0
   for (const { key, deadline } of ends) {
-    if (deadline > Math.max(told, until)) break
-    if (told < until && count >= TOLD_MAX && deadline > last) return last
+    if (deadline > Math.max(notified, until)) break
+    if (notified < until && count >= KEYS_PER_STEP && deadline > last) return last
     keys.add(key)
     count++
     last = deadline

@@ -13,7 +13,7 @@ import type { Delta } from '../map/delta.ts'
 /** Room for the envelope of gossipsub within its 64 KiB. */
 const PAYLOAD_BYTES_MAX = 60 * 1024
 /** Above this size a payload does not wait for more, because the next commit may add as much again. */
-const WELL_FILLED_BYTES = PAYLOAD_BYTES_MAX / 2
+const FLUSH_BYTES = PAYLOAD_BYTES_MAX / 2
 const PAUSE_PER_DELTA_MS = 5
 /** Short, compared to the second for which pulls leave a new dot to gossip. */
 const PAUSE_MAX_MS = 50
@@ -60,7 +60,7 @@ export class Outbox {
 
   /** The payloads that must be sent now. */
   due(mono: number): Uint8Array[] {
-    return mono < this.#pauseUntil && this.#bytes < WELL_FILLED_BYTES ? [] : this.take(mono)
+    return mono < this.#pauseUntil && this.#bytes < FLUSH_BYTES ? [] : this.take(mono)
   }
 
   /** Everything that waits. */

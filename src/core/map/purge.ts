@@ -23,7 +23,7 @@ const PAUSE_MS = 5
 /** The place before every item that expires. */
 const FIRST = boundAt(1, 0)
 /** Expiries that one step reports to watchers. */
-const TOLD_MAX = 10_000
+const EXPIRIES_PER_STEP = 10_000
 
 interface PurgeHost {
   mono(): number
@@ -37,7 +37,7 @@ export class Purge {
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
   /** Watchers know the expiry of every item before this place, and of no other. */
-  #toldBefore: Bound
+  #notifiedBefore: Bound
   #nextPurgeAt: number
   /**
    * Where the next pass begins. A pass continues after the one before, also after items that must stay. So a round reaches
@@ -48,52 +48,52 @@ export class Purge {
   constructor(replica: Replica, settings: CoreSettings['expiry'], now: Now) {
     this.#replica = replica
     this.#settings = settings
-    this.#toldBefore = afterExpiry(now.wall)
+    this.#notifiedBefore = afterExpiry(now.wall)
     this.#nextPurgeAt = now.mono + settings.purgeInterval
   }
 
   /** Monotonic time when the next item expires or the next purge is due. */
   deadline(now: Now): number {
-    if (this.#isSetBack(now)) return now.mono
-    const [next] = this.#replica.fromBound(this.#toldBefore)
+    if (this.#clockWentBack(now)) return now.mono
+    const [next] = this.#replica.fromBound(this.#notifiedBefore)
     const expiresIn = next === undefined ? Infinity : Math.max(next.expiry - now.wall, 0)
     return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
   }
 
   /** What watchers have been told: see `expirySince`. */
-  get toldBefore(): Bound {
-    return this.#toldBefore
+  get notifiedBefore(): Bound {
+    return this.#notifiedBefore
   }
 
   run(now: Now, clockInDoubt: boolean, host: PurgeHost): void {
     const until = afterExpiry(now.wall)
     // This runs with every event, and many happen in one millisecond.
-    if (compareBounds(this.#toldBefore, until) !== 0) {
-      const { keys, before } = expirySince(this.#replica, this.#toldBefore, until)
-      this.#toldBefore = before
+    if (compareBounds(this.#notifiedBefore, until) !== 0) {
+      const { keys, before } = expirySince(this.#replica, this.#notifiedBefore, until)
+      this.#notifiedBefore = before
       if (keys.size > 0) host.changed(keys)
     }
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
     if (clockInDoubt) return
-    const ripe = this.#dueBefore(now.wall - this.#settings.skew - this.#settings.grace)
+    const purgeable = this.#dueBefore(now.wall - this.#settings.skew - this.#settings.grace)
     this.#purgeFrom = FIRST
-    const last = ripe.at(-1)
+    const last = purgeable.at(-1)
     if (last === undefined) return
     const next = { ...boundOf(last), counter: last.counter + 1 }
-    const due = ripe.filter((item) => !host.keeps(item))
+    const due = purgeable.filter((item) => !host.keeps(item))
     host.submit({
       bytes: 0,
       durable: false,
       run: (change) => {
         for (const item of due) {
-          const isRipe = item.expiry + this.#settings.skew + this.#settings.grace < now.wall
-          invariant(isRipe, 'R12', 'an item is purged before its time')
+          const isPurgeable = item.expiry + this.#settings.skew + this.#settings.grace < now.wall
+          invariant(isPurgeable, 'R12', 'an item is purged before its time')
           if (change.held(item.actor, item.counter) === item) change.purge(item)
         }
       },
       done: (committed) => {
-        if (!committed || ripe.length < PURGED_MAX) return
+        if (!committed || purgeable.length < PURGED_MAX) return
         this.#nextPurgeAt = host.mono() + PAUSE_MS
         this.#purgeFrom = next
       },
@@ -101,8 +101,8 @@ export class Purge {
   }
 
   /** Whether an expiry was reported that has not happened, because the clock was set back since. */
-  #isSetBack(now: Now): boolean {
-    return compareBounds(this.#toldBefore, afterExpiry(now.wall)) > 0
+  #clockWentBack(now: Now): boolean {
+    return compareBounds(this.#notifiedBefore, afterExpiry(now.wall)) > 0
   }
 
   #dueBefore(wall: number): Item[] {
@@ -116,30 +116,31 @@ export class Purge {
 }
 
 /**
- * Watchers know the expiry of every item before the place `told`, and of no other. They must be told the same for `until`.
+ * Watchers know the expiry of every item before the place `notified`, and of no other. They must be told the same for `until`.
  * Returns a limited number of keys, and the place up to which they bring the watchers: keys with an item that has expired,
  * or, if the clock was set back, with one that is there again, the last to expire first.
  */
 export function expirySince(
   replica: Replica,
-  told: Bound,
+  notified: Bound,
   until: Bound,
 ): { keys: Set<string>; before: Bound } {
   const keys = new Set<string>()
-  if (compareBounds(told, until) > 0) {
-    const end = replica.rank(told)
+  if (compareBounds(notified, until) > 0) {
+    const end = replica.rank(notified)
     const first = replica.rank(until)
-    const from = Math.max(first, end - TOLD_MAX)
+    const from = Math.max(first, end - EXPIRIES_PER_STEP)
     for (let rank = from; rank < end; rank++) keys.add(replica.atRank(rank)!.key)
     return { keys, before: from > first ? boundOf(replica.atRank(from)!) : until }
   }
-  for (const item of replica.fromBound(told)) {
+  for (const item of replica.fromBound(notified)) {
     if (item.expiry > until.ms) break
     const bound = boundOf(item)
     if (compareBounds(bound, until) >= 0) break
     keys.add(item.key)
     // Continue with the next item, not the next millisecond: any number of items may expire at one moment.
-    if (keys.size >= TOLD_MAX) return { keys, before: { ...bound, counter: item.counter + 1 } }
+    if (keys.size >= EXPIRIES_PER_STEP)
+      return { keys, before: { ...bound, counter: item.counter + 1 } }
   }
   return { keys, before: until }
 }

@@ -373,15 +373,15 @@ export class RangeIndex<T> implements Iterable<T> {
   #split(parent: Node<T>, at: number): void {
     const left = parent.children![at]!
     // Ascending inserts always fill the last child. So the left half keeps more items, and the tree is filled better.
-    const cut = at === parent.length - 1 ? NODE_SLOTS - NODE_SLOTS_MIN : NODE_SLOTS / 2
+    const splitAt = at === parent.length - 1 ? NODE_SLOTS - NODE_SLOTS_MIN : NODE_SLOTS / 2
     const right = new Node(
-      left.slots.slice(cut, left.length),
-      left.children?.slice(cut, left.length),
-      left.length - cut,
+      left.slots.slice(splitAt, left.length),
+      left.children?.slice(splitAt, left.length),
+      left.length - splitAt,
     )
-    left.slots = left.slots.slice(0, cut)
-    left.children = left.children?.slice(0, cut)
-    left.length = cut
+    left.slots = left.slots.slice(0, splitAt)
+    left.children = left.children?.slice(0, splitAt)
+    left.length = splitAt
     if (left.children === undefined) {
       right.next = left.next
       left.next = right
@@ -405,8 +405,8 @@ export class RangeIndex<T> implements Iterable<T> {
         ? undefined
         : [...left.children.slice(0, left.length), ...right.children!.slice(0, right.length)]
     const merge = slots.length <= NODE_SLOTS - NODE_SLOTS_MIN
-    const cut = merge ? slots.length : slots.length >>> 1
-    this.#refit(left, slots.slice(0, cut), below?.slice(0, cut))
+    const splitAt = merge ? slots.length : slots.length >>> 1
+    this.#refit(left, slots.slice(0, splitAt), below?.slice(0, splitAt))
     parent.slots[first] = least(left)
     if (merge) {
       if (below === undefined) left.next = right.next
@@ -414,7 +414,7 @@ export class RangeIndex<T> implements Iterable<T> {
       parent.children = withoutEntry(children, parent.length, first + 1)
       parent.length--
     } else {
-      this.#refit(right, slots.slice(cut), below?.slice(cut))
+      this.#refit(right, slots.slice(splitAt), below?.slice(splitAt))
       parent.slots[first + 1] = least(right)
     }
   }

@@ -11,7 +11,7 @@
  */
 import { toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
-import { ChangeLog } from './change-log.ts'
+import { ChangeLog } from './change-log/change-log.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'

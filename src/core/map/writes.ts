@@ -124,11 +124,11 @@ function refuseByState(
       const message = 'the version token names a write that was never made: read the key again'
       return { code: 'BAD_TOKEN', message }
     }
-    const stranger = observed
+    const foreignDot = observed
       .map((dot) => change.held(dot.actor, dot.counter))
       .find((item) => item !== undefined && item.key !== key)
-    if (stranger !== undefined) {
-      const name = `${toHex(stranger.actor)}:${stranger.counter}`
+    if (foreignDot !== undefined) {
+      const name = `${toHex(foreignDot.actor)}:${foreignDot.counter}`
       return {
         code: 'BAD_TOKEN',
         message: `the version token names ${name}, which belongs to another key`,

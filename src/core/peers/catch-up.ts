@@ -8,7 +8,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Context } from '../dots/context.ts'
-import { LASTING_MS } from './peer.ts'
+import { PERSISTENT_MS } from './peer.ts'
 import type { Peer } from './peer.ts'
 
 /** How many peers that left are remembered. After that the oldest are forgotten. */
@@ -35,7 +35,7 @@ export class CatchUp {
 
   /** Whether the replacement of a dot that is dead by hearsay may be missing here. */
   mayLackSuccessors(context: Context, mono: number): boolean {
-    const hasJustBegun = this.#beganAt !== undefined && mono - this.#beganAt <= LASTING_MS
+    const hasJustBegun = this.#beganAt !== undefined && mono - this.#beganAt <= PERSISTENT_MS
     return hasJustBegun || this.isUnderWay(context, mono)
   }
 

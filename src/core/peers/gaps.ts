@@ -7,7 +7,7 @@ import type { Context } from '../dots/context.ts'
 
 const ASK_AGAIN_MAX_MS = 60_000
 
-export class GapWatch {
+export class GapTracker {
   readonly #context: Context
   readonly #delay: number
   /** Monotonic time since which there are gaps, and their number when the questions last began from the start. */
@@ -23,12 +23,12 @@ export class GapWatch {
 
   /** Whether a peer should be asked now. */
   due(mono: number): boolean {
-    this.#look(mono)
+    this.#check(mono)
     return mono >= this.#askAt
   }
 
   deadline(mono: number): number {
-    this.#look(mono)
+    this.#check(mono)
     return this.#askAt
   }
 
@@ -44,7 +44,7 @@ export class GapWatch {
     return pulls.every((at) => at !== undefined && at > since) ? this.#count : 0
   }
 
-  #look(mono: number): void {
+  #check(mono: number): void {
     const count = this.#context.gapCount
     if (count === this.#count) return
     if (count > this.#count) {

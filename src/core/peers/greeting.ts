@@ -56,7 +56,7 @@ export class Greeting {
   say(peer: Peer): void {
     const { map, name, release, members, metered, settings } = this.#options
     const identity = this.#identity?.durable
-    peer.toldIdentity = identity
+    peer.sentIdentity = identity
     this.#host.send(peer, 'hello', {
       ...this.#host.offer(),
       map: map as Uint8Array<ArrayBuffer>,
@@ -70,13 +70,13 @@ export class Greeting {
   }
 
   /** Says hello again if the peer does not know the identity of this map. Version 0.1.0 would take that for a new greeting. */
-  tellIdentity(peer: Peer): void {
-    const isNews = this.#identity?.durable !== peer.toldIdentity
+  announceIdentity(peer: Peer): void {
+    const isNews = this.#identity?.durable !== peer.sentIdentity
     if (isNews && peer.hello?.release !== undefined) this.say(peer)
   }
 
   /** This daemon has switched to another format. */
-  tellFormat(peer: Peer): void {
+  announceFormat(peer: Peer): void {
     // A second hello only ends the link with a daemon that cannot follow.
     const { formatMax: versionMax, hello } = peer
     const objection = hello && this.#wrongVersion({ versionMin: 1, versionMax, name: hello.name })
@@ -112,7 +112,7 @@ export class Greeting {
     peer.hello = helloOf(hello)
     peer.hasMemberList = hello.memberList === true
     peer.idleMs = Math.min(hello.idleMs ?? 0, IDLE_MS_MAX)
-    this.tellIdentity(peer)
+    this.announceIdentity(peer)
     if (isFirst) this.ended(peer, true)
     return isFirst
   }

@@ -12,26 +12,26 @@ import type { Peer } from './peer.ts'
 
 export const NONCE_BYTES = 8
 /** Links change in bursts. One message reports a whole burst. */
-const TELL_AFTER_MS = 200
+const ANNOUNCE_DELAY_MS = 200
 /** More links than any daemon has. */
 const NEIGHBOURS_MAX = 4096
 
-export class NeighbourWatch {
+export class NeighbourTracker {
   readonly #peers: ReadonlyMap<string, Peer>
   /** Monotonic time when the neighbours are told. */
-  tellAt = Infinity
+  announceAt = Infinity
 
   constructor(peers: ReadonlyMap<string, Peer>) {
     this.#peers = peers
   }
 
   changed(mono: number): void {
-    this.tellAt = Math.min(this.tellAt, mono + TELL_AFTER_MS)
+    this.announceAt = Math.min(this.announceAt, mono + ANNOUNCE_DELAY_MS)
   }
 
   /** The message that must be sent now. */
   take(): { nonces: Uint8Array<ArrayBuffer> } {
-    this.tellAt = Infinity
+    this.announceAt = Infinity
     const nonces = [...this.#peers.values()]
       .map(({ hello, isSuspect }) => (isSuspect ? '' : (hello?.nonce ?? '')))
       .join('')

@@ -27,7 +27,7 @@ export interface ProofRequest {
 }
 
 /** If a difference lasts this long, it is searched for, whatever else is in progress. */
-export const LASTING_MS = 2 * 60_000
+export const PERSISTENT_MS = 2 * 60_000
 /** How often the range step with one peer may run. */
 const RANGES_EVERY_MS = 3_000
 /** How often, while it finds only removals that are held back already. */
@@ -71,7 +71,7 @@ export class Peer {
   /** Ids of those that wait for it. */
   greetedFor: number[] = []
   /** The identity of this map that the peer was last told. */
-  toldIdentity: string | undefined
+  sentIdentity: string | undefined
   /** Monotonic time when it must have said hello. */
   helloBy: number
   readonly #linkedAt: number
@@ -123,9 +123,9 @@ export class Peer {
   /** The same from an earlier time, while some of that is still missing. */
   #lackedFirst: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
   /** The peer last sent only a part of its context. A session with several pulls gets one part after the other. */
-  #toldPart = false
+  #sentPartialContext = false
   /** Monotonic time of the first comparison that showed different contexts, if the peer has not sent its context since. */
-  #untoldSince: number | undefined
+  #unreportedSince: number | undefined
   #gaveAll = false
   /** How many comparisons in a row are expected to change soon. */
   #provisional = 0
@@ -154,11 +154,11 @@ export class Peer {
     this.clockOffset = theirs.clock - now.wall
     if (contextsEqual) {
       this.#lacked = new Map()
-      this.#toldPart = false
-      this.#untoldSince = undefined
+      this.#sentPartialContext = false
+      this.#unreportedSince = undefined
       this.#lackedFirst = undefined
     } else {
-      this.#untoldSince ??= now.mono
+      this.#unreportedSince ??= now.mono
     }
     if (fingerprintsEqual) {
       this.#differsSince = undefined
@@ -169,9 +169,9 @@ export class Peer {
       this.#settledDiffers = contextsEqual || !settledEqual ? this.#settledDiffers + 1 : 0
     }
     const ranges = this.#ranges(contextsEqual, now)
-    const isPutOff = ranges !== 'none' && this.#isFilling(comparison.behind, fill)
-    if (isPutOff) this.#rangesAt = now.mono
-    return { pull: !contextsEqual, ranges: isPutOff ? 'none' : ranges }
+    const isDeferred = ranges !== 'none' && this.#isFilling(comparison.behind, fill)
+    if (isDeferred) this.#rangesAt = now.mono
+    return { pull: !contextsEqual, ranges: isDeferred ? 'none' : ranges }
   }
 
   /** This cannot go on for ever: it waits at most once, and once for every `fill` dots that the peer lacked at first. */
@@ -182,11 +182,12 @@ export class Peer {
   }
 
   #ranges(contextsEqual: boolean, now: Now): Plan['ranges'] {
-    const lasting = this.#differsSince !== undefined && now.mono - this.#differsSince > LASTING_MS
-    if (this.#settledDiffers < 2 && !lasting) return 'none'
+    const isPersistent =
+      this.#differsSince !== undefined && now.mono - this.#differsSince > PERSISTENT_MS
+    if (this.#settledDiffers < 2 && !isPersistent) return 'none'
     const every = this.onlyHeldBack ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
     if (now.mono - this.#rangesAt < every) return 'none'
-    return contextsEqual || lasting ? 'all' : 'settled'
+    return contextsEqual || isPersistent ? 'all' : 'settled'
   }
 
   /** The range step begins. A session that was postponed before it did not use up a turn. */
@@ -206,8 +207,8 @@ export class Peer {
     }
     this.#lacked = missing
     this.#lackedAt = mono
-    this.#toldPart = isPart
-    this.#untoldSince = undefined
+    this.#sentPartialContext = isPart
+    this.#unreportedSince = undefined
   }
 
   /** The session that begins now is for those who wait for a proof. Returns whether there are any. */
@@ -242,25 +243,25 @@ export class Peer {
    */
   isAhead(context: Context, mono: number): boolean {
     const since = this.#aheadSince(context)
-    return since !== undefined && mono - since <= LASTING_MS
+    return since !== undefined && mono - since <= PERSISTENT_MS
   }
 
   #aheadSince(context: Context): number | undefined {
     if (this.#lacked === undefined) return this.#linkedAt
-    const toldPartAt = this.#toldPart ? this.#lackedAt : undefined
+    const partialContextAt = this.#sentPartialContext ? this.#lackedAt : undefined
     // Most pulls are postponed while another peer is pulled from. This peer reports what it has when its turn comes.
-    return this.behindSince(context) ?? toldPartAt ?? this.#untoldSince
+    return this.behindSince(context) ?? partialContextAt ?? this.#unreportedSince
   }
 
   /** Whether everything that the peer had at some comparison on this link has arrived. */
   hasGivenAll(context: Context): boolean {
-    return (this.#gaveAll ||= !this.#toldPart && this.dotsBehind(context) === 0)
+    return (this.#gaveAll ||= !this.#sentPartialContext && this.dotsBehind(context) === 0)
   }
 
   /** Whether it reported something that has not arrived, or reported only a part, or has not reported yet. */
   hasMore(context: Context): boolean {
-    const isUntold = this.#toldPart || this.#untoldSince !== undefined
-    return isUntold || (this.dotsBehind(context) ?? 0) > 0
+    const isUnreported = this.#sentPartialContext || this.#unreportedSince !== undefined
+    return isUnreported || (this.dotsBehind(context) ?? 0) > 0
   }
 
   /** How long to wait for the next comparison if the usual time between two is `interval`. */

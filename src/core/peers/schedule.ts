@@ -7,7 +7,7 @@ import type { Context } from '../dots/context.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
 import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
-import { GapWatch } from './gaps.ts'
+import { GapTracker } from './gaps.ts'
 import type { Peer } from './peer.ts'
 
 /** On a new link, the other side asks first. If it does not, this side asks after this time. */
@@ -25,7 +25,7 @@ export class Schedule {
   readonly #peers: ReadonlyMap<string, Peer>
   readonly #options: EngineOptions
   readonly #now: () => Now
-  readonly #gaps: GapWatch
+  readonly #gaps: GapTracker
 
   constructor(
     peers: ReadonlyMap<string, Peer>,
@@ -36,7 +36,7 @@ export class Schedule {
     this.#peers = peers
     this.#options = options
     this.#now = now
-    this.#gaps = new GapWatch(context, options.settings.repair.gapDelay)
+    this.#gaps = new GapTracker(context, options.settings.repair.gapDelay)
   }
 
   /** Monotonic time of the first comparison on a new link. */
@@ -118,7 +118,7 @@ export class Schedule {
   }
 
   /** The neighbours of the peer that sent a large item learn of it there. The others must learn of it from this daemon. */
-  tellOfLarge(source: Peer): void {
+  announceLargeItems(source: Peer): void {
     for (const peer of this.#peers.values()) {
       const linked = peer.hello !== undefined && source.neighbours.has(peer.hello.nonce)
       if (peer !== source && !linked) this.#soon(peer)

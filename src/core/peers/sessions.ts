@@ -15,9 +15,9 @@ import { emptyReceipt } from '../anti-entropy/receipt.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
 import { RepairSession } from '../anti-entropy/session.ts'
 import type { SessionHost } from '../anti-entropy/session-host.ts'
-import type { ClockWatch } from '../self/clock.ts'
-import type { CompletenessWatch } from '../self/completeness.ts'
-import { RollbackWatch } from '../self/rollback.ts'
+import type { ClockMonitor } from '../self/clock.ts'
+import type { CompletenessTracker } from '../self/completeness.ts'
+import { RollbackDetector } from '../self/rollback.ts'
 import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Trust } from '../trust/trust.ts'
@@ -29,8 +29,8 @@ import type { Schedule } from './schedule.ts'
 export interface SessionsHost {
   options: EngineOptions
   replica: Replica
-  clock: ClockWatch
-  completeness: CompletenessWatch
+  clock: ClockMonitor
+  completeness: CompletenessTracker
   trust: Trust
   now(): Now
   writer(): Writer | undefined
@@ -53,7 +53,7 @@ interface Parts {
 }
 
 export class Sessions {
-  readonly rollback: RollbackWatch
+  readonly rollback: RollbackDetector
   readonly #host: SessionsHost
   readonly #parts: Parts
   #nextSession = 1
@@ -61,7 +61,7 @@ export class Sessions {
   constructor(host: SessionsHost, parts: Parts) {
     this.#host = host
     this.#parts = parts
-    this.rollback = new RollbackWatch(host.options.peerHash)
+    this.rollback = new RollbackDetector(host.options.peerHash)
   }
 
   /** An operator asked for it. */
@@ -194,7 +194,7 @@ export class Sessions {
   #onFinished(peer: Peer, receipt: Receipt): void {
     const { peers, schedule, proofs } = this.#parts
     const { session } = peer
-    if (session?.tookLarge === true) schedule.tellOfLarge(peer)
+    if (session?.tookLarge === true) schedule.announceLargeItems(peer)
     peer.onlyHeldBack = session?.onlyHeldBack === true
     peer.session = undefined
     this.#countSession(receipt)

@@ -34,7 +34,7 @@ export interface ClockState {
   reason?: string
 }
 
-export class ClockWatch {
+export class ClockMonitor {
   readonly #skew: number
   readonly #hasPeersConfigured: boolean
   readonly #offsets = new Map<string, number>()

@@ -31,7 +31,7 @@ interface Target {
   missing: Map<ActorId, Intervals>
 }
 
-export class CompletenessWatch {
+export class CompletenessTracker {
   /** Wall-clock milliseconds; 0 for never. */
   asOf: number
   /** Alone by configuration: complete for as long as there never was a peer. */

@@ -15,7 +15,7 @@ interface Giver {
   hasGivenAll(context: Context): boolean
 }
 
-export class LossWatch {
+export class LossTracker {
   readonly #replica: Replica
   readonly #peers: ReadonlyMap<string, Giver>
   readonly #hasPeers: boolean

@@ -3,17 +3,17 @@
  * were lost, the identity of the map, and its format.
  */
 import type { Change } from '../map/change.ts'
-import type { RawBatch } from '../map/raw-batch.ts'
-import type { Meta } from '../map/record-layout.ts'
-import { encodeBatch, encodeIdentity, stateAfter } from '../map/records.ts'
+import type { RawBatch } from '../map/records/raw-batch.ts'
+import type { Meta } from '../map/records/record-layout.ts'
+import { encodeBatch, encodeIdentity, stateAfter } from '../map/records/records.ts'
 import type { Replica } from '../map/replica.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Work } from '../work.ts'
-import type { ClockWatch } from './clock.ts'
-import type { CompletenessWatch } from './completeness.ts'
-import type { LossWatch } from './loss.ts'
+import type { ClockMonitor } from './clock.ts'
+import type { CompletenessTracker } from './completeness.ts'
+import type { LossTracker } from './loss.ts'
 import type { MapIdentity } from './map-identity.ts'
 
 /** After a restart a replica is complete as of a moment that is at most this long before its last one. */
@@ -22,9 +22,9 @@ const COMPLETENESS_KEPT_MS = 60_000
 interface OwnStateHost {
   options: EngineOptions
   replica: Replica
-  clock: ClockWatch
-  completeness: CompletenessWatch
-  loss: LossWatch
+  clock: ClockMonitor
+  completeness: CompletenessTracker
+  loss: LossTracker
   identity: MapIdentity | undefined
   /** What format 2 stores. */
   format2(): NonNullable<Meta['format2']>

@@ -18,7 +18,7 @@ export interface RolledBack {
   dots: number
 }
 
-export class RollbackWatch {
+export class RollbackDetector {
   readonly #ownHalf: string
   #found: RolledBack | undefined
 

@@ -16,7 +16,7 @@ import type { CoreSettings } from '../settings.ts'
 import type { DotRange } from '../dots/codec.ts'
 
 /** A doubt that lasts is reported again after this time, not at every comparison. */
-const TELL_AGAIN_MS = 10 * 60_000
+const REPORT_AGAIN_MS = 10 * 60_000
 
 export interface TrustHost {
   replica: Replica
@@ -53,7 +53,7 @@ export class Trust {
   readonly #host: TrustHost
   readonly #guard: RemovalGuard
   readonly #far = new FarRanges()
-  readonly #toldAt = new Map<string, number>()
+  readonly #reportedAt = new Map<string, number>()
 
   constructor(host: TrustHost) {
     this.#host = host
@@ -100,14 +100,14 @@ export class Trust {
     }
     if (verdict === 'overdue') {
       this.#count('removalsOverdue', 1)
-      this.#tell('error', 'REMOVALS_APPLIED', { peer }, [
+      this.#report('error', 'REMOVALS_APPLIED', { peer }, [
         'large deletions were held back for repair.removalHold, and are applied now:',
         'nobody refused them, and no second peer confirmed them independently',
       ])
       return 'heard'
     }
     this.#count('removalsHeldBack', 1)
-    this.#tell('error', 'REMOVALS_HELD', { peer }, [
+    this.#report('error', 'REMOVALS_HELD', { peer }, [
       'a peer says that very many keys were deleted, but nothing proves it. They are kept until a second peer confirms it',
       'independently, or until you decide: "hearsay removals"',
     ])
@@ -124,13 +124,13 @@ export class Trust {
     const actor = toHex(range.actor)
     if (belief.overdue) {
       this.#count('rangesOverdue', 1)
-      this.#tell('error', 'RANGE_BELIEVED', { peer, actor, to: range.to }, [
+      this.#report('error', 'RANGE_BELIEVED', { peer, actor, to: range.to }, [
         'a peer reports far more changes of a writer than all others. No second peer confirmed it in time, and it is',
         'accepted now. If it is false, new changes of this writer are ignored here: then restart the daemon of the writer',
       ])
     } else if (belief.range !== range) {
       this.#count('rangesDoubted', 1)
-      this.#tell('warn', 'RANGE_DOUBTED', { peer, actor, to: range.to }, [
+      this.#report('warn', 'RANGE_DOUBTED', { peer, actor, to: range.to }, [
         'a peer reports far more changes of a writer than all others. They are ignored until a second peer reports them, too',
       ])
     }
@@ -141,7 +141,7 @@ export class Trust {
     this.#count('dotConflicts', 1)
     const dot = `${toHex(kept.actor)}:${kept.counter}`
     this.#host.emit({ type: 'twin', peer, kept, lost })
-    this.#tell('error', 'DOT_CONFLICT', { peer, dot }, [
+    this.#report('error', 'DOT_CONFLICT', { peer, dot }, [
       'a change has two different contents: a data directory was copied, or replaced by an older copy. One content is',
       'kept everywhere; the other one is in conflicts.jsonl',
     ])
@@ -161,16 +161,16 @@ export class Trust {
     this.#host.count(name, by)
   }
 
-  #tell(
+  #report(
     level: 'warn' | 'error',
     code: string,
     fields: Record<string, unknown>,
     words: string[],
   ): void {
     const { mono } = this.#host.now()
-    const last = this.#toldAt.get(code)
-    if (last !== undefined && mono - last < TELL_AGAIN_MS) return
-    this.#toldAt.set(code, mono)
+    const last = this.#reportedAt.get(code)
+    if (last !== undefined && mono - last < REPORT_AGAIN_MS) return
+    this.#reportedAt.set(code, mono)
     this.#host.emit({ type: 'log', level, message: words.join(' '), fields: { code, ...fields } })
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { FleetConvergence } from '../../core/answers.ts'
 import type { Now } from '../../core/now.ts'
-import { endsWithin } from '../../ends-within.ts'
+import { settlesWithin } from '../../settles-within.ts'
 import { nowOfProcess } from '../now.ts'
 
 export interface Wave {
@@ -38,7 +38,7 @@ export class FleetFreshness {
       }
       const leftMs = asked.mono + timeoutMs - performance.now()
       if (this.#running === undefined) return this.#begin(Math.max(0, leftMs))
-      if (!(await endsWithin(this.#running, leftMs))) return undefined
+      if (!(await settlesWithin(this.#running, leftMs))) return undefined
     }
   }
 

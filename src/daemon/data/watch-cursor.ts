@@ -1,10 +1,10 @@
 /**
  * A cursor as programs hold it: what a watcher has been told, in 19 characters. It names a state of the map (8 bytes, see
- * `core/map/change-log.ts`) and the moment up to which expiries were told (milliseconds, 6 bytes).
+ * `core/map/change-log/change-log.ts`) and the moment up to which expiries were told (milliseconds, 6 bytes).
  */
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
-import { STATE_BYTES } from '../../core/map/change-entry.ts'
-import type { WatchPosition } from '../../core/map/missed.ts'
+import { STATE_BYTES } from '../../core/map/change-log/change-entry.ts'
+import type { WatchPosition } from '../../core/map/change-log/missed.ts'
 import { boundAt, compareBounds } from '../../core/map/replica.ts'
 
 const MS_BYTES = 6
@@ -24,6 +24,6 @@ export function decodeCursor(cursor: string, now: WatchPosition): WatchPosition 
   const ms = bytes.readUIntBE(STATE_BYTES, MS_BYTES)
   const expiredBefore = boundAt(1, ms)
   // Of what expires within that millisecond some may have been told: where the clock was set back, all of it is told again.
-  const isSetBack = compareBounds(expiredBefore, now.expiredBefore) >= 0
-  return { state, expiredBefore: isSetBack ? boundAt(1, ms + 1) : expiredBefore }
+  const clockWentBack = compareBounds(expiredBefore, now.expiredBefore) >= 0
+  return { state, expiredBefore: clockWentBack ? boundAt(1, ms + 1) : expiredBefore }
 }

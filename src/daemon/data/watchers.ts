@@ -13,7 +13,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { DATABASES, keyOfCell } from '../../core/data-types/index.ts'
-import type { Missed, WatchPosition } from '../../core/map/missed.ts'
+import type { Missed, WatchPosition } from '../../core/map/change-log/missed.ts'
 import type { EntryView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { decodeCursor, encodeCursor } from './watch-cursor.ts'
@@ -51,7 +51,7 @@ class Watcher {
   /** Whether it wants a notice when it has received everything. */
   owesNotice = false
   /** The number of the change at which it last received anything. */
-  toldAt = 0
+  sentAt = 0
   wake: (() => void) | undefined
 
   constructor(prefix: string, follows: boolean) {
@@ -99,7 +99,7 @@ export class Watchers {
       }
     }
     for (const watcher of live) {
-      const isQuiet = watcher.follows && this.#changes - watcher.toldAt >= QUIET_CHANGES_MAX
+      const isQuiet = watcher.follows && this.#changes - watcher.sentAt >= QUIET_CHANGES_MAX
       if (isQuiet) watcher.owesNotice = true
       if (watcher.pending.size > 0 || watcher.failure !== undefined || !watcher.isLive || isQuiet) {
         watcher.wake?.()
@@ -126,7 +126,7 @@ export class Watchers {
     }
     const watcher = new Watcher(prefix, after !== undefined)
     this.#told = this.#host.told()
-    watcher.toldAt = this.#changes
+    watcher.sentAt = this.#changes
     if (after === NOW) watcher.owesNotice = true
     else if (after !== undefined) {
       watcher.isLive = false
@@ -168,7 +168,7 @@ export class Watchers {
     if (key === undefined) return watcher.isLive ? this.#notice(watcher) : this.#catchUp(watcher)
     const isWhole = watcher.whole !== undefined
     watcher.pending.delete(key)
-    watcher.toldAt = this.#changes
+    watcher.sentAt = this.#changes
     const entry = this.#host.read(key)
     // Deleted keys are sent after the whole map.
     if (entry === undefined && isWhole) return undefined
@@ -189,14 +189,14 @@ export class Watchers {
   #notice(watcher: Watcher): WatchEvent | undefined {
     if (!watcher.owesNotice) return undefined
     watcher.owesNotice = false
-    watcher.toldAt = this.#changes
+    watcher.sentAt = this.#changes
     return { key: new Uint8Array(0), notice: 'caught-up', ...this.#cursor(watcher) }
   }
 
   /** One step towards the present. */
   #catchUp(watcher: Watcher): WatchEvent | undefined {
     const { whole, told } = watcher
-    if (whole !== undefined) return this.#tellWhole(watcher, whole)
+    if (whole !== undefined) return this.#sendWholeMap(watcher, whole)
     const missed = told && this.#host.missedSince(told)
     if (missed === undefined && !watcher.follows) {
       watcher.failure = overflow(
@@ -220,7 +220,7 @@ export class Watchers {
     return this.#next(watcher)
   }
 
-  #tellWhole(watcher: Watcher, whole: { from: string; told: WatchPosition }): undefined {
+  #sendWholeMap(watcher: Watcher, whole: { from: string; told: WatchPosition }): undefined {
     for (const key of this.#host.keysFrom(whole.from)) {
       if (!isOf(watcher, key)) break
       watcher.pending.set(key, undefined)

@@ -12,9 +12,9 @@
  *
  * An empty map needs no flag. It just gets the id of the fleet's map.
  */
-import { Loader } from '../../core/map/loader.ts'
-import { Rehash } from '../../core/map/rehash.ts'
-import type { RawBatch } from '../../core/map/raw-batch.ts'
+import { Loader } from '../../core/map/records/loader.ts'
+import { Rehash } from '../../core/map/records/rehash.ts'
+import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'

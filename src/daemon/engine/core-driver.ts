@@ -8,7 +8,7 @@ import type { Answer, Question } from '../../core/asking.ts'
 import type { Engine } from '../../core/engine.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import type { Command } from '../../core/data-types/index.ts'
-import type { WatchPosition } from '../../core/map/missed.ts'
+import type { WatchPosition } from '../../core/map/change-log/missed.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
 import type { EngineOptions } from '../../core/settings.ts'
@@ -19,7 +19,7 @@ import { HearsayError } from '../../errors.ts'
 import { ConflictFile } from './conflict-file.ts'
 import { loadEngine, rewrite } from './load-engine.ts'
 import type { Loss } from './load-engine.ts'
-import { MemoryWatch } from '../memory/memory-watch.ts'
+import { MemoryMonitor } from '../memory/memory-monitor.ts'
 import { nowOfProcess } from '../now.ts'
 import { Requests } from './requests.ts'
 import type { Commanded } from './requests.ts'
@@ -34,7 +34,7 @@ const REOPEN_MAX_MS = 30_000
 const STORE_REOPENED = 'the store was opened again'
 const REOPENED_MEANWHILE = 'the store was opened again in the meantime: try again'
 /** How often the core is told that clients read. */
-const READ_TOLD_MS = 100
+const READ_REPORT_INTERVAL_MS = 100
 /** Node's timers take at most 31 bits of milliseconds. */
 const TIMER_MAX_MS = 60_000
 
@@ -42,7 +42,7 @@ export const stopping = (): HearsayError => new HearsayError('STOPPING', 'the da
 
 export interface CoreDriverHost {
   data: DataDirectory
-  /** `limits.memory`: see `MemoryWatchHost`. `gossip.enabled`: if false, nothing is published. */
+  /** `limits.memory`: see `MemoryMonitorHost`. `gossip.enabled`: if false, nothing is published. */
   options: EngineOptions & {
     settings: { limits: { memory?: number }; gossip: { enabled?: boolean } }
   }
@@ -66,10 +66,10 @@ export class CoreDriver {
   #engine: Engine
   #loss: Loss | undefined
   readonly #conflicts: ConflictFile
-  readonly #memory: MemoryWatch
+  readonly #memory: MemoryMonitor
   #timer: NodeJS.Timeout | undefined
   #timerAt = Infinity
-  #readToldAt = -Infinity
+  #readReportedAt = -Infinity
   #stopped = false
   #reopening: Promise<void> | undefined
   /** Ends the pause before the store is opened again. */
@@ -93,7 +93,7 @@ export class CoreDriver {
       committed: () => this.handle({ type: 'committed' }),
       failed: (error) => this.#commitFailed(error),
     })
-    this.#memory = new MemoryWatch({
+    this.#memory = new MemoryMonitor({
       limit: host.options.settings.limits.memory,
       mapBytes: () => this.#engine.replica.bytes,
       leavesOut: () => this.#engine.replica.memory.leavesOut,
@@ -145,8 +145,8 @@ export class CoreDriver {
   /** The same for a client that reads: the core serves clients first. */
   read(): Replica {
     const mono = performance.now()
-    if (mono >= this.#readToldAt + READ_TOLD_MS) {
-      this.#readToldAt = mono
+    if (mono >= this.#readReportedAt + READ_REPORT_INTERVAL_MS) {
+      this.#readReportedAt = mono
       this.handle({ type: 'read' })
     }
     return this.map

@@ -5,9 +5,9 @@
  */
 import { toBinary } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'
-import { Loader } from '../../core/map/loader.ts'
-import type { Meta } from '../../core/map/record-layout.ts'
-import { encodeAll, encodeBirth } from '../../core/map/records.ts'
+import { Loader } from '../../core/map/records/loader.ts'
+import type { Meta } from '../../core/map/records/record-layout.ts'
+import { encodeAll, encodeBirth } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { IDENTITY_BYTES } from '../../core/self/map-identity.ts'
 import type { EngineOptions } from '../../core/settings.ts'
@@ -16,7 +16,7 @@ import type { Log } from '../../log.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
 import { adoptEmptyStore } from './adoption.ts'
 import { clusterOf } from './cluster.ts'
-import { LoadGuard } from '../memory/memory-watch.ts'
+import { LoadGuard } from '../memory/memory-monitor.ts'
 import { nowOfProcess } from '../now.ts'
 
 export const REWRITTEN =

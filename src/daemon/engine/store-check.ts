@@ -12,7 +12,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { setImmediate, setTimeout as wait } from 'node:timers/promises'
-import { Loader } from '../../core/map/loader.ts'
+import { Loader } from '../../core/map/records/loader.ts'
 import type { Hash } from '../../core/map/item.ts'
 import type { StoreCheck } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'

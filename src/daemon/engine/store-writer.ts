@@ -1,5 +1,5 @@
 /** Gives the batches of the core to the store, and holds them back while the store is replaced. */
-import type { RawBatch } from '../../core/map/raw-batch.ts'
+import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 import type { Format } from '../../core/map/item.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
 

@@ -4,13 +4,13 @@ import { getHeapStatistics } from 'node:v8'
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import type { Log } from '../../log.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
-import { LoopWatch } from './loop-watch.ts'
-import { PeerWatch } from './peer-watch.ts'
+import { EventLoopMonitor } from './event-loop-monitor.ts'
+import { PeerMonitor } from './peer-monitor.ts'
 
 /** A disk answers within milliseconds, a bad one within a second. After this time it counts as failed. */
-const COMMIT_PATIENCE_MS = 10_000
+const COMMIT_TIMEOUT_MS = 10_000
 /** How long a status waits for the sizes on the disk. */
-const SIZES_PATIENCE_MS = 1_000
+const SIZES_TIMEOUT_MS = 1_000
 
 type DiskSizes = Pick<Status['store'], 'sizeBytes' | 'freeBytes'>
 
@@ -22,15 +22,15 @@ export interface HealthSources {
 
 export class Health {
   readonly #sources: HealthSources
-  readonly #loop: LoopWatch
-  readonly #peers = new PeerWatch()
+  readonly #loop: EventLoopMonitor
+  readonly #peers = new PeerMonitor()
   readonly #beganAt = performance.now()
   #disk = { sizeBytes: 0, freeBytes: 0 }
   #reading: Promise<void> | undefined
 
   constructor(sources: HealthSources) {
     this.#sources = sources
-    this.#loop = new LoopWatch(sources.log)
+    this.#loop = new EventLoopMonitor(sources.log)
   }
 
   stop(): void {
@@ -40,7 +40,7 @@ export class Health {
   /** The same peers, with the times since when things have been so. Call this every second or so: shorter problems need not be noticed. */
   withTimes(peers: PeerStatus[]): PeerStatus[] {
     const mono = performance.now()
-    this.#peers.look(peers, this.#sources.dots(), mono)
+    this.#peers.observe(peers, this.#sources.dots(), mono)
     return peers.map((peer) => ({ ...peer, ...this.#peers.times(peer, mono) }))
   }
 
@@ -57,7 +57,7 @@ export class Health {
     this.#reading ??= this.#readDisk(data).finally(() => (this.#reading = undefined))
     const reading = this.#reading
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, SIZES_PATIENCE_MS)
+      const timer = setTimeout(resolve, SIZES_TIMEOUT_MS)
       void reading.finally(() => {
         clearTimeout(timer)
         resolve()
@@ -105,6 +105,6 @@ export async function freeBytes(dir: string): Promise<number> {
 export function storeProblem(store: { failing?: string; commitMs?: number }): string | undefined {
   if (store.failing !== undefined) return `the store has failed: ${store.failing}`
   const { commitMs = 0 } = store
-  if (commitMs < COMMIT_PATIENCE_MS) return undefined
+  if (commitMs < COMMIT_TIMEOUT_MS) return undefined
   return `the disk has not finished a write for ${Math.round(commitMs / 1_000)} seconds`
 }

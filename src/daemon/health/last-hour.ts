@@ -17,7 +17,7 @@ export interface Facts extends Pick<Status, 'completeness' | 'quietMs' | 'peers'
   totals: Pick<HourSample, 'changes' | 'repaired'>
 }
 
-export class HourWatch {
+export class HourSampler {
   /** So long after the last change all daemons have it, and have been compared. */
   readonly #comparedMs: number
   readonly #samples: HourSample[] = []
@@ -39,7 +39,7 @@ export class HourWatch {
   }
 
   /** Call this every second or so. */
-  look(facts: Facts, { wall, mono }: Now): void {
+  observe(facts: Facts, { wall, mono }: Now): void {
     const settled = isSettled(facts, this.#comparedMs)
     if (settled !== this.#settled) {
       this.#settled = settled

@@ -156,11 +156,11 @@ export class AllowList {
         'there is no allow list yet, so no peer can be removed. Create one with all connected peers: "hearsay allow add --connected"',
       )
     }
-    const cut = linked.filter((peer) => !added.has(peer))
-    if (cut.length === 0 || change.force === true) return
+    const excluded = linked.filter((peer) => !added.has(peer))
+    if (excluded.length === 0 || change.force === true) return
     throw new HearsayError(
       'ALLOW_LIST_NOT_IN_FORCE',
-      `there is no allow list yet. A list with only these peers would disconnect ${cut.join(', ')}. ` +
+      `there is no allow list yet. A list with only these peers would disconnect ${excluded.join(', ')}. ` +
         'Use --connected to include all connected peers, or --force to disconnect them',
     )
   }

@@ -115,7 +115,7 @@ export class Members implements MemberView {
     if (host === undefined) return []
     const { transport } = host
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
-    this.list.report(transport.toldOf())
+    this.list.report(transport.reportedPeers())
     this.#note(host, linked)
     this.#retireRemoved(host)
     this.#noteLast(host)

@@ -6,7 +6,7 @@
  */
 import type { FleetTransport } from '../../net/fleet-transport.ts'
 
-const LOOK_MS = 50
+const POLL_MS = 50
 /** Some addresses neither answer nor fail. A new fleet waits for them no longer than this. */
 const SEARCH_MS_MAX = 30_000
 
@@ -26,6 +26,6 @@ export function search(
     if (!isOver) return
     clearInterval(timer)
     done()
-  }, LOOK_MS)
+  }, POLL_MS)
   return () => clearInterval(timer)
 }

@@ -1,4 +1,4 @@
-/** What V8 and the system say about the memory of this process, in bytes. `memory-watch.ts` decides what follows from it. */
+/** What V8 and the system say about the memory of this process, in bytes. `memory-monitor.ts` decides what follows from it. */
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'

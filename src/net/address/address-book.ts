@@ -21,7 +21,7 @@ export const MET_ADDRESSES_MAX = 4
  * Version 0.1.0 accepts at most this many addresses of a peer, in its file and from other peers. If there are more, it
  * refuses everything.
  */
-export const TOLD_ADDRESSES_MAX = 8
+export const ADVERTISED_ADDRESSES_MAX = 8
 /** More than any daemon listens on. */
 const PORTS_MAX = 16
 /** A peer that was not seen for this long is forgotten, unless the book is told another time. */
@@ -36,7 +36,7 @@ const BookFile = z.object({
   peers: z.array(
     z.object({
       peer: z.string(),
-      addresses: z.array(z.string()).max(TOLD_ADDRESSES_MAX),
+      addresses: z.array(z.string()).max(ADVERTISED_ADDRESSES_MAX),
       /** The other addresses, and how many of all have worked. Version 0.1.0 has neither field. */
       more: z.array(z.string()).max(BOOK_ADDRESSES_PER_PEER_MAX).optional(),
       met: z.number().int().min(0).max(MET_ADDRESSES_MAX).optional(),
@@ -59,7 +59,7 @@ interface Known {
   /** Addresses that have worked, the latest first. */
   met: string[]
   /** Other addresses that were reported for the peer, the latest first. */
-  told: string[]
+  reported: string[]
   /** Monotonic time, because a change of the clock must not make the book forget. */
   seenAt: number
   /** For how long this daemon was off since then. This time does not count towards forgetting. */
@@ -114,7 +114,7 @@ export class AddressBook {
         const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
         const seenAt = now - (latest - lastSeen)
         if (seenAt < now - this.#forgetAfterMs) continue
-        this.#put({ peer, met: all.slice(0, met), told: all.slice(met), seenAt, offMs })
+        this.#put({ peer, met: all.slice(0, met), reported: all.slice(met), seenAt, offMs })
       }
     } catch (error) {
       await this.#moveAside(file, 'damaged', error)
@@ -141,8 +141,8 @@ export class AddressBook {
   }
 
   /** Notes that a peer was met, the addresses that worked, and others that it reports. All without peer id. */
-  saw(peer: PeerId, met: readonly string[], told: readonly string[] = []): void {
-    this.#put({ peer, ...this.#merged(peer, met, told), seenAt: performance.now(), offMs: 0 })
+  saw(peer: PeerId, met: readonly string[], reported: readonly string[] = []): void {
+    this.#put({ peer, ...this.#merged(peer, met, reported), seenAt: performance.now(), offMs: 0 })
     this.#saveSoon()
   }
 
@@ -150,10 +150,10 @@ export class AddressBook {
    * Notes what others report about a peer. Returns whether something was new. It removes no other peer, and no address that
    * has worked.
    */
-  told(peer: PeerId, addresses: readonly string[]): boolean {
+  reported(peer: PeerId, addresses: readonly string[]): boolean {
     const known = this.#entries.get(peer)
     if (known === undefined && this.#entries.size >= BOOK_PEERS_MAX) return false
-    const old = new Set(known === undefined ? [] : [...known.met, ...known.told])
+    const old = new Set(known === undefined ? [] : [...known.met, ...known.reported])
     if (addresses.every((address) => old.has(address))) return false
     // A peer that was never met is forgotten after half the time.
     const { seenAt, offMs } = known ?? {
@@ -168,14 +168,21 @@ export class AddressBook {
   #merged(
     peer: PeerId,
     met: readonly string[],
-    told: readonly string[],
-  ): Pick<Known, 'met' | 'told'> {
+    reported: readonly string[],
+  ): Pick<Known, 'met' | 'reported'> {
     const known = this.#entries.get(peer)
     const worked = [...new Set([...met, ...(known?.met ?? [])])]
     const first = worked.slice(0, MET_ADDRESSES_MAX)
-    const others = new Set([...told, ...worked.slice(MET_ADDRESSES_MAX), ...(known?.told ?? [])])
+    const others = new Set([
+      ...reported,
+      ...worked.slice(MET_ADDRESSES_MAX),
+      ...(known?.reported ?? []),
+    ])
     for (const address of first) others.delete(address)
-    return { met: first, told: [...others].slice(0, BOOK_ADDRESSES_PER_PEER_MAX - first.length) }
+    return {
+      met: first,
+      reported: [...others].slice(0, BOOK_ADDRESSES_PER_PEER_MAX - first.length),
+    }
   }
 
   /** The port that this daemon had last, if `address` names none. */
@@ -239,8 +246,8 @@ export class AddressBook {
       const { peer, addresses, lastSeen } = toEntry(known)
       return {
         peer,
-        addresses: addresses.slice(0, TOLD_ADDRESSES_MAX),
-        more: addresses.slice(TOLD_ADDRESSES_MAX),
+        addresses: addresses.slice(0, ADVERTISED_ADDRESSES_MAX),
+        more: addresses.slice(ADVERTISED_ADDRESSES_MAX),
         met: known.met.length,
         lastSeen,
       }
@@ -271,7 +278,7 @@ export class AddressBook {
   }
 }
 
-function toEntry({ peer, met, told, seenAt, offMs }: Known): BookEntry {
+function toEntry({ peer, met, reported, seenAt, offMs }: Known): BookEntry {
   const lastSeen = Math.round(Date.now() - (performance.now() - seenAt) - offMs)
-  return { peer, addresses: [...met, ...told], lastSeen }
+  return { peer, addresses: [...met, ...reported], lastSeen }
 }

@@ -27,11 +27,11 @@ export function readAddress(text: string): string {
   }
   const address = trimmed.startsWith('/') ? trimmed : fromHostAndPort(trimmed)
   if (address === undefined)
-    throw badAddress(text, 'it is not a host with a port', meantAddress(text))
+    throw badAddress(text, 'it is not a host with a port', suggestedAddress(text))
   try {
     parseAddress(address)
   } catch (error) {
-    const meant = meantAddress(text)
+    const meant = suggestedAddress(text)
     if (meant === undefined) throw error
     throw badAddress(text, 'it is not a multiaddr', meant)
   }
@@ -50,7 +50,7 @@ function fromHostAndPort(text: string): string | undefined {
 }
 
 /** What users of other programs write, or half a multiaddr. */
-export function meantAddress(text: string): string | undefined {
+export function suggestedAddress(text: string): string | undefined {
   const bare = text
     .trim()
     .replace(/^\w+:\/\//, '')

@@ -49,7 +49,7 @@ import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents, NoiseExtensions } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
 import { HearsayError } from '../../errors.ts'
-import { joined } from '../libp2p/write-coalescing.ts'
+import { coalesceWrites } from '../libp2p/write-coalescing.ts'
 import type { RosterPort } from '../roster-port.ts'
 
 /** 32 random bytes. */
@@ -211,10 +211,10 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     connection: MessageStream,
     options?: SecureOptions,
   ): Promise<SecuredConnection<NoiseExtensions>> {
-    return this.#told(
+    return this.#reported(
       'outbound',
       connection,
-      await this.#noise.secureOutbound(joined(connection), options),
+      await this.#noise.secureOutbound(coalesceWrites(connection), options),
       options,
     )
   }
@@ -223,15 +223,15 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     connection: MessageStream,
     options?: SecureOptions,
   ): Promise<SecuredConnection<NoiseExtensions>> {
-    return this.#told(
+    return this.#reported(
       'inbound',
       connection,
-      await this.#noise.secureInbound(joined(connection), options),
+      await this.#noise.secureInbound(coalesceWrites(connection), options),
       options,
     )
   }
 
-  async #told(
+  async #reported(
     direction: 'inbound' | 'outbound',
     connection: MessageStream,
     secured: SecuredConnection<NoiseExtensions>,

@@ -54,8 +54,8 @@ export class DuplicateIdentity {
   }
 
   /** A handshake succeeded. `nonce` is what the process at the other end drew at its start. */
-  shookHands(peer: PeerId, address: string, nonce: string): void {
-    this.#processes.shookHands(peer, address, nonce)
+  onHandshakeDone(peer: PeerId, address: string, nonce: string): void {
+    this.#processes.onHandshakeDone(peer, address, nonce)
   }
 
   opened(connection: Connection): void {
@@ -65,7 +65,7 @@ export class DuplicateIdentity {
     else void this.#choose(peer, connection)
   }
 
-  isAside(connection: Connection): boolean {
+  isQuarantined(connection: Connection): boolean {
     return this.#aside.has(connection)
   }
 
@@ -132,7 +132,7 @@ class Processes {
   readonly #handshakes = new Map<string, string>()
   readonly #nonces = new WeakMap<Connection, string>()
 
-  shookHands(peer: PeerId, address: string, nonce: string): void {
+  onHandshakeDone(peer: PeerId, address: string, nonce: string): void {
     const name = nameOf(peer, address)
     this.#handshakes.delete(name)
     this.#handshakes.set(name, nonce)

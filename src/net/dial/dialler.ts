@@ -148,7 +148,7 @@ export class Dialler {
   }
 
   /** A peer that was refused may be admitted now, so it is dialled without waiting for a long backoff. */
-  afresh(): void {
+  resetBackoff(): void {
     for (const target of [...this.#bootstrap, ...this.#byPeer.values()]) {
       target.failures = 0
       target.dueAt = Math.min(target.dueAt, performance.now() + this.#backoffMs(0))

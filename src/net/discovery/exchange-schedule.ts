@@ -4,7 +4,7 @@ import type { PeerExchange } from './peer-exchange.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Links change in bursts. One round of tellings covers a whole burst. */
-const TELL_AFTER_MS = 1_000
+const ANNOUNCE_DELAY_MS = 1_000
 
 export interface ExchangeScheduleHost {
   /** Absent if nobody is told. */
@@ -23,22 +23,22 @@ export class ExchangeSchedule {
   }
 
   /** Never rejects. `leaving`: the link will be given up. */
-  async tell(peer: PeerId, leaving = false): Promise<void> {
+  async sendTo(peer: PeerId, leaving = false): Promise<void> {
     try {
-      await this.#host.exchange?.tell(peer, leaving)
+      await this.#host.exchange?.sendTo(peer, leaving)
     } catch (error) {
       this.#host.log.debug({ peer, err: error }, 'peer exchange not sent')
     }
   }
 
-  tellAll(): void {
+  sendToAll(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
-    for (const peer of this.#host.neighbours()) void this.tell(peer)
+    for (const peer of this.#host.neighbours()) void this.sendTo(peer)
   }
 
-  tellAllSoon(): void {
-    if (!this.#isStopped) this.#timer ??= setTimeout(() => this.tellAll(), TELL_AFTER_MS)
+  sendToAllSoon(): void {
+    if (!this.#isStopped) this.#timer ??= setTimeout(() => this.sendToAll(), ANNOUNCE_DELAY_MS)
   }
 
   stop(): void {

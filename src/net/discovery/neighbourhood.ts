@@ -28,7 +28,7 @@ const RING_LINKS_PER_SIDE = 2
  * How many links are given up at a time. The numbers that others reported may be outdated, and several peers may give up
  * the same one.
  */
-const GIVEN_UP_AT_ONCE_MAX = 2
+const PRUNED_AT_ONCE_MAX = 2
 /** A peer with at most this share of the wanted links is not given up. */
 const FEW_PART = 2 / 3
 
@@ -100,7 +100,7 @@ export interface LinkBounds {
   wanted: number
   max: number
   /** A younger link is not given up: in this time a new peer learns of others and dials them. */
-  sparedMs: number
+  graceMs: number
 }
 
 /** Which links to give up now. None, unless there are more than `max`. */
@@ -118,10 +118,10 @@ export function surplus(
     links.map(({ peer }) => peer),
   )
   const free = links
-    .filter(({ peer, upAt }) => !ring.has(peer) && now - upAt >= bounds.sparedMs)
+    .filter(({ peer, upAt }) => !ring.has(peer) && now - upAt >= bounds.graceMs)
     .filter((link) => link.links !== undefined && link.links > few)
     .map(({ peer }) => peer)
-  return shuffled(free, random).slice(0, GIVEN_UP_AT_ONCE_MAX)
+  return shuffled(free, random).slice(0, PRUNED_AT_ONCE_MAX)
 }
 
 export function shuffled<T>(all: readonly T[], random: () => number): T[] {

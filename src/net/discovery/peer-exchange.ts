@@ -22,7 +22,7 @@
 import { decode, encode } from 'it-length-prefixed'
 import type { Connection, Stream } from '@libp2p/interface'
 import * as z from 'zod'
-import { TOLD_ADDRESSES_MAX } from '../address/address-book.ts'
+import { ADVERTISED_ADDRESSES_MAX } from '../address/address-book.ts'
 import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, isLoopback, isPeerId, isUsable } from '../address/addresses.ts'
 import type { About, MemberView, PeerReport } from '../fleet-transport.ts'
@@ -37,7 +37,7 @@ const PEERS_MAX = 32
 /** Lost peers in one telling: the latest. */
 const LOST_MAX = 32
 /** Size of a telling with the most peers and the longest addresses. */
-const TELLING_BYTES_MAX = 64 * 1024
+const EXCHANGE_BYTES_MAX = 64 * 1024
 const ADDRESS_LENGTH_MAX = 200
 const PEER_ID_LENGTH_MAX = 128
 const LABEL_LENGTH_MAX = 64
@@ -59,7 +59,7 @@ const ExchangeMessage = z.object({
     .array(
       z.object({
         peer: z.string().max(PEER_ID_LENGTH_MAX),
-        addresses: z.array(z.string().max(ADDRESS_LENGTH_MAX)).max(TOLD_ADDRESSES_MAX),
+        addresses: z.array(z.string().max(ADDRESS_LENGTH_MAX)).max(ADVERTISED_ADDRESSES_MAX),
         name: z.string().max(WORD_LENGTH_MAX).optional(),
         release: z.string().max(WORD_LENGTH_MAX).optional(),
       }),
@@ -93,7 +93,7 @@ export interface ExchangeDeps {
 export class PeerExchange {
   readonly #deps: ExchangeDeps
   /** The latest telling of each linked peer, with its monotonic time. */
-  readonly #told = new Map<PeerId, ExchangeMessage & { at: number }>()
+  readonly #reported = new Map<PeerId, ExchangeMessage & { at: number }>()
   /** Peers whose links here were lost, with the monotonic time. */
   readonly #lost = new Map<PeerId, number>()
   /** What each linked peer was told: of each other peer, and under the empty name everything else. */
@@ -104,19 +104,19 @@ export class PeerExchange {
   }
 
   linksOf(peer: PeerId): number | undefined {
-    return this.#told.get(peer)?.links
+    return this.#reported.get(peer)?.links
   }
 
   /** Absent until the peer has sent a telling. */
   acceptedBy(peer: PeerId): string[] | undefined {
-    return this.#told.get(peer)?.accepts
+    return this.#reported.get(peer)?.accepts
   }
 
   /** All peers with which a linked peer without a member list says that it is linked. */
-  toldOf(): Map<PeerId, PeerReport> {
+  reportedPeers(): Map<PeerId, PeerReport> {
     const others = new Map<PeerId, PeerReport>()
-    for (const { peers, at, memberList } of this.#told.values()) {
-      if (this.#tellsChanges(memberList)) continue
+    for (const { peers, at, memberList } of this.#reported.values()) {
+      if (this.#sendsDeltas(memberList)) continue
       for (const { peer, name, release } of peers) {
         if (peer === this.#deps.self || !isPeerId(peer)) continue
         const known = others.get(peer)
@@ -133,8 +133,10 @@ export class PeerExchange {
 
   /** All peers that are lost according to linked peers. Some of them may be back, and linked with others. */
   lostOf(): Set<PeerId> {
-    const told = [...this.#told.values()]
-    return new Set(told.flatMap(({ lost = [], lostElsewhere = [] }) => [...lost, ...lostElsewhere]))
+    const reported = [...this.#reported.values()]
+    return new Set(
+      reported.flatMap(({ lost = [], lostElsewhere = [] }) => [...lost, ...lostElsewhere]),
+    )
   }
 
   linked(peer: PeerId): void {
@@ -143,19 +145,19 @@ export class PeerExchange {
 
   /** `isLost`: neither side has ended the link on purpose. */
   gone(peer: PeerId, isLost: boolean): void {
-    this.#told.delete(peer)
+    this.#reported.delete(peer)
     this.#sent.delete(peer)
     if (isLost) this.#lost.set(peer, performance.now())
   }
 
-  async tell(peer: PeerId, leaving = false): Promise<void> {
+  async sendTo(peer: PeerId, leaving = false): Promise<void> {
     const connection = this.#deps.connectionTo(peer)
     if (connection === undefined) return
     const neighbours = this.#deps.neighbours()
     this.#dropUnlinked()
     const sent = this.#sent.get(peer) ?? new Map<string, string>()
     this.#sent.set(peer, sent)
-    const isDelta = this.#tellsChanges(this.#told.get(peer)?.memberList)
+    const isDelta = this.#sendsDeltas(this.#reported.get(peer)?.memberList)
     const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
       one.addresses.length > 0 && sent.get(one.peer) !== textOf(one)
     const all = this.#peersFor(peer, neighbours, connection)
@@ -177,15 +179,15 @@ export class PeerExchange {
     sent.set('', restText)
   }
 
-  #tellsChanges(hasMemberList: boolean | undefined): boolean {
+  #sendsDeltas(hasMemberList: boolean | undefined): boolean {
     return hasMemberList === true && this.#deps.members !== undefined
   }
 
   /** Tellings that came before a link that never came up. */
   #dropUnlinked(): void {
-    for (const [peer, { at }] of this.#told) {
+    for (const [peer, { at }] of this.#reported) {
       const isOld = performance.now() - at > LINK_EXPECTED_MS
-      if (isOld && this.#deps.connectionTo(peer) === undefined) this.#told.delete(peer)
+      if (isOld && this.#deps.connectionTo(peer) === undefined) this.#reported.delete(peer)
     }
   }
 
@@ -203,8 +205,8 @@ export class PeerExchange {
         addresses: (book.get(other)?.addresses ?? [])
           .filter((address) => local || !isLoopback(address))
           .filter((address) => address.length <= ADDRESS_LENGTH_MAX)
-          .slice(0, TOLD_ADDRESSES_MAX),
-        ...cut(about(other)),
+          .slice(0, ADVERTISED_ADDRESSES_MAX),
+        ...truncated(about(other)),
       }))
     return shuffled(list, Math.random)
   }
@@ -213,12 +215,13 @@ export class PeerExchange {
     for (const peer of this.#lost.keys()) {
       if (this.#deps.book.get(peer) === undefined) this.#lost.delete(peer)
     }
-    const told = this.toldOf()
-    const lost = [...this.#lost].filter(([peer, at]) => (told.get(peer)?.at ?? 0) < at)
+    const reported = this.reportedPeers()
+    const lost = [...this.#lost].filter(([peer, at]) => (reported.get(peer)?.at ?? 0) < at)
     const elsewhere = new Set(
-      [...this.#told.values()].flatMap((exchangeMessage) => exchangeMessage.lost ?? []),
+      [...this.#reported.values()].flatMap((exchangeMessage) => exchangeMessage.lost ?? []),
     )
-    for (const peer of [...neighbours, ...told.keys(), ...this.#lost.keys()]) elsewhere.delete(peer)
+    for (const peer of [...neighbours, ...reported.keys(), ...this.#lost.keys()])
+      elsewhere.delete(peer)
     const some = (peers: PeerId[]): PeerId[] =>
       peers.filter((peer) => this.#deps.members?.isReachable(peer) !== true).slice(-LOST_MAX)
     return { lost: some(lost.map(([peer]) => peer)), lostElsewhere: some([...elsewhere]) }
@@ -232,15 +235,15 @@ export class PeerExchange {
     // peer that tells only changes does not repeat it.
     if (
       this.#deps.connectionTo(from) !== undefined ||
-      this.#tellsChanges(exchangeMessage.memberList)
+      this.#sendsDeltas(exchangeMessage.memberList)
     ) {
-      this.#told.set(from, { ...exchangeMessage, at: performance.now() })
+      this.#reported.set(from, { ...exchangeMessage, at: performance.now() })
     }
     const news: PeerId[] = []
     for (const { peer, addresses } of exchangeMessage.peers) {
       const usable = addresses.filter(isUsable).map(endpointOf)
       if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
-      if (this.#deps.allows(peer) && this.#deps.book.told(peer, usable)) news.push(peer)
+      if (this.#deps.allows(peer) && this.#deps.book.reported(peer, usable)) news.push(peer)
     }
     if (news.length > 0) this.#deps.learned(news)
     if (exchangeMessage.leaving !== true) return
@@ -254,7 +257,7 @@ function textOf({ addresses }: ExchangeMessage['peers'][number]): string {
   return addresses.toSorted().join()
 }
 
-function cut({ name, release }: About): About {
+function truncated({ name, release }: About): About {
   return {
     ...(name === undefined ? {} : { name: name.slice(0, WORD_LENGTH_MAX) }),
     ...(release === undefined ? {} : { release: release.slice(0, WORD_LENGTH_MAX) }),
@@ -265,7 +268,7 @@ async function write(connection: Connection, bytes: Uint8Array): Promise<void> {
   const signal = AbortSignal.timeout(DEADLINE_MS)
   const stream = await connection.newStream(PEERS_PROTOCOL, { signal })
   try {
-    await send(stream, encode.single(bytes, { maxDataLength: TELLING_BYTES_MAX }), DEADLINE_MS)
+    await send(stream, encode.single(bytes, { maxDataLength: EXCHANGE_BYTES_MAX }), DEADLINE_MS)
     await stream.close({ signal })
   } catch (error) {
     stream.abort(error instanceof Error ? error : new Error(String(error)))
@@ -282,7 +285,7 @@ async function readExchangeMessage(stream: Stream): Promise<ExchangeMessage | un
   const source = read(stream)
   const timer = setTimeout(() => stream.abort(new Error('peer exchange timed out')), DEADLINE_MS)
   try {
-    for await (const bytes of decode(source, { maxDataLength: TELLING_BYTES_MAX })) {
+    for await (const bytes of decode(source, { maxDataLength: EXCHANGE_BYTES_MAX })) {
       return decodeExchangeMessage(bytes.subarray())
     }
     return undefined

@@ -18,7 +18,7 @@ export const PING_PROTOCOL = '/ipfs/ping/1.0.0'
 const PING_BYTES = 32
 
 /** How often the connections are checked within the allowed silence. A ping is late by at most one such step. */
-const LOOKS = 3
+const CHECKS_PER_SILENCE = 3
 
 export class KeepAlive {
   readonly #silent: (forMs: number) => Connection[]
@@ -36,16 +36,16 @@ export class KeepAlive {
     this.#silent = silent
     this.#silenceMs = silenceMs
     this.#timer = setInterval(() => {
-      checkLinks(silenceMs / LOOKS)
-      this.#look()
-    }, silenceMs / LOOKS)
+      checkLinks(silenceMs / CHECKS_PER_SILENCE)
+      this.#check()
+    }, silenceMs / CHECKS_PER_SILENCE)
   }
 
   stop(): void {
     clearInterval(this.#timer)
   }
 
-  #look(): void {
+  #check(): void {
     const now = performance.now()
     for (const connection of this.#silent(this.#silenceMs)) {
       const isDue = now >= (this.#notBefore.get(connection) ?? 0)

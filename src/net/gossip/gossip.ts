@@ -74,9 +74,9 @@ const RPC_BYTES_TAKEN_MAX = 4 * 1024 * 1024
 /** The limit of gossipsub itself, which leaves room above the size of mesh that it aims at. */
 const MESH_MAX_USUAL = 12
 
-/** For how many heartbeats payloads are kept. Neighbours are told about them for `HEARTBEATS_TOLD`. */
+/** For how many heartbeats payloads are kept. Neighbours are told about them for `HEARTBEATS_ADVERTISED`. */
 const HEARTBEATS_KEPT = 6
-const HEARTBEATS_TOLD = 4
+const HEARTBEATS_ADVERTISED = 4
 const SEEN_MS_MIN = 120_000
 
 /**
@@ -88,7 +88,7 @@ function seenMs({ heartbeatIntervalMs }: GossipTuning): number {
 }
 
 /** The topic of what applications say to each other, beside that of the map. Version 0.1.0 does not subscribe to it. */
-function postsOf(topic: string): string {
+function pubsubTopicOf(topic: string): string {
   return `${topic}/posts`
 }
 
@@ -109,7 +109,7 @@ export function gossipService(
     emitSelf: false,
     allowPublishToZeroTopicPeers: true,
     ignoreDuplicatePublishError: true,
-    allowedTopics: [topic, postsOf(topic)],
+    allowedTopics: [topic, pubsubTopicOf(topic)],
     floodPublish: true,
     batchPublish: true,
     doPX: false,
@@ -117,7 +117,7 @@ export function gossipService(
     Dhi: tuning.connectionsMax + MESH_MAX_USUAL,
     heartbeatInterval: tuning.heartbeatIntervalMs,
     mcacheLength: HEARTBEATS_KEPT,
-    mcacheGossip: HEARTBEATS_TOLD,
+    mcacheGossip: HEARTBEATS_ADVERTISED,
     seenTTL: seenMs(tuning),
     fastMsgIdFn: copyId,
     maxOutboundBufferSize: OUTBOUND_BYTES_MAX,
@@ -235,7 +235,7 @@ export class Gossip extends GossipStreams {
   subscribeToMessages(
     take: (author: string, bytes: Uint8Array, from: string) => GossipVerdict,
   ): void {
-    const topic = postsOf(this.#topic)
+    const topic = pubsubTopicOf(this.#topic)
     this.#gossipsub.topicValidators.set(topic, (source, message) => {
       if (message.type !== 'signed') return TopicValidatorResult.Reject
       return VERDICTS[take(message.from.toString(), message.data, source.toString())]
@@ -248,7 +248,7 @@ export class Gossip extends GossipStreams {
   }
 
   async post(bytes: Uint8Array): Promise<void> {
-    await this.#gossipsub.publish(postsOf(this.#topic), bytes)
+    await this.#gossipsub.publish(pubsubTopicOf(this.#topic), bytes)
   }
 
   /** If an end is later than any that is ever set, the clock was set back after it. */

@@ -17,7 +17,7 @@ const ANSWER_MS = 10_000
 const AGAIN_MS_MIN = 500
 const AGAIN_MS_MAX = 30_000
 
-export function askEveryone(node: Asking): void {
+export function identifyPeers(node: Asking): void {
   node.addEventListener('connection:open', ({ detail }) => {
     ask(node, detail).catch(() => {})
   })
@@ -26,13 +26,13 @@ export function askEveryone(node: Asking): void {
 /** Where a peer that has answered can be dialled. `met` is the address in the network on which the two are connected. */
 export function addressesOf({ listenAddrs, connection }: IdentifyResult): {
   met: string[]
-  told: string[]
+  reported: string[]
 } {
   const from = String(connection.remoteAddr)
-  const told = listenAddrs
+  const reported = listenAddrs
     .map((address) => endpointOf(String(address)))
     .filter((address) => isUsable(address) && (isLoopback(from) || !isLoopback(address)))
-  return { met: told.filter((address) => hostOf(address) === hostOf(from)), told }
+  return { met: reported.filter((address) => hostOf(address) === hostOf(from)), reported }
 }
 
 async function ask(node: Asking, connection: Connection): Promise<void> {

@@ -10,11 +10,11 @@ import type { Libp2p } from 'libp2p'
 import type { ConnectionEncrypter, ConnectionGater, PrivateKey } from '@libp2p/interface'
 import { gossipService } from '../gossip/gossip.ts'
 import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
-import { askEveryone } from './identify.ts'
+import { identifyPeers } from './identify.ts'
 import { onLastPorts } from './last-ports.ts'
 import type { LastPorts } from './last-ports.ts'
 import { muxer } from './muxer.ts'
-import { toldAddresses, wires } from './wires.ts'
+import { advertisedAddresses, wires } from './wires.ts'
 import type { Wires } from './wires.ts'
 
 export type Node = Libp2p<{ identify: Identify; ping: Ping; pubsub: GossipService; wires: Wires }>
@@ -95,7 +95,7 @@ export async function createNode(options: {
       listen,
       announce,
       // libp2p does not announce a public address or name until a third party has confirmed it, and there is none.
-      announceFilter: (confirmed) => (announce.length > 0 ? confirmed : toldAddresses(node)),
+      announceFilter: (confirmed) => (announce.length > 0 ? confirmed : advertisedAddresses(node)),
     },
     transports: [ports === undefined ? sockets : onLastPorts(sockets, ports)],
     connectionEncrypters: options.encrypters,
@@ -123,7 +123,7 @@ export async function createNode(options: {
       wires,
     },
   })
-  askEveryone(node)
+  identifyPeers(node)
   return node
 }
 

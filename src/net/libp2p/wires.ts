@@ -32,7 +32,7 @@ export function wires({ transportManager }: Components): Wires {
 }
 
 /** All listen addresses with the peer id. Those that can be reached from farthest away come first. */
-export function toldAddresses({ peerId, services }: Libp2p<{ wires: Wires }>): Multiaddr[] {
+export function advertisedAddresses({ peerId, services }: Libp2p<{ wires: Wires }>): Multiaddr[] {
   const nearness = (address: Multiaddr): number =>
     isLoopback(String(address)) ? 2 : isPrivate(String(address)) ? 1 : 0
   return services.wires

@@ -5,7 +5,7 @@
  */
 import type { MessageStream } from '@libp2p/interface'
 
-export function joined(connection: MessageStream): MessageStream {
+export function coalesceWrites(connection: MessageStream): MessageStream {
   const send = connection.send.bind(connection)
   connection.send = (data) => send(data.subarray())
   return connection

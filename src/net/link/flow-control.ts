@@ -29,7 +29,7 @@ export class FlowControl {
   #acked = 0
   #received = 0
   /** The position that the peer was last told. */
-  #told = 0
+  #ackedToPeer = 0
   #window = WINDOW_BYTES_FIRST
   #windowUsedAt = -Infinity
   #roundTripMs = Infinity
@@ -86,11 +86,11 @@ export class FlowControl {
   /** Returns whether an acknowledgement is due. */
   received(bytes: number): boolean {
     this.#received += bytes
-    return this.#received - this.#told >= ACK_EVERY_BYTES
+    return this.#received - this.#ackedToPeer >= ACK_EVERY_BYTES
   }
 
   /** The position for an acknowledgement that is sent now. */
   acknowledge(): number {
-    return (this.#told = this.#received)
+    return (this.#ackedToPeer = this.#received)
   }
 }

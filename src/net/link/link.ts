@@ -124,7 +124,7 @@ export class Link {
   }
 
   /** Whether something was queued in this turn of the event loop, so that it cannot have been sent yet. */
-  get isTelling(): boolean {
+  get hasJustQueued(): boolean {
     return this.#state === 'up' && this.#exchangeMessage
   }
 

@@ -171,8 +171,8 @@ export class Links {
   }
 
   /** A handshake succeeded, and its connection will open now. `nonce` is what the process at the other end drew at its start. */
-  shookHands(peer: PeerId, address: string, nonce: string): void {
-    this.#copies.shookHands(peer, address, nonce)
+  onHandshakeDone(peer: PeerId, address: string, nonce: string): void {
+    this.#copies.onHandshakeDone(peer, address, nonce)
   }
 
   connectionOpened(connection: Connection): void {
@@ -232,14 +232,14 @@ export class Links {
    */
   hangUp(peer: PeerId, reason: string): void {
     // A connection that is set aside belongs to another process.
-    const connections = this.#connections(peer).filter((one) => !this.#copies.isAside(one))
+    const connections = this.#connections(peer).filter((one) => !this.#copies.isQuarantined(one))
     this.#leave(peer, connections, reason)
   }
 
   #leave(peer: PeerId, connections: readonly Connection[], reason: string): void {
     const link = this.#peers.get(peer)?.link
     const error = new Error(reason)
-    if (link === undefined || !link.isTelling || !connections.includes(link.connection)) {
+    if (link === undefined || !link.hasJustQueued || !connections.includes(link.connection)) {
       if (link !== undefined && connections.includes(link.connection)) link.end(reason)
       for (const connection of connections) connection.abort(error)
       return
@@ -277,7 +277,7 @@ export class Links {
   }
 
   #isOpen(connection: Connection): boolean {
-    const isLeft = this.#leaving.has(connection) || this.#copies.isAside(connection)
+    const isLeft = this.#leaving.has(connection) || this.#copies.isQuarantined(connection)
     return connection.status === 'open' && !isLeft
   }
 

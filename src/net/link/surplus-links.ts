@@ -9,7 +9,7 @@ import type { PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 
 /** For how long two peers that gave up their link do not dial each other. */
-export const GIVEN_UP_FOR_MS = 10 * 60_000
+export const PRUNE_BACKOFF_MS = 10 * 60_000
 
 export interface SurplusParts {
   links: Links
@@ -20,21 +20,21 @@ export interface SurplusParts {
 }
 
 /** Returns how many links are given up. Their peers are told first, so that they connect to others for a while. */
-export function giveUpSurplus(
+export function pruneSurplus(
   self: PeerId,
   { links, dialler, exchange, exchangeSchedule, dialFailures }: SurplusParts,
-  { linksWanted: wanted, linksMax: max, linkSparedMs: sparedMs }: Libp2pTransportTuning,
+  { linksWanted: wanted, linksMax: max, linkGraceMs: graceMs }: Libp2pTransportTuning,
 ): number {
   const views = [...links.entries()].map(([peer, { upAt }]) => ({
     peer,
     upAt,
     links: exchange.linksOf(peer),
   }))
-  const bounds = { wanted, max, sparedMs }
+  const bounds = { wanted, max, graceMs }
   const given = surplus(self, views, bounds, performance.now(), Math.random)
   for (const peer of given) {
-    dialler.pause(peer, GIVEN_UP_FOR_MS)
-    void exchangeSchedule.tell(peer, true).then(() => {
+    dialler.pause(peer, PRUNE_BACKOFF_MS)
+    void exchangeSchedule.sendTo(peer, true).then(() => {
       dialFailures.parted(peer)
       links.hangUp(peer, 'there are enough links')
     })

@@ -73,7 +73,7 @@ export interface Caller {
   protocol: Protocol
   /** Has given the password, or needs none. */
   isAuthenticated: boolean
-  tell(reply: Reply): void
+  sendReply(reply: Reply): void
   push(words: readonly Reply[]): void
   unsubscribe(way: Way, name: string): void
   watch(keys: readonly string[]): void

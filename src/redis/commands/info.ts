@@ -1,6 +1,6 @@
 /** INFO: lines of `name:value` in sections, for monitors and libraries. A field that has no true value here is left out. */
 import { arch, release, type } from 'node:os'
-import { endsWithin } from '../../ends-within.ts'
+import { settlesWithin } from '../../settles-within.ts'
 import type { Arguments } from './arguments.ts'
 import type { Caller, Shared } from './command.ts'
 import { aggregate } from '../resp/reply.ts'
@@ -114,7 +114,7 @@ export function info({ shared, mayWait }: Caller, args: Arguments): Reply | Prom
   const wantsKeys = isAll || names.has('keyspace')
   const counting = isPlain || wantsKeys ? shared.keyCounts.refresh() : undefined
   if (counting === undefined || !mayWait) return reply()
-  return (wantsKeys ? counting : endsWithin(counting, COUNT_WAIT_MS)).then(reply)
+  return (wantsKeys ? counting : settlesWithin(counting, COUNT_WAIT_MS)).then(reply)
 }
 
 function textOf(name: string, fields: Fields): string {

@@ -11,7 +11,7 @@ import { FLEET } from './fleet.ts'
 import { HASHES } from './hashes.ts'
 import { KEYSPACE } from './keyspace.ts'
 import { PUBSUB } from './pubsub.ts'
-import { UnknownCommand, UNSUITED } from '../monitoring/refusals.ts'
+import { UnknownCommand, UNSUPPORTED_BY_DESIGN } from '../monitoring/refusals.ts'
 import type { Failure } from '../resp/reply.ts'
 import { SCRIPTING } from '../scripts/commands.ts'
 import { SESSION } from './session.ts'
@@ -77,7 +77,7 @@ function shown(word: string, most = SHOWN_MAX): string {
 
 function unknown(typed: string, args: readonly Uint8Array[]): Failure {
   const name = typed.toLowerCase()
-  const why = UNSUITED.get(name)
+  const why = UNSUPPORTED_BY_DESIGN.get(name)
   if (why !== undefined)
     return new UnknownCommand(name, `ERR unknown command '${typed}': ${why}`, why)
   let rest = ''

@@ -36,7 +36,7 @@ export class Backlog {
 
   /** Adds the bytes without a copy. */
   keep(bytes: Uint8Array): void {
-    this.#cut()
+    this.#endPiece()
     this.#append(bytes)
     this.#count(bytes.length)
   }
@@ -45,7 +45,7 @@ export class Backlog {
   copy(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
       if (this.#end === this.#block.length) {
-        this.#cut()
+        this.#endPiece()
         this.#use(Buffer.allocUnsafeSlow(BLOCK_BYTES))
       }
       const part = bytes.subarray(at, at + this.#block.length - this.#end)
@@ -58,7 +58,7 @@ export class Backlog {
 
   /** Removes the oldest piece. */
   shift(): Uint8Array | undefined {
-    if (this.#first === undefined) this.#cut()
+    if (this.#first === undefined) this.#endPiece()
     const piece = this.#first
     if (piece === undefined) return undefined
     this.#first = piece.next
@@ -82,7 +82,7 @@ export class Backlog {
     this.#end = 0
   }
 
-  #cut(): void {
+  #endPiece(): void {
     if (this.#end > this.#start) this.#append(this.#block.subarray(this.#start, this.#end))
     this.#start = this.#end
   }

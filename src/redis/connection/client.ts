@@ -64,7 +64,7 @@ export class Client implements Caller {
   readonly #answers: Answers
   readonly writes: Writes
   /** What the client is told by a command of a transaction: it stands at the command's place in the answer to EXEC. */
-  #told: Reply[] | undefined
+  #replied: Reply[] | undefined
 
   constructor(serverState: ServerState, host: ClientHost) {
     this.id = serverState.nextId()
@@ -90,7 +90,7 @@ export class Client implements Caller {
   }
 
   get mayWait(): boolean {
-    return this.#told === undefined
+    return this.#replied === undefined
   }
 
   /** Its next command has come. */
@@ -190,8 +190,8 @@ export class Client implements Caller {
     }
   }
 
-  tell(reply: Reply): void {
-    if (this.#told !== undefined) return void this.#told.push(reply)
+  sendReply(reply: Reply): void {
+    if (this.#replied !== undefined) return void this.#replied.push(reply)
     this.note(this.latest, reply)
     if (!this.#isMuted) this.#answers.add(reply, this.protocol)
   }
@@ -203,7 +203,7 @@ export class Client implements Caller {
   }
 
   /** Reserves the place of a later answer to the latest command. */
-  tellLater(): (reply: Reply) => void {
+  deferReply(): (reply: Reply) => void {
     const answer = this.#answers.reserve(this.protocol)
     const command = this.latest
     const isMuted = this.#isMuted
@@ -225,24 +225,24 @@ export class Client implements Caller {
   /** A message, or the news of a subscription. CLIENT REPLY mutes neither. */
   push(words: readonly Reply[]): void {
     const message = aggregate('push', words)
-    if (this.#told === undefined) this.#answers.addMessage(message, this.protocol)
-    else this.#told.push(message)
+    if (this.#replied === undefined) this.#answers.addMessage(message, this.protocol)
+    else this.#replied.push(message)
     this.#host.wake()
   }
 
   /** Everything that the client is told by `run`, which is kept from it. */
-  toldBy(run: () => Reply | undefined): Reply[] {
-    const told: Reply[] = []
-    this.#told = told
+  captureReplies(run: () => Reply | undefined): Reply[] {
+    const replied: Reply[] = []
+    this.#replied = replied
     try {
       const reply = run()
-      if (reply !== undefined) told.push(reply)
+      if (reply !== undefined) replied.push(reply)
     } catch (error) {
-      told.push(failureOrThrow(error))
+      replied.push(failureOrThrow(error))
     } finally {
-      this.#told = undefined
+      this.#replied = undefined
     }
-    return told
+    return replied
   }
 
   /** Memory of the messages that wait behind an answer. */

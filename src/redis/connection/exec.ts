@@ -7,7 +7,7 @@ import { Failure, aggregate, multiReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { evaluate } from '../scripts/evaluation.ts'
 import type { Queued } from './transaction.ts'
-import { orFailure, WholeWrite } from './whole-write.ts'
+import { orFailure, AtomicWrite } from './atomic-write.ts'
 
 export function commit(client: Client): Reply | Promise<Reply> {
   const { transaction, database } = client
@@ -19,11 +19,11 @@ export function commit(client: Client): Reply | Promise<Reply> {
     return new Failure('EXECABORT Transaction discarded because of previous errors.')
   }
   const events = client.shared.events.begin()
-  let write: WholeWrite
+  let write: AtomicWrite
   /** For each command, the messages of its script. */
   const effects: (() => unknown)[][] = []
   const run = (txn: WriteTransaction): Reply => {
-    write = new WholeWrite(client, txn, events.notify)
+    write = new AtomicWrite(client, txn, events.notify)
     if (isTouched(txn)) return aggregate('none', [])
     return queue.map((one, at) => {
       const reply = inside(write, one)
@@ -50,10 +50,10 @@ export async function runScript(
   args: Arguments,
 ): Promise<Reply> {
   const events = client.shared.events.begin()
-  let write: WholeWrite
+  let write: AtomicWrite
   let reply: Reply = null
   const refusal = await client.writes.whole((txn) => {
-    write = new WholeWrite(client, txn, events.notify)
+    write = new AtomicWrite(client, txn, events.notify)
     reply = orFailure(() => evaluate(write, command, args))
     return null
   }, args.bytesOfAll)
@@ -65,7 +65,7 @@ export async function runScript(
 }
 
 /** Commands that do not concern the map run when the others are on the disk. So nobody hears of what did not happen. */
-function inside(write: WholeWrite, { name, command, args: words }: Queued): Reply {
+function inside(write: AtomicWrite, { name, command, args: words }: Queued): Reply {
   const { client } = write
   const args = new Arguments(words, client.database)
   write.commands.push(name)
@@ -82,13 +82,13 @@ function afterwards(
 ): Reply {
   return queue.map(({ name, command, args }, at) => {
     for (const effect of effects[at]!) effect()
-    const told =
+    const replied =
       command.does !== 'connection' || command.isOfMap
         ? [replies[at]!]
-        : client.toldBy(
+        : client.captureReplies(
             () => command.run(client, new Arguments(args, client.database)) as Reply | undefined,
           )
-    for (const reply of told) client.note(name, reply)
-    return multiReply(client.protocol, told)
+    for (const reply of replied) client.note(name, reply)
+    return multiReply(client.protocol, replied)
   })
 }

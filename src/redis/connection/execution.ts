@@ -90,7 +90,7 @@ export class Execution {
       this.#serverState.stats.commands++
     } else {
       client.transaction.add(name, command, args)
-      client.tell(QUEUED)
+      client.sendReply(QUEUED)
     }
   }
 
@@ -164,7 +164,7 @@ export class Execution {
       }
       if (command.does === 'read') {
         const { lookups } = this.#serverState.stats
-        if (isQuiet) return client.tell(lookups.read(command, this.#now(), args))
+        if (isQuiet) return client.sendReply(lookups.read(command, this.#now(), args))
         return client.writes.add(new PendingRead(command, args, lookups, this.#later()))
       }
       const run = (): Promise<Reply> | Reply | undefined =>
@@ -173,7 +173,7 @@ export class Execution {
       if (waits && !isQuiet) this.#next = run
       else this.#connectionCommand(run)
     } catch (error) {
-      client.tell(failureOrThrow(error))
+      client.sendReply(failureOrThrow(error))
     }
   }
 
@@ -182,9 +182,9 @@ export class Execution {
     try {
       const reply = run()
       if (reply instanceof Promise) this.#wait(reply)
-      else if (reply !== undefined) this.client.tell(reply)
+      else if (reply !== undefined) this.client.sendReply(reply)
     } catch (error) {
-      this.client.tell(failureOrThrow(error))
+      this.client.sendReply(failureOrThrow(error))
     }
   }
 
@@ -196,7 +196,7 @@ export class Execution {
   #later(): (reply: Reply) => void {
     const call = this.#call!
     this.#call = undefined
-    const answer = this.client.tellLater()
+    const answer = this.client.deferReply()
     return (reply) => {
       this.#serverState.stats.byCommand.ended(call, this.client)
       answer(reply)

@@ -16,7 +16,7 @@ export class PendingWrite implements Pending {
   readonly #command: WriteCommand
   readonly #args: Arguments
   readonly #shared: Shared
-  #told!: PendingEvents
+  #replied!: PendingEvents
   #creations!: Creations
   #write!: Write
   #answer: Answer = () => undefined
@@ -30,9 +30,9 @@ export class PendingWrite implements Pending {
   }
 
   #prepare(): void {
-    this.#told = this.#shared.events.begin()
+    this.#replied = this.#shared.events.begin()
     this.#creations = new Creations(this.#shared)
-    const write = this.#command.prepare(this.#args, this.#told.notify)
+    const write = this.#command.prepare(this.#args, this.#replied.notify)
     this.#write = this.#creations.observe(this.#command, this.#args, write)
   }
 
@@ -50,14 +50,14 @@ export class PendingWrite implements Pending {
   }
 
   reset(): void {
-    this.#told.end(false)
+    this.#replied.end(false)
     this.#prepare()
   }
 
   answer(reply: Reply): void {
     const isDone = !(reply instanceof Failure)
     if (isDone) this.#creations.done()
-    this.#told.end(isDone)
+    this.#replied.end(isDone)
     this.#answer(reply)
   }
 }

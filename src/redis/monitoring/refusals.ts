@@ -18,7 +18,7 @@ const NO_STREAMS =
   'hearsay has no streams, because machines cannot agree on one order of entries, and two could take the same job. Keep streams and job queues on Redis'
 
 /** Commands that promise "only one", which no leaderless map can keep, with the reason. */
-export const UNSUITED: ReadonlyMap<string, string> = new Map([
+export const UNSUPPORTED_BY_DESIGN: ReadonlyMap<string, string> = new Map([
   ...'blpop brpop blmpop bzpopmin bzpopmax bzmpop lmove blmove rpoplpush brpoplpush'
     .split(' ')
     .map((name) => [name, NO_QUEUES] as const),

@@ -15,7 +15,7 @@ export class AccessEvents {
   }
 
   /** `name` is the core's. */
-  tell(event: 'new' | 'keymiss', name: string): void {
+  emit(event: 'new' | 'keymiss', name: string): void {
     if (!this.wants(event)) return
     const database = databaseOf(name)
     const key = userKey(database, name)

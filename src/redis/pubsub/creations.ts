@@ -42,7 +42,7 @@ export class Creations {
   /** The writes are on the disk. */
   done(): void {
     for (const { key, claimed } of this.#created) {
-      this.#host.accessEvents.tell('new', key)
+      this.#host.accessEvents.emit('new', key)
       if (claimed !== undefined) this.#host.claims.add(key, claimed)
     }
   }

@@ -68,7 +68,7 @@ export class KeyspaceEvents {
   /** Those of them that the core has named meanwhile. They may have expired before their write was answered. */
   readonly #named = new Map<string, () => ReadView>()
   /** The deadlines that were told as `expired`: of generations, and of TTLs of format 1. */
-  readonly #toldEnds = new WeakMap<Generation | Item, number>()
+  readonly #notifiedDeadlines = new WeakMap<Generation | Item, number>()
 
   constructor(deliver: (channel: string, text: string) => void) {
     this.#deliver = deliver
@@ -108,11 +108,11 @@ export class KeyspaceEvents {
           const left = this.#own.get(key)! - 1
           if (left === 0) this.#own.delete(key)
           else this.#own.set(key, left)
-          if (isDone && event !== undefined) this.#tell(event, key)
+          if (isDone && event !== undefined) this.#emit(event, key)
           const view = left === 0 ? this.#named.get(key) : undefined
           if (view === undefined) continue
           this.#named.delete(key)
-          this.#tellEnd(view(), key, undefined)
+          this.#notifyExpired(view(), key, undefined)
         }
       },
     }
@@ -122,7 +122,7 @@ export class KeyspaceEvents {
   changed(names: Iterable<string>, view: () => ReadView): void {
     if (!this.#isOn) return
     const now = view()
-    const told = new Set<string>()
+    const emitted = new Set<string>()
     for (const name of names) {
       const cell = parseCell(name)
       const key = cell?.key ?? name
@@ -130,28 +130,28 @@ export class KeyspaceEvents {
         this.#named.set(key, view)
         continue
       }
-      if (this.#tellEnd(now, key, cell)) continue
+      if (this.#notifyExpired(now, key, cell)) continue
       const event = cell === undefined ? ofString(now, key) : ofCell(now, name, cell)
-      if (event === undefined || told.has(event + key)) continue
-      told.add(event + key)
-      this.#tell(event, key)
+      if (event === undefined || emitted.has(event + key)) continue
+      emitted.add(event + key)
+      this.#emit(event, key)
       const isLast = cell !== undefined && !isThere(now, key)
-      if (isLast && !told.has(`del${key}`)) this.#tell('del', key)
-      if (isLast) told.add(`del${key}`)
+      if (isLast && !emitted.has(`del${key}`)) this.#emit('del', key)
+      if (isLast) emitted.add(`del${key}`)
     }
   }
 
   /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
-  #tellEnd(view: ReadView, key: string, cell: Cell | undefined): boolean {
+  #notifyExpired(view: ReadView, key: string, cell: Cell | undefined): boolean {
     const end = endedBy(view, key, cell)
     if (end === undefined || isThere(view, key)) return false
     const deadline = 'id' in end ? end.deadline : 0
-    if (this.#toldEnds.get(end) !== deadline) this.#tell('expired', key)
-    this.#toldEnds.set(end, deadline)
+    if (this.#notifiedDeadlines.get(end) !== deadline) this.#emit('expired', key)
+    this.#notifiedDeadlines.set(end, deadline)
     return true
   }
 
-  #tell(event: string, name: string): void {
+  #emit(event: string, name: string): void {
     if (!this.#letters.has(LETTERS[event] ?? GENERAL)) return
     const database = databaseOf(name)
     const key = userKey(database, name)

@@ -12,12 +12,12 @@ import type { ChannelWay, Counts, Way } from './subscriptions.ts'
 
 /** Of a channel and its message together. With what surrounds them they fit in one payload of gossip. */
 export const MESSAGE_BYTES_MAX = 60 * 1024
-const POST_BYTES_MAX = MESSAGE_BYTES_MAX + 1024
+const PAYLOAD_BYTES_MAX = MESSAGE_BYTES_MAX + 1024
 /** What one daemon sends in a second: the gossip of the map goes over the same connections. */
 const BYTES_PER_SECOND = 8 * 1024 * 1024
-const TOLD_SOON_MS = 20
-const TOLD_AGAIN_MS = 5_000
-const FORGOTTEN_MS = 3.5 * TOLD_AGAIN_MS
+const ANNOUNCE_DELAY_MS = 20
+const ANNOUNCE_INTERVAL_MS = 5_000
+const FORGOTTEN_MS = 3.5 * ANNOUNCE_INTERVAL_MS
 /** Daemons whose listeners are remembered. */
 const DAEMONS_MAX = 10_000
 
@@ -46,7 +46,7 @@ export class FleetMessages {
   #second = 0
   #bytesOfSecond = 0
   #timer: NodeJS.Timeout | undefined
-  #tellsAt = Infinity
+  #announceAt = Infinity
   /** Whether others may remember listeners. At the start they may know those of the run before. */
   #isRemembered = true
   readonly counters = { sent: 0, received: 0, dropped: 0 }
@@ -68,7 +68,7 @@ export class FleetMessages {
       return
     }
     this.counters.sent++
-    if (this.#bytes + bytes > POST_BYTES_MAX) this.#flush()
+    if (this.#bytes + bytes > PAYLOAD_BYTES_MAX) this.#flush()
     this.#bytes += bytes
     if (this.#waiting.push({ channel, text, way }) === 1) setImmediate(() => this.#flush())
   }
@@ -86,22 +86,22 @@ export class FleetMessages {
   }
 
   /** Who listens here has changed, or somebody new may want to know it. */
-  audienceChanged(waitMs = TOLD_SOON_MS): void {
+  audienceChanged(waitMs = ANNOUNCE_DELAY_MS): void {
     const at = performance.now() + waitMs
-    if (this.#host.send === undefined || at >= this.#tellsAt) return
+    if (this.#host.send === undefined || at >= this.#announceAt) return
     clearTimeout(this.#timer)
-    this.#tellsAt = at
-    this.#timer = setTimeout(() => this.#tellAudience(), waitMs)
+    this.#announceAt = at
+    this.#timer = setTimeout(() => this.#announceAudience(), waitMs)
   }
 
-  #tellAudience(): void {
-    this.#tellsAt = Infinity
+  #announceAudience(): void {
+    this.#announceAt = Infinity
     const audience = audienceOf(this.#host)
     const isEmpty = isNobody(audience)
     if (isEmpty && !this.#isRemembered) return
     this.#isRemembered = !isEmpty
     this.#host.send?.(Post.encode({ said: [], audience }))
-    if (!isEmpty) this.audienceChanged(TOLD_AGAIN_MS)
+    if (!isEmpty) this.audienceChanged(ANNOUNCE_INTERVAL_MS)
   }
 
   /** A post of another daemon. False where it is none. */
@@ -172,7 +172,7 @@ export class FleetMessages {
   stop(): void {
     this.#flush()
     clearTimeout(this.#timer)
-    this.#tellsAt = -Infinity
+    this.#announceAt = -Infinity
     if (this.#isRemembered) this.#host.send?.(Post.encode({ said: [], audience: NOBODY }))
   }
 }
@@ -184,7 +184,7 @@ function isNobody({ channels, patterns, shards }: Audience): boolean {
 }
 
 function audienceOf(host: FleetMessagesHost): Audience {
-  let room = POST_BYTES_MAX
+  let room = PAYLOAD_BYTES_MAX
   const listed = (counts: Counts): Audience['channels'] => {
     const all: Audience['channels'] = []
     for (const [name, count] of counts) {

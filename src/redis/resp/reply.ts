@@ -55,11 +55,11 @@ export function aggregate(shape: AggregateReply['shape'], items: readonly Reply[
 /** What one command of a transaction has told: one reply, or several that follow each other, in the protocol of that moment. */
 export interface MultiReply {
   readonly protocol: Protocol
-  readonly told: readonly Reply[]
+  readonly replied: readonly Reply[]
 }
 
-export function multiReply(protocol: Protocol, told: readonly Reply[]): MultiReply {
-  return { protocol, told }
+export function multiReply(protocol: Protocol, replied: readonly Reply[]): MultiReply {
+  return { protocol, replied }
 }
 
 const ROOM_BYTES = 64 * 1024
@@ -87,7 +87,7 @@ export class Output {
 
   /** Everything in it, in pieces. Then it is empty. */
   take(): Uint8Array[] {
-    if (owner === this) this.#cut()
+    if (owner === this) this.#endPiece()
     const pieces = this.#done
     this.#done = []
     this.#bytes = 0
@@ -107,7 +107,7 @@ export class Output {
     else if (reply instanceof Failure) this.#text(`-${oneLine(reply.message)}\r\n`)
     else if (reply instanceof Scalar) this.#scalar(reply, protocol)
     else if ('shape' in reply) this.#aggregate(reply, protocol)
-    else if ('told' in reply) for (const one of reply.told) this.add(one, reply.protocol)
+    else if ('replied' in reply) for (const one of reply.replied) this.add(one, reply.protocol)
     else this.#array('*', reply.length, reply, protocol)
   }
 
@@ -147,7 +147,7 @@ export class Output {
     const { length } = bytes
     if (length > COPIED_BYTES_MAX) {
       this.#text(`$${length}\r\n`)
-      this.#cut()
+      this.#endPiece()
       this.#push(bytes)
       return this.#text('\r\n')
     }
@@ -161,7 +161,7 @@ export class Output {
   #text(text: string): void {
     if (text.length > COPIED_BYTES_MAX) {
       this.#need(0)
-      this.#cut()
+      this.#endPiece()
       return this.#push(Buffer.from(text, 'latin1'))
     }
     this.#need(text.length)
@@ -171,19 +171,19 @@ export class Output {
   /** Takes the memory over from another connection, or gets new memory if it is full. */
   #need(bytes: number): void {
     if (owner !== this) {
-      if (owner !== undefined) owner.#cut()
+      if (owner !== undefined) owner.#endPiece()
       // oxlint-disable-next-line typescript/no-this-alias -- it is remembered, not used in its place
       owner = this
     }
     if (used + bytes <= ROOM_BYTES) return
-    this.#cut()
+    this.#endPiece()
     room = Buffer.allocUnsafeSlow(ROOM_BYTES)
     used = 0
     start = 0
   }
 
   /** Ends the piece that is being filled. */
-  #cut(): void {
+  #endPiece(): void {
     if (used > start) this.#push(room.subarray(start, used))
     start = used
   }

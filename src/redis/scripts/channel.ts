@@ -39,18 +39,18 @@ export type FromLua =
   /** The engine cannot be used any more. */
   | { type: 'broken'; reason: string }
 
-export interface Ends {
+export interface ChannelPorts {
   port: MessagePort
   /** How many messages each side has sent. */
   counts: Int32Array
 }
 
 export class Channel<Sent, Received> {
-  readonly #ends: Ends
+  readonly #ends: ChannelPorts
   readonly #side: 0 | 1
   #received = 0
 
-  constructor(ends: Ends, side: 0 | 1) {
+  constructor(ends: ChannelPorts, side: 0 | 1) {
     this.#ends = ends
     this.#side = side
   }

@@ -14,7 +14,7 @@ export function forLua(reply: Reply, protocol: Protocol): CallReply {
     const isDouble = protocol === 3 && reply.sign === ','
     return isDouble ? { double: Number(reply.text.replace('inf', 'Infinity')) } : reply.text
   }
-  if ('told' in reply) return forLua(reply.told[0] ?? null, protocol)
+  if ('replied' in reply) return forLua(reply.replied[0] ?? null, protocol)
   if (!('shape' in reply)) return reply.map((item) => forLua(item, protocol))
   const { shape } = reply
   const items = reply.items.map((item) => forLua(item, protocol))

@@ -4,13 +4,13 @@ import { readOnlyRefusal } from '../connection/access.ts'
 import { Arguments } from '../commands/arguments.ts'
 import { hasArity } from '../commands/command.ts'
 import type { ConnectionCommand, ScriptCommand } from '../commands/command.ts'
-import { flushRefusal, UnknownCommand, UNSUITED } from '../monitoring/refusals.ts'
+import { flushRefusal, UnknownCommand, UNSUPPORTED_BY_DESIGN } from '../monitoring/refusals.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { commandOf } from '../commands/table.ts'
 import type { Found } from '../commands/table.ts'
-import { orFailure } from '../connection/whole-write.ts'
-import type { WholeWrite } from '../connection/whole-write.ts'
+import { orFailure } from '../connection/atomic-write.ts'
+import type { AtomicWrite } from '../connection/atomic-write.ts'
 import { failureOfScript, forLua, replyOf } from './conversions.ts'
 import { Stopped } from './lua.ts'
 import type { LuaHost } from './lua.ts'
@@ -26,7 +26,7 @@ const NOT_ALLOWED = 'ERR This Redis command is not allowed from script'
 const WRONG_NUMBER = 'ERR Wrong number of args calling Redis command from script'
 
 /** An error of the script is its reply, and its writes stay. Throws `RefusedWrite` if nothing may be written. */
-export function evaluate(write: WholeWrite, command: ScriptCommand, args: Arguments): Reply {
+export function evaluate(write: AtomicWrite, command: ScriptCommand, args: Arguments): Reply {
   const { scripts } = write.client.shared
   const keyCount = args.integer(2)
   if (keyCount > args.length - 3) {
@@ -49,7 +49,7 @@ export function evaluate(write: WholeWrite, command: ScriptCommand, args: Argume
 }
 
 class Evaluation implements LuaHost {
-  readonly #write: WholeWrite
+  readonly #write: AtomicWrite
   readonly #isReadOnly: boolean
   /** SELECT in a script does not concern its client. */
   #database: number
@@ -57,7 +57,7 @@ class Evaluation implements LuaHost {
   /** A draft cannot undo half a command. So this refuses the whole write, even if the script catches its error. */
   #refused: RefusedWrite | undefined
 
-  constructor(write: WholeWrite, database: number, isReadOnly: boolean) {
+  constructor(write: AtomicWrite, database: number, isReadOnly: boolean) {
     this.#write = write
     this.#database = database
     this.#isReadOnly = isReadOnly
@@ -96,7 +96,7 @@ class Evaluation implements LuaHost {
     const found = commandOf(args.all)
     if (found instanceof UnknownCommand) {
       client.note(found.command, found)
-      if (UNSUITED.has(found.command)) return new Failure(found.message)
+      if (UNSUPPORTED_BY_DESIGN.has(found.command)) return new Failure(found.message)
       return new Failure('ERR Unknown Redis command called from script')
     }
     if (found instanceof Failure) return new Failure(WRONG_NUMBER)
@@ -144,7 +144,7 @@ class Evaluation implements LuaHost {
         return OK
       }
       if (command.foresee === undefined) {
-        return client.toldBy(() => command.run(client, args) as Reply)[0] ?? null
+        return client.captureReplies(() => command.run(client, args) as Reply)[0] ?? null
       }
       const reply = command.foresee(client, args)
       this.#count(args.bytesOfAll + COMMAND_BYTES)

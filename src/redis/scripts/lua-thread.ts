@@ -4,14 +4,14 @@
 import { workerData } from 'node:worker_threads'
 import type { LuaEngine, ReplyValue } from 'lua-redis-wasm'
 import { Channel } from './channel.ts'
-import type { CallReply, Ends, FromLua, Job, Tokens } from './channel.ts'
+import type { CallReply, ChannelPorts, FromLua, Job, Tokens } from './channel.ts'
 import { ENTRY, PRELUDE } from './prelude.ts'
 
 /** Where the C stack of this build ends. Nothing stops it from growing into the engine's data, so its last bytes must stay zero. */
 const STACK_END = 31_264
 const UNTOUCHED = Buffer.alloc(2048)
 
-const channel = new Channel<FromLua, Job | CallReply>(workerData as Ends, 1)
+const channel = new Channel<FromLua, Job | CallReply>(workerData as ChannelPorts, 1)
 let protocol: 2 | 3 = 2
 let stackEnd: Uint8Array
 

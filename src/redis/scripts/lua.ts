@@ -37,13 +37,13 @@ export class Lua {
       channel.send(job)
       for (;;) {
         const leftMs = budget.ms - (nowMs() - began)
-        const said = leftMs > 0 ? channel.receive(leftMs) : undefined
+        const received = leftMs > 0 ? channel.receive(leftMs) : undefined
         budget.usedMs = nowMs() - began
-        if (said === undefined) throw new Stopped(`it ran for more than ${budget.ms} ms`)
-        if (said.type === 'done') return said.tokens
-        if (said.type === 'broken') throw new Stopped(reasonOf(said.reason))
-        if (said.type === 'log') host.log(said.level, said.text)
-        channel.send(said.type === 'call' ? host.call(said.words, said.protocol) : null)
+        if (received === undefined) throw new Stopped(`it ran for more than ${budget.ms} ms`)
+        if (received.type === 'done') return received.tokens
+        if (received.type === 'broken') throw new Stopped(reasonOf(received.reason))
+        if (received.type === 'log') host.log(received.level, received.text)
+        channel.send(received.type === 'call' ? host.call(received.words, received.protocol) : null)
       }
     } catch (error) {
       this.stop()
@@ -73,9 +73,9 @@ export class Lua {
     worker.on('error', () => undefined).unref()
     const channel = new Channel<Job | CallReply, FromLua>({ port: port1, counts }, 0)
     this.#thread = { worker, channel }
-    const said = channel.receive(START_MS)
-    if (said?.type === 'ready') return channel
-    const reason = said?.type === 'broken' ? said.reason : `no answer within ${START_MS} ms`
+    const received = channel.receive(START_MS)
+    if (received?.type === 'ready') return channel
+    const reason = received?.type === 'broken' ? received.reason : `no answer within ${START_MS} ms`
     throw new Stopped(`the Lua engine did not start: ${reason}`)
   }
 }

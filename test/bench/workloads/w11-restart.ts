@@ -13,7 +13,7 @@ import { allHold, fill, newPuts } from '../systems/system.ts'
 const NODES = 12
 const RESTARTED = 10
 const HELD = 1_000
-const PATIENCE_MS = 10 * 60_000
+const TIMEOUT_MS = 10 * 60_000
 
 export const w11: Workload = {
   id: 'W11',
@@ -40,7 +40,7 @@ export const w11: Workload = {
             await allHold(late, held)
             await converged(
               nodes.map(({ daemon }) => daemon),
-              { waitMs: PATIENCE_MS },
+              { waitMs: TIMEOUT_MS },
             )
           })
           const statuses = await Promise.all(late.map(({ daemon }) => daemon.client.status()))

@@ -16,7 +16,7 @@ import type { HearsayCluster, HearsayNode } from '../systems/hearsay.ts'
 import { allHold, fill, inFlight, newPuts } from '../systems/system.ts'
 import type { Put } from '../systems/system.ts'
 
-const PATIENCE_MS = 10 * 60_000
+const TIMEOUT_MS = 10 * 60_000
 const IN_FLIGHT = 64
 /** More unacknowledged writes than gossip can distribute in time. */
 const IN_FLOOD = 4096
@@ -39,7 +39,7 @@ async function withCluster(
 async function agreed(nodes: readonly HearsayNode[]): Promise<void> {
   await converged(
     nodes.map(({ daemon }) => daemon),
-    { waitMs: PATIENCE_MS },
+    { waitMs: TIMEOUT_MS },
   )
 }
 

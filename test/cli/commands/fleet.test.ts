@@ -81,9 +81,9 @@ describe('commands for the fleet', () => {
     printed(await hearsay(`connect ${world.farAddress}`))
     const all = 'there is no allow list: every peer that has the network key may connect\n'
     assert.equal((await hearsay('allow list')).err, `hearsay: ${all}`)
-    const stranger = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
-    await refused(`allow add ${stranger}`, 1, '--force to disconnect them')
-    assert.equal((await hearsay(`allow add ${stranger} --force`)).out, 'disconnected far\n')
+    const outsider = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
+    await refused(`allow add ${outsider}`, 1, '--force to disconnect them')
+    assert.equal((await hearsay(`allow add ${outsider} --force`)).out, 'disconnected far\n')
     await hearsay('allow off')
     printed(await hearsay(`connect ${world.farAddress}`))
     const added = await hearsay('allow add far')

@@ -7,7 +7,7 @@ import { HOUR_MS, NOW, peer, status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'
 
 const idOf = (letter: string): string => `12D3KooW${letter.repeat(44)}`
-const [ANNA, BEN, STRANGER] = [idOf('a'), idOf('b'), idOf('s')]
+const [ANNA, BEN, OUTSIDER] = [idOf('a'), idOf('b'), idOf('s')]
 const ADDRESS = '/ip4/127.0.0.1/tcp/4001'
 const MEMBERS: Member[] = [
   { peer: ANNA, name: 'anna', state: 'linked', addresses: [] },
@@ -33,7 +33,7 @@ describe('commands for members', () => {
       inForce: true,
       peers: [
         { peer: ANNA, from: 'command' },
-        { peer: STRANGER, from: 'configuration' },
+        { peer: OUTSIDER, from: 'configuration' },
       ],
       removed: [BEN],
     }
@@ -42,7 +42,7 @@ describe('commands for members', () => {
     it('lists peers with their names, and says what the configuration has', async () => {
       replace(daemon.membership, 'allowList', () => view)
       await shows('allow list', {
-        out: lines(`${ANNA}  anna`, `${STRANGER}  (configuration)`),
+        out: lines(`${ANNA}  anna`, `${OUTSIDER}  (configuration)`),
         err: said(summary, `in the configuration, but removed with "hearsay allow remove": ${BEN}`),
       })
       assert.deepEqual(await json('allow list'), view)
@@ -57,7 +57,7 @@ describe('commands for members', () => {
     })
 
     const changes: [words: string, change: AllowChange][] = [
-      [`add anna ${STRANGER}`, { add: [ANNA, STRANGER] }],
+      [`add anna ${OUTSIDER}`, { add: [ANNA, OUTSIDER] }],
       ['add --connected', { add: [], addLinked: true }],
       ['add --linked', { add: [], addLinked: true }],
       ['add anna --force', { add: [ANNA], force: true }],
@@ -117,8 +117,8 @@ describe('commands for members', () => {
   it('connect prints the peer id, and the name if it is known', async () => {
     replace(daemon, 'connect', async () => ANNA)
     await shows(`connect ${ADDRESS}`, { out: `connected to anna (${ANNA})\n` })
-    replace(daemon, 'connect', async () => STRANGER)
-    await shows(`connect ${ADDRESS}`, { out: `connected to ${STRANGER}\n` })
+    replace(daemon, 'connect', async () => OUTSIDER)
+    await shows(`connect ${ADDRESS}`, { out: `connected to ${OUTSIDER}\n` })
   })
 
   it('JSON is one line for a pipe, and indented for people', async () => {

@@ -1,7 +1,13 @@
 /** Backups with exactly the values that a test needs. */
 import { encodeIntervals } from '../../../src/core/dots/intervals.ts'
 import { KIND_REGISTER, makeItem } from '../../../src/core/map/item.ts'
-import { actorKey, CONTEXT, itemKey, itemValue, MAP } from '../../../src/core/map/record-layout.ts'
+import {
+  actorKey,
+  CONTEXT,
+  itemKey,
+  itemValue,
+  MAP,
+} from '../../../src/core/map/records/record-layout.ts'
 import { clusterOf } from '../../../src/daemon/engine/cluster.ts'
 import type { BackupManifest, SnapshotPart } from '../../../src/api/daemon.ts'
 import type { StoreRecord } from '../../../src/store/store.ts'

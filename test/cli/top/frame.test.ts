@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import { frame } from '../../../src/cli/top/frame.ts'
-import type { Look } from '../../../src/cli/top/frame.ts'
+import type { Sample } from '../../../src/cli/top/frame.ts'
 import { emptyReceipt } from '../../../src/core/anti-entropy/receipt.ts'
 import type { PeerStatus, Status } from '../../../src/api/daemon.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
@@ -10,12 +10,16 @@ import { differingPeer, newPeer, NOW, peer, status, tagged } from '../../support
 
 const plain = (_format: unknown, text: string) => text
 
-const look = (changes: Partial<Status> = {}, at = NOW): Look => ({
+const sample = (changes: Partial<Status> = {}, at = NOW): Sample => ({
   status: { ...status, ...changes },
   at,
 })
 
-function draw(now: Look, before?: Look, size: { columns?: number; rows?: number } = {}): string[] {
+function draw(
+  now: Sample,
+  before?: Sample,
+  size: { columns?: number; rows?: number } = {},
+): string[] {
   return frame(now, before, { columns: 80, rows: 24, style: plain, footer: 'q ends', ...size })
 }
 
@@ -27,7 +31,7 @@ const peerNamed = (name: string, changes: Partial<PeerStatus> = {}): PeerStatus 
 
 describe('a frame of top', () => {
   it('fits 80 columns and 24 rows, with everything that matters', () => {
-    const lines = draw(look())
+    const lines = draw(sample())
     assert.deepEqual(lines, [
       'edge-7  hearsay 1.2.3  up 3h  complete  1 peer  03:00:00Z',
       'map     2,503 keys, 2,600 changes of 5 writers',
@@ -44,17 +48,17 @@ describe('a frame of top', () => {
   })
 
   it('shows rates between two statuses, also after a restart of the daemon', () => {
-    const before = look({
+    const before = sample({
       counters: { writes: 10 },
       transport: { ...zeroCounters(), bytesSent: 5000 },
     })
     const counters = { writes: 16, 'sessions.repaired': 3 }
     const transport = { ...zeroCounters(), bytesSent: 5000 + 4096 }
-    const lines = draw(look({ counters, transport }, NOW + 2000), before)
+    const lines = draw(sample({ counters, transport }, NOW + 2000), before)
     assert.match(lines[3]!, /^writes {2}3\.0\/s here/)
     assert.match(lines[5]!, /^links {3}in 0 bytes\/s, out 2\.0 KiB\/s/)
     assert.match(lines[6]!, /repaired 3/)
-    const anew = draw(look({ counters: { writes: 1 } }, NOW + 2000), before)
+    const anew = draw(sample({ counters: { writes: 1 } }, NOW + 2000), before)
     assert.match(anew[3]!, /^writes {2}0\.0\/s here/)
   })
 
@@ -65,7 +69,7 @@ describe('a frame of top', () => {
       peerNamed('c', { unansweredMs: 9_000 }),
       peerNamed('d', { lastDigest: { at: NOW, agreed: false } }),
     ]
-    const rows = draw(look({ peers })).filter((line) => /^[abcd] /.test(line))
+    const rows = draw(sample({ peers })).filter((line) => /^[abcd] /.test(line))
     assert.deepEqual(
       rows.map((row) => row[0]),
       ['c', 'b', 'd', 'a'],
@@ -81,19 +85,19 @@ describe('a frame of top', () => {
     const store = { ...status.store, failing: 'x'.repeat(300) }
     for (const columns of [20, 40, 80, 200]) {
       for (const rows of [5, 12, 24, 50]) {
-        const lines = draw(look({ peers, store }), undefined, { columns, rows })
+        const lines = draw(sample({ peers, store }), undefined, { columns, rows })
         assert.ok(lines.length <= rows, `${lines.length} of ${rows} rows`)
         assert.ok(lines.every((line) => line.length <= columns))
       }
     }
-    const lines = draw(look({ peers, store }), undefined)
+    const lines = draw(sample({ peers, store }), undefined)
     assert.match(lines.join('\n'), /! The store has failed/)
     assert.match(lines.at(-2)!, /^… and \d+ more peers$/)
     assert.equal(lines.at(-1), 'q ends')
   })
 
   it('shows at the top what is missing, and how long the daemon has really run', () => {
-    const troubled = look({
+    const troubled = sample({
       upMs: 5_000,
       completeness: { state: 'complete-as-of', asOf: NOW },
       members: { known: 4, missing: 2, named: [] },
@@ -109,7 +113,7 @@ describe('a frame of top', () => {
 
   it('rounds rates from ten a second, and shows none if no time has passed', () => {
     const counters = { writes: 99, deltasReceived: 100, commits: 12_346 }
-    const after = (ms: number) => draw(look({ counters }, NOW + ms), look())[3]
+    const after = (ms: number) => draw(sample({ counters }, NOW + ms), sample())[3]
     assert.equal(after(10_000), 'writes  9.9/s here; 10/s changes by gossip; 1,235/s commits')
     assert.equal(after(0), 'writes  - here; - changes by gossip; - commits')
   })
@@ -117,7 +121,7 @@ describe('a frame of top', () => {
   it('shows three problems, and counts the others', () => {
     const three = { doubts: { removalsHeld: 2, actorsDoubted: 2 }, counters: { itemsLeftOut: 1 } }
     const shown = (changes: Partial<Status>) =>
-      draw(look(changes)).filter((line) => line.startsWith('!'))
+      draw(sample(changes)).filter((line) => line.startsWith('!'))
     assert.deepEqual(
       shown(three).map((line) => line.slice(0, 11)),
       ['! Peers say', '! A peer re', '! Since its'],
@@ -130,20 +134,20 @@ describe('a frame of top', () => {
   it('uses the last row and the last column before it cuts', () => {
     const peers = ['a', 'b', 'c'].map((name) => peerNamed(name))
     const end = (rows: number) =>
-      draw(look({ peers }), undefined, { rows })
+      draw(sample({ peers }), undefined, { rows })
         .slice(9)
         .map((line) => line.split('  ')[0])
     assert.deepEqual(end(13), ['a', 'b', 'c', 'q ends'])
     assert.deepEqual(end(12), ['a', '… and 2 more peers', 'q ends'])
-    assert.equal(draw(look(), undefined, { columns: 6 }).at(-1), 'q ends')
-    assert.equal(draw(look(), undefined, { columns: 5 }).at(-1), 'q en…')
+    assert.equal(draw(sample(), undefined, { columns: 6 }).at(-1), 'q ends')
+    assert.equal(draw(sample(), undefined, { columns: 5 }).at(-1), 'q en…')
   })
 
   it('sorts peers by how long changes have been missing, then by name', () => {
     const behind = (name: string, behindMs: number) => peerNamed(name, { dotsBehind: 1, behindMs })
     const peers = [peerNamed('b'), peerNamed('a'), peerNamed('c'), behind('d', 1), behind('e', 9)]
     assert.deepEqual(
-      draw(look({ peers }))
+      draw(sample({ peers }))
         .slice(9, -1)
         .map((row) => row[0]),
       ['e', 'd', 'a', 'b', 'c'],
@@ -182,7 +186,7 @@ describe('a frame of top', () => {
   for (const [what, one, row] of rows) {
     it(`shows a peer that ${what}`, () => {
       const options = { columns: 80, rows: 24, style: tagged, footer: '' }
-      const lines = frame(look({ peers: [one] }), undefined, options)
+      const lines = frame(sample({ peers: [one] }), undefined, options)
       assert.equal(lines.at(-2)?.replaceAll(/ {2,}/g, '|'), row)
     })
   }

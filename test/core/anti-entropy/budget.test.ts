@@ -1,6 +1,6 @@
 /** How many bytes repair may send. */
 import assert from 'node:assert/strict'
-import { Budget } from '../../../src/core/anti-entropy/budget.ts'
+import { Budget } from '../../../src/core/anti-entropy/pull/budget.ts'
 import { SETTINGS } from '../../support/fleet.ts'
 
 const PER_SECOND = 1_000

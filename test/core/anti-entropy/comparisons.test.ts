@@ -66,7 +66,7 @@ describe('comparisons', function () {
     const fleet = new Fleet({ seed: 1, nodes: 4 })
     const [late, ...others] = fleet.nodes as [SimNode, ...SimNode[]]
     fleet.startAll()
-    for (const a of fleet.nodes) for (const b of fleet.nodes) if (a !== b) fleet.cut(a, b)
+    for (const a of fleet.nodes) for (const b of fleet.nodes) if (a !== b) fleet.partition(a, b)
     fleet.pass(60_000)
     for (const [index, node] of others.entries()) {
       for (let i = 0; i < 50; i++) put(fleet, node, `of ${index} ${i}`)

@@ -7,7 +7,7 @@ import {
   encodeLoneItems,
   joinEnvelopes,
   splitEnvelopes,
-} from '../../../src/core/anti-entropy/lone-items.ts'
+} from '../../../src/core/anti-entropy/pull/lone-items.ts'
 import { ActorTable, decodeActors } from '../../../src/core/dots/codec.ts'
 import { hash } from '../../support/fleet.ts'
 
@@ -46,11 +46,11 @@ describe('core: lone items of a chunk', () => {
     ['that does not decode', (item) => item.slice(0, 10)],
     ['in which a bit has flipped since its sender made it', flipped],
   ]
-  for (const [what, spoil] of spoilings) {
+  for (const [what, corrupt] of spoilings) {
     it(`are taken but for one ${what}, of which the dot stays to be had (R14, R16)`, () => {
       const { wire, actors } = sent()
       const envelopes = splitEnvelopes(wire)!
-      envelopes[1] = spoil(envelopes[1]!)
+      envelopes[1] = corrupt(envelopes[1]!)
       const states = decodeLoneItems({ ...wire, ...joinEnvelopes(envelopes) }, actors, hash)!
       assert.deepEqual(
         states.map(({ items, itemsRefused }) => [items.length, itemsRefused]),

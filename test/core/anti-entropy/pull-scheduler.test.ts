@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 
 import type { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
-import { Budget } from '../../../src/core/anti-entropy/budget.ts'
-import { PullScheduler } from '../../../src/core/anti-entropy/pull-scheduler.ts'
+import { Budget } from '../../../src/core/anti-entropy/pull/budget.ts'
+import { PullScheduler } from '../../../src/core/anti-entropy/pull/pull-scheduler.ts'
 import { SETTINGS } from '../../support/fleet.ts'
 
 const CHUNK_BYTES = 1_000

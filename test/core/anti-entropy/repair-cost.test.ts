@@ -1,6 +1,6 @@
 /** The cost of repair: messages, rounds and bytes for differences of a known size. Payload means the envelopes of items. */
 import assert from 'node:assert/strict'
-import type { RawRecord } from '../../../src/core/map/raw-batch.ts'
+import type { RawRecord } from '../../../src/core/map/records/raw-batch.ts'
 import { decodeLink } from '../../../src/core/wire/link.ts'
 import type { LocalMutation } from '../../../src/core/map/writes.ts'
 import { itemLists } from '../../support/faulty-peer.ts'

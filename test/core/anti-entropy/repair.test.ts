@@ -41,7 +41,7 @@ function apart(seed: number): { fleet: Fleet; checks: FleetChecks } {
     fleet.pass(10)
   }
   for (let i = 0; i < 10; i++) write()
-  fleet.cut(a!, b!)
+  fleet.partition(a!, b!)
   fleet.pass(5_000)
   for (let i = 0; i < 20; i++) write()
   return { fleet, checks }
@@ -82,16 +82,16 @@ describe('repair', function () {
     for (let seed = 1; seed <= 2; seed++) {
       for (let last = 1; ; last++) {
         const { fleet, checks } = apart(seed)
-        let cut = false
+        let isPartitioned = false
         onMessage(fleet, (count) => {
           if (count !== last) return
-          cut = true
+          isPartitioned = true
           fleet.drop(fleet.nodes[0]!, fleet.nodes[1]!)
         })
         reconnect(fleet)
         agree(fleet)
         checks.agreement.settle()
-        if (!cut) break
+        if (!isPartitioned) break
       }
     }
   })
@@ -136,7 +136,7 @@ describe('repair', function () {
     const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
     fleet.startAll()
-    fleet.cut(a!, b!)
+    fleet.partition(a!, b!)
     fleet.pass(4_000)
     const value = new Uint8Array(50_000)
     for (let i = 0; i < 8; i++) fleet.write(a!, [{ op: 'put', key: binary(`key${i}`), value }])
@@ -171,7 +171,7 @@ describe('repair', function () {
     fleet.startAll()
     for (let i = 0; i < 200; i++) fleet.write(a!, [{ op: 'put', key: binary(`key${i}`) }])
     agree(fleet)
-    fleet.cut(a!, b!)
+    fleet.partition(a!, b!)
     fleet.pass(4_000)
     for (let i = 0; i < 10; i++) fleet.write(a!, [{ op: 'delete', key: binary(`key${7 * i}`) }])
     fleet.pass(100)
@@ -199,7 +199,7 @@ describe('repair', function () {
     )
     fleet.pass(100)
     agree(fleet)
-    fleet.cut(a!, b!)
+    fleet.partition(a!, b!)
     fleet.pass(4_000)
     fleet.write(
       a!,
@@ -222,7 +222,7 @@ describe('repair', function () {
     fleet.startAll()
     for (let i = 0; i < 20; i++) fleet.write(a!, [{ op: 'put', key: binary(`key${i}`) }])
     agree(fleet)
-    fleet.cut(a!, b!)
+    fleet.partition(a!, b!)
     fleet.pass(4_000)
     for (let i = 0; i < 10; i++) fleet.write(a!, [{ op: 'delete', key: binary(`key${i}`) }])
     fleet.pass(100)
@@ -385,8 +385,8 @@ describe('repair', function () {
       const fleet = new Fleet({ seed: 1, nodes: 3 })
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
       fleet.startAll()
-      fleet.cut(a, b)
-      fleet.cut(b, c)
+      fleet.partition(a, b)
+      fleet.partition(b, c)
       fleet.write(a, [{ op: 'put', key: binary('key'), value: Uint8Array.of(1) }])
       fleet.until(() => c.live.replica.size === 1, 20_000)
       const [whole] = c.live.replica.siblings(binary('key'))

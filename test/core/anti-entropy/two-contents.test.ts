@@ -66,7 +66,7 @@ describe('one dot with two contents, of which one is replaced (R14)', function (
       },
     })
     fleet.startAll()
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     for (const [node, key] of [
       [a, 'one'],
       [b, 'other'],

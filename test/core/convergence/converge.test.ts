@@ -109,7 +109,7 @@ describe('converged', function () {
     const [a, b, c] = fleet.nodes
     fleet.stop(b!)
     const lost = check.ask(a!, 5_000)
-    fleet.schedule(100, () => fleet.cut(a!, b!))
+    fleet.schedule(100, () => fleet.partition(a!, b!))
     fleet.until(() => lost.result !== undefined, 6_000)
     assert.equal(lost.result?.converged, false)
     assert.ok(standings(lost.result).includes('node1 link-lost link-lost'))
@@ -126,7 +126,7 @@ describe('converged', function () {
     const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024 }
     const { fleet, check } = started({ nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
-    fleet.cut(a!, b!)
+    fleet.partition(a!, b!)
     fleet.pass(100)
     for (let i = 0; i < 400; i++) {
       fleet.write(a!, [{ op: 'put', key: binary(`key${i}`), value: fleet.random.bytes(10_000) }])
@@ -156,7 +156,7 @@ describe('converged', function () {
     const [a, b, c] = fleet.nodes
     for (const key of keys) fleet.write(a!, [put(key, '1')])
     fleet.pass(10_000)
-    for (const one of [a!, b!]) fleet.cut(one, c!)
+    for (const one of [a!, b!]) fleet.partition(one, c!)
     for (const key of keys) fleet.write(a!, [put(key, '2')])
     fleet.pass(10_000)
     fleet.faults = { ...fleet.faults, gossipLoss: 0 }

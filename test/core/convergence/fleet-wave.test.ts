@@ -102,7 +102,7 @@ describe('converged, of a whole fleet', function () {
     const [a, , , d, e, f] = fleet.nodes
     fleet.stop(f!)
     const answer = world.check.askFleet(a!, 40_000)
-    fleet.schedule(200, () => fleet.cut(d!, e!))
+    fleet.schedule(200, () => fleet.partition(d!, e!))
     fleet.until(() => answer.fleetResult !== undefined, 41_000)
     const result = answer.fleetResult ?? assert.fail('no answer')
     assert.equal(result.converged, false)

@@ -138,8 +138,8 @@ describe('waiting for writes', () => {
     const world = new World({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
-    fleet.cut(a!, c!)
-    fleet.cut(b!, c!)
+    fleet.partition(a!, c!)
+    fleet.partition(b!, c!)
     fleet.pass(5_000)
     const target = world.write(a!, put('x'))
     assert.deepEqual(world.confirm(a!, target, 2, 3_000), [b!.id])
@@ -153,8 +153,8 @@ describe('waiting for writes', () => {
     const [a, b, c] = fleet.nodes
     world.write(a!, put('x'))
     fleet.pass(20_000)
-    fleet.cut(a!, c!)
-    fleet.cut(b!, c!)
+    fleet.partition(a!, c!)
+    fleet.partition(b!, c!)
     fleet.pass(5_000)
     const target = world.write(a!, del('x'))
     fleet.pass(20_000)
@@ -178,8 +178,8 @@ describe('waiting for writes', () => {
     const target = world.write(a!, put('x'))
     assert.equal(world.await(a!, target, 0), 0)
     assert.equal(world.await(b!, target), 0)
-    fleet.cut(a!, c!)
-    fleet.cut(b!, c!)
+    fleet.partition(a!, c!)
+    fleet.partition(b!, c!)
     fleet.pass(5_000)
     assert.equal(world.await(c!, world.write(a!, put('y')), 2_000), 1)
   })

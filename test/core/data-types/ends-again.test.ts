@@ -86,7 +86,7 @@ describe('a key that gets its end again', () => {
     fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
     expire(fleet, a, KEY, 5 * MINUTE_MS)
     count(5)
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     expire(fleet, a, KEY, 180 * MINUTE_MS)
     fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
     count(10)

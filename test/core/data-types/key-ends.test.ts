@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import { addMember, setExpiry } from '../../../src/core/data-types/index.ts'
-import type { WatchPosition } from '../../../src/core/map/missed.ts'
+import type { WatchPosition } from '../../../src/core/map/change-log/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 

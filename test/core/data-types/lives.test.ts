@@ -51,7 +51,7 @@ function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNo
     fleet.command(a, (txn) => setExpiry(txn, KEY, wall + end * MINUTE_MS, {}))
   }
   agree(fleet)
-  fleet.cut(a, b)
+  fleet.partition(a, b)
   return { fleet, a, b, wall }
 }
 
@@ -79,7 +79,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     fleet.startAll()
     fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
     agree(fleet)
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2 * MINUTE_MS, {}))
     fleet.pass(1_000)
@@ -179,7 +179,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     agree(fleet)
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     fleet.command(a, (txn) => removeCell(txn, KEY, 'm', 'old'))
     fleet.command(b, (txn) => removeCell(txn, KEY, 'm', 'new'))
     fleet.pass(1_000)
@@ -196,7 +196,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     for (const [node, minutes] of [
       [a, 2],
       [b, 3],
@@ -224,7 +224,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     fleet.command(a, (txn) => increment(txn, KEY, 1n))
     fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
     agree(fleet)
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 50 * MINUTE_MS, {}))
     fleet.pass(20 * MINUTE_MS)
     fleet.command(a, (txn) => increment(txn, KEY, 1n))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { addMember, increment, removeKey, setExpiry } from '../../../src/core/data-types/index.ts'
-import type { WatchPosition } from '../../../src/core/map/missed.ts'
+import type { WatchPosition } from '../../../src/core/map/change-log/missed.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import { stateOf } from '../../support/fleet-text.ts'
 import type { SimNode } from '../../support/fleet.ts'
@@ -51,7 +51,7 @@ describe('what is written again', () => {
     const first = b.live.told
     fleet.command(b, (txn) => increment(txn, KEY, 3n))
     agree(fleet)
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     fleet.command(b, (txn) => increment(txn, KEY, 1n))
     fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.heal()

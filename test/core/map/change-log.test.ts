@@ -1,14 +1,19 @@
 /** The change log alone: what it knows after a start, and that it stays within its limits. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
-import { ChangeLog, isEntry } from '../../../src/core/map/change-log.ts'
+import { ChangeLog, isEntry } from '../../../src/core/map/change-log/change-log.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
-import { encodeAll, encodeBatch, stateAfter, stateNow } from '../../../src/core/map/records.ts'
-import { Loader } from '../../../src/core/map/loader.ts'
-import type { Meta } from '../../../src/core/map/record-layout.ts'
-import type { RawRecord } from '../../../src/core/map/raw-batch.ts'
-import { RenewalIndex } from '../../../src/core/map/renewals.ts'
-import type { Renewal } from '../../../src/core/map/renewals.ts'
+import {
+  encodeAll,
+  encodeBatch,
+  stateAfter,
+  stateNow,
+} from '../../../src/core/map/records/records.ts'
+import { Loader } from '../../../src/core/map/records/loader.ts'
+import type { Meta } from '../../../src/core/map/records/record-layout.ts'
+import type { RawRecord } from '../../../src/core/map/records/raw-batch.ts'
+import { RenewalIndex } from '../../../src/core/map/change-log/renewals.ts'
+import type { Renewal } from '../../../src/core/map/change-log/renewals.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { hash } from '../../support/fleet.ts'
 import { Seeded } from '../../support/seeded.ts'

@@ -19,8 +19,8 @@ describe('hearsay (R13)', () => {
     for (const { actor, counter } of dots) assert.ok(hearsay.has(actor, counter))
     assert.equal([...hearsay].length, 4_096)
     for (const [, set] of hearsay) assert.ok(set.length <= 128)
-    const strangers = Array.from({ length: 1_000 }, () => toBinary(random.bytes(16)))
-    const wrong = strangers.filter((actor) => hearsay.has(actor, 1)).length
+    const outsiders = Array.from({ length: 1_000 }, () => toBinary(random.bytes(16)))
+    const wrong = outsiders.filter((actor) => hearsay.has(actor, 1)).length
     assert.ok(wrong < 10, `${wrong} of a thousand actors that were never named`)
   })
 

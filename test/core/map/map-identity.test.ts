@@ -1,7 +1,7 @@
 /** Maps without a network key: those that belong together agree on one identity in any order, and others do not mix. */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import { encodeBirth } from '../../../src/core/map/records.ts'
+import { encodeBirth } from '../../../src/core/map/records/records.ts'
 import type { EngineOptions } from '../../../src/core/settings.ts'
 import { binary, Fleet, hash } from '../../support/fleet.ts'
 import { stateOf } from '../../support/fleet-text.ts'
@@ -145,10 +145,10 @@ describe('the identity of a map without a network key', function () {
       for (const node of fleet.nodes) fleet.start(node)
       fleet.connect(a, b)
       fleet.pass(fleet.random.int(0, 700))
-      const told = identityOf(a) !== undefined && a.live.links.peers.get(b.id)?.toldIdentity
+      const told = identityOf(a) !== undefined && a.live.links.peers.get(b.id)?.sentIdentity
       fleet.crash(b)
       fleet.restart(b)
-      fleet.cut(a, b)
+      fleet.partition(a, b)
       fleet.connect(c, b)
       fleet.pass(5_000)
       if (typeof told === 'string') assert.equal(identityOf(b), identityOf(a), `seed ${seed}`)

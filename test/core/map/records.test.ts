@@ -11,12 +11,12 @@ import {
   encodeBatch,
   encodeBirth,
   encodeIdentity,
-} from '../../../src/core/map/records.ts'
-import { Loader } from '../../../src/core/map/loader.ts'
-import { NO_META } from '../../../src/core/map/record-layout.ts'
-import { Rehash } from '../../../src/core/map/rehash.ts'
-import type { Loaded } from '../../../src/core/map/loader.ts'
-import type { RawRecord } from '../../../src/core/map/raw-batch.ts'
+} from '../../../src/core/map/records/records.ts'
+import { Loader } from '../../../src/core/map/records/loader.ts'
+import { NO_META } from '../../../src/core/map/records/record-layout.ts'
+import { Rehash } from '../../../src/core/map/records/rehash.ts'
+import type { Loaded } from '../../../src/core/map/records/loader.ts'
+import type { RawRecord } from '../../../src/core/map/records/raw-batch.ts'
 import { boundAt, Replica } from '../../../src/core/map/replica.ts'
 import { hash } from '../../support/fleet.ts'
 import { SimDisk } from '../../support/sim-disk.ts'

@@ -59,7 +59,7 @@ describe('the member list', () => {
     const [a, b, c, d] = nodes
     isExact()
     assert.equal(lists.of(a).get(d.id)?.record.release, '1.0.0')
-    fleet.cut(b, c)
+    fleet.partition(b, c)
     fleet.pass(5_000)
     assert.deepEqual(lists.reachableFrom(a), [a.id, b.id])
     isExact()
@@ -101,7 +101,7 @@ describe('the member list', () => {
     sent.records = 0
     fleet.connect(nodes[0], nodes[3])
     fleet.pass(5_000)
-    fleet.cut(nodes[0], nodes[3])
+    fleet.partition(nodes[0], nodes[3])
     fleet.pass(5_000)
     assert.equal(sent.records, 0)
   })
@@ -118,7 +118,7 @@ describe('the member list', () => {
         for (let step = 0; step < 12; step++) {
           const [a, b] = random.some(fleet.nodes, 2) as [SimNode, SimNode]
           const kind = random.int(0, 9)
-          if (kind < 5) fleet.cut(a, b)
+          if (kind < 5) fleet.partition(a, b)
           else if (kind < 7) fleet.connect(a, b)
           else if (a.isOn) fleet.crash(a)
           else {

@@ -42,7 +42,7 @@ describe('core: catching up', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, sizes })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     for (let run = 0; run < 4; run++) {
       fleet.write(a, [{ op: 'put', key: binary('key') }])
       fleet.pass(4_000)

@@ -114,7 +114,7 @@ describe('liveness', function () {
     })
     fleet.repair(b!, a!)
     fleet.repair(b!, a!)
-    fleet.cut(a!, b!)
+    fleet.partition(a!, b!)
     fleet.pass(5_000)
     assert.deepEqual(outcomes, ['failed', 'failed'])
   })

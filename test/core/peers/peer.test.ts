@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 
 import { Context } from '../../../src/core/dots/context.ts'
-import { LASTING_MS, Peer } from '../../../src/core/peers/peer.ts'
+import { PERSISTENT_MS, Peer } from '../../../src/core/peers/peer.ts'
 import type { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
 import type { Comparison, Digest } from '../../../src/core/anti-entropy/digest.ts'
 
@@ -159,7 +159,7 @@ describe('core: a peer', () => {
     peer.compared(digest, underWay, { ...NOW, mono: 5_000 }, FILL)
     assert.equal(peer.isAhead(context, 5_000), true)
     assert.equal(peer.hasMore(context), true)
-    assert.equal(peer.isAhead(context, 10 + LASTING_MS + 1), false)
+    assert.equal(peer.isAhead(context, 10 + PERSISTENT_MS + 1), false)
     peer.lacked(new Map(), context, { mono: 6_000 })
     assert.equal(peer.isAhead(context, 6_000), false)
     assert.equal(peer.hasMore(context), false)

@@ -1,13 +1,13 @@
 /** When a wall clock is doubted, and for how long (R12). */
 import assert from 'node:assert/strict'
-import { ClockWatch } from '../../../src/core/self/clock.ts'
+import { ClockMonitor } from '../../../src/core/self/clock.ts'
 
 const SKEW = 5_000
 const START = { wall: 1_700_000_000_000, mono: 0 }
 const HOUR = 3_600_000
 
-function watchOf({ configured = true, committedAt = 0 } = {}): ClockWatch {
-  return new ClockWatch(SKEW, configured, START, committedAt)
+function watchOf({ configured = true, committedAt = 0 } = {}): ClockMonitor {
+  return new ClockMonitor(SKEW, configured, START, committedAt)
 }
 
 /** This long after the start, on a clock that was moved by `drift` in the meantime. */
@@ -65,10 +65,10 @@ describe('core: clock', () => {
   })
 
   it('is trusted after ten steady minutes without any peers, but never while known peers are away', () => {
-    const [alone, cutOff] = [watchOf({ configured: false }), watchOf()]
+    const [alone, isolated] = [watchOf({ configured: false }), watchOf()]
     assert.ok(alone.state(after(599_999)).doubt)
     assert.ok(!alone.state(after(600_000)).doubt)
-    assert.ok(cutOff.state(after(24 * HOUR)).doubt)
+    assert.ok(isolated.state(after(24 * HOUR)).doubt)
   })
 
   it('gives the reason when it is earlier than the store', () => {

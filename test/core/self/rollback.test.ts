@@ -1,6 +1,6 @@
 /** A store that is older than its acknowledged writes is noticed, because peers have newer writes of this peer (R6). */
 import assert from 'node:assert/strict'
-import { RollbackWatch } from '../../../src/core/self/rollback.ts'
+import { RollbackDetector } from '../../../src/core/self/rollback.ts'
 
 const OWN = new Uint8Array(8).fill(7)
 const ours = (run: string): string => run.repeat(8) + '\x07'.repeat(8)
@@ -9,7 +9,7 @@ const NOW = 1_000
 
 describe('a store that was rolled back', () => {
   it('is noticed once, because a peer has mutations of earlier runs', () => {
-    const watch = new RollbackWatch(OWN)
+    const watch = new RollbackDetector(OWN)
     const lacked = new Map([
       [ours('a'), [3, 5]],
       [ours('b'), [1, 1]],
@@ -22,7 +22,7 @@ describe('a store that was rolled back', () => {
   })
 
   it('is not reported because of writes of others, nor of this run', () => {
-    const watch = new RollbackWatch(OWN)
+    const watch = new RollbackDetector(OWN)
     assert.equal(watch.notices(new Map([[theirs, [1, 9]]]), undefined, NOW), false)
     assert.equal(watch.notices(new Map([[ours('c'), [1, 2]]]), ours('c'), NOW), false)
     assert.equal(watch.found, undefined)

@@ -46,7 +46,7 @@ describe('a missed write, of which only the delete tells (R13)', () => {
   })
 
   it('counts as missed when the delete comes by a pull', () => {
-    fleet.cut(writer, reader)
+    fleet.partition(writer, reader)
     putKeys(fleet, writer, KEYS)
     deleteHalf()
     fleet.connect(writer, reader)

@@ -38,8 +38,8 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
-    fleet.cut(a, b)
-    fleet.cut(b, c)
+    fleet.partition(a, b)
+    fleet.partition(b, c)
     putKeys(fleet, a, 20)
     fleet.until(() => summaryOf(a) === summaryOf(c), 60_000)
     loseItems(c)
@@ -59,7 +59,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     for (const node of [a, b]) putKeys(fleet, node, 20)
     fleet.connect(a, b)
     assert.ok(agree(fleet))
@@ -170,7 +170,7 @@ describe('deletes that a peer remembers', function () {
     fleet.startAll()
     putKeys(fleet, a, 50)
     assert.ok(agree(fleet))
-    fleet.cut(a, b)
+    fleet.partition(a, b)
     for (let i = 0; i < 50; i++) fleet.write(a, [{ op: 'delete', key: binary(`key${i}`) }])
     fleet.pass(10_000)
     fleet.connect(a, b)

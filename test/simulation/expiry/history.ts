@@ -108,7 +108,7 @@ export class HistoryRun {
     else if (name === 'heal') fleet.network.heal()
     else if (name === 'gossip') fleet.faults.gossipLoss = first
     else if (name === 'delay') fleet.faults.linkDelay = [1, first]
-    else if (name === 'links') fleet.faults.linkCut = first
+    else if (name === 'links') fleet.faults.linkReset = first
     else if (name === 'crash') this.#crash(node)
     else if (name === 'start') this.#start(node)
     else if (name === 'upgrade') this.#upgrade(node)

@@ -88,7 +88,7 @@ export class RedisFleet extends Fleet {
 
   /** Cuts all links between these nodes and the others. */
   split(side: readonly SimNode[]): void {
-    for (const a of side) for (const b of this.nodes) if (!side.includes(b)) this.cut(a, b)
+    for (const a of side) for (const b of this.nodes) if (!side.includes(b)) this.partition(a, b)
   }
 
   /** Waits until all running nodes hold the same. */

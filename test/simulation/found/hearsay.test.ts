@@ -78,7 +78,7 @@ found('hearsay', [
         nodes: 4,
         endMs: 30_000,
         workload: 'imports',
-        faults: { linkDelay: [1, 20], linkCut: 0.01, commitTime: [0, 2], commitFailure: 0.2 },
+        faults: { linkDelay: [1, 20], linkReset: 0.01, commitTime: [0, 2], commitFailure: 0.2 },
         sizes: {
           chunkBytes: 1,
           chunkRanges: 1,

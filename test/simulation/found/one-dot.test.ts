@@ -17,7 +17,7 @@ found('two contents of one dot', [
         nodes: 2,
         endMs: 240_000,
         workload: 'leases',
-        faults: { linkCut: 0.2, gossipDelay: [1, 20], commitTime: [0, 5] },
+        faults: { linkReset: 0.2, gossipDelay: [1, 20], commitTime: [0, 5] },
       },
       [
         [3, 2, write(0, { ...put(2, 4), ttl: 32_539 })],

@@ -11,7 +11,7 @@
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import { dotText } from '../../../src/core/map/item.ts'
-import type { RawBatch } from '../../../src/core/map/raw-batch.ts'
+import type { RawBatch } from '../../../src/core/map/records/raw-batch.ts'
 import { short, summaryOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'
 import { decoded, readBatch } from './batch-account.ts'

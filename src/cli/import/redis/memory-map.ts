@@ -26,7 +26,7 @@ const ignore = (): void => undefined
 
 export class MemoryMap {
   readonly #replica = new Replica(hash)
-  readonly #look = committedView(this.#replica, 0)
+  readonly #view = committedView(this.#replica, 0)
   readonly #writer = { actor: 'import'.padEnd(16), head: 0 }
 
   constructor() {
@@ -56,30 +56,30 @@ export class MemoryMap {
   }
 
   read(command: ReadCommand, words: readonly Uint8Array[]): Reply {
-    return command.run(this.#look, new Arguments(words, 0))
+    return command.run(this.#view, new Arguments(words, 0))
   }
 
   has(key: string): boolean {
-    return kindOf(this.#look, key, 0) !== undefined
+    return kindOf(this.#view, key, 0) !== undefined
   }
 
   isCollection(key: string): boolean {
-    const type = kindOf(this.#look, key, 0)
+    const type = kindOf(this.#view, key, 0)
     return type === 'hash' || type === 'set'
   }
 
   get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
-    const type = kindOf(this.#look, key, 0)
+    const type = kindOf(this.#view, key, 0)
     if (type === undefined) return undefined
-    const expiresAt = endOf(this.#look, key) || undefined
+    const expiresAt = endOf(this.#view, key) || undefined
     if (type === 'string' || type === 'counter') {
-      return { expiresAt, value: { type: 'string', bytes: bytesAt(this.#look, key)! } }
+      return { expiresAt, value: { type: 'string', bytes: bytesAt(this.#view, key)! } }
     }
     return { expiresAt, value: { type, entries: this.#entries(key, type) } }
   }
 
   *#entries(key: string, type: 'hash' | 'set'): Generator<Entry> {
-    for (const { field, value } of entriesAt(this.#look, key, type === 'hash' ? 'f' : 'm')) {
+    for (const { field, value } of entriesAt(this.#view, key, type === 'hash' ? 'f' : 'm')) {
       const name = bytesOfLatin1(field)
       yield type === 'hash' ? { name, value: bytesOf(value) } : { name }
     }

@@ -13,10 +13,10 @@ import type { Command } from '../../data-types/write/transaction.ts'
 import { creatorOf } from '../generation.ts'
 import type { Garbage } from '../generation-index.ts'
 import type { Change } from '../../map/change.ts'
-import type { RoundHistory } from '../../map/record-layout.ts'
+import type { RoundHistory } from '../../map/records/record-layout.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { ClockWatch } from '../../self/clock.ts'
+import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
 import type { LinkBodies, LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
@@ -36,8 +36,8 @@ const WRITES_WAIT_MS = 5_000
 /** A map this near to its limit counts as full. */
 const FULL_SHARE = 0.95
 /** A key with this many items under its own name, or expired members, slows its commands down. */
-const CROWD_ITEMS = 8
-const CROWD_CELLS = 1_000
+const HOT_KEY_ITEMS = 8
+const HOT_KEY_CELLS = 1_000
 /** For how long a returning member looks for lost extensions, at most. */
 const CATCH_UP_MS = 10 * 60_000
 /** Of the fence around a daemon without links, which needs no round. */
@@ -49,7 +49,7 @@ export interface CollectorHost extends Pick<
 > {
   options: EngineOptions
   replica: Replica
-  clock: ClockWatch
+  clock: ClockMonitor
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
   /** The latest dot of this run's actor. */
@@ -127,7 +127,7 @@ export class Collector {
   /** A peer has said hello. */
   linked(peer: Peer): void {
     if (!this.history.hadFleet) this.#remember({ hadFleet: true })
-    if (peer.formatMax > 1 && this.history.quorumNumber > 0) this.#tellHistory(peer)
+    if (peer.formatMax > 1 && this.history.quorumNumber > 0) this.#sendHistory(peer)
   }
 
   linkLost(peer: Peer): void {
@@ -167,11 +167,11 @@ export class Collector {
 
   #spreadHistory(except?: Peer): void {
     for (const peer of this.#host.peers.values()) {
-      if (peer !== except && peer.hello !== undefined) this.#tellHistory(peer)
+      if (peer !== except && peer.hello !== undefined) this.#sendHistory(peer)
     }
   }
 
-  #tellHistory(peer: Peer): void {
+  #sendHistory(peer: Peer): void {
     this.#host.send(peer, 'roundHistory', { ...this.history, forcedIn: fromBinary(this.#forcedIn) })
   }
 
@@ -198,11 +198,11 @@ export class Collector {
     const actor = this.#host.lastDot()?.actor
     for (const item of change.added) {
       if (this.#isHurried || item.actor !== actor) continue
-      this.#isHurried = this.#isCrowded(generations.of(item)?.key, change.wall)
+      this.#isHurried = this.#hasHotKey(generations.of(item)?.key, change.wall)
     }
   }
 
-  #isCrowded(key: string | undefined, wall: number): boolean {
+  #hasHotKey(key: string | undefined, wall: number): boolean {
     if (key === undefined) return false
     const { replica } = this.#host
     const strings = replica.isAlone({ key }) ? [] : replica.siblings(key)
@@ -213,8 +213,8 @@ export class Collector {
       .withCells(key)
       .filter(({ deadline }) => deadline <= wall)
     return (
-      expired.length + collections.length >= CROWD_ITEMS ||
-      collections.some(({ values }) => values >= CROWD_CELLS)
+      expired.length + collections.length >= HOT_KEY_ITEMS ||
+      collections.some(({ values }) => values >= HOT_KEY_CELLS)
     )
   }
 

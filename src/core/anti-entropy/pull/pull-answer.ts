@@ -1,0 +1,285 @@
+/**
+ * The answering side of one pull.
+ *
+ * `ctx0`, the answerer's context, is fixed when the request arrives, and never changes (R2). The dots that the asker lacks
+ * of it are then sent in chunks. Each chunk is built in one synchronous step from the items that are held at that moment.
+ * It says three things: which dots it covers (ranges); which of these are held (their keys are named, with the complete
+ * list of the key's held dots); and so, which are dead (all others). A held dot is always named in the chunk whose range
+ * has it. So if the asker could not accept the item, it knows that it must leave the dot out.
+ *
+ * Dots whose items are removed during the session are left out of the ranges. The next pull reports them
+ * (`removed-since.ts`).
+ *
+ * Dots younger than the pull delay are left to gossip, unless the asker says that its link is new.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { ActorId } from '../../dots/bytes.ts'
+import type { ContextSnapshot } from '../../dots/context.ts'
+import * as intervals from '../../dots/intervals.ts'
+import type { Intervals } from '../../dots/intervals.ts'
+import { compareDots, Item } from '../../map/item.ts'
+import type { Dot } from '../../map/item.ts'
+import type { Removal } from '../../map/removal-log.ts'
+import { intervalsIn } from '../../dots/context.ts'
+import type { ContextPart } from '../../dots/context.ts'
+import type { Replica } from '../../map/replica.ts'
+import { ActorTable, encodeContext, encodeRanges } from '../../dots/codec.ts'
+import type { DotRange } from '../../dots/codec.ts'
+import type { Chunk, KeyState as WireKeyState, PullOpen } from '../../wire/messages.ts'
+import { encodeKeyState, keyStateBytes, loneItemBytes } from '../key-state.ts'
+import type { KeyStateParts, LoggedRemoval } from '../key-state.ts'
+import { encodeLoneItems } from './lone-items.ts'
+import type { RemovedSince } from './removed-since.ts'
+import type { RepairSizes } from '../sizes.ts'
+
+/** How many bytes one more logged removal can add to a chunk. */
+const LOGGED_BYTES = 18
+
+export interface PullScope {
+  /** The asker's intervals of the actors in scope. An actor that is missing has none. */
+  theirs: ContextPart
+  /** Buckets in scope; all if absent. */
+  buckets: ReadonlySet<number> | undefined
+}
+
+export class PullAnswer {
+  readonly session: number
+  readonly #replica: Replica
+  readonly #scope: PullScope
+  readonly #open = new Map<ActorId, Intervals>()
+  #todo: DotRange[] = []
+  readonly #removed: RemovedSince
+  readonly #sizes: RepairSizes
+  #credit: number
+
+  constructor(
+    replica: Replica,
+    removed: RemovedSince,
+    scope: PullScope,
+    recent: ContextPart,
+    windowBytes: number,
+    sizes: RepairSizes,
+  ) {
+    this.session = removed.session
+    this.#sizes = sizes
+    this.#replica = replica
+    this.#removed = removed
+    this.#scope = scope
+    this.#credit = windowBytes
+    const ctx0 = replica.context.snapshot()
+    for (const [actor, mine] of actorsInScope(ctx0, scope.buckets)) {
+      const theirs = intervalsIn(scope.theirs, actor)
+      if (intervals.equals(mine, theirs)) continue
+      this.#open.set(actor, mine)
+      const missing = intervals.subtract(mine, theirs)
+      const due = intervals.subtract(missing, intervalsIn(recent, actor))
+      for (const range of intervals.rangesOf(due)) this.#todo.push({ actor, ...range })
+    }
+    for (const actor of scope.theirs.keys()) {
+      if (ctx0.get(actor).length === 0) this.#open.set(actor, intervals.EMPTY)
+    }
+    // Taken from the end.
+    this.#todo.reverse()
+  }
+
+  opening(): PullOpen {
+    return { session: this.session, context: encodeContext(this.#open) }
+  }
+
+  /** Whether it covers all actors, so that no other pull of the session has to cover the rest. */
+  get isWhole(): boolean {
+    return this.#scope.buckets === undefined
+  }
+
+  get done(): boolean {
+    return this.#todo.length === 0
+  }
+
+  /** Whether the asker has room for another chunk. */
+  get ready(): boolean {
+    return this.#credit > 0
+  }
+
+  addCredit(bytes: number): void {
+    this.#credit += bytes
+  }
+
+  spend(bytes: number): void {
+    this.#credit -= bytes
+  }
+
+  nextChunk(): Chunk {
+    const chunk = new ChunkBuilder(this.#replica, (item) => this.#lacks(item), this.#sizes)
+    while (this.#todo.length > 0 && !chunk.full) {
+      const range = this.#nextRange()
+      const rest = range && chunk.addRange(range)
+      if (rest !== undefined) {
+        this.#todo.push(rest)
+        break
+      }
+    }
+    return chunk.build(this.session)
+  }
+
+  /**
+   * Dots that were removed meanwhile are taken out only of the next part: there can be very many ranges, and removals at
+   * each chunk.
+   */
+  #nextRange(): DotRange | undefined {
+    const { actor, from, to } = this.#todo.pop()!
+    const [first, ...later] = intervals.rangesOf(this.#removed.missingOf(actor, from, to))
+    for (const range of later.reverse()) this.#todo.push({ actor, ...range })
+    return first && { actor, ...first }
+  }
+
+  /** Whether the asker said that it lacks this item. It said nothing about actors out of scope, so these are not sent. */
+  #lacks(item: Item): boolean {
+    const { theirs, buckets } = this.#scope
+    if (buckets !== undefined && !buckets.has(item.actor.charCodeAt(0))) return false
+    return !intervals.covers(intervalsIn(theirs, item.actor), item.counter)
+  }
+}
+
+function* actorsInScope(
+  context: ContextSnapshot,
+  buckets: ReadonlySet<number> | undefined,
+): Generator<readonly [ActorId, Intervals]> {
+  if (buckets === undefined) yield* context
+  else for (const bucket of buckets) yield* context.bucket(bucket)
+}
+
+interface NamedKey extends KeyStateParts {
+  logged: LoggedRemoval[]
+}
+
+function loggedOf({ actor, counter, removed }: Removal): LoggedRemoval {
+  return { mutation: { actor, counter }, removed }
+}
+
+class ChunkBuilder {
+  readonly #replica: Replica
+  readonly #lacks: (item: Item) => boolean
+  readonly #sizes: RepairSizes
+  readonly #table = new ActorTable()
+  readonly #ranges: DotRange[] = []
+  /** Items whose keys need nothing else. These are nearly all that a pull brings, so they are not in the map. */
+  readonly #lone: Item[] = []
+  readonly #keys = new Map<string, NamedKey>()
+  /** The dot for which the first key was named. */
+  #first: Dot | undefined
+  #bytes = 0
+
+  constructor(replica: Replica, lacks: (item: Item) => boolean, sizes: RepairSizes) {
+    this.#replica = replica
+    this.#lacks = lacks
+    this.#sizes = sizes
+  }
+
+  get full(): boolean {
+    const { chunkBytes, chunkRanges } = this.#sizes
+    return this.#bytes >= chunkBytes || this.#ranges.length >= chunkRanges
+  }
+
+  /** Adds as much of a range as fits, and returns the rest. */
+  addRange(range: DotRange): DotRange | undefined {
+    const { actor, from, to } = range
+    const stop = this.#nameKeysOf(range)
+    if (stop === undefined) {
+      this.#ranges.push(range)
+      return undefined
+    }
+    if (stop > from) this.#ranges.push({ actor, from, to: stop - 1 })
+    return { actor, from: stop, to }
+  }
+
+  build(session: number): Chunk {
+    const keys: WireKeyState[] = []
+    for (const named of this.#keys.values()) keys.push(encodeKeyState(named, this.#table))
+    return {
+      session,
+      ranges: encodeRanges(this.#ranges, this.#table),
+      keys,
+      ...encodeLoneItems(this.#lone, this.#table),
+      actors: this.#table.actors,
+    }
+  }
+
+  /** Names every key in the range. Returns the counter at which it had to stop, if it did. */
+  #nameKeysOf({ actor, from, to }: DotRange): number | undefined {
+    const removals = this.#replica.removals.inRange(actor, from, to)
+    let removal = removals.next()
+    const items = this.#replica.fromDot(actor, from)
+    for (let item = items.take(); item !== undefined; item = items.take()) {
+      if (item.actor !== actor || item.counter > to) break
+      while (removal.done !== true && removal.value.counter < item.counter) {
+        if (!this.#nameKey(removal.value.key, removal.value)) return removal.value.counter
+        removal = removals.next()
+      }
+      if (!this.#nameKey(item.key, item)) return item.counter
+    }
+    while (removal.done !== true) {
+      if (!this.#nameKey(removal.value.key, removal.value)) return removal.value.counter
+      removal = removals.next()
+    }
+    return undefined
+  }
+
+  /**
+   * False if it does not fit. The first key of a chunk always fits, with at least the item for which it is named. So does
+   * every other key of the same dot (one with two contents may have several): if a chunk stopped where it began, it would
+   * be sent again for ever.
+   */
+  #nameKey(key: string, cause: Item | Removal): boolean {
+    const named = this.#keys.get(key) ?? this.#loneToo(key, cause)
+    if (named !== undefined) return this.#nameAgain(named, cause)
+    const isLone = cause instanceof Item && this.#replica.isAlone(cause)
+    const parts = isLone ? cause : this.#keyParts(key, cause)
+    const bytes = parts instanceof Item ? loneItemBytes(parts) : keyStateBytes(parts)
+    this.#first ??= cause
+    if (compareDots(cause, this.#first) !== 0 && this.#bytes + bytes > this.#sizes.chunkBytes) {
+      return false
+    }
+    if (parts instanceof Item) this.#lone.push(parts)
+    else this.#keys.set(key, parts)
+    this.#bytes += bytes
+    return true
+  }
+
+  /** For a key of which an item was named, and now a removal: what is said about the key. It has no other held item. */
+  #loneToo(key: string, cause: Item | Removal): NamedKey | undefined {
+    if (cause instanceof Item) return undefined
+    const at = this.#lone.findIndex((item) => item.key === key)
+    if (at < 0) return undefined
+    const items = this.#lone.splice(at, 1)
+    const named = { key, held: items, items, logged: [] }
+    this.#keys.set(key, named)
+    return named
+  }
+
+  #nameAgain(named: NamedKey, cause: Item | Removal): boolean {
+    if (cause instanceof Item) return named.items.includes(cause)
+    named.logged.push(loggedOf(cause))
+    this.#bytes += LOGGED_BYTES
+    return true
+  }
+
+  #keyParts(key: string, cause: Item | Removal): NamedKey {
+    const held = this.#replica.siblings(key)
+    if (!(cause instanceof Item)) {
+      return { key, held, items: this.#takeFitting(held, 0), logged: [loggedOf(cause)] }
+    }
+    const others = held.filter((item) => item !== cause)
+    const items = [cause, ...this.#takeFitting(others, cause.envelopeBytes)]
+    return { key, held, items, logged: [] }
+  }
+
+  #takeFitting(items: readonly Item[], bytesBefore: number): Item[] {
+    let bytes = bytesBefore
+    return items.filter((item) => {
+      if (!this.#lacks(item) || bytes + item.envelopeBytes > this.#sizes.chunkBytes) return false
+      bytes += item.envelopeBytes
+      return true
+    })
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * What the asker of a pull told the answerer, and what it knows about the answerer in return.
+ *
+ * The answerer fixes its context `ctx0`, and first sends its intervals of every actor in which the two differ, in either
+ * direction. So within the scope of the pull the asker knows `ctx0` exactly: every actor that is not named there is as the
+ * asker told it. Out of scope it knows nothing, and takes nothing for dead.
+ *
+ * With hundreds of actors a pull is narrowed first: the asker sends hashes of buckets of actors, learns which differ, and
+ * asks for some of those.
+ */
+import type { ActorId } from '../../dots/bytes.ts'
+import { BUCKETS, bucketOf } from '../../dots/context.ts'
+import type { Context, ContextSnapshot } from '../../dots/context.ts'
+import * as intervals from '../../dots/intervals.ts'
+import type { Intervals } from '../../dots/intervals.ts'
+import type { Dot } from '../../map/item.ts'
+import { decodeContext, encodeContext } from '../../dots/codec.ts'
+import type { DotRange } from '../../dots/codec.ts'
+import type { PullBuckets, PullOpen, PullRequest } from '../../wire/messages.ts'
+import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
+import type { RepairSizes } from '../sizes.ts'
+
+const NONE = new Uint8Array(0)
+
+export class PullAsk {
+  readonly #session: number
+  readonly #includeRecent: boolean
+  readonly #sizes: RepairSizes
+  /** The asker's context as it was sent. */
+  readonly #reported: ContextSnapshot
+  #buckets: ReadonlySet<number> | undefined
+  /** Buckets that the answerer called equal. */
+  #equalBuckets: ReadonlySet<number> = new Set()
+  #open: ReadonlyMap<ActorId, Intervals> | undefined
+  /** Whether differing buckets were left out because of their size. */
+  moreBuckets = false
+
+  constructor(session: number, includeRecent: boolean, context: Context, sizes: RepairSizes) {
+    this.#session = session
+    this.#includeRecent = includeRecent
+    this.#sizes = sizes
+    this.#reported = context.snapshot()
+  }
+
+  /** Whether `ctx0` is known. */
+  get opened(): boolean {
+    return this.#open !== undefined
+  }
+
+  /** The whole context, or the hashes of its buckets if it is long. */
+  firstRequest(context: Context): PullRequest {
+    const inline = this.#reported.actors <= this.#sizes.actorsInline
+    return {
+      session: this.#session,
+      fresh: this.#includeRecent,
+      summary: inline ? NONE : context.bucketHashes(),
+      buckets: NONE,
+      context: inline ? encodeContext(new Map(this.#reported)) : [],
+    }
+  }
+
+  /**
+   * Chooses as many of the differing buckets as one pull may cover, none of them twice in a session. Returns the request
+   * for them, `none` if all are done, or `malformed` if the answer is.
+   */
+  narrow(wire: PullBuckets, done: Set<number>): PullRequest | 'none' | 'malformed' {
+    const buckets = unpackNumbers(wire.buckets, BUCKETS)
+    const counts = unpackNumbers(wire.actorCounts, BUCKETS)
+    if (buckets === undefined || counts?.length !== buckets.length) return 'malformed'
+    if (this.#buckets !== undefined || buckets.some((bucket) => bucket >= BUCKETS)) {
+      return 'malformed'
+    }
+    const chosen = this.#choose(buckets, counts, done)
+    if (chosen.size === 0) return 'none'
+    for (const bucket of chosen) done.add(bucket)
+    this.#buckets = chosen
+    if (this.#reported.actors > this.#sizes.actorsInline) this.#equalBuckets = allBut(buckets)
+    const context = new Map<ActorId, Intervals>()
+    for (const bucket of chosen) {
+      for (const [actor, set] of this.#reported.bucket(bucket)) context.set(actor, set)
+    }
+    return {
+      session: this.#session,
+      fresh: this.#includeRecent,
+      summary: NONE,
+      buckets: packNumbers([...chosen]),
+      context: encodeContext(context),
+    }
+  }
+
+  #choose(buckets: number[], counts: number[], done: ReadonlySet<number>): Set<number> {
+    const chosen = new Set<number>()
+    let actors = 0
+    for (const [index, bucket] of buckets.entries()) {
+      if (done.has(bucket)) continue
+      actors += Math.max(counts[index]!, this.#reported.actorsIn(bucket))
+      this.moreBuckets = chosen.size > 0 && actors > this.#sizes.actorsPerPull
+      if (this.moreBuckets) break
+      chosen.add(bucket)
+    }
+    return chosen
+  }
+
+  /** Learns `ctx0` from the intervals that the answerer sent first; `malformed` if they are wrong. */
+  open(wire: PullOpen): ReadonlyMap<ActorId, Intervals> | 'malformed' {
+    const open = decodeContext(wire.context)
+    if (open === undefined || this.opened) return 'malformed'
+    this.#open = open
+    return open
+  }
+
+  /** Whether `ctx0` covers a dot, as far as the asker knows. */
+  covers(dot: Dot): boolean {
+    const open = this.#open?.get(dot.actor)
+    if (open !== undefined) return intervals.covers(open, dot.counter)
+    const bucket = bucketOf(dot.actor)
+    const known =
+      this.#buckets === undefined || this.#buckets.has(bucket) || this.#equalBuckets.has(bucket)
+    return known && this.#reported.covers(dot.actor, dot.counter)
+  }
+
+  /** Whether a chunk may cover this range. One outside of what was announced is a lie or a fault. */
+  admits(range: DotRange): boolean {
+    const open = this.#open?.get(range.actor)
+    if (open === undefined) return false
+    return intervals.countWithin(open, range.from, range.to) === range.to - range.from + 1
+  }
+}
+
+function allBut(buckets: readonly number[]): Set<number> {
+  const rest = new Set(Array.from({ length: BUCKETS }, (_, bucket) => bucket))
+  for (const bucket of buckets) rest.delete(bucket)
+  return rest
+}

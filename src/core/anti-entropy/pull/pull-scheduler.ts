@@ -1,0 +1,86 @@
+/**
+ * Which of the pulling peers gets the next chunk: the one that was served the longest ago. If it was the first that asks,
+ * one peer that asks again and again would get the whole budget, and those behind it nothing, ever (R16).
+ *
+ * A call sends one chunk. A pull gets its first one at once. The others are sent in ticks of the engine, not when the asker
+ * grants room. The asker grants room for many chunks together, whenever it has committed a batch, and programs that read or
+ * write here would wait until all of them are built and encrypted. While there are such programs, the next chunk also waits
+ * for a moment: an answer takes several turns of the event loop, and would otherwise wait for a chunk at each of them. It
+ * waits longer, the more keys the last chunk had: the compiler and the garbage collector work on these later, which also
+ * delays programs, and depends on the number of keys.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { Answerer } from '../answerer.ts'
+import type { Budget } from './budget.ts'
+
+/**
+ * Pulls that may begin while the budget is overdrawn. A chunk delays the next one for at most a third of the silence that
+ * ends a session (`budget.ts`). If there were more pulls, each would be given up before its second chunk. Then everything
+ * behind an item that cannot be accepted would never arrive (R16).
+ */
+const OVERDRAWN_PULLS_MAX = 2
+
+/** Time between two chunks while programs read or write, milliseconds: about as long as a chunk and an answer take. */
+const PAUSE_MS = 3
+/** Added for each key of the chunk: at most 10,000 keys a second, about a third of what a replica without clients sends. */
+const PAUSE_MS_PER_KEY = 0.1
+/** If a client was here this recently, it will probably come again, milliseconds. */
+const CLIENT_ACTIVE_MS = 250
+
+export class PullScheduler {
+  readonly #budget: Budget
+  readonly #sessionsMax: number
+  readonly #answerers: () => Iterable<Answerer>
+  #served = 0
+  /** The wait after the latest chunk while there are clients. */
+  #pauseMs = 0
+  /** Monotonic times of the latest chunk and of the latest client. */
+  #servedAt = -Infinity
+  #clientAt = -Infinity
+
+  constructor(budget: Budget, sessionsMax: number, answerers: () => Iterable<Answerer>) {
+    this.#budget = budget
+    this.#sessionsMax = sessionsMax
+    this.#answerers = answerers
+  }
+
+  /** Whether there is room for another pull. */
+  mayBegin(mono: number): boolean {
+    let pulls = 0
+    for (const answerer of this.#answerers()) if (answerer.pulling) pulls++
+    return pulls < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.has(mono))
+  }
+
+  /** A client of this daemon reads or writes. */
+  client(mono: number): void {
+    this.#clientAt = mono
+  }
+
+  /** Sends the next chunk, if a peer waits for one and the budget has something left. */
+  serve(mono: number): void {
+    const next = this.#budget.has(mono) ? this.#next() : undefined
+    if (next === undefined) return
+    next.servedAs = ++this.#served
+    this.#servedAt = mono
+    const { bytes, keys } = next.sendChunk()
+    this.#budget.spend(bytes)
+    this.#pauseMs = PAUSE_MS + keys * PAUSE_MS_PER_KEY
+  }
+
+  /** Monotonic time when a peer can be served; infinite if none waits. */
+  dueAt(): number {
+    if (this.#next() === undefined) return Infinity
+    const hasClients = this.#servedAt < this.#clientAt + CLIENT_ACTIVE_MS
+    return Math.max(this.#budget.readyAt(), hasClients ? this.#servedAt + this.#pauseMs : -Infinity)
+  }
+
+  #next(): Answerer | undefined {
+    let next: Answerer | undefined
+    for (const answerer of this.#answerers()) {
+      if (answerer.waits && (next === undefined || answerer.servedAs < next.servedAs))
+        next = answerer
+    }
+    return next
+  }
+}

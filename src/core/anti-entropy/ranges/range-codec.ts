@@ -1,0 +1,92 @@
+/** Claims about ranges on the wire. A malformed message decodes to `undefined`. */
+import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import type { ActorId } from '../../dots/bytes.ts'
+import { HASH_PREFIX_BYTES } from '../../map/item.ts'
+import { compareBounds } from '../../map/replica.ts'
+import type { Bound } from '../../map/replica.ts'
+import { ActorTable, decodeActors, decodeDots } from '../../dots/codec.ts'
+import type { Bound as WireBound, Range as WireRange, Ranges } from '../../wire/messages.ts'
+import { BRANCHES, FINGERPRINT_BYTES, RANGES_MAX } from './ranges.ts'
+import type { Range, RangeClaim } from './ranges.ts'
+
+export function encodeRangeClaims(
+  claims: readonly RangeClaim[],
+  session: number,
+  clock: number,
+): Ranges {
+  const table = new ActorTable()
+  const ranges = claims.map((one, index): WireRange => {
+    const bounds = encodeBounds(one, claims[index - 1])
+    const none = new Uint8Array(0)
+    if (!one.listed) {
+      const fingerprint = fromBinary(one.fingerprint)
+      return { ...bounds, fingerprint, count: one.count, listed: false, dots: none, hashes: none }
+    }
+    const dots = table.dots(one.entries.map((entry) => entry.dot))
+    const hashes = fromBinary(one.entries.map((entry) => entry.hash).join(''))
+    return { ...bounds, fingerprint: none, count: 0, listed: true, dots, hashes }
+  })
+  return { session, clock, actors: table.actors, ranges }
+}
+
+export function decodeRangeClaims(wire: Ranges): RangeClaim[] | undefined {
+  const actors = decodeActors(wire.actors)
+  if (actors === undefined || wire.ranges.length > BRANCHES * (RANGES_MAX + 1)) return undefined
+  const claims: RangeClaim[] = []
+  for (const range of wire.ranges) {
+    const one = decodeRange(range, claims.at(-1), actors)
+    if (one === undefined) return undefined
+    claims.push(one)
+  }
+  return claims
+}
+
+function decodeRange(
+  range: WireRange,
+  previous: Range | undefined,
+  actors: readonly ActorId[],
+): RangeClaim | undefined {
+  const lower = range.lower === undefined ? previous?.upper : decodeBound(range.lower)
+  const upper = decodeBound(range.upper)
+  if (lower === undefined || upper === undefined || compareBounds(lower, upper) > 0) {
+    return undefined
+  }
+  if (!range.listed) {
+    if (range.fingerprint.length !== FINGERPRINT_BYTES) return undefined
+    const fingerprint = toBinary(range.fingerprint)
+    return { lower, upper, listed: false, fingerprint, count: range.count }
+  }
+  const dots = decodeDots(range.dots, actors)
+  if (dots === undefined || range.hashes.length !== dots.length * HASH_PREFIX_BYTES) {
+    return undefined
+  }
+  const entries = dots.map((dot, index) => {
+    const at = index * HASH_PREFIX_BYTES
+    return { dot, hash: toBinary(range.hashes.subarray(at, at + HASH_PREFIX_BYTES)) }
+  })
+  return { lower, upper, listed: true, entries }
+}
+
+/** Bounds are the largest part of a range. If a range begins where the previous one ends, its beginning is left out. */
+function encodeBounds(
+  { lower, upper }: Range,
+  previous: Range | undefined,
+): Pick<WireRange, 'lower' | 'upper'> {
+  const adjacent = previous !== undefined && compareBounds(previous.upper, lower) === 0
+  const bounds = { upper: encodeBound(upper) }
+  return adjacent ? bounds : { ...bounds, lower: encodeBound(lower) }
+}
+
+function encodeBound(bound: Bound): WireBound {
+  return { ...bound, actor: fromBinary(bound.actor) }
+}
+
+function decodeBound(wire: WireBound | undefined): Bound | undefined {
+  if (wire === undefined) return undefined
+  const wellFormed =
+    wire.space <= 2 &&
+    Number.isSafeInteger(wire.ms) &&
+    Number.isSafeInteger(wire.counter) &&
+    (wire.actor.length === 0 || wire.actor.length === 16)
+  return wellFormed ? { ...wire, actor: toBinary(wire.actor) } : undefined
+}

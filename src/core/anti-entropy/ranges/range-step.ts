@@ -1,0 +1,103 @@
+/** The range step of a session: rounds of fingerprints (`ranges.ts`) that name the keys which may differ. */
+import type { Dot } from '../../map/item.ts'
+import { boundAt } from '../../map/replica.ts'
+import type { LinkMessage } from '../../wire/link.ts'
+import type { Ranges } from '../../wire/messages.ts'
+import type { SessionChannel } from '../session-channel.ts'
+import { scopeOf } from '../digest.ts'
+import type { PeerView } from '../peer-view.ts'
+import { firstClaims, nextClaims, RANGES_MAX } from './ranges.ts'
+import { decodeRangeClaims, encodeRangeClaims } from './range-codec.ts'
+import type { Range, RangeClaim } from './ranges.ts'
+import type { SessionProgress } from '../session-progress.ts'
+
+/** n items need about log16(n) / 2 rounds. If there are more, the maps change faster than the step works. */
+const ROUNDS_MAX = 12
+/** How much a step names at a time. If it did not name everything, and had a result, another one follows at once. */
+const STEPS_MAX = 256
+/** So that each step of each session has its own number. */
+const STEPS_APART = 2 ** 16
+
+export class RangeStep {
+  readonly #channel: SessionChannel
+  readonly #view: PeerView
+  readonly #taken: SessionProgress
+  readonly #scope: { clock: number; isAll: boolean }
+  readonly #done: () => void
+  #steps = 0
+  #rounds = 0
+  /** Items that had arrived or gone when the latest step began. */
+  #changesBefore = 0
+  /** The latest step named only a part of the differences. */
+  #isTruncated = false
+
+  /** @param scope what is compared: all items, or only those that are settled at this time of the wall clock */
+  constructor(
+    channel: SessionChannel,
+    view: PeerView,
+    taken: SessionProgress,
+    scope: { clock: number; isAll: boolean },
+    done: () => void,
+  ) {
+    this.#channel = channel
+    this.#view = view
+    this.#taken = taken
+    this.#scope = scope
+    this.#done = done
+  }
+
+  /** Whether another step will find more. */
+  get findsMore(): boolean {
+    return this.#isTruncated && this.#taken.changes > this.#changesBefore && this.#steps < STEPS_MAX
+  }
+
+  /** Whether everything was compared, and every difference was named. */
+  get isWhole(): boolean {
+    return this.#scope.isAll && !this.#isTruncated
+  }
+
+  begin(): void {
+    const { host } = this.#channel
+    const { candidates } = this.#taken
+    host.rangesBegin()
+    this.#steps++
+    this.#rounds = 0
+    this.#isTruncated = false
+    candidates.partial = false
+    this.#changesBefore = this.#taken.changes
+    for (const key of host.keysToAsk()) candidates.keys.add(key)
+    const scope = scopeOf(this.#scope.clock)
+    const ranges: Range[] = [{ lower: boundAt(0, 0), upper: scope.settledEnd }]
+    if (this.#scope.isAll) {
+      ranges.push({ lower: scope.expiringStart, upper: boundAt(2, 0) })
+      ranges.push({ lower: scope.settledEnd, upper: scope.persistentEnd })
+    }
+    this.#ask(firstClaims(host.replica, ranges))
+  }
+
+  #ask(claims: readonly RangeClaim[]): void {
+    this.#rounds++
+    this.#channel.ask('rangesAsk', encodeRangeClaims(claims, this.#channel.id, this.#scope.clock))
+  }
+
+  handle(message: LinkMessage): void {
+    if (message.type === 'rangesAnswer') this.#onAnswer(message.body)
+  }
+
+  #onAnswer(wire: Ranges): void {
+    const { id, host, receipt } = this.#channel
+    const { candidates } = this.#taken
+    const answer = decodeRangeClaims(wire)
+    if (answer === undefined) return this.#channel.violation('ranges')
+    const mayBeRemoved = (dot: Dot): boolean =>
+      this.#scope.isAll || this.#view.hasSeen(dot) !== false
+    const step = id + this.#steps * STEPS_APART
+    const next = nextClaims(host.replica, answer, candidates, mayBeRemoved, host.sizes, step)
+    const isTruncated = answer.length >= RANGES_MAX || next.length >= RANGES_MAX
+    if (isTruncated || candidates.partial) this.#isTruncated = true
+    if (next.length > 0 && this.#rounds < ROUNDS_MAX) return this.#ask(next)
+    if (next.length > 0) this.#isTruncated = true
+    receipt.keysByRangeStep += candidates.keys.size + candidates.dots.length
+    this.#done()
+  }
+}

@@ -1,0 +1,86 @@
+/** The resolve step of a session: the peer is asked about each key that may differ (`resolve.ts`), and its answers are applied. */
+import { decodeActors } from '../../dots/codec.ts'
+import type { Change } from '../../map/change.ts'
+import { dotText } from '../../map/item.ts'
+import type { Dot } from '../../map/item.ts'
+import type { LinkMessage } from '../../wire/link.ts'
+import type { Resolved } from '../../wire/messages.ts'
+import type { SessionChannel } from '../session-channel.ts'
+import { decodeKeyState } from '../key-state.ts'
+import type { KeyState } from '../key-state.ts'
+import type { PeerView } from '../peer-view.ts'
+import { encodeResolve } from './resolve.ts'
+import type { SessionProgress } from '../session-progress.ts'
+
+export class ResolveStep {
+  readonly #channel: SessionChannel
+  readonly #view: PeerView
+  readonly #taken: SessionProgress
+  readonly #done: () => void
+  #asked: { keys: string[]; dots: Dot[] } = { keys: [], dots: [] }
+
+  constructor(channel: SessionChannel, view: PeerView, taken: SessionProgress, done: () => void) {
+    this.#channel = channel
+    this.#view = view
+    this.#taken = taken
+    this.#done = done
+  }
+
+  begin(): void {
+    const { keys, dots } = this.#taken.candidates
+    if (keys.size + dots.length === 0) return this.#done()
+    const { id, host } = this.#channel
+    const count = host.sizes.candidates
+    this.#asked = { keys: [...keys].slice(0, count), dots: dots.slice(0, count) }
+    this.#channel.ask(
+      'resolve',
+      encodeResolve(host.replica, id, this.#asked.keys, this.#asked.dots),
+    )
+  }
+
+  handle(message: LinkMessage): void {
+    if (message.type === 'resolved') this.#onResolved(message.body)
+  }
+
+  #onResolved(wire: Resolved): void {
+    const asked = this.#asked
+    if (asked.keys.length + asked.dots.length === 0) return
+    const actors = decodeActors(wire.actors)
+    if (actors === undefined || wire.answered === 0) return this.#channel.violation('resolved')
+    const states: KeyState[] = []
+    for (const key of wire.keys) {
+      const state = decodeKeyState(key, actors, this.#channel.host.hash)
+      if (state === undefined) return this.#channel.violation('resolved')
+      states.push(state)
+    }
+    this.#asked = { keys: [], dots: [] }
+    const { candidates } = this.#taken
+    for (const key of asked.keys.slice(0, wire.answered)) candidates.keys.delete(key)
+    const dotsAnswered = Math.max(0, wire.answered - asked.keys.length)
+    candidates.dots.splice(0, Math.min(dotsAnswered, asked.dots.length))
+    this.#channel.commit(0, (change) => this.#take(change, states, wire.catchingUp))
+    this.#channel.whenCommitted(() => this.begin())
+  }
+
+  #take(change: Change, states: readonly KeyState[], catchingUp: boolean): void {
+    const { keys } = this.#taken.candidates
+    const unresolved = new Set(keys)
+    for (const state of states) {
+      const removed = new Set(state.removed.map(dotText))
+      if (state.hearsay.some((dot) => !removed.has(dotText(dot)))) this.#taken.leftOpen = true
+      const judge = this.#taken.doubting(change, {
+        isDead: (dot) => removed.has(dotText(dot)) && this.#view.hadSeen(dot),
+        mayGo: (items, vouched) => this.#view.mayGo(items, vouched),
+        catchingUp,
+        hasExpired: (item) => this.#view.hasExpired(item),
+      })
+      this.#taken.take(change, state, judge)
+    }
+    // A key that was not resolved is left to the next session: asking again would give the same answer.
+    for (const key of keys) {
+      if (unresolved.has(key)) continue
+      keys.delete(key)
+      this.#taken.leftOpen = true
+    }
+  }
+}

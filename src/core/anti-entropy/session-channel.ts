@@ -1,0 +1,99 @@
+/**
+ * What all steps of a repair session share: its messages, its commits, and its end.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { Change } from '../map/change.ts'
+import type { Item } from '../map/item.ts'
+import type { Now } from '../now.ts'
+import type { LinkBodies, LinkType } from '../wire/link.ts'
+import { emptyReceipt } from './receipt.ts'
+import type { Receipt } from './receipt.ts'
+import type { SessionHost } from './session-host.ts'
+
+export class SessionChannel {
+  readonly id: number
+  readonly host: SessionHost
+  readonly receipt = emptyReceipt()
+  /** Monotonic. */
+  readonly startedAt: number
+  /** When the peer last sent something, or the session was given up. */
+  now: Now
+  /** Monotonic time of the latest message or commit. */
+  progressAt: number
+  /** Of two contents of one dot, the one that is kept and the other one (R14), until that is committed. */
+  readonly conflicts: { kept: Item; lost: Item }[] = []
+  #commitsUnderWay = 0
+  #next: (() => void) | undefined
+  #isOver = false
+
+  constructor(host: SessionHost, id: number, now: Now) {
+    this.host = host
+    this.id = id
+    this.now = now
+    this.startedAt = now.mono
+    this.progressAt = now.mono
+  }
+
+  send<T extends LinkType>(type: T, body: LinkBodies[T]): void {
+    this.receipt.messageBytes += this.host.send(type, body)
+  }
+
+  /** Sends what the peer has to answer. */
+  ask<T extends LinkType>(type: T, body: LinkBodies[T]): void {
+    this.receipt.rounds++
+    this.send(type, body)
+  }
+
+  /** `after` runs when the change is on disk, unless the session is over. */
+  commit(bytes: number, run: (change: Change) => void, after?: () => void): void {
+    this.#commitsUnderWay++
+    this.host.submit({
+      bytes,
+      durable: false,
+      run,
+      done: (committed) => {
+        this.#commitsUnderWay--
+        const conflicts = this.conflicts.splice(0)
+        if (committed) for (const { kept, lost } of conflicts) this.host.dotConflict(kept, lost)
+        if (this.#isOver) return
+        this.progressAt = this.host.mono()
+        if (!committed) return this.end('failed', 'the store failed')
+        after?.()
+        this.#goOn()
+      },
+    })
+  }
+
+  /** The next step begins when everything that has arrived is on disk. */
+  whenCommitted(next: () => void): void {
+    this.#next = next
+    this.#goOn()
+  }
+
+  #goOn(): void {
+    if (this.#isOver || this.#commitsUnderWay > 0 || this.#next === undefined) return
+    const next = this.#next
+    this.#next = undefined
+    next()
+  }
+
+  violation(what: string): void {
+    this.send('sessionEnd', {
+      session: this.id,
+      code: 'PROTOCOL_VIOLATION',
+      retryMs: 0,
+      fromAsker: true,
+    })
+    this.end('failed', `malformed ${what}`)
+  }
+
+  end(outcome: Receipt['outcome'], reason?: string): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    this.receipt.outcome = outcome
+    if (reason !== undefined) this.receipt.reason = reason
+    this.receipt.durationMs = this.now.mono - this.startedAt
+    this.host.finished(this.receipt)
+  }
+}

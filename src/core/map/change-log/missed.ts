@@ -1,0 +1,44 @@
+/** What a watcher has missed while it was away or too slow. */
+import type { KeyDeadlines } from '../../expiry/key-deadlines.ts'
+import { expirySince } from '../purge.ts'
+import { boundAt, compareBounds } from '../replica.ts'
+import type { Bound, Replica } from '../replica.ts'
+
+/** Keys that one step reads, which takes some milliseconds. */
+const STEP_KEYS = 1024
+
+/** What a watcher has been told: all commits up to a state of the map, and all expiries before a place. */
+export interface WatchPosition {
+  state: string
+  expiredBefore: Bound
+}
+
+export interface Missed {
+  /** Some keys that have changed, or all of them. Each may have changed back. */
+  keys: Set<string>
+  /** What a watcher has been told when it knows these keys. */
+  told: WatchPosition
+  isAll: boolean
+}
+
+/** Undefined if the change log does not know the state in `told`, or no longer does. */
+export function missedSince(
+  replica: Replica,
+  keyEnds: KeyDeadlines,
+  told: WatchPosition,
+  now: WatchPosition,
+): Missed | undefined {
+  const changed = replica.changes.since(told.state, replica, STEP_KEYS)
+  if (changed === undefined) return undefined
+  const { keys, state } = changed
+  if (state !== now.state || keys.size >= STEP_KEYS) {
+    return { keys, told: { ...told, state }, isAll: false }
+  }
+  const latest = now.expiredBefore.ms - 1
+  const ended = keyEnds.between(told.expiredBefore.ms - 1, latest)
+  const until = ended.until === latest ? now.expiredBefore : boundAt(1, ended.until + 1)
+  const expired = expirySince(replica, told.expiredBefore, until)
+  for (const key of [...ended.keys, ...expired.keys]) keys.add(key)
+  const isAll = compareBounds(expired.before, now.expiredBefore) === 0
+  return { keys, told: { state, expiredBefore: expired.before }, isAll }
+}

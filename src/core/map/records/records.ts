@@ -1,0 +1,148 @@
+/**
+ * The batches of records that a replica writes to its store (`record-layout.ts`).
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import { EMPTY, encodeIntervals } from '../../dots/intervals.ts'
+import { STATE_BYTES } from '../change-log/change-entry.ts'
+import type { Change } from '../change.ts'
+import type { Hash } from '../item.ts'
+import type { RawBatch, RawRecord } from './raw-batch.ts'
+import {
+  actorKey,
+  addItem,
+  addLanes,
+  CONTEXT,
+  encodeMeta,
+  HEARSAY,
+  itemKey,
+  itemValue,
+  MAP,
+  META,
+  NO_META,
+  sumOf,
+} from './record-layout.ts'
+import type { Meta, Sums } from './record-layout.ts'
+import type { Replica } from '../replica.ts'
+
+/** Records in one batch when a store is written again. */
+const REWRITE_BATCH_RECORDS = 1024
+/** Bytes of items in one such batch. It ends with the item that exceeds this. */
+const REWRITE_BATCH_BYTES = 1024 * 1024
+
+/** The atomic batch that changes the store from the replica's state to the change's. */
+export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
+  const { replica } = change
+  const sums = sumsOf(replica)
+  sums.count += change.added.size - change.removed.size
+  const puts: RawRecord[] = []
+  const deletes: Uint8Array[] = []
+  for (const item of change.removed) {
+    addItem(sums.items, item, -1)
+    deletes.push(itemKey(item))
+  }
+  for (const item of change.added) {
+    addItem(sums.items, item, 1)
+    puts.push({ key: itemKey(item), value: itemValue(item) })
+  }
+  const { context } = replica
+  for (const [actor, after] of change.seenAfter) {
+    const before = context.get(actor)
+    if (before.length > 0) addLanes(sums.context, sumOf(context.encode(actor, before).hash), -1)
+    const encoded = context.encode(actor, after)
+    addLanes(sums.context, sumOf(encoded.hash), 1)
+    puts.push({ key: actorKey(CONTEXT, actor), value: encoded.bytes })
+  }
+  for (const [actor, dots] of change.hearsay) {
+    const value = encodeIntervals(replica.hearsay.with(actor, dots))
+    puts.push({ key: actorKey(HEARSAY, actor), value })
+  }
+  puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, sums, hash) })
+  return { puts, deletes }
+}
+
+/** Names the state of the map in the store after a batch: the hash over sums, count and clock. */
+export function stateAfter({ puts }: RawBatch): string {
+  return stateOf(puts.findLast(({ key }) => key[0] === META)!.value)
+}
+
+/** The same for a replica and what was stored with it. */
+export function stateNow(replica: Replica, meta: Meta, hash: Hash): string {
+  return stateOf(encodeMeta(meta, sumsOf(replica), hash))
+}
+
+function stateOf(meta: Uint8Array): string {
+  return toBinary(meta.subarray(0, STATE_BYTES))
+}
+
+function sumsOf(replica: Replica): Sums {
+  const { count, lanes } = replica.sum(undefined, undefined)
+  return { count, items: [...lanes], context: sumOf(replica.context.hash()) }
+}
+
+/** The batch that binds a new, empty store to its map. */
+export function encodeBirth(map: Uint8Array, hash: Hash, identity?: string): RawBatch {
+  const sums: Sums = { count: 0, items: [0, 0, 0, 0], context: [0, 0, 0, 0] }
+  return {
+    puts: [
+      { key: Uint8Array.of(MAP), value: map },
+      { key: Uint8Array.of(META), value: encodeMeta(NO_META, sums, hash) },
+      ...identityRecords(identity),
+    ],
+    deletes: [],
+  }
+}
+
+/** Adds to a batch that the map has another identity from now on. */
+export function encodeIdentity(batch: RawBatch, before: string | undefined, after?: string): void {
+  batch.deletes.push(...identityRecords(before).map(({ key }) => key))
+  batch.puts.push(...identityRecords(after))
+}
+
+function identityRecords(identity: string | undefined): RawRecord[] {
+  if (identity === undefined) return []
+  return [{ key: actorKey(CONTEXT, identity), value: encodeIntervals(EMPTY) }]
+}
+
+/**
+ * A whole replica, for an empty store. Only all batches together make a store that loads. The replica must not change
+ * meanwhile.
+ */
+export function* encodeAll(
+  replica: Replica,
+  meta: Meta,
+  map: Uint8Array,
+  hash: Hash,
+): Generator<RawBatch> {
+  let puts: RawRecord[] = [
+    { key: Uint8Array.of(MAP), value: map },
+    ...identityRecords(meta.identity),
+  ]
+  let bytes = 0
+  for (const [actor, dots] of replica.hearsay) {
+    puts.push({ key: actorKey(HEARSAY, actor), value: encodeIntervals(dots) })
+  }
+  for (const entry of replica.changes.records()) {
+    puts.push(entry)
+    if (puts.length < REWRITE_BATCH_RECORDS) continue
+    yield { puts, deletes: [] }
+    puts = []
+  }
+  for (const [actor, seen] of replica.context) {
+    puts.push({ key: actorKey(CONTEXT, actor), value: encodeIntervals(seen) })
+    if (puts.length < REWRITE_BATCH_RECORDS) continue
+    yield { puts, deletes: [] }
+    puts = []
+  }
+  for (const item of replica.fromDot('', 0)) {
+    puts.push({ key: itemKey(item), value: itemValue(item) })
+    bytes += item.envelopeBytes
+    if (puts.length < REWRITE_BATCH_RECORDS && bytes < REWRITE_BATCH_BYTES) continue
+    yield { puts, deletes: [] }
+    puts = []
+    bytes = 0
+  }
+  puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, sumsOf(replica), hash) })
+  yield { puts, deletes: [] }
+}

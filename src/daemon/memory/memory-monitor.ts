@@ -1,0 +1,183 @@
+/**
+ * Measures the memory in use, and tells the core how large the map may become (`core/map/memory-bound.ts`).
+ *
+ * Only what is left after a full garbage collection counts: garbage is no reason to refuse a write. So the old part of the
+ * heap is measured directly after each full collection; short-lived objects rarely get there. Between collections this part
+ * can only look too large. So a measurement then may raise a limit, but never lowers it.
+ *
+ * V8 keeps the young part of the heap as large as it was at the busiest moment: up to 32 MB. It only makes it smaller in a full
+ * collection while little is allocated, and that hardly ever happens by itself. So this class requests one when the daemon has rested.
+ *
+ * Two things end the process: a full heap (V8 gives up when more than four fifths stay in use and collecting frees little),
+ * and a machine or container without free memory. Keys are on the heap, values are outside of it.
+ */
+import type { MemoryBounds } from '../../core/map/memory-bound.ts'
+import type { MapRoom } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { everySecond } from '../every-second.ts'
+import { processMemory } from './process-memory.ts'
+import type { ProcessMemory } from './process-memory.ts'
+
+const MiB = 1024 * 1024
+/**
+ * Shares of the heap's limit, and of all memory that is allowed. Writes may make the map larger up to the first, changes of
+ * peers up to the second.
+ */
+const WRITES_SHARE = 0.7
+const PEERS_SHARE = 0.76
+/**
+ * Share of the memory of the machine or container, if no setting gives a limit. The rest is for garbage, the program and
+ * the system.
+ */
+const MACHINE_SHARE = 0.75
+/** If less than this share of the map's allowed size is free, an operator should act. */
+const NEARLY_FULL_SHARE = 0.05
+/** After a refused write the memory counts as nearly full for this long, even if a garbage collection has made some room. */
+const REFUSED_RECENTLY_MS = 60_000
+/** How often a garbage collection may be requested, milliseconds: with a large map it takes up to a second. */
+const COLLECT_INTERVAL_MS = 60_000
+/** If the map is smaller than this share of what it was at the last one, the next is worth it at once. */
+const SHRUNK_SHARE = 0.95
+/** The daemon rests when V8 has not collected young objects for this long. V8 counts the last seconds. */
+const REST_MS = 20_000
+/** A collection at rest is worth its time if the young part is at least this share of the old one: then it is short. */
+const YOUNG_SHARE_MIN = 0.25
+
+/** How much memory the daemon may use. `setting`: `limits.memory`. */
+export function memoryLimit(setting: number | undefined, memory = processMemory): number {
+  return setting ?? Math.floor(memory.machineMemory() * MACHINE_SHARE)
+}
+
+export interface MemoryMonitorHost {
+  /** `limits.memory`: limit for the heap in use and the memory that it refers to. If absent, the machine decides. */
+  limit: number | undefined
+  /** The size of the map, as the core counts it. */
+  mapBytes(): number
+  /** Whether values of peers are being left out now. */
+  leavesOut(): boolean
+  bounds(bounds: MemoryBounds): void
+}
+
+export class MemoryMonitor {
+  readonly #host: MemoryMonitorHost
+  readonly #memory: ProcessMemory
+  readonly #endObserving: () => void
+  readonly #stopPolling: () => void
+  readonly #limit: number
+  #bounds: MemoryBounds = { writes: 0, peers: 0 }
+  #boundBy: MapRoom['boundBy'] = 'heap'
+  #collectedAt = -Infinity
+  #mapAtCollection = 0
+  #refusedAt = -Infinity
+  /** When young objects were last collected; Infinity if the daemon has had its collection at rest since. */
+  #busyAt = performance.now()
+
+  constructor(host: MemoryMonitorHost, memory = processMemory) {
+    this.#host = host
+    this.#memory = memory
+    this.#limit = memoryLimit(host.limit, memory)
+    this.#endObserving = memory.onCollections((collections) => {
+      if (collections.includes('full')) this.#measure(true)
+      if (collections.includes('young')) this.#busyAt = performance.now()
+    })
+    this.#stopPolling = everySecond(() => {
+      this.#measure(false)
+      this.#rest()
+    })
+    this.#measure(true)
+    if (this.#bounds.writes <= host.mapBytes()) this.#collect()
+  }
+
+  stop(): void {
+    this.#stopPolling()
+    this.#endObserving()
+  }
+
+  room(): MapRoom {
+    const mapBytes = this.#host.mapBytes()
+    const mapBytesMax = Math.max(0, Math.floor(this.#bounds.writes))
+    const nearlyFull =
+      mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax ||
+      performance.now() < this.#refusedAt + REFUSED_RECENTLY_MS ||
+      this.#host.leavesOut()
+    return { mapBytes, mapBytesMax, nearlyFull, boundBy: this.#boundBy }
+  }
+
+  /** A write was refused because memory is short. Checks whether a garbage collection would make room. */
+  full(): void {
+    this.#refusedAt = performance.now()
+    this.#collect()
+  }
+
+  #collect(): void {
+    const now = performance.now()
+    const map = this.#host.mapBytes()
+    const hasShrunk = map < SHRUNK_SHARE * this.#mapAtCollection
+    if (now < this.#collectedAt + COLLECT_INTERVAL_MS && !hasShrunk) return
+    this.#collectedAt = now
+    this.#mapAtCollection = map
+    this.#memory.collect()
+    this.#measure(true)
+  }
+
+  #rest(): void {
+    if (performance.now() < this.#busyAt + REST_MS) return
+    this.#busyAt = Infinity
+    if (this.#memory.youngSize() >= YOUNG_SHARE_MIN * this.#memory.heapUsed())
+      this.#memory.collect()
+  }
+
+  #measure(collected: boolean): void {
+    const heap = this.#memory.heapUsed()
+    const all = heap + this.#memory.external()
+    const map = this.#host.mapBytes()
+    const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap
+    const ofAll = (share: number): number => (share / WRITES_SHARE) * this.#limit - all
+    const bound = (share: number): number => map + Math.min(ofHeap(share), ofAll(share))
+    const found = { writes: bound(WRITES_SHARE), peers: bound(PEERS_SHARE) }
+    if (collected || found.writes > this.#bounds.writes) {
+      this.#bounds = found
+      const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
+      this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
+    }
+    // Also if nothing has changed: the core may have started again from its store.
+    this.#host.bounds(this.#bounds)
+  }
+}
+
+/** Share of the heap's limit. Above it there is no room for the indexes of the map, which are built last. */
+const LOAD_SHARE = 0.8
+/**
+ * While a store is read, a garbage collection is worth its time when this much more of the limit is in use than after the
+ * last one.
+ */
+const LOAD_STEP = 0.03
+
+/** Called many times while a store is read. Throws MEMORY_FULL, because otherwise the process would end without a message. */
+export class LoadGuard {
+  readonly #path: string
+  readonly #memory: ProcessMemory
+  readonly #limit: number
+  #next: number
+
+  constructor(path: string, memory = processMemory) {
+    this.#path = path
+    this.#memory = memory
+    this.#limit = memory.heapLimit()
+    this.#next = LOAD_SHARE * this.#limit
+  }
+
+  check(): void {
+    if (this.#memory.heapUsed() < this.#next) return
+    this.#memory.collect()
+    const used = this.#memory.heapUsed()
+    this.#next = Math.max(LOAD_SHARE * this.#limit, used + LOAD_STEP * this.#limit)
+    if (used < LOAD_SHARE * this.#limit) return
+    const has = Math.round(this.#limit / MiB)
+    throw new HearsayError(
+      'MEMORY_FULL',
+      `the map in ${this.#path} does not fit into the memory of this process (${has} MiB of heap). Start hearsayd with more memory, ` +
+        `for example NODE_OPTIONS=--max-old-space-size=${2 * has}. Nothing was changed`,
+    )
+  }
+}

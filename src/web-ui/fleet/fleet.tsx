@@ -1,0 +1,94 @@
+/** The fleet at a glance: has it converged, who is missing or behind, the last hour, and what to do. */
+import { bytesInWords, number } from '../../text/quantities.ts'
+import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
+import { Charts } from './charts.tsx'
+import { Findings } from './findings.tsx'
+import { useNow, usePolled } from '../hooks.ts'
+import { Members } from './members.tsx'
+import { namesOf } from '../names.ts'
+import { Roster } from './roster.tsx'
+import { askJson } from '../server.ts'
+import { Sign } from '../signs.tsx'
+import { Time } from '../time.tsx'
+import { sinceOf, verdictOf } from './verdict.ts'
+
+const FLEET_EVERY_MS = 3_000
+const HOUR_EVERY_MS = 2_000
+
+const askFleet = (): Promise<ConvergedFleet> => askJson('/v1/converged/fleet?timeout=4000')
+const askHour = (): Promise<LastHour> => askJson('/v1/last-hour')
+
+interface Seen {
+  status: Status
+  members: Member[]
+}
+
+/** `isOld`: nobody has answered since. */
+export function FleetView({ status, members, isOld }: Seen & { isOld: boolean }) {
+  const fleet = usePolled(askFleet, FLEET_EVERY_MS)
+  const hour = usePolled(askHour, HOUR_EVERY_MS)
+  const now = useNow()
+  const nameOf = namesOf(members)
+  const verdict = verdictOf(status, members, fleet.value, nameOf)
+  return (
+    <>
+      <section class={`verdict ${verdict.level}`} aria-live="polite">
+        <Sign level={verdict.level} large />
+        <div>
+          <h2>
+            {isOld && 'Last known: '}
+            {verdict.title}
+          </h2>
+          <p>
+            {verdict.detail} <Since hour={hour.value} level={verdict.level} now={now} />
+          </p>
+        </div>
+        <Figures status={status} hour={hour.value} />
+      </section>
+      <Members
+        status={status}
+        members={members}
+        keepsUp={fleet.value?.converged === true}
+        nameOf={nameOf}
+        now={now}
+      />
+      {status.roster !== undefined && <Roster roster={status.roster} now={now} />}
+      <Findings />
+      <Charts hour={hour.value} failure={hour.failure} />
+    </>
+  )
+}
+
+function Since({ hour, level, now }: { hour: LastHour | undefined; level: string; now: number }) {
+  if (hour === undefined || hour.settled !== (level === 'good')) return null
+  return (
+    <span class="since">
+      Since <Time at={sinceOf(hour)} now={now} />.
+    </span>
+  )
+}
+
+function Figures({ status, hour }: { status: Status; hour: LastHour | undefined }) {
+  const last = hour?.samples.at(-1)
+  const seconds = (hour?.intervalMs ?? 1_000) / 1_000
+  const rate = last === undefined ? '–' : perSecond(last.changes / seconds)
+  const figures = [
+    ['Keys', number(status.keys)],
+    ['Changes / s', rate],
+    ['On disk', bytesInWords(status.store.sizeBytes)],
+  ]
+  return (
+    <dl class="figures">
+      {figures.map(([name, value]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  )
+}
+
+function perSecond(rate: number): string {
+  return rate > 0 && rate < 10 ? rate.toFixed(1) : number(Math.round(rate))
+}

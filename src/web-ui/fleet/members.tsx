@@ -1,0 +1,100 @@
+/** Each daemon of the fleet: how it is, what it waits for, and how much it lacks. */
+import { number } from '../../text/quantities.ts'
+import type { Member, PeerStatus, Status } from '../../api/daemon.ts'
+import { memberState } from './member-state.ts'
+import type { NameOf } from '../names.ts'
+import { Sign } from '../signs.tsx'
+import { isMissing } from './verdict.ts'
+
+interface Context {
+  status: Status
+  /** Every daemon has what was written before the latest question. */
+  keepsUp: boolean
+  nameOf: NameOf
+  now: number
+}
+
+export function Members({ members, ...context }: Context & { members: readonly Member[] }) {
+  const { status, keepsUp } = context
+  const peers = new Map(status.peers.map((peer) => [peer.peer, peer]))
+  const present = members.filter(({ state }) => state !== 'replaced')
+  const missing = present.filter(isMissing).length
+  const behind = present.filter((one) => !isMissing(one) && behindOf(one, keepsUp) > 0).length
+  const counts = [
+    number(present.length),
+    ...(missing === 0 ? [] : [`${number(missing)} missing`]),
+    ...(behind === 0 ? [] : [`${number(behind)} behind`]),
+  ]
+  return (
+    <section class="panel">
+      <h3>
+        Daemons <span class="count">{counts.join(' · ')}</span>
+      </h3>
+      <div class="scroll">
+        <table class="members">
+          <thead>
+            <tr>
+              <th scope="col">Name</th>
+              <th scope="col">State</th>
+              <th scope="col">Details</th>
+              <th
+                scope="col"
+                class="number"
+                title="Replication lag: changes that this daemon has and that one lacks"
+              >
+                Behind
+              </th>
+              <th scope="col" class="wide">
+                Address
+              </th>
+              <th scope="col" class="wide">
+                Version
+              </th>
+            </tr>
+          </thead>
+          <tbody>
+            {members.map((member) => (
+              <Row
+                key={member.peer ?? member.addresses[0]}
+                member={member}
+                peer={peers.get(member.peer ?? '')}
+                {...context}
+              />
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </section>
+  )
+}
+
+/** What is on its way is no lag. */
+function behindOf({ state, behind = 0 }: Member, keepsUp: boolean): number {
+  return keepsUp && state === 'linked' ? 0 : behind
+}
+
+function Row({
+  member,
+  peer,
+  ...context
+}: Context & { member: Member; peer: PeerStatus | undefined }) {
+  const { level, state, details, reason } = memberState(member, peer, context)
+  const { behind, addresses, release } = member
+  return (
+    <tr class={level}>
+      <th scope="row">{context.nameOf(member)}</th>
+      <td class="state">
+        <Sign level={level} /> {state}
+      </td>
+      <td class="details">
+        {details}
+        {reason !== undefined && <small>{reason}</small>}
+      </td>
+      <td class="number">
+        {behind === undefined ? '–' : number(behindOf(member, context.keepsUp))}
+      </td>
+      <td class="wide mono">{addresses[0]?.replace(/\/p2p\/.*/, '') ?? '–'}</td>
+      <td class="wide">{release ?? '–'}</td>
+    </tr>
+  )
+}

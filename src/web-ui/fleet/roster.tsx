@@ -1,0 +1,75 @@
+/** Who is invited or removed, and who has not confirmed a removal. */
+import { memberState, ticketState } from '../../text/roster.ts'
+import { count, number, span } from '../../text/quantities.ts'
+import type { RosterSummary } from '../../api/roster.ts'
+import type { Level } from './member-state.ts'
+import { Sign } from '../signs.tsx'
+
+interface Row {
+  name: string
+  level: Level
+  state: string
+  detail: string
+}
+
+function rowsOf({ pending, invited, removed }: RosterSummary, now: number): Row[] {
+  return [
+    ...pending.map((member): Row => ({
+      name: member.name,
+      level: member.unconfirmed > 0 ? 'bad' : 'busy',
+      state: member.joined ? 'Not confirmed' : 'Not joined',
+      detail: memberState(member),
+    })),
+    ...invited.map((ticket): Row => ({
+      name: ticket.name,
+      level: 'busy',
+      state: 'Invited',
+      detail: ticketState(ticket, now),
+    })),
+    ...removed.map(({ name, at, unconfirmed }): Row => ({
+      name,
+      level: unconfirmed > 0 ? 'busy' : 'quiet',
+      state: 'Removed',
+      detail: `${span(now - at)} ago, ${unconfirmed > 0 ? `not confirmed by ${count(unconfirmed, 'member')}` : 'confirmed by all'}`,
+    })),
+  ]
+}
+
+export function Roster({ roster, now }: { roster: RosterSummary; now: number }) {
+  const { members, invited, removed } = roster.counts
+  const rows = rowsOf(roster, now)
+  return (
+    <section class="panel">
+      <h3>
+        Roster{' '}
+        <span class="count">
+          {count(members, 'member')} · {number(invited)} invited · {number(removed)} removed
+        </span>
+      </h3>
+      {rows.length > 0 && (
+        <div class="scroll">
+          <table class="members">
+            <thead>
+              <tr>
+                <th scope="col">Name</th>
+                <th scope="col">State</th>
+                <th scope="col">Details</th>
+              </tr>
+            </thead>
+            <tbody>
+              {rows.map(({ name, level, state, detail }, at) => (
+                <tr key={at} class={level}>
+                  <th scope="row">{name}</th>
+                  <td class="state">
+                    <Sign level={level} /> {state}
+                  </td>
+                  <td class="details">{detail}</td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </section>
+  )
+}

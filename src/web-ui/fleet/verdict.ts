@@ -1,0 +1,80 @@
+/** Has the fleet converged? What one daemon knows of it, in a sentence. */
+import { count, span } from '../../text/quantities.ts'
+import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
+
+export interface Verdict {
+  /** `busy`: on its way, nobody has to do anything. */
+  level: 'good' | 'busy' | 'bad'
+  title: string
+  detail: string
+}
+
+export function isMissing({ state }: Member): boolean {
+  return state === 'away' || state === 'refused' || state === 'unreached'
+}
+
+/** `fleet` is absent until the daemons have answered for the first time. */
+export function verdictOf(
+  status: Status,
+  members: readonly Member[],
+  fleet: ConvergedFleet | undefined,
+  nameOf: (member: Pick<Member, 'peer' | 'name' | 'addresses'>) => string,
+): Verdict {
+  const present = members.filter(({ state }) => state !== 'replaced')
+  const missing = present.filter(isMissing)
+  const all = count(present.length, 'daemon')
+  if (status.completeness.state === 'syncing') {
+    const detail = `${status.name} is still copying the map. Missing keys may arrive soon.`
+    return { level: 'busy', title: 'Syncing', detail }
+  }
+  if (missing.length > 0) {
+    const names = listed(missing.map(nameOf))
+    const title = `Not converged: ${names} ${missing.length === 1 ? 'is' : 'are'} missing`
+    const others = present.length - missing.length
+    const rest =
+      others === 1
+        ? 'No other daemon can be reached.'
+        : fleet?.converged === true
+          ? `The other ${others} have the same data.`
+          : `The other ${others} are exchanging changes.`
+    return {
+      level: 'bad',
+      title,
+      detail: `${rest} A daemon that returns catches up automatically.`,
+    }
+  }
+  if (present.length === 1) {
+    return { level: 'good', title: 'Single daemon', detail: 'No other daemon is known.' }
+  }
+  if (fleet === undefined) return { level: 'busy', title: 'Checking', detail: `Comparing ${all}.` }
+  if (fleet.converged) {
+    return { level: 'good', title: 'Converged', detail: `All ${all} have the same data.` }
+  }
+  const late = fleet.laggards.map(({ lacking = 0, missingMs, ...who }) => {
+    const lag = lacking === 0 ? '' : ` lacks ${count(lacking, 'change')}`
+    const age = missingMs === undefined || lag === '' ? '' : `, for ${span(missingMs)}`
+    return `${nameOf({ ...who, addresses: [] })}${lag}${age}`
+  })
+  const detail =
+    late.length === 0 ? 'Changes are replicating.' : `Still exchanging changes: ${listed(late)}.`
+  return { level: 'busy', title: 'Converging', detail }
+}
+
+/**
+ * Since when the verdict has held. A daemon calls a fleet settled while changes arrive within moments, but "the same data"
+ * cannot be older than the latest lag in the chart.
+ */
+export function sinceOf({ settled, since, samples }: LastHour): number {
+  if (!settled) return since
+  const lag = samples.findLast((one) => one.lackedHere + one.lackedElsewhere + one.missing > 0)
+  return Math.max(since, lag?.at ?? 0)
+}
+
+const NAMED_MAX = 4
+
+function listed(names: readonly string[]): string {
+  const shown = names.slice(0, NAMED_MAX)
+  const more = names.length - shown.length
+  const all = more > 0 ? [...shown, `${more} more`] : shown
+  return all.length < 2 ? all.join('') : `${all.slice(0, -1).join(', ')} and ${all.at(-1)}`
+}

@@ -1,0 +1,58 @@
+/** When a key ends, and how to change that. */
+import { useState } from 'preact/hooks'
+import { span } from '../../text/quantities.ts'
+import { parseDuration } from '../../config/units.ts'
+import { Failure, useAction } from '../action.tsx'
+import { write } from '../server.ts'
+import { moment } from '../time.tsx'
+
+interface Props {
+  name: string
+  at: number | undefined
+  now: number
+  again: () => void
+}
+
+export function Expiry({ name, at, now, again }: Props) {
+  const [text, setText] = useState('')
+  const { run, failure, isRunning } = useAction()
+  const ms = parseDuration(text.trim())
+  const set = (event: Event): void => {
+    event.preventDefault()
+    if (ms === undefined) return
+    void run(async () => {
+      await write({ op: 'expire', key: name, expiresAt: Date.now() + ms })
+      setText('')
+      again()
+    })
+  }
+  const end = (): void => {
+    void run(async () => {
+      await write({ op: 'persist', key: name })
+      again()
+    })
+  }
+  return (
+    <form class="expiry" onSubmit={set}>
+      <span>
+        {at === undefined ? 'never' : `in ${span(Math.max(0, at - now))}, at ${moment(at, now)}`}
+      </span>
+      <input
+        class="short writes"
+        aria-label="TTL"
+        placeholder="30s, 2h, 7d"
+        value={text}
+        onInput={({ currentTarget }) => setText(currentTarget.value)}
+      />
+      <button class="writes" disabled={isRunning || ms === undefined || ms === 0}>
+        Set TTL
+      </button>
+      {at !== undefined && (
+        <button type="button" class="writes" disabled={isRunning} onClick={end}>
+          Remove TTL
+        </button>
+      )}
+      <Failure error={failure} />
+    </form>
+  )
+}

@@ -1,0 +1,146 @@
+/** The map: folders and keys on one side, the chosen key on the other. */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { Row } from '../../api/web-ui.ts'
+import { folderEnds } from '../../text/folders.ts'
+import { number } from '../../text/quantities.ts'
+import type { Member, Status } from '../../api/daemon.ts'
+import { Entry } from './entry.tsx'
+import type { Place } from '../hooks.ts'
+import { List } from './list.tsx'
+import { namesOf } from '../names.ts'
+import { NewKey } from './new-key.tsx'
+import { bytesOf, encode, encodeText, textOf } from '../server.ts'
+
+const TYPING_PAUSE_MS = 200
+
+interface Props {
+  place: Place
+  go: (place: Place) => void
+  status: Status | undefined
+  members: readonly Member[]
+}
+
+export function MapView({ place, go, status, members }: Props) {
+  const { prefix, key } = place
+  const [version, setVersion] = useState(0)
+  const [isNew, setNew] = useState(false)
+  const search = useRef<HTMLInputElement>(null)
+  const [typed, setTyped] = useState('')
+  const [wanted, setWanted] = useState('')
+  useEffect(() => {
+    const timer = setTimeout(() => setWanted(typed), TYPING_PAUSE_MS)
+    return () => clearTimeout(timer)
+  }, [typed])
+  // A search reads every name. A prefix is found at once, however large the map is.
+  const jump = (): void => {
+    go({ view: 'map', prefix: prefix + encodeText(typed) })
+    setTyped('')
+    setWanted('')
+  }
+  const label = prefix === '' ? 'Search key names' : `Search key names in ${textOf(prefix)}`
+  const open = (row: Row): void => {
+    setNew(false)
+    if ('folder' in row) go({ view: 'map', prefix: row.folder })
+    else go({ view: 'map', prefix, key: row.key })
+  }
+  useEffect(() => setNew(false), [key])
+  useEffect(() => {
+    const onKeyDown = (event: KeyboardEvent): void => {
+      if (event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement) {
+        return
+      }
+      if (event.key === 'Escape') go({ view: 'map', prefix })
+      if (event.key !== '/') return
+      event.preventDefault()
+      search.current?.select()
+    }
+    document.addEventListener('keydown', onKeyDown)
+    return () => document.removeEventListener('keydown', onKeyDown)
+  })
+  const isOpen = isNew || key !== undefined
+  return (
+    <div class={`map ${isOpen ? 'open' : ''}`}>
+      <section class="panel browse">
+        <div class="tools">
+          <input
+            ref={search}
+            type="search"
+            aria-label={label}
+            placeholder={`${label}…  ( / )`}
+            value={typed}
+            autocomplete="off"
+            spellcheck={false}
+            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+            onKeyDown={(event) => event.key === 'Enter' && !event.isComposing && jump()}
+          />
+          <button type="button" class="writes" onClick={() => setNew(true)}>
+            New key
+          </button>
+        </div>
+        <Crumbs prefix={prefix} keys={status?.keys} />
+        <List
+          prefix={prefix}
+          search={wanted}
+          selected={key}
+          open={open}
+          up={() => go({ view: 'map', prefix: parentOf(prefix) })}
+          changed={(keys) => {
+            if (keys === undefined || key === undefined || keys.includes(key)) {
+              setVersion((n) => n + 1)
+            }
+          }}
+        />
+      </section>
+      {isNew ? (
+        <NewKey
+          prefix={prefix}
+          close={() => setNew(false)}
+          made={(made) => {
+            setNew(false)
+            go({ view: 'map', prefix, key: made })
+          }}
+        />
+      ) : key === undefined ? (
+        <section class="panel entry none">
+          <p class="empty">Select a key to see its value, who wrote it, and when.</p>
+        </section>
+      ) : (
+        <Entry
+          key={key}
+          name={key}
+          version={version}
+          nameOf={namesOf(members)}
+          close={() => go({ view: 'map', prefix })}
+        />
+      )}
+    </div>
+  )
+}
+
+/** The folders of a prefix, and what follows the last one. */
+function partsOf(prefix: string): string[] {
+  const bytes = bytesOf(prefix)
+  const ends = [...folderEnds(bytes), bytes.length]
+  return ends
+    .map((end, i) => encode(bytes.subarray(ends[i - 1] ?? 0, end)))
+    .filter((part) => part !== '')
+}
+
+/** The folder around a prefix. */
+function parentOf(prefix: string): string {
+  return partsOf(prefix).slice(0, -1).join('')
+}
+
+function Crumbs({ prefix, keys }: { prefix: string; keys: number | undefined }) {
+  const parts = partsOf(prefix)
+  return (
+    <nav class="crumbs" aria-label="Folders">
+      <a href="#map/">All keys{keys === undefined ? '' : ` (${number(keys)})`}</a>
+      {parts.map((part, i) => (
+        <a key={i} href={`#map/${parts.slice(0, i + 1).join('')}`}>
+          {textOf(part)}
+        </a>
+      ))}
+    </nav>
+  )
+}

@@ -1,0 +1,110 @@
+/**
+ * A fleet that counts, adds, removes and expires while it is cut in two. On one side a daemon is killed, twice. When all agree
+ * again, every value is compared with what clients were told.
+ *
+ * The ledger of the other campaigns knows each value by the write that made it. A counter is made by many writes, so these
+ * clients have an account of their own (`kinds/account.ts`).
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as wait } from 'node:timers/promises'
+import type { Sides } from '../../support/partition-cases.ts'
+import { converged, linked, until } from '../../support/daemons.ts'
+import type { TestDaemon } from '../../support/daemons.ts'
+import { Ledger } from '../../support/ledger.ts'
+import { Seeded } from '../../support/seeded.ts'
+import { Account } from '../kinds/account.ts'
+import { checkValues, someOperations } from '../kinds/clients.ts'
+import { Lives } from '../kinds/lives.ts'
+import { Load } from '../load.ts'
+
+const WRITERS = 3
+/** Between a start and the next kill, and before the end of the cut. */
+const WRITES_BETWEEN = 100
+const KILLS = 2
+const AGREE_MS = 120_000
+
+export interface Apart {
+  seed: number
+  /** How long the two sides write apart, at least. */
+  partitionMs: number
+  /** Daemons of an earlier release, which know no counters: they take plain writes, and pass the rest on. */
+  old?: readonly TestDaemon[]
+}
+
+export interface Outcome {
+  acknowledged: number
+  unanswered: number
+  lives: number
+  /** Counters whose value nobody can know, because a reset was not answered. */
+  unsure: number
+}
+
+export async function writeApart(
+  { network, daemons, left, right }: Sides,
+  { seed, partitionMs, old = [] }: Apart,
+): Promise<Outcome> {
+  const random = new Seeded(seed, 'merging')
+  const account = new Account()
+  const ledger = new Ledger()
+  const load = new Load()
+  const today = daemons.filter((one) => !old.includes(one))
+  const victim = daemons[right.at(-1)!]!
+  const [here, there] = [daemons[left[0]!]!, daemons[right[0]!]!]
+  const lives = new Lives()
+  await lives.begin(here, daemons.length - 1)
+
+  let puts = 0
+  const write = (one: TestDaemon): Promise<boolean> =>
+    account.send(
+      one,
+      someOperations(random, () => 1_000_000 * ++puts),
+    )
+  for (const one of today) for (let i = 0; i < WRITERS; i++) load.start(one, () => write(one))
+  for (const one of old) {
+    load.start(one, (more) => ledger.mixed(one.client, `plain ${one.name} `, more))
+  }
+  /** Until every daemon has taken some more. */
+  const written = async (): Promise<void> => {
+    const target = account.acknowledged + WRITES_BETWEEN * today.length
+    await until('more writes', () => account.acknowledged >= target)
+  }
+  try {
+    await written()
+    for (const one of left) {
+      for (const other of right) {
+        network.partition(one, other)
+        network.partition(other, one)
+      }
+    }
+    const cutAt = Date.now()
+    await lives.run(here, there, random)
+    for (let kill = 1; kill <= KILLS; kill++) {
+      await wait(Math.max(0, cutAt + (kill * partitionMs) / (KILLS + 1) - Date.now()))
+      await written()
+      await victim.kill()
+      await victim.start()
+    }
+    await wait(Math.max(0, cutAt + partitionMs - Date.now()))
+    await written()
+    network.heal()
+    await linked(daemons)
+    await written()
+  } finally {
+    await load.stopAll()
+  }
+
+  await converged(daemons, { waitMs: AGREE_MS })
+  let unsure = 0
+  for (const one of today) {
+    unsure = await checkValues(one, account)
+    await lives.check(one)
+  }
+  for (const { client, name } of old) {
+    const wrong = await ledger.violations(client, () => true)
+    // The others wrote much that this ledger does not know.
+    const own = wrong.filter((one) => !one.startsWith('nobody wrote'))
+    assert.deepEqual(own, [], `${name} has other strings than clients were told`)
+  }
+  const { acknowledged, unanswered } = account
+  return { acknowledged, unanswered, lives: lives.count, unsure }
+}

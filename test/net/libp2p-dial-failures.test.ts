@@ -1,0 +1,93 @@
+/** What a transport reports about peers that are not connected: the reason, and whether others are connected to them. */
+import assert from 'node:assert/strict'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import { linked, useLibp2p } from './libp2p-fixture.ts'
+import type { FleetPeer } from './libp2p-fixture.ts'
+import { until } from '../contract/libp2p-world.ts'
+import { isUp } from '../contract/transport.ts'
+
+describe('libp2p transport: peers that are not linked', () => {
+  const net = useLibp2p()
+
+  it('says why a configured address is not linked, until it is, and nothing about its own address', async () => {
+    const [wrong, late] = [
+      await net.world.peer('wrong', { admission: [] }),
+      await net.world.peer('late'),
+    ]
+    await late.transport.close()
+    const a = await net.fleetPeer('a', { bootstrap: [wrong.address, late.address] })
+    const failureAt = (address: string) =>
+      a.transport.failures().find((failure) => failure.address === address)
+    await until('both failures', () => a.transport.failures().length === 2)
+    assert.equal(failureAt(wrong.address)?.kind, 'network-key')
+    assert.match(failureAt(wrong.address)?.reason ?? '', /another network key/)
+    assert.equal(failureAt(late.address)?.kind, 'unreachable')
+    const back = await net.world.peer('late')
+    await linked(a, back)
+    await until('the second to be forgotten', () => failureAt(late.address) === undefined)
+    await back.transport.close()
+    await until('a failure of the peer by name', () =>
+      a.transport.failures().some(({ peer }) => peer === back.self),
+    )
+  })
+
+  it('says which peers it refused, and why', async () => {
+    const a = await net.fleetPeer('a')
+    const b = await net.fleetPeer('b', { bootstrap: [a.address] })
+    await linked(a, b)
+    a.transport.disconnect(b.self, 'WRONG_CLUSTER: another map', 60_000)
+    const [failure] = a.transport.failures()
+    assert.deepEqual([failure?.peer, failure?.kind], [b.self, 'refused'])
+    assert.equal(failure?.reason, 'WRONG_CLUSTER: another map')
+  })
+
+  it('learns of peers that are linked elsewhere, with their names', async () => {
+    const tuning = { exchangePeers: true, linksWanted: 1 }
+    const about = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
+    const members = { about, isReachable: () => false, isGone: () => false }
+    const hub = await net.fleetPeer('hub', { tuning, members })
+    const a = await net.fleetPeer('a', { tuning, bootstrap: [hub.address] })
+    const b = await net.fleetPeer('b', {
+      tuning,
+      bootstrap: [hub.address],
+      allows: (peer) => peer === hub.self,
+    })
+    await linked(hub, a)
+    await linked(hub, b)
+    await until('a to hear of b', () => a.transport.reportedPeers().has(b.self))
+    const { name, release } = a.transport.reportedPeers().get(b.self)!
+    assert.deepEqual([name, release], ['n'.repeat(100), '9.9.9'])
+    assert.equal(a.transport.reportedPeers().has(a.self), false)
+    await b.transport.close()
+    await until('nobody to tell of b', () => !a.transport.reportedPeers().has(b.self))
+    assert.ok(isUp(a, hub.self))
+  })
+
+  it('learns that one was lost two links away, and that it is back', async () => {
+    const tuning = { exchangePeers: true, exchangeIntervalMs: 100 }
+    // A line: near, middle, far, last.
+    const names = ['near', 'middle', 'far', 'last']
+    const ids = await Promise.all(
+      names.map(async (name) => String(peerIdFromPrivateKey(await net.world.key(name)))),
+    )
+    const line: FleetPeer[] = []
+    const start = async (at: number): Promise<FleetPeer> => {
+      const allows = (peer: string): boolean => Math.abs(ids.indexOf(peer) - at) === 1
+      const bootstrap = line.slice(0, at).map(({ address }) => address)
+      line[at] = await net.fleetPeer(names[at]!, { tuning, allows, bootstrap: bootstrap.slice(-1) })
+      if (at > 0) await linked(line[at - 1]!, line[at])
+      return line[at]
+    }
+    for (const at of names.keys()) await start(at)
+    const [near, middle, , last] = line as [FleetPeer, FleetPeer, FleetPeer, FleetPeer]
+    const isLostFor = ({ transport }: FleetPeer): boolean =>
+      transport.lostOf().has(last.self) && !transport.reportedPeers().has(last.self)
+    await until('middle to hear of it', () => middle.transport.reportedPeers().has(last.self))
+    await last.transport.close()
+    await until('both to miss it', () => isLostFor(middle) && isLostFor(near))
+    await start(3)
+    await until('both to hear that it is back', () =>
+      [near, middle].every(({ transport }) => !transport.lostOf().has(last.self)),
+    )
+  })
+})
