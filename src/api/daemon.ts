@@ -155,8 +155,16 @@ export interface PartView {
   name: Uint8Array
   /** Of a field its concurrent values, the one that is shown first. A member has none. */
   siblings: SiblingView[]
-  /** Of a part whose concurrent values merge into one. */
+  /** Of a member of a sorted set its score as text; of an element of a list its value. */
   value?: Uint8Array
+}
+
+/** Ranks from 0, with `stop` included. Negative ones count from the end. All if absent. */
+export interface RangeOptions {
+  start?: number
+  stop?: number
+  /** Rank 0 is the greatest score, or the last element. */
+  reverse?: boolean
 }
 
 export interface PartsOptions {
@@ -172,6 +180,13 @@ export interface Kinds {
   fields(key: Uint8Array, options: PartsOptions): PartView[]
   members(key: Uint8Array, options: PartsOptions): PartView[]
   field(key: Uint8Array, field: Uint8Array): PartView | undefined
+  /**
+   * The parts of a sorted set or a list by rank, in pages. Which ones, their order and their scores are those of the moment of this
+   * call; an element that is removed before its page is read is left out.
+   */
+  range(key: Uint8Array, kind: Collection, options: RangeOptions): Iterable<PartView[]>
+  /** Of a member of a sorted set; rank 0 has the least score. */
+  score(key: Uint8Array, member: Uint8Array): { score: number; rank: number } | undefined
   /** Whether a set has the member. */
   has(key: Uint8Array, member: Uint8Array): boolean
 }

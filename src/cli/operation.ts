@@ -1,5 +1,5 @@
-/** What the commands for counters, hashes and sets share. */
-import type { Command } from 'commander'
+/** What the commands for counters and collections share. */
+import { Command } from 'commander'
 
 import type { Operation, Written } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
@@ -8,6 +8,9 @@ import type { FormOptions } from './options/bytes.ts'
 import { withClient } from './command.ts'
 import type { GlobalOptions } from './command.ts'
 import { warnIfIncomplete } from './output/output.ts'
+import { printParts } from './output/printed-parts.ts'
+import { scoreOfText } from '../core/data-types/table.ts'
+import type { Collection } from '../core/data-types/table.ts'
 import { awaitedBy, confirmOptions } from './options/waiting.ts'
 
 export interface OperationOptions extends GlobalOptions, FormOptions {
@@ -50,4 +53,30 @@ export async function needFound(
 export function parseNumber(text: string): bigint {
   if (/^[+-]?\d{1,19}$/.test(text)) return BigInt(text.replace('+', ''))
   throw new HearsayError('BAD_ARGUMENT', `N: expected an integer, found ${text}`)
+}
+
+export function parseDecimal(text: string): string {
+  if (Number.isFinite(scoreOfText(text))) return text
+  throw new HearsayError('BAD_ARGUMENT', `N: expected a finite number, found ${text}`)
+}
+
+export function parseIndex(text: string, name: string): number {
+  if (/^[+-]?\d{1,15}$/.test(text)) return Number(text)
+  throw new HearsayError('BAD_ARGUMENT', `${name}: expected an integer, found ${text}`)
+}
+
+/** Prints a collection by rank. */
+export function rangeCommand(name: string, kind: Collection, description: string): Command {
+  const command = new Command(name)
+    .description(description)
+    .argument('<key>')
+    .argument('[start]', 'the first index, from 0; negative from the end', '0')
+    .argument('[stop]', 'the last one', '-1')
+    .option('--reverse', 'count and print from the other end')
+    .action(async (key: string, start: string, stop: string, _options: unknown, self: Command) => {
+      const options = self.optsWithGlobals<OperationOptions & { reverse?: boolean }>()
+      const range = { start: parseIndex(start, 'START'), stop: parseIndex(stop, 'STOP') }
+      return printParts(key, kind, options, { ...range, reverse: options.reverse === true })
+    })
+  return withFormOptions(command)
 }

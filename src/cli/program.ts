@@ -27,6 +27,7 @@ import { importCommand } from './commands/import.ts'
 import { incrCommand } from './commands/incr.ts'
 import { leaveCommand } from './commands/leave.ts'
 import { listCommand } from './commands/list.ts'
+import { LIST_COMMANDS } from './commands/lists.ts'
 import { membersCommand } from './commands/members.ts'
 import { metricsCommand } from './commands/metrics.ts'
 import { networkKeyCommand } from './commands/network-key.ts'
@@ -42,6 +43,7 @@ import { restoreCommand } from './commands/restore.ts'
 import { saddCommand } from './commands/sadd.ts'
 import { sismemberCommand } from './commands/sismember.ts'
 import { smembersCommand } from './commands/smembers.ts'
+import { SORTED_SET_COMMANDS } from './commands/sorted-sets.ts'
 import { sremCommand } from './commands/srem.ts'
 import { statusCommand } from './commands/status.ts'
 import { topCommand } from './commands/top.ts'
@@ -81,6 +83,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     smembersCommand,
     sismemberCommand,
   ],
+  'Sorted sets and lists:': [...SORTED_SET_COMMANDS, ...LIST_COMMANDS],
   'The daemon and its fleet:': [
     statusCommand,
     membersCommand,

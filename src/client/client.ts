@@ -1,6 +1,7 @@
 /** The map, as a program beside its daemon uses it. */
-import { COLLECTIONS, isCollection } from '../core/data-types/table.ts'
-import type { Collection } from '../core/data-types/table.ts'
+import { partOfJson } from '../control/format/parts.ts'
+import { COLLECTIONS, isCollection, scoreOfText } from '../core/data-types/table.ts'
+import type { Collection, Part } from '../core/data-types/table.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
@@ -68,6 +69,20 @@ export interface ListOptions {
   /** Only keys after this one. */
   after?: string
   limit?: number
+}
+
+/** Indexes from 0, with `stop` included. Negative ones count from the end. All if absent. */
+export interface RangeOptions {
+  as?: 'text' | 'bytes'
+  start?: number
+  stop?: number
+  /** Index 0 is the greatest score, or the last element. */
+  reverse?: boolean
+}
+
+export interface Scored<V = string> {
+  member: V
+  score: number
 }
 
 export interface ReadyOptions {
@@ -303,6 +318,107 @@ export class Client {
     return (await this.#reading(() => this.#control.kinds.has(name, part))).isMember
   }
 
+  /** As `incr`, with a fraction. The sum is exact; `get` has all its digits. */
+  async incrFloat(key: string, by: number | string): Promise<number> {
+    return Number((await this.#write({ op: 'incrfloat', key, by })).value)
+  }
+
+  async hincrFloat(key: string, field: string, by: number | string): Promise<number> {
+    return Number((await this.#write({ op: 'hincrfloat', key, field, by })).value)
+  }
+
+  /**
+   * Sets scores in a sorted set. How many members are new. Of concurrent scores the latest stays. With `greater` a score only
+   * rises, and of concurrent ones the greatest stays; `less` is the opposite.
+   */
+  async zadd(
+    key: string,
+    scores: Record<string, number>,
+    options: { greater?: boolean; less?: boolean } = {},
+  ): Promise<number> {
+    const writes = Object.entries(scores).map(([member, score]): Write => {
+      return { ...options, op: 'zadd', key, member, score }
+    })
+    return (await this.batch(writes)).filter(({ added }) => added === true).length
+  }
+
+  /** Adds to a score, and gives it as this machine knows it. Concurrent increments add up. */
+  async zincr(key: string, member: Value, by = 1): Promise<number> {
+    return scoreOfText((await this.#write({ op: 'zincr', key, member, by })).value!)!
+  }
+
+  /** How many of the members were there. */
+  async zrem(key: string, ...members: Value[]): Promise<number> {
+    const done = await this.batch(members.map((member) => ({ op: 'zrem', key, member })))
+    return done.filter(({ dot }) => dot !== undefined).length
+  }
+
+  /** Undefined if the sorted set does not have the member. Rank 0 has the least score. */
+  async zscore(key: string, member: Value): Promise<{ score: number; rank: number } | undefined> {
+    const [name, part] = [bytesOfKey(key), bytesOfValue(member, 'the member')]
+    const found = await this.#reading(() => this.#control.kinds.score(name, part))
+    return found.found ? { score: found.score, rank: found.rank } : undefined
+  }
+
+  /** Members of a sorted set by score; empty if there is none. */
+  zrange(key: string, options: RangeOptions & AsBytes): Promise<Scored<Uint8Array>[]>
+  zrange(key: string, options?: RangeOptions & { as?: 'text' }): Promise<Scored[]>
+  async zrange(key: string, { as, ...range }: RangeOptions = {}): Promise<Scored<Value>[]> {
+    const parts = await this.#range(key, 'zset', range)
+    return parts.map(({ member, score }) => ({ member: valueAs(member!, as), score: score! }))
+  }
+
+  /** Adds each value at the head of a list. Its length. Concurrent pushes all stay, in the same order everywhere. */
+  lpush(key: string, value: Value, ...more: Value[]): Promise<number> {
+    return this.#push('lpush', key, [value, ...more])
+  }
+
+  /** The same at the tail. */
+  rpush(key: string, value: Value, ...more: Value[]): Promise<number> {
+    return this.#push('rpush', key, [value, ...more])
+  }
+
+  /** Elements of a list; empty if there is none. */
+  lrange(key: string, options: RangeOptions & AsBytes): Promise<Uint8Array[]>
+  lrange(key: string, options?: RangeOptions & { as?: 'text' }): Promise<string[]>
+  async lrange(key: string, { as, ...range }: RangeOptions = {}): Promise<Value[]> {
+    return (await this.#range(key, 'list', range)).map(({ value }) => valueAs(value!, as))
+  }
+
+  /** Keeps the elements from `start` to `stop`. How many it has removed. */
+  async ltrim(key: string, start: number, stop: number): Promise<number> {
+    return (await this.#write({ op: 'ltrim', key, start, stop })).count ?? 0
+  }
+
+  /** Removes the elements with this value: all, the first `count`, or the last ones if that is negative. How many. */
+  async lrem(key: string, value: Value, count = 0): Promise<number> {
+    return (await this.#write({ op: 'lrem', key, value, count })).count ?? 0
+  }
+
+  /** Removes the first element; undefined if there is none. Two machines can pop the same one. */
+  lpop(key: string, options: AsBytes): Promise<Uint8Array | undefined>
+  lpop(key: string, options?: { as?: 'text' }): Promise<string | undefined>
+  async lpop(key: string, { as }: As = {}): Promise<Value | undefined> {
+    return popped(await this.#write({ op: 'lpop', key }), as)
+  }
+
+  /** The same with the last element. */
+  rpop(key: string, options: AsBytes): Promise<Uint8Array | undefined>
+  rpop(key: string, options?: { as?: 'text' }): Promise<string | undefined>
+  async rpop(key: string, { as }: As = {}): Promise<Value | undefined> {
+    return popped(await this.#write({ op: 'rpop', key }), as)
+  }
+
+  async #push(op: 'lpush' | 'rpush', key: string, values: Value[]): Promise<number> {
+    return (await this.batch(values.map((value) => ({ op, key, value })))).at(-1)!.size!
+  }
+
+  async #range(key: string, kind: Collection, range: Omit<RangeOptions, 'as'>): Promise<Part[]> {
+    const [name, type] = [bytesOfKey(key), COLLECTIONS[kind]]
+    const lines = await this.#parts(() => this.#control.kinds.lines(name, type, range))
+    return lines.map((line) => partOfJson(type, line))
+  }
+
   async #write(write: Write): Promise<Written> {
     const [written] = await this.batch([write])
     return written!
@@ -332,6 +448,11 @@ export class Client {
 
 function valueAs(bytes: Uint8Array, as: 'text' | 'bytes' | undefined): Value {
   return as === 'bytes' ? bytes : textOf(bytes)
+}
+
+function popped({ value, valueBase64 }: Written, as: As['as']): Value | undefined {
+  if (value !== undefined) return valueAs(Buffer.from(value), as)
+  return valueBase64 === undefined ? undefined : valueAs(Buffer.from(valueBase64, 'base64'), as)
 }
 
 /** Throws WRONG_KIND for what has no value of its own. */

@@ -10,7 +10,9 @@ export type {
   Kind,
   ListOptions,
   PutOptions,
+  RangeOptions,
   ReadyOptions,
+  Scored,
   WatchOptions,
 } from './client.ts'
 export type { HealthCheck } from './health-check.ts'

@@ -3,7 +3,7 @@ import { argumentOf, isOperationName, OPERATIONS } from '../core/data-types/tabl
 import type { Argument } from '../core/data-types/table.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { Operation } from '../api/daemon.ts'
-import { HearsayError } from '../errors.ts'
+import { HearsayError, wrongType } from '../errors.ts'
 import { bytesOfKey, bytesOfValue } from './text.ts'
 import type { Value } from './text.ts'
 
@@ -17,10 +17,26 @@ export type Write =
   | { op: 'hincr'; key: string; field: string; by?: number | bigint }
   | { op: 'sadd'; key: string; member: Value }
   | { op: 'srem'; key: string; member: Value }
+  | { op: 'incrfloat'; key: string; by: number | string }
+  | { op: 'hincrfloat'; key: string; field: string; by: number | string }
+  | { op: 'zadd'; key: string; member: Value; score: number; greater?: boolean; less?: boolean }
+  | { op: 'zincr'; key: string; member: Value; by?: number }
+  | { op: 'zrem'; key: string; member: Value }
+  | { op: 'lpush' | 'rpush'; key: string; value: Value }
+  | { op: 'lpop' | 'rpop'; key: string }
+  | { op: 'ltrim'; key: string; start: number; stop: number }
+  | { op: 'lrem'; key: string; value: Value; count?: number }
   | { op: 'expire'; key: string; ttlMs: number }
   | { op: 'persist'; key: string }
 
-const FIELDS = new Set(['op', 'key', 'value', 'field', 'member', 'by', 'ttlMs'])
+const ARGUMENTS = Object.values(OPERATIONS).flatMap((all) => all.map(({ name }) => name))
+/** Not `beside` and `expiresAt`, which only import and HTTP have. */
+const FIELDS = new Set([
+  'op',
+  'key',
+  'ttlMs',
+  ...ARGUMENTS.filter((name) => name !== 'beside' && name !== 'expiresAt'),
+])
 
 /** Throws BAD_REQUEST for a misspelt or misplaced name: a value would be kept for ever that was meant to expire. */
 export function operationOf(write: Write): Operation {
@@ -57,6 +73,12 @@ function translated(write: Write): Operation {
 
 function translatedArgument({ name, type }: Argument, value: unknown): unknown {
   if (type === 'integer') return wholeOf(value as number | bigint | undefined)
+  if (type === 'decimal' && value !== undefined) return String(value as number | string)
+  const isNumber = type === 'score' || type === 'index'
+  if (isNumber && value !== undefined && (typeof value !== 'number' || Number.isNaN(value))) {
+    throw wrongType(name, 'a number', value)
+  }
+  if (type === 'index' && value !== undefined) return Number(wholeOf(value as number, name))
   if (type !== 'bytes') return value
   if (name === 'field') return bytesOfKey(value as string, 'the field')
   return bytesOfValue(value as Value, `the ${name}`)
@@ -74,7 +96,7 @@ function spanOf(ttlMs: number): number {
   )
 }
 
-function wholeOf(by: number | bigint = 1): bigint {
+function wholeOf(by: number | bigint = 1, name = 'by'): bigint {
   if (typeof by === 'bigint' || Number.isSafeInteger(by)) return BigInt(by)
-  throw new HearsayError('BAD_REQUEST', `by must be an integer, not ${by}`)
+  throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${by}`)
 }

@@ -5,6 +5,7 @@ import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
 import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
+import { updateOrders } from './data-types/read/ordered.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
 import { NO_HISTORY } from './map/records/record-layout.ts'
@@ -47,6 +48,7 @@ export function connectParts(
 ): EngineParts {
   const { settings, random, hasPeers } = options
   const { now, emit, submit, count, commits } = host
+  updateOrders(replica, now().wall)
   const shared = { now, emit, submit, count }
   const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0

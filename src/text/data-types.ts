@@ -12,3 +12,8 @@ export function collectionSummary(kind: Collection, size: number): string {
 export function capitalised(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1)
 }
+
+/** The digits of a counter, in groups of three. None is lost, as it would be in a double. */
+export function counterText(digits: string): string {
+  return digits.replace(/^-?\d+/, (whole) => whole.replaceAll(/\B(?=(?:\d{3})+$)/g, ','))
+}

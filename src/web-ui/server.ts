@@ -105,6 +105,7 @@ export interface Change {
   member?: string
   memberBase64?: string
   by?: string
+  score?: string
   expiresAt?: number
   token?: string
 }

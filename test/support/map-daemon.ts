@@ -72,6 +72,8 @@ export class MapDaemon implements Daemon {
   /** A map of plain strings. */
   readonly kinds = {
     parts: () => [],
+    range: () => [],
+    score: () => undefined,
     fields: () => [],
     members: () => [],
     field: () => undefined,

@@ -124,9 +124,13 @@ function valueOf({ key, kind, value, parts = [] }: Item): unknown {
   }
   if (!isCollection(kind)) return text(value)
   const columns = columnsOf(COLLECTIONS[kind])
-  const rows = parts.map((part) => columns.map((column) => text(part[column as 'field']!)))
+  const rows = parts.map((part) =>
+    columns.map((column) => (column === 'score' ? part.score : text(part[column]!))),
+  )
   if (columns.length === 1) return rows.flat()
-  return Object.fromEntries(rows)
+  // An object would lose the order of names that are numbers.
+  if (COLLECTIONS[kind].order === undefined) return Object.fromEntries(rows)
+  return rows.map((row) => Object.fromEntries(columns.map((column, at) => [column, row[at]])))
 }
 
 function parseJson(text: unknown, ...fallback: unknown[]): unknown {

@@ -28,6 +28,10 @@ Each line is a JSON object:
   {"op": "incr", "key": K, "by": 5}         "hincr" takes a "field", too
   {"op": "hset", "key": K, "field": F, "value": V}, and "hdel"
   {"op": "sadd", "key": K, "member": M}, and "srem"
+  {"op": "incrfloat", "key": K, "by": 0.5}, and "hincrfloat"
+  {"op": "zadd", "key": K, "member": M, "score": 7}, and "zincr", "zrem"
+  {"op": "rpush", "key": K, "value": V}, and "lpush", "lrem", "lpop", "rpop"
+  {"op": "ltrim", "key": K, "start": 0, "stop": 99}
   {"op": "expire", "key": K, "expiresAt": T}, and "persist"
 "keyBase64", "valueBase64" and so on are for bytes that are not text. A batch
 can change 10,000 fields, members and strings.
@@ -57,7 +61,8 @@ async function naming<T>(name: string, task: () => Promise<T>): Promise<T> {
     return await task()
   } catch (error) {
     if (error instanceof HearsayError) {
-      if (!['BAD_REQUEST', 'WRONG_KIND', 'NOT_AN_INTEGER'].includes(error.code)) throw error
+      if (!['BAD_REQUEST', 'WRONG_KIND', 'NOT_AN_INTEGER', 'NOT_A_NUMBER'].includes(error.code))
+        throw error
       throw new HearsayError(error.code, `${name}: ${error.message}`, { cause: error })
     }
     if ((error as NodeJS.ErrnoException).code === undefined) throw error

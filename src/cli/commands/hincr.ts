@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
-import { parseNumber, withOperationOptions, writeOne } from '../operation.ts'
+import { parseDecimal, parseNumber, withOperationOptions, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
 import { printJson, printLine } from '../output/output.ts'
 
@@ -12,8 +12,9 @@ export function hincrCommand(): Command {
     .argument('<key>')
     .argument('<field>')
     .argument('[n]', 'an integer', '1')
+    .option('--float', 'N and the value may have a fraction')
     .action(async (key: string, field: string, n: string, _options: unknown, self: Command) =>
-      hincr(key, field, parseNumber(n), self.optsWithGlobals<OperationOptions>()),
+      hincr(key, field, n, self.optsWithGlobals()),
     )
   return withExamples(withOperationOptions(command), [
     'hearsay hincr users/anna logins',
@@ -24,12 +25,17 @@ export function hincrCommand(): Command {
 async function hincr(
   keyText: string,
   fieldText: string,
-  by: bigint,
-  options: OperationOptions,
+  n: string,
+  options: OperationOptions & { float?: boolean },
 ): Promise<void> {
   const form = formOf(options)
   const key = parseKey(keyText, form, 'KEY')
   const field = parseKey(fieldText, form, 'FIELD')
-  const written = await writeOne(options, { op: 'hincr', key, field, by })
+  const written = await writeOne(
+    options,
+    options.float === true
+      ? { op: 'hincrfloat', key, field, by: parseDecimal(n) }
+      : { op: 'hincr', key, field, by: parseNumber(n) },
+  )
   return options.json === true ? printJson(written) : printLine(written.value ?? '')
 }

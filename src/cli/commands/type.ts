@@ -16,7 +16,7 @@ export function typeCommand(): Command {
     .action(async (key: string, _options: unknown, self: Command) =>
       type(key, self.optsWithGlobals<Options>()),
     )
-    .addHelpText('after', '\nPrints string, counter, hash or set.')
+    .addHelpText('after', '\nPrints string, counter, hash, set, zset (a sorted set) or list.')
   return withExamples(withFormOptions(command), ['hearsay type visits'])
 }
 

@@ -1,10 +1,10 @@
 /** Prints collections, one part on each line. */
-import type { EntryView, SiblingView } from '../../api/daemon.ts'
+import type { EntryView, RangeOptions, SiblingView } from '../../api/daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { parseObject } from '../../control/format/json.ts'
 import type { JsonObject } from '../../control/format/json.ts'
 import { fieldPartOfJson, partOfJson } from '../../control/format/parts.ts'
-import { COLLECTION_TYPES, COLLECTIONS, columnsOf } from '../../core/data-types/table.ts'
+import { COLLECTION_TYPES, COLLECTIONS, columnsOf, scoreText } from '../../core/data-types/table.ts'
 import type { Collection, CollectionType } from '../../core/data-types/table.ts'
 import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -20,13 +20,14 @@ export async function printParts(
   text: string,
   kind: Collection,
   options: PartsOptions,
+  range: RangeOptions = {},
 ): Promise<void> {
   const form = formOf(options)
   const key = parseKey(text, form, 'KEY')
   const type = COLLECTIONS[kind]
   await withClient(options, async (client) => {
     const lines = new LineWriter()
-    const parts = await client.kinds.lines(key, type)
+    const parts = await client.kinds.lines(key, type, range)
     warnIfIncomplete(parts.completeness)
     for await (const one of parts) {
       await lines.write(options.json === true ? JSON.stringify(one) : partText(type, one, form))
@@ -38,11 +39,12 @@ export async function printParts(
 function partText(type: CollectionType, object: JsonObject, form: Form): string {
   const part = partOfJson(type, object)
   const { kind = 'register' } = object as Partial<SiblingView>
-  const texts = columnsOf(type).map((column) =>
-    column === 'value'
+  const texts = columnsOf(type).map((column) => {
+    if (column === 'score') return scoreText(part.score!)
+    return column === 'value'
       ? valueText({ kind, value: part.value! }, form)
-      : formatKey(part[column as 'field']!, form),
-  )
+      : formatKey(part[column]!, form)
+  })
   return texts.join('\t')
 }
 

@@ -33,9 +33,14 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The key has too many concurrent values. Read them with "hearsay get KEY --all", then write the right one without a token: it replaces all. See "hearsay help siblings".',
   WRONG_KIND:
     'The command does not fit the data type of the key. "hearsay type KEY" prints the type.',
+  NOT_A_NUMBER:
+    'An increment met a value that is no number, or its result would be none, such as inf plus -inf. The value is unchanged.',
+  NEEDS_UPGRADE:
+    'Sorted sets, lists and float counters need format 2. The message says what holds the fleet at format 1: upgrade or forget those members, or remove the setting upgrade.format.',
   NOT_AN_INTEGER:
     'Only a 64-bit integer can be incremented or decremented. The value is unchanged.',
-  OUT_OF_RANGE: 'The result would need more than 64 bits. The value is unchanged.',
+  OUT_OF_RANGE:
+    'The result would need more than 64 bits, or exceed the range of a double. The value is unchanged.',
   WRITE_TOO_LARGE:
     'Too many changes for one atomic write. Nothing was changed: use several writes.',
   RESERVED_KEY: 'The daemon uses keys of this form for fields and members. Use another key.',

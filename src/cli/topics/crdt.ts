@@ -11,6 +11,10 @@ Concurrent writes merge by the data type of the key:
             of a partition. Two machines can return the same number.
   hash      A map. Each field merges as a string or a counter does.
   set       An observed-remove set. An add wins over a concurrent remove.
+  zset      A sorted set. Increments of a score add up; of concurrent scores
+            the latest stays, or the greatest with "zadd --greater".
+  list      Concurrent pushes all stay, ordered by time. Two machines can pop
+            the same element.
 
 A delete removes only what its daemon has seen, so a concurrent write survives
 it. A TTL applies to the whole key.
@@ -20,5 +24,5 @@ WRONG_KIND, but "put" and "del" replace or delete a key of any type.
 
 SEE ALSO
   hearsay help consistency, siblings, deletes, expiry
-  hearsay help incr, hset, sadd, batch
+  hearsay help incr, hset, sadd, zadd, rpush, batch
 `

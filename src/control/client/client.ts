@@ -111,6 +111,7 @@ export class ControlClient extends DaemonClient {
       return { found: false, completeness, message }
     }
     const size = answer.header(header.SIZE_HEADER)
+    const rank = answer.header(header.RANK_HEADER)
     const expiresAt = answer.header(header.EXPIRES_HEADER)
     return {
       found: true,
@@ -120,6 +121,7 @@ export class ControlClient extends DaemonClient {
       token: header.tokenOfIfMatch(answer.header('etag')).token ?? '',
       siblingCount: Number(answer.header(header.SIBLINGS_HEADER)),
       ...(size === undefined ? {} : { size: Number(size) }),
+      ...(rank === undefined ? {} : { rank: Number(rank) }),
       ...(expiresAt === undefined ? {} : { expiresAt: Number(expiresAt) }),
     }
   }

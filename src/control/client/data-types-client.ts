@@ -1,6 +1,7 @@
 /** The client's side of the collections. */
+import { scoreOfText } from '../../core/data-types/table.ts'
 import type { CollectionType, PartsName } from '../../core/data-types/table.ts'
-import type { Completeness, PartView, SiblingView } from '../../api/daemon.ts'
+import type { Completeness, PartView, RangeOptions, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Found } from './found.ts'
 import type { Stream } from './stream.ts'
@@ -8,7 +9,7 @@ import { fieldOfJson, fieldPartOfJson, memberOfJson } from '../format/parts.ts'
 import type { Field } from '../format/parts.ts'
 import type { JsonObject } from '../format/json.ts'
 
-type Query = Record<string, Uint8Array | boolean | string | undefined>
+type Query = Record<string, Uint8Array | boolean | number | string | undefined>
 
 /** What it needs of `ControlClient`. */
 export interface KeyReader {
@@ -27,6 +28,10 @@ export type About =
       size?: number
       expiresAt?: number
     }
+
+export type Scored =
+  | Extract<Found, { found: false }>
+  | { found: true; completeness: Completeness; score: number; rank: number }
 
 /** Streams throw NOT_FOUND where the key is absent, and everything WRONG_KIND where it is of another kind. */
 export class KindsClient {
@@ -50,7 +55,7 @@ export class KindsClient {
   lines(
     key: Uint8Array,
     { parts }: CollectionType,
-    query: { all?: boolean } = {},
+    query: RangeOptions & { all?: boolean } = {},
   ): Promise<Stream<JsonObject>> {
     return this.#keys.stream(key, { parts, ...query }, (object) => object)
   }
@@ -87,6 +92,14 @@ export class KindsClient {
   ): Promise<{ isMember: boolean; completeness: Completeness }> {
     const { found, completeness } = await this.#keys.get(key, { member })
     return { isMember: found, completeness }
+  }
+
+  /** Of a member of a sorted set. Rank 0 has the least score. */
+  async score(key: Uint8Array, member: Uint8Array): Promise<Scored> {
+    const found = await this.#keys.get(key, { member, parts: 'scores' })
+    if (!found.found) return found
+    const score = scoreOfText(Buffer.from(found.value).toString())!
+    return { found: true, completeness: found.completeness, score, rank: found.rank! }
   }
 
   #parts<T>(key: Uint8Array, parts: PartsName, decode: (object: JsonObject) => T) {

@@ -12,6 +12,8 @@ export type Found =
       /** For a hash or a set, `value` has its fields or members as lines of JSON. `kinds` reads them. */
       kind: SiblingView['kind']
       size?: number
+      /** Of a member of a sorted set. */
+      rank?: number
       dot: DotView
       time: { ms: number; tick: number }
       writer: string

@@ -14,7 +14,9 @@ export const TIME_HEADER = 'hearsay-time'
 /** The winner's dot: actor, a colon, counter. */
 export const DOT_HEADER = 'hearsay-dot'
 export const KIND_HEADER = 'hearsay-kind'
-/** How many fields a hash has, or members a set. */
+/** Of a member of a sorted set. */
+export const RANK_HEADER = 'hearsay-rank'
+/** How many parts a collection has. */
 export const SIZE_HEADER = 'hearsay-size'
 export const WRITER_HEADER = 'hearsay-writer'
 export const EXPIRES_HEADER = 'hearsay-expires-at'

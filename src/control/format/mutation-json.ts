@@ -7,7 +7,7 @@
  *
  * A whole number that has too many digits for a JSON number is written as text.
  */
-import { argumentOf, OPERATIONS } from '../../core/data-types/table.ts'
+import { argumentOf, OPERATIONS, scoreOfText, scoreText } from '../../core/data-types/table.ts'
 import type { ArgumentType, OperationName } from '../../core/data-types/table.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -42,6 +42,15 @@ const CODECS: Record<ArgumentType, Codec> = {
     write: (name, bytes: Uint8Array) => bytesField(name as BytesName, bytes),
   },
   integer: { read: integerOf, write: (name, integer: bigint) => `"${name}":"${integer}"` },
+  decimal: { read: decimalOf, write: (name, text: string) => `"${name}":${JSON.stringify(text)}` },
+  score: {
+    read: scoreOf,
+    write: (name, score: number) =>
+      Number.isFinite(score)
+        ? plainField(name, score)
+        : `"${name}":"${Number.isNaN(score) ? score : scoreText(score)}"`,
+  },
+  index: { read: indexOf, write: plainField },
   moment: { read: (object) => askedExpiryOf(object).expiresAt, write: plainField },
   flag: { read: flagOf, write: plainField },
 }
@@ -157,4 +166,26 @@ function flagOf(object: JsonObject, name: string): true | undefined {
   const value = object[name]
   if (value === undefined || typeof value === 'boolean') return value || undefined
   throw bad(`"${name}" must be true or false`)
+}
+
+function decimalOf(object: JsonObject, name: string): string | undefined {
+  const value = object[name]
+  if (value === undefined) return undefined
+  const text = typeof value === 'number' || typeof value === 'string' ? String(value) : ''
+  if (Number.isFinite(scoreOfText(text))) return text
+  throw bad(`"${name}" must be a finite number; as text it keeps all its digits`)
+}
+
+function scoreOf(object: JsonObject, name: string): number | undefined {
+  const value = object[name]
+  if (value === undefined) return undefined
+  const score = typeof value === 'string' ? scoreOfText(value) : value
+  if (typeof score === 'number') return score
+  throw bad(`"${name}" must be a number, "inf" or "-inf"`)
+}
+
+function indexOf(object: JsonObject, name: string): number | undefined {
+  const value = object[name]
+  if (value === undefined || Number.isSafeInteger(value)) return value as number | undefined
+  throw bad(`"${name}" must be an integer`)
 }

@@ -2,11 +2,14 @@
  * The parts of a collection as lines of JSON, in both directions. A line has the arguments of the write that adds the part:
  *
  *     member   {"member":M}
+ *     score    {"member":M,"score":1.5}, or "inf" or "-inf"
+ *     element  {"value":V}
  *     field    {"field":F,"siblingCount":1,"kind":"register","value":V}, or with all values {"field":F,"siblings":[S, …]}
  *
  * S is as in `entry-json.ts`. They are read in steps, like a listing: each is shown as it is at that moment.
  */
 import { setImmediate } from 'node:timers/promises'
+import { scoreOfText } from '../../core/data-types/table.ts'
 import type { CollectionType, Part } from '../../core/data-types/table.ts'
 import type { Daemon, PartView, SiblingView } from '../../api/daemon.ts'
 import { failureLine } from './http-errors.ts'
@@ -33,7 +36,8 @@ export function partOfJson({ add }: CollectionType, object: JsonObject): Part {
 }
 
 function partOf(type: CollectionType, name: Uint8Array, value: Uint8Array | undefined): Part {
-  return { ...(type.name && { [type.name]: name }), ...(type.value && { [type.value]: value }) }
+  const held = type.value === 'score' ? scoreOfText(Buffer.from(value!).toString()) : value
+  return { ...(type.name && { [type.name]: name }), ...(type.value && { [type.value]: held }) }
 }
 
 /** What restores a part: one write for each of its concurrent values. The one that is shown comes last. */
@@ -89,7 +93,6 @@ export async function* partLines(
         text = ''
       }
       if (text !== '') yield text
-      if (page.length < SCAN_KEYS_MAX) return
       await setImmediate()
       signal.throwIfAborted()
     }

@@ -18,9 +18,10 @@ export function restoreOperations(key: Uint8Array, whole: Restorable): Operation
   const expiry = expiresAt === undefined ? {} : { expiresAt }
   if (kind === 'counter') {
     // If nothing were added to it, the string would not be a counter.
+    const isWhole = isInteger(Buffer.from(value).toString())
     return [
       { op: 'put', key, value, ...expiry },
-      { op: 'incr', key, by: 0n },
+      isWhole ? { op: 'incr', key, by: 0n } : { op: 'incrfloat', key, by: '0' },
     ]
   }
   if (!isCollection(kind)) return undefined
@@ -31,4 +32,8 @@ export function restoreOperations(key: Uint8Array, whole: Restorable): Operation
   // As soon as the key exists: later writes keep its expiry.
   const expire: Operation[] = expiresAt === undefined ? [] : [{ op: 'expire', key, expiresAt }]
   return [{ op: 'delete', key }, first, ...expire, ...rest]
+}
+
+function isInteger(text: string): boolean {
+  return /^-?\d{1,19}$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text)
 }

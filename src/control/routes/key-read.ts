@@ -17,6 +17,7 @@ import {
   COLLECTIONS,
   isCollection,
   labelOf,
+  scoreText,
   VALUE_KINDS,
 } from '../../core/data-types/table.ts'
 import type { Collection } from '../../core/data-types/table.ts'
@@ -49,6 +50,7 @@ const WINNER_HEADERS = {
   'Hearsay-Dot': text.describe('actor:counter'),
   'Hearsay-Kind': z.enum(VALUE_KINDS),
   'Hearsay-Writer': text,
+  'Hearsay-Rank': count.describe('of a member of a sorted set; 0 has the least score'),
 }
 
 export function keyReadRoute(app: App, context: ControlContext): void {
@@ -60,16 +62,26 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       schema: {
         summary: "The winner's value, or with all=true every sibling",
         description:
-          'Of a hash its fields, of a set its members, one a line; Hearsay-Size has their number. With `field` the value of one field; with `member` an empty answer if ' +
-          'the set has it, and 404 if not.',
+          'Of a collection its parts, one a line; Hearsay-Size has their number. A sorted set and a list come by rank. With `field` the value of one field. With `member` ' +
+          'an empty answer if the set has it, with `parts=scores` its score in a sorted set; 404 if it is not there.',
         params: KeyPath,
         querystring: z.strictObject({
           all: flag.exactOptional(),
           field: text.describe('percent-encoded bytes; a field of a hash').exactOptional(),
-          member: text.describe('percent-encoded bytes; a member of a set').exactOptional(),
+          member: text
+            .describe('percent-encoded bytes; a member of a set or a sorted set')
+            .exactOptional(),
           parts: z
             .enum(COLLECTION_TYPES.map(({ parts }) => parts))
-            .describe('the fields or members; with all=true also where another kind is shown')
+            .describe('the parts of one type; with all=true also where another type is shown')
+            .exactOptional(),
+          start: z
+            .int()
+            .describe('of a sorted set or a list: the first rank, from 0; negative from the end')
+            .exactOptional(),
+          stop: z.int().describe('the last rank; -1 if absent').exactOptional(),
+          reverse: flag
+            .describe('rank 0 is the greatest score, or the last element')
             .exactOptional(),
           after: text
             .describe('first wait until the write that gave this token has arrived here')
@@ -113,15 +125,26 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const field = queryBytes(request.originalUrl, 'field')
       const member = queryBytes(request.originalUrl, 'member')
       if (field !== undefined) return sendField(reply, daemon, entry, field)
-      if (member !== undefined) return sendMember(reply, daemon, entry, member)
+      if (member !== undefined) {
+        const send = request.query.parts === 'scores' ? sendScore : sendMember
+        return send(reply, daemon, entry, member)
+      }
       sendEntryHeaders(reply, entry, entry.siblings)
       const { parts } = request.query
       if (parts !== undefined && all !== true) needKind(entry, BY_PARTS[parts].kind)
       const { kind } = entry.siblings[0]!
       const shown = all !== true && isCollection(kind) ? COLLECTIONS[kind] : undefined
       const type = parts === undefined ? shown : BY_PARTS[parts]
+      const { start, stop, reverse } = request.query
+      if (type?.order === undefined && (start ?? stop ?? reverse) !== undefined) {
+        const message = `start, stop and reverse are for a sorted set or a list, and the key is a ${labelOf(kind)}`
+        throw new HearsayError('WRONG_KIND', message)
+      }
       if (type !== undefined) {
-        const pages = pagesOf(daemon.kinds, name, type)
+        const pages =
+          type.order === undefined
+            ? pagesOf(daemon.kinds, name, type)
+            : daemon.kinds.range(name, type.kind, request.query)
         const signal = context.streamSignal(reply)
         sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
@@ -158,6 +181,23 @@ function sendMember(
   }
   sendEntryHeaders(reply, entry, entry.siblings)
   return reply.type(header.BYTES).send(Buffer.alloc(0))
+}
+
+function sendScore(
+  reply: FastifyReply,
+  daemon: Daemon,
+  entry: EntryView,
+  name: Uint8Array,
+): FastifyReply {
+  needKind(entry, 'zset')
+  const found = daemon.kinds.score(entry.key, name)
+  if (found === undefined)
+    throw new HearsayError('NOT_FOUND', 'the sorted set does not have this member')
+  sendEntryHeaders(reply, entry, entry.siblings)
+  return reply
+    .header(header.RANK_HEADER, found.rank)
+    .type(header.BYTES)
+    .send(Buffer.from(scoreText(found.score)))
 }
 
 function needKind({ siblings }: EntryView, wanted: Collection): void {

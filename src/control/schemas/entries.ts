@@ -56,6 +56,13 @@ const ARGUMENTS: Record<Exclude<ArgumentType, 'bytes'>, z.ZodType> = {
     description:
       'the number to add; 1 if absent. Large numbers as text, because a JSON number would lose digits',
   }),
+  decimal: z
+    .union([z.number(), text])
+    .describe('the number to add; as text it keeps all its digits'),
+  score: z
+    .union([z.number(), text])
+    .describe('a double, also as text; "inf" and "-inf" only as text'),
+  index: z.int(),
   moment: wallClock,
   flag,
 }
@@ -148,9 +155,18 @@ export const Mutation = z.xor([
 
 export const Written = WriteResult.extend({
   value: text
-    .describe('after incr and hincr: the sum as this daemon knows it, in decimal digits')
+    .describe(
+      'after an increment: the sum as this daemon knows it, in decimal digits; after zadd: the score; after a pop: the element',
+    )
     .exactOptional(),
-  added: flag.describe('after hset and sadd: whether the field or member is new').exactOptional(),
+  valueBase64: base64.describe('after a pop: an element that is not UTF-8').exactOptional(),
+  added: flag
+    .describe('after hset, sadd and zadd: whether the field or member is new')
+    .exactOptional(),
+  size: count.describe('after a push: the length of the list').exactOptional(),
+  count: count
+    .describe('after ltrim and lrem: how many were removed; absent for none')
+    .exactOptional(),
 }) satisfies z.ZodType<WrittenType>
 
 export const WriteAnswer = z.xor([

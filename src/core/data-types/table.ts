@@ -9,7 +9,10 @@
 export interface CollectionRow {
   /** For people. */
   readonly label: string
-  /** Of its cells (`cells/cells.ts`). From `f` to `s`: the cells of TTLs sort before and after them. */
+  /**
+   * Of its cells (`cells/cells.ts`). Its first character is its own, from `f` to `s`: the cells of TTLs sort before and after. Since
+   * format 2 it is a word, so that no binary key of an earlier release is taken for a cell.
+   */
   readonly letter: string
   /** One part, for people. */
   readonly part: string
@@ -27,6 +30,10 @@ export interface CollectionRow {
   readonly hasSiblings: boolean
   /** Whether a part can be a counter. A tombstone can then hide the items beside it. */
   readonly hasCounters: boolean
+  /** What orders its parts, if they have ranks (`read/ordered.ts`). */
+  readonly order?: 'score' | 'name'
+  /** The first format that has it. */
+  readonly format: 1 | 2
 }
 
 /** If concurrent writes leave several types in one key, a string or a counter is shown, otherwise the first of these. */
@@ -43,6 +50,7 @@ const ROWS = {
     reader: 'hgetall',
     hasSiblings: true,
     hasCounters: true,
+    format: 1,
   },
   set: {
     label: 'set',
@@ -55,6 +63,35 @@ const ROWS = {
     reader: 'smembers',
     hasSiblings: false,
     hasCounters: false,
+    format: 1,
+  },
+  zset: {
+    label: 'sorted set',
+    letter: 'score',
+    part: 'member',
+    parts: 'scores',
+    name: 'member',
+    value: 'score',
+    add: 'zadd',
+    remove: 'zrem',
+    reader: 'zrange',
+    hasSiblings: false,
+    hasCounters: true,
+    order: 'score',
+    format: 2,
+  },
+  list: {
+    label: 'list',
+    letter: 'list',
+    part: 'element',
+    parts: 'elements',
+    value: 'value',
+    add: 'rpush',
+    reader: 'lrange',
+    hasSiblings: false,
+    hasCounters: false,
+    order: 'name',
+    format: 2,
   },
 } as const satisfies Record<string, CollectionRow>
 
@@ -96,6 +133,10 @@ export function isPartLetter(letter: string | undefined): letter is PartLetter {
   return PART_LETTERS.includes(letter as PartLetter)
 }
 
+export function isOrdered(letter: string): letter is PartLetter {
+  return isPartLetter(letter) && BY_LETTER[letter].order !== undefined
+}
+
 /** What a reader is shown. `register` is a string; `unknown` was written by a later version. */
 export const VALUE_KINDS = ['register', 'counter', ...COLLECTION_KINDS, 'unknown'] as const
 export type ValueKind = (typeof VALUE_KINDS)[number]
@@ -106,8 +147,8 @@ export function labelOf(kind: ValueKind | 'string'): string {
   return kind === 'register' ? 'string' : kind
 }
 
-/** `integer`: 64 bits. `moment`: wall-clock milliseconds. */
-export type ArgumentType = 'bytes' | 'integer' | 'moment' | 'flag'
+/** `integer`: 64 bits. `decimal`: exact, as text. `score`: a double, but not NaN. `moment`: wall-clock milliseconds. */
+export type ArgumentType = 'bytes' | 'integer' | 'decimal' | 'score' | 'index' | 'moment' | 'flag'
 
 /** The arguments of each write besides its key. Put and delete are not here: they have a path of their own. */
 const ARGUMENTS = {
@@ -117,6 +158,17 @@ const ARGUMENTS = {
   hdel: { field: 'bytes' },
   sadd: { member: 'bytes' },
   srem: { member: 'bytes' },
+  incrfloat: { by: 'decimal' },
+  hincrfloat: { field: 'bytes', by: 'decimal' },
+  zadd: { member: 'bytes', score: 'score', greater: 'flag?', less: 'flag?' },
+  zincr: { member: 'bytes', by: 'score?' },
+  zrem: { member: 'bytes' },
+  lpush: { value: 'bytes' },
+  rpush: { value: 'bytes' },
+  lpop: {},
+  rpop: {},
+  ltrim: { start: 'index', stop: 'index' },
+  lrem: { value: 'bytes', count: 'index?' },
   expire: { expiresAt: 'moment' },
   persist: {},
 } as const satisfies Record<string, Record<string, ArgumentType | `${ArgumentType}?`>>
@@ -154,6 +206,7 @@ export interface Part {
   field?: Uint8Array
   member?: Uint8Array
   value?: Uint8Array
+  score?: number
   /** One more concurrent value of the same field. */
   beside?: boolean
 }
@@ -163,4 +216,17 @@ export type Column = NonNullable<CollectionRow['name' | 'value']>
 /** The fields of a part, in the order in which people read them. */
 export function columnsOf({ name, value }: CollectionType): Column[] {
   return [name, value].filter((column) => column !== undefined)
+}
+
+/** The shortest text that gives the same double, as Redis writes it. */
+export function scoreText(score: number): string {
+  return Number.isFinite(score) ? String(score) : score > 0 ? 'inf' : '-inf'
+}
+
+/** Undefined if it is no number, or a finite one that a double cannot hold. */
+export function scoreOfText(text: string): number | undefined {
+  if (/^[+-]?inf(?:inity)?$/i.test(text)) return text.startsWith('-') ? -Infinity : Infinity
+  const score = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN
+  // Adding 0 turns -0 into 0.
+  return Number.isFinite(score) ? score + 0 : undefined
 }

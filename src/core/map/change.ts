@@ -20,6 +20,7 @@ import {
 } from '../data-types/cells/cells.ts'
 import type { Letter } from '../data-types/cells/cells.ts'
 import { CountChanges } from '../expiry/generation.ts'
+import { updateOrders } from '../data-types/read/ordered.ts'
 import { renewedIn } from '../data-types/write/renewed.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { KIND_REGISTER, sizeOf, winnerFirst } from './item.ts'
@@ -130,6 +131,10 @@ export class Change {
     return this.#cells.with(cellPrefix(key, letter))
   }
 
+  cellLog(prefix: string): readonly string[] | undefined {
+    return this.#cells.log(prefix)
+  }
+
   /** Marks dots as seen. This alone removes nothing (R3). */
   see(actor: ActorId, from: number, to = from): void {
     this.#seen.addRange(actor, from, to)
@@ -168,10 +173,9 @@ export class Change {
     this.#growth += sizeOf(item)
     this.counts.count(item, 1)
     const byKey = this.#addedByKey.get(item.key)
-    if (byKey === undefined) {
-      this.#addedByKey.set(item.key, [item])
-      this.#cells.add(item.key)
-    } else byKey.push(item)
+    if (byKey === undefined) this.#addedByKey.set(item.key, [item])
+    else byKey.push(item)
+    this.#cells.add(item.key)
     let byDot = this.#addedByDot.get(item.actor)
     if (byDot === undefined) this.#addedByDot.set(item.actor, (byDot = new Map()))
     byDot.set(item.counter, item)
@@ -182,9 +186,9 @@ export class Change {
     if (this.removed.has(item)) return
     this.#growth -= sizeOf(item)
     this.counts.count(item, -1)
+    this.#cells.add(item.key)
     if (!this.added.delete(item)) {
       this.removed.add(item)
-      this.#cells.add(item.key)
       return
     }
     const byKey = this.#addedByKey.get(item.key)!
@@ -242,6 +246,7 @@ export class Change {
     }
     for (const item of this.added) if (!placed.has(item)) this.replica.insert(item)
     this.replica.settle()
+    updateOrders(this.replica, this.wall)
     for (const [actor, after] of this.seenAfter) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)

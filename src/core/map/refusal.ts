@@ -11,6 +11,8 @@ export interface Refusal {
     | 'MEMORY_FULL'
     | 'WRONG_KIND'
     | 'NOT_AN_INTEGER'
+    | 'NOT_A_NUMBER'
+    | 'NEEDS_UPGRADE'
     | 'OUT_OF_RANGE'
     | 'WRITE_TOO_LARGE'
     | 'RESERVED_KEY'

@@ -17,6 +17,7 @@ import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
 import { isOfKinds, isRecordName } from '../data-types/cells/cells.ts'
 import { CellCounter } from '../data-types/cells/cell-counts.ts'
+import { Orders } from '../data-types/cells/orders.ts'
 import { GenerationIndex } from '../expiry/generation-index.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
 import { compareDots, compareStamps, sizeOf, winnerFirst } from './item.ts'
@@ -94,9 +95,12 @@ export class Replica {
   readonly dropped = new Dropped()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
   readonly cellCounts = new CellCounter()
+  readonly orders = new Orders()
   readonly generations = new GenerationIndex(this)
   /** The format in which this replica writes (`self/format.ts`). It reads both. */
   format: Format = 1
+  /** Why it is not 2 yet, for people. */
+  whyFormat1 = (): string => 'this map has format 1'
   #byKey = new RangeIndex<Item>(BY_KEY)
   #byDot = new RangeIndex<Item>(BY_DOT)
   #byOrder = new RangeIndex<Item>(BY_ORDER)
@@ -131,7 +135,7 @@ export class Replica {
 
   /** Memory that the held items take, about. */
   get bytes(): number {
-    return this.#bytes + this.generations.bytes
+    return this.#bytes + this.generations.bytes + this.orders.bytes
   }
 
   /** Whether it holds an item that format 1 does not have. */
@@ -298,6 +302,7 @@ export class Replica {
   #countGeneration(item: Item, by: 1 | -1): void {
     if (item.generation !== undefined) this.#ofFormat2 += by
     this.generations.count(item, by)
+    this.orders.count(item, by)
   }
 
   #leave(item: Item): void {

@@ -57,6 +57,8 @@ export class FormatSwitch {
   /** Whether a peer may have seen something of the active format. Format 1 always counts as shared. */
   #isShared: boolean
   #isReverting = false
+  /** The key that kept it from going back when it tried last. */
+  #obstacle: string | undefined
   /** It has met a fleet that has not switched, so it is not alone. */
   #hasMetOld = false
   /** Monotonic time before which it does not decide for a fleet. */
@@ -73,6 +75,7 @@ export class FormatSwitch {
       replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
     this.#settledAt = host.now().mono + waitMs
     this.#offer()
+    replica.whyFormat1 = () => this.#whyFormat1()
   }
 
   get #active(): Format {
@@ -128,7 +131,7 @@ export class FormatSwitch {
 
   /** After every event. */
   advance(): void {
-    if (!this.#isShared && this.#offered === 1) this.#revert()
+    if (!this.#isShared && this.#offered === 1 && this.#obstacle === undefined) this.#revert()
     if (this.#active === 2 || this.#offered === 1 || !this.#host.isComplete()) return
     const { members } = this.#host.options
     if (members === undefined || this.#heldBy().length > 0) return
@@ -155,6 +158,13 @@ export class FormatSwitch {
     return this.#held.by
   }
 
+  #whyFormat1(): string {
+    if (this.#offered === 1) return 'this daemon has the setting upgrade.format: 1'
+    const names = this.#heldBy().map(({ record }) => record.name || record.peer)
+    if (names.length === 0) return 'this daemon has not met all of its fleet yet: try again when it is ready'
+    return `these members are too old for it, or have upgrade.format: 1: ${names.join(', ')}`
+  }
+
   #offer(): void {
     this.#host.options.members?.describe({ format: this.#offered })
   }
@@ -179,7 +189,9 @@ export class FormatSwitch {
     const { replica } = this.#host
     if (this.#isReverting) return
     this.#isReverting = true
+    let obstacle: string | undefined
     const done = (): void => {
+      if (obstacle !== undefined) return this.#stay(obstacle)
       if (replica.hasFormat2) {
         const message =
           'the values cannot be written again in format 1, so older daemons stay out: free memory and restart'
@@ -194,6 +206,16 @@ export class FormatSwitch {
     }
     // With nothing to write again, the first link need not wait.
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
-    else this.#host.exclusively(revertingToFormat1(), done)
+    else this.#host.exclusively(revertingToFormat1((key) => (obstacle = key)), done)
+  }
+
+  /** It tries again with the next hello of an old peer, and follows one that has switched. */
+  #stay(key: string): void {
+    this.#isReverting = false
+    if (key === this.#obstacle) return
+    this.#obstacle = key
+    const message =
+      'this daemon cannot join a fleet of format 1, which cannot hold one of its keys: upgrade the fleet, or delete its sorted sets, lists and float counters'
+    this.#host.emit({ type: 'log', level: 'warn', message, fields: { code: 'NEEDS_UPGRADE', key } })
   }
 }

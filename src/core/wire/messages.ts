@@ -502,6 +502,12 @@ export namespace Tallies {
     index: number
   }
 
+  export interface TalliesPlusDecimalFieldEvent {
+    field: '$.plus[].decimal'
+    value: string
+    index: number
+  }
+
   export interface TalliesMinusActorFieldEvent {
     field: '$.minus[].actor'
     value: Uint8Array<ArrayBuffer>
@@ -532,6 +538,12 @@ export namespace Tallies {
     index: number
   }
 
+  export interface TalliesMinusDecimalFieldEvent {
+    field: '$.minus[].decimal'
+    value: string
+    index: number
+  }
+
   export function encode (obj: Partial<Tallies>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Tallies.codec())
   }
@@ -540,7 +552,7 @@ export namespace Tallies {
     return decodeMessage(buf, Tallies.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Tallies>): Generator<TalliesPlusActorFieldEvent | TalliesPlusStartFieldEvent | TalliesPlusAtFieldEvent | TalliesPlusSumFieldEvent | TalliesPlusMsFieldEvent | TalliesMinusActorFieldEvent | TalliesMinusStartFieldEvent | TalliesMinusAtFieldEvent | TalliesMinusSumFieldEvent | TalliesMinusMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Tallies>): Generator<TalliesPlusActorFieldEvent | TalliesPlusStartFieldEvent | TalliesPlusAtFieldEvent | TalliesPlusSumFieldEvent | TalliesPlusMsFieldEvent | TalliesPlusDecimalFieldEvent | TalliesMinusActorFieldEvent | TalliesMinusStartFieldEvent | TalliesMinusAtFieldEvent | TalliesMinusSumFieldEvent | TalliesMinusMsFieldEvent | TalliesMinusDecimalFieldEvent> {
     return streamMessage(buf, Tallies.codec(), opts)
   }
 }
@@ -551,6 +563,7 @@ export interface Shard {
   at: number
   sum: bigint
   ms: number
+  decimal?: string
 }
 
 export namespace Shard {
@@ -588,6 +601,11 @@ export namespace Shard {
           w.uint64Number(obj.ms)
         }
 
+        if (obj.decimal != null) {
+          w.uint32(50)
+          w.string(obj.decimal)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -623,6 +641,10 @@ export namespace Shard {
             }
             case 5: {
               obj.ms = reader.uint64Number()
+              break
+            }
+            case 6: {
+              obj.decimal = reader.string()
               break
             }
             default: {
@@ -675,6 +697,13 @@ export namespace Shard {
               }
               break
             }
+            case 6: {
+              yield {
+                field: `${prefix}.decimal`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -712,6 +741,11 @@ export namespace Shard {
     value: number
   }
 
+  export interface ShardDecimalFieldEvent {
+    field: '$.decimal'
+    value: string
+  }
+
   export function encode (obj: Partial<Shard>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Shard.codec())
   }
@@ -720,7 +754,7 @@ export namespace Shard {
     return decodeMessage(buf, Shard.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Shard>): Generator<ShardActorFieldEvent | ShardStartFieldEvent | ShardAtFieldEvent | ShardSumFieldEvent | ShardMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Shard>): Generator<ShardActorFieldEvent | ShardStartFieldEvent | ShardAtFieldEvent | ShardSumFieldEvent | ShardMsFieldEvent | ShardDecimalFieldEvent> {
     return streamMessage(buf, Shard.codec(), opts)
   }
 }

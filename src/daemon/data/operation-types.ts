@@ -29,6 +29,15 @@ const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {
   integer: (name, value) => {
     if (typeof value !== 'bigint') throw wrongType(name, 'a bigint', value)
   },
+  decimal: (name, value) => {
+    if (typeof value !== 'string') throw wrongType(name, 'a number as a string', value)
+  },
+  score: (name, value) => {
+    if (typeof value !== 'number' || Number.isNaN(value)) throw wrongType(name, 'a number', value)
+  },
+  index: (name, value) => {
+    if (!Number.isSafeInteger(value)) throw wrongType(name, 'a whole number', value)
+  },
   moment: (_, value) => moment(value),
   flag: () => undefined,
 }

@@ -1,17 +1,20 @@
 /** The map for readers: keys with their visible siblings. */
 import {
   cellName,
+  elementAt,
   entriesOf,
   keysFrom,
   kindOf,
   MODULES,
+  rankRange,
+  ranksOf,
   readCellOf,
   shownOf,
   shownOfCell,
   viewOf,
 } from '../../core/data-types/index.ts'
-import type { CellValue, Shown } from '../../core/data-types/index.ts'
-import { COLLECTIONS } from '../../core/data-types/table.ts'
+import type { CellValue, Ranked, Shown } from '../../core/data-types/index.ts'
+import { COLLECTIONS, scoreText } from '../../core/data-types/table.ts'
 import type { Collection } from '../../core/data-types/table.ts'
 import { fromBinary, toBinary, toHex } from '../../core/dots/bytes.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
@@ -23,6 +26,7 @@ import type {
   Kinds,
   PartsOptions,
   PartView,
+  RangeOptions,
   ScanOptions,
   SiblingView,
 } from '../../api/daemon.ts'
@@ -31,6 +35,7 @@ import { encodeToken } from './token.ts'
 
 /** Peers by the part of an actor id that names them. There is room for more than a fleet has; the oldest are forgotten first. */
 const WRITERS_MAX = 4096
+const PAGE_PARTS = 1_000
 
 export class Views {
   readonly #peerOfActor = new Map<string, string>()
@@ -151,6 +156,33 @@ export class KindsView implements Kinds {
     return this.#views.parts(this.#replica(), { ...options, key: toBinary(key), kind }, Date.now())
   }
 
+  range(
+    key: Uint8Array,
+    kind: Collection,
+    { start = 0, stop = -1, reverse }: RangeOptions,
+  ): Iterable<PartView[]> {
+    const name = toBinary(key)
+    const { letter, order } = COLLECTIONS[kind]
+    if (order === undefined) throw new TypeError(`a ${kind} has no ranks`)
+    const ranks = ranksOf(viewOf(this.#replica()), name, letter, Date.now())
+    const [first, end] = rankRange(ranks.size, start, stop)
+    const all =
+      reverse === true
+        ? ranks.slice(ranks.size - end, ranks.size - first).reverse()
+        : ranks.slice(first, end)
+    return pagesOf(all, (part) =>
+      order === 'score'
+        ? fromBinary(scoreText(part.score))
+        : elementAt(viewOf(this.#replica()), name, part, Date.now()),
+    )
+  }
+
+  score(key: Uint8Array, member: Uint8Array): { score: number; rank: number } | undefined {
+    const ranks = ranksOf(viewOf(this.#replica()), toBinary(key), 'score', Date.now())
+    const part = ranks.get(toBinary(member))
+    return part && { score: part.score, rank: ranks.rankOf(part.field)! }
+  }
+
   fields(key: Uint8Array, options: PartsOptions): PartView[] {
     return this.parts(key, 'hash', options)
   }
@@ -165,5 +197,17 @@ export class KindsView implements Kinds {
 
   has(key: Uint8Array, member: Uint8Array): boolean {
     return this.#views.has(this.#replica(), toBinary(key), toBinary(member), Date.now())
+  }
+}
+
+function* pagesOf(
+  all: readonly Ranked[],
+  valueOf: (part: Ranked) => Uint8Array | undefined,
+): Generator<PartView[]> {
+  for (let at = 0; at < all.length; at += PAGE_PARTS) {
+    yield all.slice(at, at + PAGE_PARTS).flatMap((part) => {
+      const value = valueOf(part)
+      return value === undefined ? [] : { name: fromBinary(part.field), siblings: [], value }
+    })
   }
 }

@@ -1,4 +1,5 @@
 /** Writes of clients: what the core is given, and what it answers. */
+import { isUtf8 } from 'node:buffer'
 import { toBinary } from '../../core/dots/bytes.ts'
 import type { Target } from '../../core/answers.ts'
 import type { TransactionResult } from '../../core/data-types/index.ts'
@@ -93,7 +94,7 @@ async function operate(
 function operatedView(
   key: string,
   { dots, removed }: { dots: readonly Dot[]; removed: readonly Dot[] },
-  { value, added, held, foundNothing }: Operated,
+  { value, element, added, size, count, held, foundNothing }: Operated,
 ): Written {
   if (foundNothing === true) return { token: encodeToken(key, held ?? []), superseded: 0 }
   const made = dots.at(-1)
@@ -103,8 +104,17 @@ function operatedView(
     token,
     superseded: removed.length,
     ...(value === undefined ? {} : { value }),
+    ...(element === undefined ? {} : elementView(element)),
     ...(added === undefined ? {} : { added }),
+    ...(size === undefined ? {} : { size }),
+    ...(count === undefined ? {} : { count }),
   }
+}
+
+/** The result of a write is JSON as it is. */
+function elementView(element: Uint8Array): Pick<Written, 'value' | 'valueBase64'> {
+  const bytes = Buffer.from(element)
+  return isUtf8(bytes) ? { value: bytes.toString() } : { valueBase64: bytes.toString('base64') }
 }
 
 function localMutation(mutation: Mutation): LocalMutation {

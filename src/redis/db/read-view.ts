@@ -1,15 +1,17 @@
 /** The map for commands that read: the committed state, or the state inside a write. */
-import type { PartLetter } from '../../core/data-types/table.ts'
 import {
   CommittedView,
   entriesOf,
   keyOfCell,
   keysFrom,
+  ranksOf,
   readCellOf,
   sizeOfKey,
   viewOf,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
+import { isOrdered } from '../../core/data-types/table.ts'
+import type { PartLetter } from '../../core/data-types/table.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
@@ -53,6 +55,7 @@ export function transactionView(txn: WriteTransaction): IndexedView {
     cells: (key, letter, after) => txn.cells(key, letter, after),
     committed: txn.committed,
     changed: (key, letter) => txn.changed(key, letter),
+    logs: (key, letter) => txn.logs(key, letter),
     countChanges: (key) => txn.countChanges(key),
     keysFrom: (database, from = '') => {
       const names = new Set(keysOf(txn.committed, database, from))
@@ -68,6 +71,7 @@ export function transactionView(txn: WriteTransaction): IndexedView {
 /** The fields of a hash or the members of a set. Inside a write, it reads only the cells that differ from the committed ones. */
 export function sizeIn(view: ReadView, key: string, letter: PartLetter): number {
   const { committed, wall } = view
+  if (isOrdered(letter)) return ranksOf(view, key, letter, wall).size
   if (changesTtl(view, key)) return [...entriesOf(view, key, letter, wall)].length
   const before = viewOf(committed)
   let size = sizeOfKey(committed, key, letter, wall)

@@ -194,7 +194,7 @@ function ofCell(view: ReadView, name: string, { key, letter }: Cell): string | u
   const isHere = readCellOf(view, key, name, view.wall) !== undefined
   if (!isHere && isLeftOver(view, key, name)) return undefined
   const { add, remove } = BY_LETTER[letter]
-  return isHere ? add : remove
+  return isHere ? add : (remove ?? 'lrem')
 }
 
 /** A cell that was hidden already has changed, so readers see nothing. */

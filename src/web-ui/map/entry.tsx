@@ -1,7 +1,7 @@
 /** One key: its values with who wrote them and when, and everything that can be done with it. */
 import { useEffect, useState } from 'preact/hooks'
 import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
-import { number } from '../../text/quantities.ts'
+import { counterText } from '../../text/data-types.ts'
 import { Failure, useAction } from '../action.tsx'
 import { Confirm } from '../confirm.tsx'
 import { Expiry } from './expiry.tsx'
@@ -128,23 +128,24 @@ function Content({ name, entry, nameOf, again }: ContentProps) {
 function Counter({ name, sibling, again }: { name: string; sibling: Sibling; again: () => void }) {
   const [by, setBy] = useState('1')
   const { run, failure, isRunning } = useAction()
+  const isFloat = `${sibling.value}${by}`.includes('.')
   const add = (sign: '' | '-'): void => {
     void run(async () => {
-      await write({ op: 'incr', key: name, by: `${sign}${by}` })
+      await write({ op: isFloat ? 'incrfloat' : 'incr', key: name, by: `${sign}${by}` })
       again()
     })
   }
-  const isNumber = /^\d{1,18}$/.test(by)
+  const isNumber = /^\d{1,18}(?:\.\d+)?$/.test(by)
   return (
     <div class="counter">
-      <output>{number(Number(sibling.value))}</output>
+      <output>{counterText(sibling.value ?? '')}</output>
       <div class="actions writes">
         <button type="button" disabled={isRunning || !isNumber} onClick={() => add('-')}>
           − Subtract
         </button>
         <input
           class="short"
-          inputMode="numeric"
+          inputMode="decimal"
           aria-label="Amount"
           value={by}
           onInput={({ currentTarget }) => setBy(currentTarget.value)}

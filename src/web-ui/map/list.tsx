@@ -1,6 +1,6 @@
 /** Folders and keys. Only the rows on the screen are in the document, however many there are. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { collectionSummary } from '../../text/data-types.ts'
+import { collectionSummary, counterText } from '../../text/data-types.ts'
 import { isCollection } from '../../core/data-types/table.ts'
 import type { KeyRow, Row } from '../../api/web-ui.ts'
 import { bytesInWords, count, number } from '../../text/quantities.ts'
@@ -185,7 +185,7 @@ function RowText({ row }: { row: Row }) {
 
 function contentOf({ kind, size = 0, preview, bytes }: KeyRow): string {
   if (isCollection(kind)) return collectionSummary(kind, size)
-  if (kind === 'counter') return number(Number(preview))
+  if (kind === 'counter') return counterText(preview)
   if (preview === '') return bytes === 0 ? '(empty)' : bytesInWords(bytes)
   return preview
 }

@@ -1,10 +1,20 @@
 /** The switch of a fleet to format 2 (E13), in simulated fleets. */
 import assert from 'node:assert/strict'
+import { incrementFloat } from '../../../src/core/data-types/types/counter.ts'
+import { pushElements } from '../../../src/core/data-types/types/list.ts'
+import { setScore } from '../../../src/core/data-types/types/sorted-set.ts'
+import type { Command } from '../../../src/core/data-types/write/transaction.ts'
 import { RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 
 const SETTLE_MS = 5 * 60_000
 const KEYS = ['string', 'lease', 'counter', 'hash', 'set', 'kept']
+
+const NEW_TYPES: Record<string, Command<unknown>> = {
+  'sorted sets': (txn) => setScore(txn, 'new', 'a', 1),
+  lists: (txn) => pushElements(txn, 'new', 'left', [Uint8Array.of(1)]),
+  'float counters': (txn) => incrementFloat(txn, 'new', '0.5'),
+}
 
 function oldFleet(nodes: number, isStar = false): RedisFleet {
   const fleet = new RedisFleet({ seed: 1, nodes, isStar, isOld: true, hold: 3_600_000 })
@@ -108,6 +118,54 @@ describe('the switch to format 2', () => {
     assert.equal(fleet.view(old, 'gone').cells.size, 0)
     assert.equal(old.live.replica.hasFormat2, false)
   })
+
+  for (const [type, write] of Object.entries(NEW_TYPES)) {
+    it(`is needed for ${type}, whose refusal names the old member`, () => {
+      const fleet = oldFleet(2)
+      const [a, old] = fleet.nodes as [SimNode, SimNode]
+      const refusals: string[] = []
+      fleet.observers.push({
+        after: (_node, _event, effects) => {
+          for (const one of effects) {
+            if (one.type === 'commanded' && !one.outcome.ok)
+              refusals.push(one.outcome.refusal.message)
+          }
+        },
+      })
+      upgrade(fleet, a)
+      fleet.command(a, write)
+      upgrade(fleet, old)
+      assert.match(
+        refusals.join('\n'),
+        new RegExp(`^${type} need format 2, but .*too old.*: ${old.id}$`),
+      )
+      assert.equal(old.live.replica.keys, 0)
+      fleet.command(a, write)
+      fleet.agree()
+      assert.equal(old.live.replica.keys, 1)
+    })
+
+    it(`keeps a seed with ${type} apart from its old fleet, until that is upgraded`, () => {
+      const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
+      const [seed, old] = fleet.nodes as [SimNode, SimNode]
+      fleet.upgraded.add(seed.index)
+      for (const node of fleet.nodes) fleet.start(node)
+      fill(fleet, seed)
+      fleet.command(seed, write)
+      run(fleet, old, 'SET theirs v')
+      fleet.connect(seed, old)
+      fleet.pass(SETTLE_MS)
+      assert.deepEqual(formats(fleet), [2, 1])
+      assert.deepEqual([seed.live.replica.keys, old.live.replica.keys], [KEYS.length + 1, 1])
+      upgrade(fleet, old)
+      fleet.agree()
+      assert.deepEqual(formats(fleet), [2, 2])
+      assert.deepEqual(
+        [seed.live.replica.keys, old.live.replica.keys],
+        [KEYS.length + 2, KEYS.length + 2],
+      )
+    })
+  }
 
   it('is not taken back by a setting once a peer has followed', () => {
     const fleet = oldFleet(2)

@@ -75,6 +75,7 @@ export class MemoryMap {
     if (type === 'string' || type === 'counter') {
       return { expiresAt, value: { type: 'string', bytes: bytesAt(this.#view, key)! } }
     }
+    if (type !== 'hash' && type !== 'set') return undefined
     return { expiresAt, value: { type, entries: this.#entries(key, type) } }
   }
 

@@ -16,12 +16,14 @@
  */
 import { GENERATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isPartLetter, PART_LETTERS } from '../table.ts'
+import { isOrdered, PART_LETTERS } from '../table.ts'
 import type { PartLetter } from '../table.ts'
 
 const MARK = '\0\xff'
 
 export type Letter = 'e' | PartLetter | 't'
+
+const BY_FIRST_CHARACTER = new Map((['e', ...PART_LETTERS, 't'] as const).map((letter) => [letter.charAt(0), letter]))
 
 export interface Cell {
   key: string
@@ -54,12 +56,17 @@ export function parseCell(name: string): Cell | undefined {
   if (!isCell(name)) return undefined
   let end = name.indexOf('\0', MARK.length)
   while (end !== -1 && name[end + 1] === '\xff') end = name.indexOf('\0', end + 2)
-  const letter = end === -1 ? '' : name.charAt(end + 1)
-  if (letter !== 'e' && letter !== 't' && !isPartLetter(letter)) return undefined
-  const field = name.slice(end + 2)
+  const letter = end === -1 ? undefined : BY_FIRST_CHARACTER.get(name.charAt(end + 1))
+  if (letter === undefined || !name.startsWith(letter, end + 1)) return undefined
+  const field = name.slice(end + 1 + letter.length)
   if (letter === 't' && field !== '') return undefined
   if (letter === 'e' && field.length !== GENERATION_BYTES) return undefined
   return { key: name.slice(MARK.length, end).replaceAll(MARK, '\0'), letter, field }
+}
+
+/** `cellPrefix` of a name that was parsed. */
+export function prefixOfCell(name: string, { field }: Cell): string {
+  return name.slice(0, name.length - field.length)
 }
 
 /** Whether it is the name of the expiry records of a generation. */
@@ -108,16 +115,27 @@ const NONE: ReadonlySet<string> = new Set()
 export class CellNames {
   /** Absent while there is none, as in every write of plain strings. */
   #names: Map<string, Set<string>> | undefined
+  #logs: Map<string, string[]> | undefined
 
-  /** Plain names are left out. */
+  /** With every change of a cell. Plain names are left out. */
   add(name: string): void {
     const cell = isCell(name) ? parseCell(name) : undefined
     if (cell === undefined) return
-    const prefix = name.slice(0, name.length - cell.field.length)
+    const prefix = prefixOfCell(name, cell)
     this.#names ??= new Map()
     const names = this.#names.get(prefix)
     if (names === undefined) this.#names.set(prefix, new Set([name]))
     else names.add(name)
+    if (!isOrdered(cell.letter)) return
+    this.#logs ??= new Map()
+    const log = this.#logs.get(prefix)
+    if (log === undefined) this.#logs.set(prefix, [name])
+    else log.push(name)
+  }
+
+  /** Of a collection with ranks: the name of each change, in their order. It only grows. */
+  log(prefix: string): readonly string[] | undefined {
+    return this.#logs?.get(prefix)
   }
 
   with(prefix: string): ReadonlySet<string> {

@@ -19,6 +19,8 @@ export interface MapView {
   readonly committed: Replica
   /** Names of the key's cells with one letter that may be different from those. */
   changed(key: string, letter: Letter): readonly ReadonlySet<string>[]
+  /** Of a collection with ranks: the same as logs (`CellNames.log`). */
+  logs(key: string, letter: Letter): readonly (readonly string[])[]
   /** How the counts of the key's generations differ from the committed ones. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
   /** Whether anything may be more than a plain string. */
@@ -56,6 +58,10 @@ export class CommittedView implements MapView {
   }
 
   changed(): readonly never[] {
+    return NONE
+  }
+
+  logs(): readonly never[] {
     return NONE
   }
 

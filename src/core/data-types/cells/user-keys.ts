@@ -1,6 +1,8 @@
 /** The keys of users, in a map in which one key can have a million cells. */
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, isCell, parseCell } from './cells.ts'
+import { ranksOf } from '../read/ordered.ts'
+import { isOrdered } from '../table.ts'
 import type { PartLetter } from '../table.ts'
 import type { Cell } from './cells.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
@@ -60,7 +62,7 @@ function* plainNames(replica: Replica, from: string): Generator<string, undefine
 
 function afterCell(replica: Replica, { key, letter }: Cell): string {
   if (!replica.cellCounts.hasLookalikes) return AFTER_CELLS
-  return cellPrefix(key, String.fromCharCode(letter.charCodeAt(0) + 1))
+  return cellPrefix(key, letter.slice(0, -1) + String.fromCharCode(letter.charCodeAt(letter.length - 1) + 1))
 }
 
 /** Goes from key to key. */
@@ -110,6 +112,7 @@ export function sizeOfKey(
 ): number {
   const counts = replica.cellCounts.of(key)
   if (counts === undefined || counts[letter] === 0) return 0
+  if (isOrdered(letter)) return ranksOf(viewOf(replica), key, letter, wallMs).size
   if (wallMs >= counts.endsFrom) replica.cellCounts.endsFrom(key, firstEnd(replica, key))
   const view = viewOf(replica)
   if (!hasShown(view, { key, letter, generations: cellGenerations(view, key) }, wallMs)) return 0

@@ -18,6 +18,7 @@ import {
   together,
 } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
+import { sumOfDecimals } from './decimals.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 
 /**
@@ -33,20 +34,24 @@ export function takenOver(txn: WriteTransaction, items: Item[], generation: stri
   return hasPast(own, txn.wall) ? items : items.filter((item) => !isApart(item))
 }
 
+export type Increment = Pick<Shard, 'sum' | 'decimal'>
+
 /** The counts of this daemon with one more increment, and what was reset of them (K3). */
-export function counted(txn: WriteTransaction, name: string, counts: Counts, by: bigint): Counts {
+export function counted(txn: WriteTransaction, name: string, counts: Counts, by: Increment): Counts {
   const { actor, peer, next, wall, clockInDoubt } = txn
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
   const known = ownShard(txn, name, counts.plus)
   // Once a shard has a time, it must not lose it.
   const isRecent = known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < MEMORY_MS)
-  const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by)
+  const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by.sum)
+  const decimal = sumOfDecimals([isOpen ? known.decimal : undefined, by.decimal])
   const shard: Shard = {
     actor,
     start: isOpen ? known.start : next,
     at: next,
-    sum: isOpen ? known.sum + by : by,
+    sum: isOpen ? known.sum + by.sum : by.sum,
+    ...(decimal && { decimal }),
     // Without a time, a shard never becomes part of the past.
     ms: clockInDoubt ? Infinity : now,
   }

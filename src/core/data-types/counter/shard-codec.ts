@@ -6,13 +6,14 @@ import type { ActorId } from '../../dots/bytes.ts'
 import { ACTOR_BYTES, isCounter } from '../../dots/dot.ts'
 import { Tallies } from '../../wire/messages.ts'
 import type { Shard as WireShard } from '../../wire/messages.ts'
+import { parseDecimal } from './decimals.ts'
 import { shardId, PEER_BYTES } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
 
 /** In one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
 const SHARDS_MAX = 65_536
 /** Field numbers and wire types of `Tallies` and `Shard` in messages.proto. */
-const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40 }
+const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40, decimal: 50 }
 
 /** `actor` is that of the item, and is left out. */
 export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
@@ -23,7 +24,7 @@ export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Arra
 }
 
 /** Not by the generated code: the library writes a bigint from 2^31 to 2^32 wrongly. */
-function writeShard(wire: Writer, { actor, start, at, sum, ms }: Shard, itemActor: ActorId): void {
+function writeShard(wire: Writer, { actor, start, at, sum, ms, decimal }: Shard, itemActor: ActorId): void {
   const write = (tag: number, value: number | bigint): void => {
     if (value > Number.MAX_SAFE_INTEGER) wire.uint32(tag).uint64(BigInt(value))
     else if (value > 0) wire.uint32(tag).uint64Number(Number(value))
@@ -34,6 +35,7 @@ function writeShard(wire: Writer, { actor, start, at, sum, ms }: Shard, itemActo
   write(TAGS.at, at)
   write(TAGS.sum, zigzag(sum))
   write(TAGS.ms, ms === Infinity ? 0 : ms)
+  if (decimal !== undefined) wire.uint32(TAGS.decimal).string(decimal)
   wire.ldelim()
 }
 
@@ -52,12 +54,14 @@ export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefi
 
 function fromWire(decoded: readonly WireShard[], itemActor: ActorId): Shards | undefined {
   const shards = new Map<string, Shard>()
-  for (const { actor: name, start, at, sum, ms } of decoded) {
+  for (const { actor: name, start, at, sum, ms, decimal: text } of decoded) {
     const actor = name === undefined ? itemActor : toBinary(name)
     const isRun = actor.length === ACTOR_BYTES && isCounter(start) && isCounter(at)
     const isOfPast = actor.length === PEER_BYTES && start === 0 && Number.isSafeInteger(at)
     if (!isRun && !isOfPast) return undefined
-    const shard = { actor, start, at, sum: unzigzag(sum), ms: ms === 0 ? Infinity : ms }
+    const decimal = text === undefined ? undefined : parseDecimal(text)
+    if (text !== undefined && decimal === undefined) return undefined
+    const shard = { actor, start, at, sum: unzigzag(sum), ...(decimal && { decimal }), ms: ms === 0 ? Infinity : ms }
     shards.set(shardId(shard), shard)
   }
   return shards

@@ -11,6 +11,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
+import { negated, sumOfDecimals } from './decimals.ts'
 
 /** For how long a daemon may be partitioned, or how old a restored disk may be, while counters stay exact. */
 export const MEMORY_MS = 7 * 24 * 60 * 60_000
@@ -31,6 +32,8 @@ export interface Shard {
   /** Counter of the latest increment in `sum`. For a past: the moment up to which it includes shards, wall-clock milliseconds. */
   readonly at: number
   readonly sum: bigint
+  /** The total of its float increments (`decimals.ts`), beside `sum`. Absent if it had none. */
+  readonly decimal?: string | undefined
   /** When that was, wall-clock milliseconds, or later. Infinity until the clock is trusted, and for a past. */
   readonly ms: number
 }
@@ -84,6 +87,7 @@ export function join(...lists: readonly Shards[]): Shards {
 /** A total order. So if two copies of a shard differ, every daemon chooses the same one. */
 function isLater(a: Shard, b: Shard): boolean {
   if (a.at !== b.at) return a.at > b.at
+  if (a.decimal !== b.decimal) return (a.decimal ?? '') > (b.decimal ?? '')
   return a.sum === b.sum ? a.ms < b.ms : a.sum > b.sum
 }
 
@@ -104,6 +108,17 @@ export function together(counts: readonly Counts[]): Counts {
 
 export function valueOf({ plus, minus }: Counts): bigint {
   return sumOf(plus) - sumOf(minus)
+}
+
+/** What float increments add to `valueOf`. Undefined if no shard has had one since its last reset. */
+export function decimalOf({ plus, minus }: Counts): string | undefined {
+  const terms = []
+  for (const [id, { decimal, at }] of plus) {
+    if (decimal !== undefined && !knows(minus, id, at)) terms.push(decimal, negated(minus.get(id)?.decimal))
+  }
+  // A past includes shards that a reset knows by their own names.
+  for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negated(decimal))
+  return sumOfDecimals(terms)
 }
 
 /** Whether there are counts that no reset has seen. Their sum may be 0. */
@@ -185,7 +200,8 @@ function withPast(shards: Shards, peer: string, wallMs: number): Shards {
   if (!isWithinBounds(sum)) return shards
   const rest = new Map(shards)
   for (const shard of old) rest.delete(shardId(shard))
-  const past = { actor: peer, start: 0, at: before, sum, ms: Infinity }
+  const decimal = sumOfDecimals(old.map((shard) => shard.decimal))
+  const past = { actor: peer, start: 0, at: before, sum, ...(decimal && { decimal }), ms: Infinity }
   return rest.set(shardId(past), past)
 }
 

@@ -5,6 +5,9 @@
  */
 import { NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { keyOfCell, parseCell } from '../cells/cells.ts'
+import { BY_LETTER, isPartLetter } from '../table.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
 import { Unfinished } from '../write/transaction.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
@@ -61,12 +64,16 @@ export function convertTimed(
 /**
  * Writes everything of format 2 again in format 1 (E13). No peer has seen it, so the new dots race with nothing. What has expired
  * is deleted. Clients must not write meanwhile.
+ *
+ * If format 1 cannot hold one of the keys, it changes nothing, and gives that key to `blocked`.
  */
-export function revertingToFormat1(): Command<void> {
+export function revertingToFormat1(blocked: (key: string) => void): Command<void> {
   let generations: Generation[] | undefined
   let at = 0
   let last: string | undefined
   return (txn) => {
+    const obstacle = generations === undefined ? keyOfFormat2(txn.committed, txn.wall) : undefined
+    if (obstacle !== undefined) return blocked(obstacle)
     generations ??= [...txn.committed.generations.all()]
     for (; at < generations.length; at++) {
       const generation = generations[at]!
@@ -102,6 +109,21 @@ export function revertingToFormat1(): Command<void> {
       last = undefined
     }
   }
+}
+
+/** One that has not expired. */
+function keyOfFormat2(replica: Replica, wall: number): string | undefined {
+  for (const item of replica.fromKey('')) {
+    if (item.generation === undefined || !needsFormat2(item)) continue
+    if ((replica.generations.of(item)?.deadline ?? NEVER) > wall) return keyOfCell(item.key)
+  }
+  return undefined
+}
+
+function needsFormat2(item: Item): boolean {
+  const letter = parseCell(item.key)?.letter
+  if (isPartLetter(letter) && BY_LETTER[letter].format > 1) return true
+  return item.hasCounts && [...countsOf(item).plus.values()].some(({ decimal }) => decimal !== undefined)
 }
 
 function isCounting({ hasCounts }: Item): boolean {

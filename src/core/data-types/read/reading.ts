@@ -3,6 +3,7 @@
  *
  * Concurrent writes can leave cells of several types for one key. `table.ts` says which one is shown. Nothing is dropped.
  */
+import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
@@ -12,7 +13,8 @@ import { keyTtlOf, stateOf } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import { cellsInOrder, cellsWith } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { clamp, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
+import { DECIMAL_CHARS_MAX, parseDecimal, shownDecimal, sumOfDecimals } from '../counter/decimals.ts'
+import { clamp, decimalOf, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { BY_LETTER, COLLECTION_TYPES, PART_LETTERS } from '../table.ts'
@@ -31,8 +33,8 @@ export interface CellValue {
   /** All visible ones, the winner first. */
   registers: readonly Item[]
   counts: Counts
-  /** For a counter. Absent if nothing was counted, or if the register is not a number. */
-  number: bigint | undefined
+  /** For a counter: as text unless it is a whole number of 64 bits. Absent if nothing was counted, or if the register is not a number. */
+  number: bigint | string | undefined
 }
 
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
@@ -57,10 +59,30 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   const counts = together(visible.map(countsOf))
   const isCounter = isCounted(counts)
   if (register === undefined && !isCounter) return undefined
-  const base = register === undefined ? 0n : integerOf(register.value())
-  const number = isCounter && base !== undefined ? base + valueOf(counts) : undefined
+  const number = isCounter ? numberOf(register?.value(), counts) : undefined
   const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
   return { register, registers, counts, number }
+}
+
+/** The counts on top of a string. Whole increments alone count only on a whole number, as in format 1. */
+export function numberOf(string: Uint8Array | undefined, counts: Counts): bigint | string | undefined {
+  const decimal = decimalOf(counts)
+  if (decimal === undefined) {
+    const base = string === undefined ? 0n : integerOf(string)
+    return base === undefined ? undefined : base + valueOf(counts)
+  }
+  const base = string === undefined ? '0' : decimalIn(string)
+  if (base === undefined) return undefined
+  const text = shownDecimal(sumOfDecimals([base, decimal, String(valueOf(counts))])!)
+  return integerOf(fromBinary(text)) ?? text
+}
+
+export function decimalIn(value: Uint8Array): string | undefined {
+  return value.length > DECIMAL_CHARS_MAX ? undefined : parseDecimal(toBinary(value))
+}
+
+export function numberBytes(number: bigint | string): Uint8Array {
+  return fromBinary(typeof number === 'string' ? number : String(clamp(number)))
 }
 
 /** A whole number in the form that Redis accepts: no sign before a positive one, no zeros before it, at most 64 bits. */
@@ -252,6 +274,6 @@ function entriesBy(cells: typeof cellsWith) {
 
 /** The text of a string or a field: the number of a counter, or the bytes of the register that is shown. */
 export function bytesOf({ number, register }: CellValue): Uint8Array {
-  if (number !== undefined) return new TextEncoder().encode(String(clamp(number)))
+  if (number !== undefined) return numberBytes(number)
   return register?.value() ?? new Uint8Array(0)
 }

@@ -9,9 +9,9 @@ import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellName, parseCell } from '../cells/cells.ts'
 import { deadlineOfItem, unexpiredIn } from '../../expiry/expiring.ts'
-import { bytesOf, entriesOf, expiryOf, isVisible, readCell, viewOf } from './reading.ts'
+import { entriesOf, expiryOf, isVisible, numberBytes, numberOf, readCell, viewOf } from './reading.ts'
 import type { CellValue } from './reading.ts'
-import { clamp, isCounted, valueOf } from '../counter/shards.ts'
+import { isCounted } from '../counter/shards.ts'
 import { COLLECTION_TYPES } from '../table.ts'
 import type { ValueKind } from '../table.ts'
 import { sizeOfKey } from '../cells/user-keys.ts'
@@ -73,9 +73,7 @@ export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
 function counterOf(cell: CellValue, visible: readonly Item[]): Shown | undefined {
   if (!isCounted(cell.counts)) return undefined
   const item = visible[0]!
-  const { number } = cell
-  if (number !== undefined) return { kind: 'counter', item, value: bytesOf(cell), expiry: 0 }
-  const value = new TextEncoder().encode(String(clamp(valueOf(cell.counts))))
+  const value = numberBytes(cell.number ?? numberOf(undefined, cell.counts)!)
   return { kind: 'counter', item, value, expiry: 0 }
 }
 

@@ -6,15 +6,19 @@ import type { Progress } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { COUNTER_OPERATIONS } from './counter.ts'
 import { HASH, HASH_OPERATIONS } from './hash.ts'
+import { LIST, LIST_OPERATIONS } from './list.ts'
 import type { CollectionModule, Operations, Outcome } from './module.ts'
 import { SET, SET_OPERATIONS } from './set.ts'
+import { SORTED_SET, SORTED_SET_OPERATIONS } from './sorted-set.ts'
 
-export const MODULES: Readonly<Record<Collection, CollectionModule>> = { hash: HASH, set: SET }
+export const MODULES: Readonly<Record<Collection, CollectionModule>> = { hash: HASH, set: SET, zset: SORTED_SET, list: LIST }
 
 const ALL: Operations<OperationName> = {
   ...COUNTER_OPERATIONS,
   ...HASH_OPERATIONS,
   ...SET_OPERATIONS,
+  ...SORTED_SET_OPERATIONS,
+  ...LIST_OPERATIONS,
   expire: (txn, key, { expiresAt }, progress) => ({
     foundNothing: !setExpiry(txn, key, Math.floor(expiresAt), progress),
   }),

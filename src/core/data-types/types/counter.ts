@@ -3,21 +3,25 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
+import { toBinary } from '../../dots/bytes.ts'
 import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
 import { currentItems, isPartOf } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { counted, takenOver } from '../counter/own-counts.ts'
+import type { Increment } from '../counter/own-counts.ts'
+import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
 import { isWithinBounds, OWN_SHARDS_MAX, together } from '../counter/shards.ts'
 import * as format1 from '../format1/writing.ts'
-import { integerOf, readCellOf } from '../read/reading.ts'
+import { bytesOf, decimalIn, integerOf, readCellOf } from '../read/reading.ts'
 import { joined, needKind } from '../write/key-writes.ts'
 import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { Operations } from './module.ts'
 
-export const COUNTER_OPERATIONS: Operations<'incr'> = {
+export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
+  incrfloat: (txn, key, { by }) => ({ value: incrementFloat(txn, key, by) }),
   incr: (txn, key, { by = 1n }) => ({ value: String(increment(txn, key, by)) }),
 }
 
@@ -26,25 +30,43 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
   const exists = needKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
-  const base = shown?.register === undefined ? 0n : integerOf(shown.register.value())
-  if (base === undefined) {
+  const current = shown === undefined ? 0n : (shown.number ?? integerOf(bytesOf(shown)))
+  if (typeof current !== 'bigint') {
     const what = field === undefined ? 'the value' : 'the field'
     throw new RefusedWrite('NOT_AN_INTEGER', `${what} is not a whole number of at most 64 bits`)
   }
-  const value = (shown?.number ?? base) + by
+  const value = current + by
   if (!isWithinBounds(value) || !isWithinBounds(by)) {
     const message = 'the result would need more than 64 bits: nothing was changed'
     throw new RefusedWrite('OUT_OF_RANGE', message)
   }
-  addToCell(txn, { key, name, exists }, by)
+  addToCell(txn, { key, name, exists }, { sum: by })
   return value
 }
 
+/** The same with a number in decimal or scientific notation. The sum is exact, and shown with at most 17 decimal places. */
+export function incrementFloat(txn: WriteTransaction, key: string, by: string, field?: string): string {
+  const exists = needKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
+  const name = field === undefined ? key : cellName(key, 'f', field)
+  const shown = readCellOf(txn, key, name, txn.wall)
+  const [current, decimal] = [shown === undefined ? '0' : decimalIn(bytesOf(shown)), parseDecimal(by)]
+  if (current === undefined || decimal === undefined) {
+    const what = decimal === undefined ? 'increment' : field === undefined ? 'value' : 'field'
+    throw new RefusedWrite('NOT_A_NUMBER', `the ${what} is not a number`)
+  }
+  if (![decimal, sumOfDecimals([current, decimal])].every((one) => Number.isFinite(Number(one)))) {
+    throw new RefusedWrite('OUT_OF_RANGE', 'the result would be beyond 1.8e308: nothing was changed')
+  }
+  txn.needFormat2('float counters')
+  addToCell(txn, { key, name, exists }, { sum: 0n, decimal })
+  return toBinary(bytesOf(readCellOf(txn, key, name, txn.wall)!))
+}
+
 /** Writes the shards of this daemon again, with one more increment. `exists`: the key does. */
-function addToCell(
+export function addToCell(
   txn: WriteTransaction,
   { key, name, exists }: { key: string; name: string; exists: boolean },
-  by: bigint,
+  by: Increment,
 ): void {
   const { items, ...ttl } =
     txn.format === 1

@@ -13,14 +13,14 @@ import { joined, needKind, removeCell, replaced } from '../write/key-writes.ts'
 import { lifetimeOf } from '../write/renewing.ts'
 import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { increment } from './counter.ts'
+import { increment, incrementFloat } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
 export const HASH: CollectionModule = {
   copy: (txn, key, field, cell) => setField(txn, key, field, bytesOf(cell)),
 }
 
-export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr'> = {
+export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat'> = {
   hset: (txn, key, { field, value, beside = false, anySiblings = false }) => ({
     added: beside
       ? addToField(txn, key, toBinary(field), { value, anySiblings })
@@ -30,6 +30,7 @@ export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr'> = {
   hincr: (txn, key, { field, by = 1n }) => ({
     value: String(increment(txn, key, by, toBinary(field))),
   }),
+  hincrfloat: (txn, key, { field, by }) => ({ value: incrementFloat(txn, key, by, toBinary(field)) }),
 }
 
 /** HSET of one field. Returns whether the field is new. */

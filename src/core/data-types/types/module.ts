@@ -8,6 +8,8 @@ import type { WriteTransaction } from '../write/transaction.ts'
 export interface Outcome extends KindWritten {
   /** A removal found nothing visible. It may still have removed what had expired. */
   foundNothing?: boolean
+  /** What a pop has taken. */
+  element?: Uint8Array
 }
 
 /** Its rows of `OPERATIONS`. `progress` is the same object when an operation continues in the next commit. */

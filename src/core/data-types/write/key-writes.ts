@@ -11,12 +11,14 @@ import { recordName } from '../../expiry/generation.ts'
 import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
+import type { Ranked, Ranks } from '../cells/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { leaveTombstones } from '../counter/resets.ts'
 import { convertTimed } from '../format1/converting.ts'
 import type { Converting } from '../format1/converting.ts'
 import { removeKeyTtl } from '../format1/expiry-writes.ts'
 import * as format1 from '../format1/writing.ts'
+import { ranksOf } from '../read/ordered.ts'
 import { kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
 import type { KeyKind } from '../read/reading.ts'
 import { BY_LETTER, labelOf, PART_LETTERS } from '../table.ts'
@@ -31,6 +33,8 @@ export interface Progress extends format1.Progress, Converting {
   /** EXPIRE has written its records, or has turned out to be a DEL. */
   hasRecords?: boolean
   isDelete?: boolean
+  /** Of `removeRanked`: what it has chosen, how far it has come, and how many it has removed. */
+  ranked?: { parts: readonly Ranked[]; at: number; removed: number }
 }
 
 /** A write joins the visible generation with the latest deadline. If the key shows nothing, it begins one (E1). */
@@ -63,6 +67,30 @@ export function removeCell(
   const wasThere = readCellOf(txn, key, name, txn.wall) !== undefined
   clearCell(txn, key, name)
   return wasThere
+}
+
+/**
+ * Removes the parts of a sorted set or a list that `choose` gives. Returns how many. Very many take several commits; a member
+ * whose score changes meanwhile stays.
+ */
+export function removeRanked(
+  txn: WriteTransaction,
+  key: string,
+  letter: PartLetter,
+  progress: Progress,
+  choose: (ranks: Ranks) => readonly Ranked[],
+): number {
+  if (progress.ranked === undefined && !needKind(txn, key, [BY_LETTER[letter].kind])) return 0
+  const ranks = ranksOf(txn, key, letter, txn.wall)
+  const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
+  for (; state.at < state.parts.length; state.at++) {
+    if (txn.isFull) throw new Unfinished()
+    const { field, score } = state.parts[state.at]!
+    if (ranks.get(field)?.score !== score) continue
+    clearCell(txn, key, cellName(key, letter, field))
+    state.removed++
+  }
+  return state.removed
 }
 
 /**

@@ -6,6 +6,7 @@ import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
 import { isOfKinds, isRecordName } from '../cells/cells.ts'
 import { generationOf } from '../../expiry/generation.ts'
+import { decimalOf } from '../counter/shards.ts'
 import { readCell } from '../read/reading.ts'
 import type { CellValue } from '../read/reading.ts'
 
@@ -43,6 +44,8 @@ function isOfOneGeneration(items: readonly Item[]): boolean {
 function readsAlike(a: CellValue | undefined, b: CellValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
+  // A score is not in `number`.
+  if (decimalOf(a.counts) !== decimalOf(b.counts)) return false
   return a.registers.every((one, index) => isSame(one, b.registers[index]!))
 }
 

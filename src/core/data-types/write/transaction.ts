@@ -152,6 +152,11 @@ export class WriteTransaction implements MapView {
     return [this.#host.change.cellsChanged(key, letter), this.#names.with(cellPrefix(key, letter))]
   }
 
+  logs(key: string, letter: Letter): readonly (readonly string[])[] {
+    const prefix = cellPrefix(key, letter)
+    return [this.#host.change.cellLog(prefix), this.#names.log(prefix)].filter((log) => log !== undefined)
+  }
+
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[] {
     return [this.#host.change.counts.of(key), this.#counts.of(key)]
   }
@@ -228,7 +233,7 @@ export class WriteTransaction implements MapView {
       this.#add({ dot, item: undefined, gone: gone.slice(at, at + SUPERSEDES_MAX) })
     }
     if (isCell(name) || item?.hasCounts === true) this.#hasKinds = true
-    if (!this.#cells.has(name)) this.#names.add(name)
+    this.#names.add(name)
     const all = item === undefined ? kept : [...kept, item]
     this.#cells.set(name, all.length > 1 ? all.toSorted(winnerFirst) : all)
   }
@@ -240,10 +245,16 @@ export class WriteTransaction implements MapView {
     for (const letter of PART_LETTERS) {
       const prefix = empty[letter]
       if (prefix === undefined) continue
-      const ofKey = prefix.slice(0, -1)
+      const ofKey = prefix.slice(0, -letter.length)
       const isTtl = name === `${ofKey}t` || name.startsWith(`${ofKey}e`)
       if (isTtl || name.startsWith(prefix)) empty[letter] = undefined
     }
+  }
+
+  /** Refuses a write that older daemons could not read. `what` is a plural. */
+  needFormat2(what: string): void {
+    if (this.format > 1) return
+    throw new RefusedWrite('NEEDS_UPGRADE', `${what} need format 2, but ${this.committed.whyFormat1()}`)
   }
 
   /** Refuses a value that is too large. */

@@ -1,0 +1,107 @@
+/**
+ * The ranks of sorted sets and lists: an index in memory for each large one, never stored. `read/ordered.ts` keeps it up to date.
+ */
+import type { Item } from '../../map/item.ts'
+import { RangeIndex } from '../../map/range-index.ts'
+import { isOrdered } from '../table.ts'
+import type { PartLetter } from '../table.ts'
+import { parseCell, prefixOfCell } from './cells.ts'
+
+/** What a part takes in an index, about. */
+const RANKED_BYTES = 130
+
+/** A visible part. The elements of a list all have the score 0, so their names decide. */
+export interface Ranked {
+  readonly field: string
+  readonly score: number
+}
+
+function compare(a: Ranked, b: Ranked): number {
+  if (a.score !== b.score) return a.score < b.score ? -1 : 1
+  return a.field === b.field ? 0 : a.field < b.field ? -1 : 1
+}
+
+/** The visible parts of one key by (score, name). It is valid until the next write or read of the key. Ranks begin at 0. */
+export interface Ranks {
+  readonly size: number
+  at(rank: number): Ranked | undefined
+  get(field: string): Ranked | undefined
+  rankOf(field: string): number | undefined
+  /** How many parts come before the first one for which `isBefore` is false. */
+  countWhile(isBefore: (part: Ranked) => boolean): number
+  /** From rank `start` up to rank `end`, without that one. */
+  slice(start: number, end: number): Ranked[]
+}
+
+export class Order implements Ranks {
+  /** Names of cells whose committed items have changed since they were read. */
+  readonly stale = new Set<string>()
+  /** Which generations were alive when the cells were read. */
+  alive: ReadonlyMap<string, boolean> = new Map()
+  /** The logs of uncommitted changes that it includes, and how much of each. */
+  included: { log: readonly string[]; length: number }[] = []
+  readonly #tree = new RangeIndex<Ranked>({ compare })
+  readonly #byField = new Map<string, Ranked>()
+
+  get size(): number {
+    return this.#tree.size
+  }
+
+  at(rank: number): Ranked | undefined {
+    return this.#tree.at(rank)
+  }
+
+  get(field: string): Ranked | undefined {
+    return this.#byField.get(field)
+  }
+
+  rankOf(field: string): number | undefined {
+    const part = this.#byField.get(field)
+    return part && this.#tree.rank((one) => compare(one, part))
+  }
+
+  countWhile(isBefore: (part: Ranked) => boolean): number {
+    return this.#tree.rank((part) => (isBefore(part) ? -1 : 1))
+  }
+
+  slice(start: number, end: number): Ranked[] {
+    const first = this.#tree.at(start)
+    if (first === undefined) return []
+    const cursor = this.#tree.from((part) => compare(part, first))
+    return Array.from({ length: Math.min(end, this.size) - start }, () => cursor.take()!)
+  }
+
+  /** Without a score, the part is not visible. */
+  set(field: string, score: number | undefined): void {
+    const old = this.#byField.get(field)
+    if (old?.score === score) return
+    if (old !== undefined) this.#tree.delete(old)
+    if (score === undefined) return void this.#byField.delete(field)
+    const part = { field, score }
+    this.#byField.set(field, part)
+    this.#tree.insert(part)
+  }
+}
+
+export class Orders {
+  /** By the prefix of their cells. */
+  readonly kept = new Map<string, Order>()
+  /** Those to look at after the next commit. */
+  readonly touched = new Map<string, { key: string; letter: PartLetter }>()
+  #items = 0
+
+  /** Small keys have no index, but cost as much here: so the memory of a map is the same on every daemon. */
+  get bytes(): number {
+    return this.#items * RANKED_BYTES
+  }
+
+  /** An item is held from now on (1), or not any more (-1). */
+  count({ key: name }: Item, by: 1 | -1): void {
+    const cell = parseCell(name)
+    if (cell === undefined || !isOrdered(cell.letter)) return
+    const prefix = prefixOfCell(name, cell)
+    this.#items += by
+    this.touched.set(prefix, { key: cell.key, letter: cell.letter })
+    this.kept.get(prefix)?.stale.add(name)
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * Sorted sets and lists by rank, in O(log n), also inside a write.
+ *
+ * A key has one index (`cells/orders.ts`). It shows the view that asked last, with its uncommitted changes. For another view,
+ * only those cells are read again that either of the two has changed.
+ */
+import { cellGenerations } from '../../expiry/expiring.ts'
+import type { Replica } from '../../map/replica.ts'
+import { cellPrefix } from '../cells/cells.ts'
+import { viewOf } from '../cells/map-view.ts'
+import type { MapView } from '../cells/map-view.ts'
+import { Order } from '../cells/orders.ts'
+import type { Ranks } from '../cells/orders.ts'
+import { BY_LETTER } from '../table.ts'
+import type { PartLetter } from '../table.ts'
+import { entriesOf, readCellOf } from './reading.ts'
+import type { CellValue } from './reading.ts'
+import { scoreOf } from './scores.ts'
+
+/** A key with no more items than this keeps no index: it would take more memory than the items. */
+const UNINDEXED_MAX = 8
+/** Sorts after every name with the same prefix: names have one byte in each character. */
+const AFTER = '\u0100'
+
+/** The visible parts of a key, also where another type is shown. */
+export function ranksOf(view: MapView, key: string, letter: PartLetter, wallMs: number): Ranks {
+  const { orders } = view.committed
+  const prefix = cellPrefix(key, letter)
+  const logs = view.logs(key, letter)
+  const alive = new Map(cellGenerations(view, key).map((one) => [one.id, one.deadline > wallMs]))
+  const scoreIn = (cell: CellValue): number => (BY_LETTER[letter].order === 'score' ? scoreOf(cell) : 0)
+  let order = orders.kept.get(prefix)
+  if (order === undefined || differ(order.alive, alive)) {
+    order = new Order()
+    if ([...alive.values()].includes(true)) {
+      for (const { field, value } of entriesOf(view, key, letter, wallMs)) order.set(field, scoreIn(value))
+    }
+    const items = logs.reduce((sum, { length }) => sum + length, heldItems(view.committed, prefix))
+    if (items > UNINDEXED_MAX) orders.kept.set(prefix, order)
+    else orders.kept.delete(prefix)
+    // The write may be refused, and leave a small key.
+    if (logs.length > 0) orders.touched.set(prefix, { key, letter })
+  } else {
+    markChanged(order, logs)
+    for (const name of order.stale) {
+      const cell = readCellOf(view, key, name, wallMs)
+      order.set(name.slice(prefix.length), cell && scoreIn(cell))
+    }
+    order.stale.clear()
+  }
+  order.alive = alive
+  order.included = logs.map((log) => ({ log, length: log.length }))
+  return order
+}
+
+/** Whether a generation has expired, or has come back. */
+function differ(before: ReadonlyMap<string, boolean>, now: ReadonlyMap<string, boolean>): boolean {
+  for (const [id, isAlive] of now) if (before.get(id) === !isAlive) return true
+  return false
+}
+
+/** Logs only grow. So of one that the index includes, only the rest is new. */
+function markChanged({ stale, included }: Order, logs: readonly (readonly string[])[]): void {
+  for (const { log, length } of included) {
+    if (!logs.includes(log)) for (let at = 0; at < length; at++) stale.add(log[at]!)
+  }
+  for (const log of logs) {
+    const known = included.find((one) => one.log === log)?.length ?? 0
+    for (let at = known; at < log.length; at++) stale.add(log[at]!)
+  }
+}
+
+function heldItems(replica: Replica, prefix: string): number {
+  return replica.rankOfName(prefix + AFTER) - replica.rankOfName(prefix)
+}
+
+/** After a commit and after loading. So no reader has to build an index, and none is kept for a key that is gone. */
+export function updateOrders(replica: Replica, wallMs: number): void {
+  const { kept, touched } = replica.orders
+  if (touched.size === 0) return
+  for (const [prefix, { key, letter }] of touched) {
+    if (heldItems(replica, prefix) <= UNINDEXED_MAX) kept.delete(prefix)
+    else ranksOf(viewOf(replica), key, letter, wallMs)
+  }
+  touched.clear()
+}
+
+/** Ranks as Redis takes them: `stop` is included, and negative ones count from the end. Returns them as `slice` takes them. */
+export function rankRange(size: number, start: number, stop: number): [start: number, end: number] {
+  const first = Math.min(Math.max(start < 0 ? size + start : start, 0), size)
+  const end = Math.min((stop < 0 ? size + stop : stop) + 1, size)
+  return [first, Math.max(first, end)]
+}

@@ -1,0 +1,130 @@
+/**
+ * Lists, for feeds and logs: one cell for each element, in the order of their names.
+ *
+ *     position (8 bytes), actor (16), counter (8)
+ *
+ * A push to the right takes the time as its position, or one more than the last element has. A push to the left mirrors that below
+ * zero. So concurrent pushes all stay, ordered by time, and the elements of one push stay together. A pop or a trim removes what it
+ * sees: two daemons can pop the same element.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { sameBytes, toBinary } from '../../dots/bytes.ts'
+import { cellName } from '../cells/cells.ts'
+import type { MapView } from '../cells/map-view.ts'
+import type { Ranked, Ranks } from '../cells/orders.ts'
+import { rankRange, ranksOf } from '../read/ordered.ts'
+import { bytesOf, readCellOf } from '../read/reading.ts'
+import { clearCell, joined, needKind, removeRanked } from '../write/key-writes.ts'
+import type { Progress } from '../write/key-writes.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+import type { CollectionModule, Operations, Outcome } from './module.ts'
+
+export type End = 'left' | 'right'
+
+/** Positions in one millisecond. With more pushes than that, they run ahead of the clock. */
+const POSITIONS_PER_MS = 2n ** 16n
+/** Leaves half of the positions for pushes after a clock that was far ahead. */
+const MS_MAX = 2 ** 46
+const ZERO = 2n ** 63n
+const UINT64_MAX = 2n ** 64n - 1n
+
+export const LIST: CollectionModule = {
+  merged: bytesOf,
+  copy: (txn, key, _name, cell) => pushElements(txn, key, 'right', [bytesOf(cell)]),
+}
+
+export const LIST_OPERATIONS: Operations<'lpush' | 'rpush' | 'lpop' | 'rpop' | 'ltrim' | 'lrem'> = {
+  lpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'left', [value]) }),
+  rpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'right', [value]) }),
+  lpop: (txn, key) => popped(popElement(txn, key, 'left')),
+  rpop: (txn, key) => popped(popElement(txn, key, 'right')),
+  ltrim: (txn, key, { start, stop }, progress) => removed(trimList(txn, key, start, stop, progress)),
+  lrem: (txn, key, { value, count = 0 }, progress) => removed(removeElements(txn, key, value, count, progress)),
+}
+
+function popped(element: Uint8Array | undefined): Outcome {
+  return element === undefined ? { foundNothing: true } : { element }
+}
+
+function removed(count: number): Outcome {
+  return { foundNothing: count === 0, count }
+}
+
+/** The value of a part that `ranksOf` has given. Undefined if it was removed since. */
+export function elementAt(view: MapView, key: string, { field }: Ranked, wallMs: number): Uint8Array | undefined {
+  const cell = readCellOf(view, key, cellName(key, 'list', field), wallMs)
+  return cell && bytesOf(cell)
+}
+
+/** LPUSH and RPUSH: each value goes to the end in its turn. Returns the length of the list. */
+export function pushElements(txn: WriteTransaction, key: string, end: End, values: readonly Uint8Array[]): number {
+  const exists = needKind(txn, key, ['list'])
+  txn.needFormat2('lists')
+  for (const value of values) txn.checkValue(value)
+  const ranks = exists ? ranksOf(txn, key, 'list', txn.wall) : undefined
+  const before = ranks?.size ?? 0
+  const start = uint64(nextPosition(txn.wall, end, ranks && endOf(ranks, end))) + txn.actor
+  let lifetime = joined(txn, key, exists)
+  for (const [at, value] of values.entries()) {
+    // The first element of a new list has begun its generation.
+    if (at === 1 && !exists) lifetime = joined(txn, key, true)
+    const counter = end === 'right' ? BigInt(txn.next) : UINT64_MAX - BigInt(txn.next)
+    txn.mutate(cellName(key, 'list', start + uint64(counter)), [], { value, lifetime })
+  }
+  return before + values.length
+}
+
+function endOf(ranks: Ranks, end: End): Ranked | undefined {
+  return ranks.at(end === 'left' ? 0 : ranks.size - 1)
+}
+
+function nextPosition(wallMs: number, end: End, last: Ranked | undefined): bigint {
+  const sign = end === 'right' ? 1n : -1n
+  const byTime = BigInt(Math.min(Math.max(Math.floor(wallMs), 0), MS_MAX)) * POSITIONS_PER_MS
+  const afterLast = last === undefined ? 0n : sign * (positionOf(last) - ZERO) + 1n
+  return ZERO + sign * (afterLast > byTime ? afterLast : byTime)
+}
+
+function positionOf({ field }: Ranked): bigint {
+  let position = 0n
+  for (let at = 0; at < 8; at++) position = (position << 8n) | BigInt(field.charCodeAt(at))
+  return position
+}
+
+/** Big-endian, as a binary string. */
+function uint64(number: bigint): string {
+  const bytes = new Uint8Array(8)
+  new DataView(bytes.buffer).setBigUint64(0, number)
+  return toBinary(bytes)
+}
+
+/** LPOP and RPOP of one element. Undefined if there is none. */
+export function popElement(txn: WriteTransaction, key: string, end: End): Uint8Array | undefined {
+  if (!needKind(txn, key, ['list'])) return undefined
+  const part = endOf(ranksOf(txn, key, 'list', txn.wall), end)!
+  const value = elementAt(txn, key, part, txn.wall)
+  clearCell(txn, key, cellName(key, 'list', part.field))
+  return value
+}
+
+/** LTRIM: keeps the ranks from `start` to `stop`. It stores no limit. Returns how many it has removed. */
+export function trimList(txn: WriteTransaction, key: string, start: number, stop: number, progress: Progress): number {
+  return removeRanked(txn, key, 'list', progress, (ranks) => {
+    const [first, end] = rankRange(ranks.size, start, stop)
+    return [...ranks.slice(0, first), ...ranks.slice(end, ranks.size)]
+  })
+}
+
+/** LREM: the first `count` elements with this value; the last ones if it is negative, all if it is 0. Returns how many. */
+export function removeElements(txn: WriteTransaction, key: string, value: Uint8Array, count: number, progress: Progress): number {
+  return removeRanked(txn, key, 'list', progress, (ranks) => {
+    const found: Ranked[] = []
+    const wanted = Math.abs(count) || Infinity
+    for (let at = 0; at < ranks.size && found.length < wanted; at++) {
+      const part = ranks.at(count < 0 ? ranks.size - 1 - at : at)!
+      if (sameBytes(elementAt(txn, key, part, txn.wall)!, value)) found.push(part)
+    }
+    return found
+  })
+}

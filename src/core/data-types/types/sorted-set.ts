@@ -1,0 +1,84 @@
+/**
+ * Sorted sets: one cell for each member, with a score that is a register and a counter (`read/scores.ts`).
+ *
+ * Of concurrent ZADDs the latest wins; with GT the greatest, with LT the least. Concurrent increments add up. A removal takes what it
+ * has seen: a concurrent ZADD stays, and so does a concurrent increment, alone.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import { cellName } from '../cells/cells.ts'
+import type { MapView } from '../cells/map-view.ts'
+import { leaveTombstones } from '../counter/resets.ts'
+import { readCellOf } from '../read/reading.ts'
+import { encodeScore, scoreOf } from '../read/scores.ts'
+import type { Keep } from '../read/scores.ts'
+import { scoreText } from '../table.ts'
+import { joined, needKind, removeCell, replaced } from '../write/key-writes.ts'
+import { RefusedWrite } from '../write/transaction.ts'
+import type { WriteTransaction } from '../write/transaction.ts'
+import { addToCell } from './counter.ts'
+import type { CollectionModule, Operations } from './module.ts'
+
+export const SORTED_SET: CollectionModule = {
+  merged: (cell) => encodeScore(scoreOf(cell)),
+  copy: (txn, key, member, cell) => setScore(txn, key, member, scoreOf(cell)),
+}
+
+export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
+  zadd: (txn, key, { member, score, greater = false, less = false }) => {
+    if (greater && less) throw new RefusedWrite('BAD_ARGUMENT', 'give greater or less, not both')
+    const keep = greater ? 'greater' : less ? 'less' : undefined
+    const { before, after } = setScore(txn, key, toBinary(member), score, keep)
+    return { added: before === undefined, value: scoreText(after) }
+  },
+  zincr: (txn, key, { member, by = 1 }) => ({
+    value: scoreText(incrementScore(txn, key, toBinary(member), by)),
+  }),
+  zrem: (txn, key, { member }) => ({
+    foundNothing: !removeCell(txn, key, 'score', toBinary(member)),
+  }),
+}
+
+export function scoreAt(view: MapView, key: string, member: string, wallMs: number): number | undefined {
+  const cell = readCellOf(view, key, cellName(key, 'score', member), wallMs)
+  return cell && scoreOf(cell)
+}
+
+/** ZADD of one member. Without `keep`, it gets a new dot even if it has this score already (K8). */
+export function setScore(
+  txn: WriteTransaction,
+  key: string,
+  member: string,
+  score: number,
+  keep?: Keep,
+): { before: number | undefined; after: number } {
+  const exists = begin(txn, key)
+  const before = scoreAt(txn, key, member, txn.wall)
+  if (before !== undefined && keep !== undefined) {
+    if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
+  }
+  const name = cellName(key, 'score', member)
+  const lifetime = joined(txn, key, exists)
+  const gone = leaveTombstones(txn, key, name, replaced(txn, key, name))
+  txn.mutate(name, gone, { value: encodeScore(score, keep), lifetime })
+  return { before, after: score }
+}
+
+/** ZINCRBY. Returns the score as this daemon knows it. */
+export function incrementScore(txn: WriteTransaction, key: string, member: string, by: number): number {
+  const exists = begin(txn, key)
+  const sum = (scoreAt(txn, key, member, txn.wall) ?? 0) + by
+  if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
+  // Only a register can be infinite.
+  if (!Number.isFinite(sum)) return setScore(txn, key, member, sum).after
+  addToCell(txn, { key, name: cellName(key, 'score', member), exists }, { sum: 0n, decimal: String(by) })
+  return scoreAt(txn, key, member, txn.wall)!
+}
+
+/** Returns whether the key exists. */
+function begin(txn: WriteTransaction, key: string): boolean {
+  const exists = needKind(txn, key, ['zset'])
+  txn.needFormat2('sorted sets')
+  return exists
+}
