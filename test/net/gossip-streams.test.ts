@@ -1,8 +1,11 @@
 /** What the watchdog repairs when gossipsub has lost a stream or a peer. */
 import assert from 'node:assert/strict'
 import type { PeerId, Stream } from '@libp2p/interface'
-import { GossipStreams } from '../../src/net/gossip/gossip-streams.ts'
-import type { GossipSubStreams, StreamsWatched } from '../../src/net/gossip/gossip-streams.ts'
+import { GossipStreams } from '../../src/net/libp2p/patches/gossip-streams.ts'
+import type {
+  GossipSubStreams,
+  StreamsWatched,
+} from '../../src/net/libp2p/patches/gossip-streams.ts'
 import { LINK_PROTOCOL } from '../../src/net/link/link.ts'
 import { MemoryConnection } from './memory-connection.ts'
 

@@ -1,6 +1,6 @@
 /** The packets that the muxer sends, and those that it saves. */
 import assert from 'node:assert/strict'
-import { muxer } from '../../src/net/libp2p/muxer.ts'
+import { muxer } from '../../src/net/libp2p/patches/muxer.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { MINUTE_MS } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'

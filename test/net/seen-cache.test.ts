@@ -1,6 +1,6 @@
 /** For how long a seen payload is remembered. */
 import assert from 'node:assert/strict'
-import { SeenCache } from '../../src/net/gossip/seen-cache.ts'
+import { SeenCache } from '../../src/net/libp2p/patches/seen-cache.ts'
 
 describe('the cache of seen payloads', () => {
   it('keeps each for its time, counted from its first arrival, or until it is cleared', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { MessageStream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { coalesceWrites } from '../../src/net/libp2p/write-coalescing.ts'
+import { coalesceWrites } from '../../src/net/libp2p/patches/write-coalescing.ts'
 
 describe('a joined connection', () => {
   it('passes the pieces of one send on as one, and says whether there is room', () => {

@@ -49,7 +49,7 @@ import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents, NoiseExtensions } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
 import { HearsayError } from '../../errors.ts'
-import { coalesceWrites } from '../libp2p/write-coalescing.ts'
+import { coalesceWrites } from '../libp2p/patches/write-coalescing.ts'
 import type { RosterPort } from '../roster-port.ts'
 
 /** 32 random bytes. */

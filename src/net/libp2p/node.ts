@@ -11,9 +11,9 @@ import type { ConnectionEncrypter, ConnectionGater, PrivateKey } from '@libp2p/i
 import { gossipService } from '../gossip/gossip.ts'
 import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
 import { identifyPeers } from './identify.ts'
-import { onLastPorts } from './last-ports.ts'
-import type { LastPorts } from './last-ports.ts'
-import { muxer } from './muxer.ts'
+import { onLastPorts } from './patches/last-ports.ts'
+import type { LastPorts } from './patches/last-ports.ts'
+import { muxer } from './patches/muxer.ts'
 import { advertisedAddresses, wires } from './wires.ts'
 import type { Wires } from './wires.ts'
 

@@ -10,7 +10,7 @@ import { RPC } from '@chainsafe/libp2p-gossipsub/message'
 import { StreamMessageEvent } from '@libp2p/interface'
 import type { Connection, Stream, StreamHandler } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import type { PeerId } from '../transport.ts'
+import type { PeerId } from '../../transport.ts'
 
 /** Returns false if gossipsub must have the payload, too. */
 export type TakeDirect = (author: PeerId, message: RPC.Message) => boolean
