@@ -45,6 +45,7 @@ export const ERROR_CODES = [
   'WATCH_OVERFLOW',
   'BUSY',
   'PROGRAM_REPLACED',
+  'INCOMPATIBLE_DEPENDENCY',
   // The data directory and the store.
   'DATA_DIR_UNUSABLE',
   'DATA_DIR_LOCKED',
@@ -80,6 +81,12 @@ export const ERROR_CODES = [
 ] as const
 
 export type ErrorCode = (typeof ERROR_CODES)[number]
+
+/** For a dynamic import that has failed in a running daemon. */
+export function programReplaced(cause: unknown): never {
+  const message = 'the files of the program were replaced since this daemon was started: restart it'
+  throw new HearsayError('PROGRAM_REPLACED', message, { cause })
+}
 
 /** A mistake of the calling program. */
 export function wrongType(what: string, wanted: string, value: unknown): TypeError {

@@ -53,7 +53,7 @@ import type {
   WriteOptions,
   Written,
 } from '../api/daemon.ts'
-import { HearsayError } from '../errors.ts'
+import { HearsayError, programReplaced } from '../errors.ts'
 import { startHttpSockets } from '../listeners/http-sockets.ts'
 import { startMetricsPort } from '../listeners/metrics-port.ts'
 import type { MetricsPort } from '../listeners/metrics-port.ts'
@@ -428,10 +428,6 @@ export class RunningDaemon implements Daemon {
 
 /** Loaded when first needed: it would be a tenth of what a start has to load. Its own counters begin then. */
 async function newMetrics(): Promise<Metrics> {
-  const { Metrics: Loaded } = await import('./metrics/metrics.ts').catch((cause: unknown) => {
-    const message =
-      'the files of the program were replaced since this daemon was started: restart it'
-    throw new HearsayError('PROGRAM_REPLACED', message, { cause })
-  })
+  const { Metrics: Loaded } = await import('./metrics/metrics.ts').catch(programReplaced)
   return new Loaded()
 }

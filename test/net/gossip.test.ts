@@ -11,7 +11,10 @@ function gossipsub(waiting: number) {
   const sent: { data: Uint8Array }[][] = []
   const controls: unknown[] = []
   const service = {
-    opts: { seenTTL: 1, pruneBackoff: 1 },
+    opts: { seenTTL: 1, idontwantMinDataSize: 1 },
+    fastMsgIdCache: {},
+    seenCache: {},
+    publishedMessageIds: {},
     directPayloads: { authors: new Set(['b']) },
     backoff: new Map(),
     peers: new Map(),

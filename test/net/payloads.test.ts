@@ -20,7 +20,7 @@ import { peerId } from './peer-ids.ts'
 /** What the tests need from gossipsub beyond its public interface. */
 interface Internals {
   opts: { idontwantMinDataSize: number }
-  fastMsgIdFn(message: RPC.Message): string
+  validateReceivedMessage(from: unknown, message: RPC.Message): Promise<unknown>
 }
 
 const [AUTHOR, BETWEEN, EXCLUDED] = [peerId(1), peerId(2), peerId(3)]
@@ -169,13 +169,13 @@ describe('a payload', () => {
     })
     const take = (message: RPC.Message): boolean => pubsub.directPayloads.take(AUTHOR, message)
 
-    it('is taken once, and gossipsub counts a later copy', () => {
+    it('is taken once, and gossipsub counts a later copy', async () => {
       assert.deepEqual([1, 2, 1].map(numbered).map(take), [true, true, false])
       assert.deepEqual(
         taken,
         Array.from({ length: 2 }, () => ['gossip', AUTHOR, DATA, AUTHOR]),
       )
-      for (const number of [1, 3]) pubsub.fastMsgIdFn(numbered(number))
+      for (const number of [1, 3]) await pubsub.validateReceivedMessage(AUTHOR, numbered(number))
       assert.equal(counters.gossipDuplicates, 1)
     })
 

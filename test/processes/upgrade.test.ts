@@ -31,6 +31,7 @@ describe('an upgrade under a running daemon', function () {
     const daemon = await fleet.start({ program })
     rmSync(path.join(installed, bundle), { recursive: true })
     await assert.rejects(daemon.client.metrics(), { code: 'PROGRAM_REPLACED' })
+    await assert.rejects(daemon.client.openapi(), { code: 'PROGRAM_REPLACED' })
     const key = Buffer.from('key')
     await daemon.client.put(key, Buffer.from('value'))
     assert.ok(await daemon.client.get(key))

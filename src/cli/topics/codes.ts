@@ -62,6 +62,8 @@ const MEANINGS: Record<ErrorCode, string> = {
   BUSY: 'The peer is busy with other repairs. The daemon asks it again by itself.',
   PROGRAM_REPLACED:
     'The program was updated or removed after this daemon was started, and this request needs one of its old files. Restart the daemon. Everything else still works.',
+  INCOMPATIBLE_DEPENDENCY:
+    "A libp2p package lacks something that hearsay needs. Install the version that hearsay's package.json names, and remove any override of it.",
   DATA_DIR_UNUSABLE: 'The data directory cannot be created, read or written. The message says why.',
   DATA_DIR_LOCKED: 'Another hearsayd runs on this data directory.',
   STORE_DAMAGED:

@@ -13,6 +13,7 @@ import type {
   FastifyTypeProvider,
 } from 'fastify'
 import * as z from 'zod'
+import { programReplaced } from '../../errors.ts'
 import type { Components } from './components.ts'
 import type { Deferred } from './responses.ts'
 
@@ -94,7 +95,7 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
     },
   })
   return async () => {
-    all = (await import('./components.ts')).COMPONENTS
+    all = (await import('./components.ts').catch(programReplaced)).COMPONENTS
     for (const [name, one] of Object.entries(all)) schemas[name] ??= jsonSchema(one, all, name)
     return app.swagger()
   }

@@ -18,12 +18,8 @@ import { endpointOf, isLoopback, isUsable } from '../address/addresses.ts'
 import type { Log } from '../../log.ts'
 import { Multicast } from './multicast.ts'
 import type { Node } from '../libp2p/node.ts'
+import { sendThrough } from '../libp2p/patches/mdns.ts'
 import type { PeerId } from '../transport.ts'
-
-/** The parts of the announcer that exist at run time. All its questions and answers go through `send`. */
-interface Internals {
-  mdns: { send(packet: Packet): void; query(question: string, type: 'PTR'): void }
-}
 
 export interface Discovery {
   start(): Promise<void>
@@ -45,7 +41,7 @@ export function discovery(
   const components = { addressManager: asked, logger: node.logger } as MulticastDNSComponents
   const serviceTag = `_${service}._udp.local`
   const service_ = mdns({ serviceTag, interval: intervalMs })(components)
-  const announcer = service_ as typeof service_ & Startable & Internals
+  const announcer = service_ as typeof service_ & Startable
   const multicast = new Multicast()
   let isSilent = false
   const send = (packet: Packet): void => {
@@ -68,14 +64,12 @@ export function discovery(
     start: async () => {
       try {
         await announcer.start()
-        const { mdns: wire } = announcer
-        wire.send = send
-        // It has asked already, but on one network only.
-        wire.query(serviceTag, 'PTR')
       } catch (error) {
         // Bootstrap addresses and the address book still work.
         log.warn({ err: error }, 'daemons on the local network are not searched for')
+        return
       }
+      sendThrough(announcer, serviceTag, send)
     },
     stop: async () => {
       announcer.removeEventListener('peer', onPeer)

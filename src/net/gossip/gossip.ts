@@ -1,19 +1,10 @@
 /**
  * The gossip topic.
  *
- * Two things save work, besides `direct-payloads.ts`. A copy of a known payload is recognised by its author and number,
+ * Two things save work, besides `libp2p/patches/direct-payloads.ts`. A copy of a known payload is recognised by its author and number,
  * before its signature is checked. And gossipsub tells its mesh about each payload that it needs no other copy of it. If
  * nobody forwards payloads, as in a fleet where all are linked, these messages would be most of the packets, and useless. So
  * they are sent only if the latest payload had to be forwarded.
- *
- * A peer that asks for missed payloads (IWANT) would get all of them in one message, and a message above 4 MiB is not sent
- * at all. So they are sent in several messages, and only as many as the stream has room for. Repair brings the rest.
- *
- * gossipsub uses the wall clock. If the clock was set back, it would not forget what it has seen, and a peer that was once
- * removed from the mesh could not return, for as long as the clock was set back. So this file has its own cache for the
- * first, and limits the second.
- *
- * Only this file and `gossip-streams.ts` use parts of gossipsub that are not in its published interface.
  */
 import { gossipsub, TopicValidatorResult } from '@chainsafe/libp2p-gossipsub'
 import type { GossipSub, GossipSubComponents } from '@chainsafe/libp2p-gossipsub'
@@ -21,33 +12,14 @@ import type { Connection } from '@libp2p/interface'
 import { toBinary } from '../../core/dots/bytes.ts'
 import { DirectPayloads } from '../libp2p/patches/direct-payloads.ts'
 import { GossipStreams } from '../libp2p/patches/gossip-streams.ts'
-import type { GossipSubStreams, StreamsWatched } from '../libp2p/patches/gossip-streams.ts'
-import { SeenCache } from '../libp2p/patches/seen-cache.ts'
+import type { StreamsWatched } from '../libp2p/patches/gossip-streams.ts'
+import { OUTBOUND_BYTES_MAX, PatchedGossipsub } from '../libp2p/patches/gossipsub.ts'
 import type { GossipVerdict, TransportCounters } from '../transport.ts'
-
-/** What the gossipsub object has at run time, in the version that package.json names. */
-interface GossipSubInternals extends GossipSubStreams {
-  sendRpc(peer: string, rpc: Rpc): boolean
-  opts: { idontwantMinDataSize: number; seenTTL: number; pruneBackoff: number }
-  fastMsgIdFn: (message: WireMessage) => string
-  /** Payloads of the last `seenTTL` whose author was proved. */
-  fastMsgIdCache: SeenCache<string>
-  seenCache: SeenCache<undefined>
-  publishedMessageIds: SeenCache<undefined>
-  /** By topic and peer: until when the peer may not join the mesh, wall clock. */
-  backoff: Map<string, Map<string, number>>
-}
 
 /** A payload as it arrives, before it is checked. */
 interface WireMessage {
   from?: Uint8Array
   seqno?: Uint8Array
-}
-
-/** What gossipsub sends in one message: payloads and control messages. */
-interface Rpc {
-  subscriptions: unknown[]
-  messages: (WireMessage & { data?: Uint8Array })[]
 }
 
 const NONE = new Uint8Array(0)
@@ -63,12 +35,9 @@ export interface GossipTuning {
   connectionsMax: number
 }
 
-/** If more bytes than this wait for one peer, its stream is reset. */
-const OUTBOUND_BYTES_MAX = 16 * 1024 * 1024
-/** An answer to an IWANT leaves this much of that limit to new payloads. */
-const ANSWER_BYTES_MAX = OUTBOUND_BYTES_MAX / 2
-/** Payloads are put into one message up to this size. Every version accepts 4 MiB. */
-const RPC_BYTES_MAX = 1024 * 1024
+/** How long a peer that was removed from the mesh may not return. This is gossipsub's own value. */
+const PRUNE_BACKOFF_MS = 60_000
+/** The same in every version. */
 const RPC_BYTES_TAKEN_MAX = 4 * 1024 * 1024
 
 /** The limit of gossipsub itself, which leaves room above the size of mesh that it aims at. */
@@ -119,6 +88,7 @@ export function gossipService(
     mcacheLength: HEARTBEATS_KEPT,
     mcacheGossip: HEARTBEATS_ADVERTISED,
     seenTTL: seenMs(tuning),
+    pruneBackoff: PRUNE_BACKOFF_MS,
     fastMsgIdFn: copyId,
     maxOutboundBufferSize: OUTBOUND_BYTES_MAX,
     maxInboundDataLength: RPC_BYTES_TAKEN_MAX,
@@ -142,60 +112,22 @@ function idText(id: Uint8Array): string {
   return Buffer.from(id.buffer, id.byteOffset, id.length).toString('base64')
 }
 
-/** As many of the messages as there is room for, in parts that every receiver accepts. */
-function inParts(messages: Rpc['messages'], room: number): Rpc['messages'][] {
-  const parts: Rpc['messages'][] = []
-  let bytes = Infinity
-  let total = 0
-  for (const message of messages) {
-    const size = message.data?.length ?? 0
-    total += size
-    if (total > room) break
-    if (bytes + size > RPC_BYTES_MAX) {
-      parts.push([])
-      bytes = 0
-    }
-    parts.at(-1)!.push(message)
-    bytes += size
-  }
-  return parts
-}
-
 const VERDICTS: Record<GossipVerdict, TopicValidatorResult> = {
   forward: TopicValidatorResult.Accept,
   ignore: TopicValidatorResult.Ignore,
   reject: TopicValidatorResult.Reject,
 }
 
-/** For a smaller payload, a message that saves a copy is not worth it. This is gossipsub's own value. */
-const SPARE_COPIES_BYTES_MIN = 512
-
 export class Gossip extends GossipStreams {
-  readonly #gossipsub: GossipService & GossipSubInternals
+  readonly #gossipsub: GossipService
+  readonly #patched: PatchedGossipsub
   readonly #topic: string
 
   constructor(service: GossipService, topic: string, counters: TransportCounters) {
-    const internals = service as GossipService & GossipSubInternals
-    super(internals)
-    const { seenTTL } = internals.opts
-    internals.fastMsgIdCache = new SeenCache(seenTTL)
-    internals.seenCache = new SeenCache(seenTTL)
-    internals.publishedMessageIds = new SeenCache(seenTTL)
-    internals.fastMsgIdFn = (message) => {
-      const id = copyId(message)
-      if (internals.fastMsgIdCache.has(id)) counters.gossipDuplicates++
-      return id
-    }
-    const sendRpc = internals.sendRpc.bind(internals)
-    internals.sendRpc = (peer, rpc) => {
-      if (rpc.messages.length < 2) return sendRpc(peer, rpc)
-      const waiting = internals.streamsOutbound.get(peer)?.rawStream.writeBufferLength ?? 0
-      const parts = inParts(rpc.messages, ANSWER_BYTES_MAX - waiting)
-      const last = parts.pop() ?? []
-      for (const messages of parts) sendRpc(peer, { subscriptions: [], messages })
-      return sendRpc(peer, { ...rpc, messages: last })
-    }
-    this.#gossipsub = internals
+    const patched = new PatchedGossipsub(service, () => counters.gossipDuplicates++)
+    super(patched.streams)
+    this.#gossipsub = service
+    this.#patched = patched
     this.#topic = topic
   }
 
@@ -204,10 +136,10 @@ export class Gossip extends GossipStreams {
    * sender.
    */
   subscribe(take: (author: string, bytes: Uint8Array, from: string) => GossipVerdict): void {
-    const { directPayloads, opts, fastMsgIdCache, seenCache } = this.#gossipsub
+    const { directPayloads } = this.#gossipsub
     const judge = (author: string, bytes: Uint8Array, from: string): GossipVerdict => {
       const verdict = take(author, bytes, from)
-      opts.idontwantMinDataSize = verdict === 'forward' ? SPARE_COPIES_BYTES_MIN : Infinity
+      this.#patched.sendIdontwant(verdict === 'forward')
       if (verdict === 'forward') directPayloads.authors.delete(author)
       else if (author === from) directPayloads.authors.add(author)
       return verdict
@@ -220,12 +152,10 @@ export class Gossip extends GossipStreams {
       const { topic, from, seqno, data = NONE } = message
       if (topic !== this.#topic || from?.[0] !== KEY_INSIDE || seqno?.length !== 8) return false
       const copy = copyId(message)
-      if (fastMsgIdCache.has(copy)) return false
+      if (this.#patched.hasSeen(copy)) return false
       // If a neighbour needs it after all, gossipsub forwards it, and it is taken once more. That changes nothing.
       if (judge(author, data, author) === 'forward') return false
-      const id = idText(Buffer.concat([from.subarray(2), seqno]))
-      fastMsgIdCache.put(copy, id)
-      seenCache.put(id, undefined)
+      this.#patched.markSeen(copy, idText(Buffer.concat([from.subarray(2), seqno])))
       return true
     }
     this.#gossipsub.subscribe(this.#topic)
@@ -251,17 +181,9 @@ export class Gossip extends GossipStreams {
     await this.#gossipsub.publish(pubsubTopicOf(this.#topic), bytes)
   }
 
-  /** If an end is later than any that is ever set, the clock was set back after it. */
-  #endLongBackoffs(): void {
-    const { backoff, opts } = this.#gossipsub
-    const latest = Date.now() + opts.pruneBackoff
-    for (const peers of backoff.values()) {
-      for (const [peer, until] of peers) if (until > latest) peers.delete(peer)
-    }
-  }
-
   override watch(linked: ReadonlyMap<string, readonly Connection[]>): StreamsWatched {
-    this.#endLongBackoffs()
+    // If a backoff ends later than any that is ever set, the clock was set back after it began.
+    this.#patched.endBackoffsAfter(Date.now() + PRUNE_BACKOFF_MS)
     const { authors } = this.#gossipsub.directPayloads
     for (const peer of authors) if (!linked.has(peer)) authors.delete(peer)
     return super.watch(linked)

@@ -10,7 +10,7 @@
  */
 import type { Connection, PeerId, Stream } from '@libp2p/interface'
 
-/** What the gossipsub object has at run time, in the version that package.json names. */
+/** Private members of gossipsub; `gossipsub.ts` checks that they exist. */
 export interface GossipSubStreams {
   streamsOutbound: Map<string, { rawStream: Stream }>
   streamsInbound: Map<string, { rawStream: Stream }>

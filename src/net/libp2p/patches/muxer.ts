@@ -6,10 +6,11 @@
  *
  * And it answers each message with a packet that says how much more may be sent. In a fleet that exchanges small messages
  * this would be half of all packets, each one encrypted, sent and read for nothing. So these answers are held back until
- * they are worth a packet. This is the only part that uses what is not in the published interface of yamux.
+ * they are worth a packet. Both changes see only the frames that yamux sends, as its specification describes them.
  */
-import type { StreamMuxerFactory } from '@libp2p/interface'
+import type { StreamMuxer, StreamMuxerFactory } from '@libp2p/interface'
 import { yamux } from '@libp2p/yamux'
+import type { Uint8ArrayList } from 'uint8arraylist'
 
 /** Streams that a peer may have open on one connection. A few are in use. */
 const STREAMS_PER_CONNECTION_MAX = 64
@@ -25,44 +26,31 @@ const WINDOW_UPDATE_BYTES_MIN = 32 * 1024
 /** The round trip of a connection is measured when it opens, and then this often, with one small packet in each direction. */
 const ROUND_TRIP_INTERVAL_MS = 10 * 60_000
 
-/** The header of a frame, as the specification of yamux has it. */
-interface Header {
-  type: number
-  flag: number
-  length: number
-}
-
+/** A frame begins with version (1 byte), type (1), flags (2), stream id (4) and length (4). A window update has no more. */
+const HEADER_BYTES = 12
+const [TYPE_AT, FLAGS_AT, STREAM_AT, LENGTH_AT] = [1, 2, 4, 8]
 const WINDOW_UPDATE = 1
 
-/** What yamux has at run time. */
-interface StreamInternals {
-  sendFrame: (header: Header, data?: unknown) => boolean
-}
-interface MuxerInternals {
-  _newStream(...args: unknown[]): StreamInternals
-}
+type Frame = Uint8Array | Uint8ArrayList
 
-function updateRarely(stream: StreamInternals): void {
-  const send = stream.sendFrame
-  let heldBack = 0
-  stream.sendFrame = (header, data) => {
-    // A flag opens, accepts or ends the stream.
-    if (header.type !== WINDOW_UPDATE || header.flag !== 0) return send(header, data)
-    heldBack += header.length
-    if (heldBack < WINDOW_UPDATE_BYTES_MIN) return true
-    const length = heldBack
-    heldBack = 0
-    return send({ ...header, length })
-  }
-}
+/** By stream, the bytes of window that its sender has not been told of. */
+const heldBack = new WeakMap<object, number>()
 
-function updateAllRarely(streams: MuxerInternals): void {
-  const make = streams._newStream.bind(streams)
-  streams._newStream = (...args) => {
-    const stream = make(...args)
-    updateRarely(stream)
-    return stream
-  }
+/** The frame to send in its place, if any. */
+function coalesced(frame: Frame, { streams }: StreamMuxer): Frame | undefined {
+  if (frame.byteLength !== HEADER_BYTES) return frame
+  const header = Buffer.from(frame.subarray())
+  // A flag opens, accepts or ends the stream.
+  if (header[TYPE_AT] !== WINDOW_UPDATE || header.readUInt16BE(FLAGS_AT) !== 0) return frame
+  const id = String(header.readUInt32BE(STREAM_AT))
+  const stream = streams.find((one) => one.id === id)
+  if (stream === undefined) return frame
+  const bytes = (heldBack.get(stream) ?? 0) + header.readUInt32BE(LENGTH_AT)
+  const isDue = bytes >= WINDOW_UPDATE_BYTES_MIN
+  heldBack.set(stream, isDue ? 0 : bytes)
+  if (!isDue) return undefined
+  header.writeUInt32BE(bytes, LENGTH_AT)
+  return header
 }
 
 export function muxer(): (...args: Parameters<ReturnType<typeof yamux>>) => StreamMuxerFactory {
@@ -82,10 +70,14 @@ export function muxer(): (...args: Parameters<ReturnType<typeof yamux>>) => Stre
     const create = factory.createStreamMuxer.bind(factory)
     factory.createStreamMuxer = (connection) => {
       const send = connection.send.bind(connection)
-      connection.send = (data) => connection.status !== 'open' || send(data)
-      const streams = create(connection)
-      updateAllRarely(streams as unknown as MuxerInternals)
-      return streams
+      let created: ReturnType<typeof create> | undefined
+      connection.send = (data) => {
+        if (connection.status !== 'open') return true
+        const frame = created === undefined ? data : coalesced(data, created)
+        return frame === undefined || send(frame)
+      }
+      created = create(connection)
+      return created
     }
     return factory
   }

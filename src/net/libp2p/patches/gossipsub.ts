@@ -1,0 +1,143 @@
+/**
+ * The private members of gossipsub that hearsay uses, and the changes to them.
+ *
+ * A peer that asks for missed payloads (IWANT) would get all of them in one message, and a message above 4 MiB is not sent
+ * at all. So they are sent in several messages, and only as many as the stream has room for. Anti-entropy brings the rest.
+ *
+ * gossipsub uses the wall clock. If the clock was set back, it would not forget what it has seen, and a peer that was once
+ * removed from the mesh could not return, for as long as the clock was set back. So its caches are replaced, and its
+ * backoffs are limited.
+ */
+import type { GossipSub } from '@chainsafe/libp2p-gossipsub'
+import type { GossipSubStreams } from './gossip-streams.ts'
+import { requireMembers } from './private-members.ts'
+import type { Members } from './private-members.ts'
+import { SeenCache } from './seen-cache.ts'
+
+interface Internals extends GossipSubStreams {
+  sendRpc(peer: string, rpc: Rpc): boolean
+  opts: { idontwantMinDataSize: number; seenTTL: number }
+  /** The ids of payloads of the last `seenTTL` whose author was proved, by the result of the option `fastMsgIdFn`. */
+  fastMsgIdCache: SeenCache<string>
+  seenCache: SeenCache<undefined>
+  publishedMessageIds: SeenCache<undefined>
+  /** By topic and peer: until when the peer may not join the mesh, wall clock. */
+  backoff: Map<string, Map<string, number>>
+}
+
+const MEMBERS: Members = {
+  sendRpc: 'function',
+  connect: 'function',
+  'opts.idontwantMinDataSize': 'number',
+  'opts.seenTTL': 'number',
+  fastMsgIdCache: 'object',
+  seenCache: 'object',
+  publishedMessageIds: 'object',
+  backoff: 'object',
+  peers: 'object',
+  streamsInbound: 'object',
+  streamsOutbound: 'object',
+}
+
+/** What gossipsub sends in one message: payloads and control messages. */
+interface Rpc {
+  subscriptions: unknown[]
+  messages: { data?: Uint8Array }[]
+}
+
+/** If more bytes than this wait for one peer, its stream is reset. */
+export const OUTBOUND_BYTES_MAX = 16 * 1024 * 1024
+/** An answer to an IWANT leaves this much of that limit to new payloads. */
+const ANSWER_BYTES_MAX = OUTBOUND_BYTES_MAX / 2
+/** Payloads are put into one message up to this size. Every version accepts 4 MiB. */
+const RPC_BYTES_MAX = 1024 * 1024
+/** For a smaller payload, an IDONTWANT is not worth it. This is gossipsub's own value. */
+const IDONTWANT_BYTES_MIN = 512
+
+export class PatchedGossipsub {
+  readonly #internals: Internals
+
+  /** Throws INCOMPATIBLE_DEPENDENCY. `onDuplicate` is called for each further copy of a payload. */
+  constructor(service: GossipSub, onDuplicate: () => void) {
+    requireMembers('@libp2p/gossipsub', service, MEMBERS)
+    const internals = service as GossipSub & Internals
+    const { seenTTL } = internals.opts
+    internals.fastMsgIdCache = new CountingCache(seenTTL, onDuplicate)
+    internals.seenCache = new SeenCache(seenTTL)
+    internals.publishedMessageIds = new SeenCache(seenTTL)
+    splitLargeMessages(internals)
+    this.#internals = internals
+  }
+
+  get streams(): GossipSubStreams {
+    return this.#internals
+  }
+
+  hasSeen(fastId: string): boolean {
+    return this.#internals.fastMsgIdCache.has(fastId)
+  }
+
+  /** For a payload that was taken before gossipsub read it. */
+  markSeen(fastId: string, id: string): void {
+    this.#internals.fastMsgIdCache.put(fastId, id)
+    this.#internals.seenCache.put(id, undefined)
+  }
+
+  /** The option can only be set at the start. */
+  sendIdontwant(isOn: boolean): void {
+    this.#internals.opts.idontwantMinDataSize = isOn ? IDONTWANT_BYTES_MIN : Infinity
+  }
+
+  endBackoffsAfter(latest: number): void {
+    for (const peers of this.#internals.backoff.values()) {
+      for (const [peer, until] of peers) if (until > latest) peers.delete(peer)
+    }
+  }
+}
+
+/** gossipsub calls `get` once for each payload that arrives. */
+class CountingCache extends SeenCache<string> {
+  readonly #onHit: () => void
+
+  constructor(validMs: number, onHit: () => void) {
+    super(validMs)
+    this.#onHit = onHit
+  }
+
+  override get(key: string): string | undefined {
+    const id = super.get(key)
+    if (id !== undefined) this.#onHit()
+    return id
+  }
+}
+
+function splitLargeMessages(internals: Internals): void {
+  const sendRpc = internals.sendRpc.bind(internals)
+  internals.sendRpc = (peer, rpc) => {
+    if (rpc.messages.length < 2) return sendRpc(peer, rpc)
+    const waiting = internals.streamsOutbound.get(peer)?.rawStream.writeBufferLength ?? 0
+    const parts = inParts(rpc.messages, ANSWER_BYTES_MAX - waiting)
+    const last = parts.pop() ?? []
+    for (const messages of parts) sendRpc(peer, { subscriptions: [], messages })
+    return sendRpc(peer, { ...rpc, messages: last })
+  }
+}
+
+/** As many of the messages as there is room for, in parts that every receiver accepts. */
+function inParts(messages: Rpc['messages'], room: number): Rpc['messages'][] {
+  const parts: Rpc['messages'][] = []
+  let bytes = Infinity
+  let total = 0
+  for (const message of messages) {
+    const size = message.data?.length ?? 0
+    total += size
+    if (total > room) break
+    if (bytes + size > RPC_BYTES_MAX) {
+      parts.push([])
+      bytes = 0
+    }
+    parts.at(-1)!.push(message)
+    bytes += size
+  }
+  return parts
+}
