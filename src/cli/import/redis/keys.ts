@@ -91,16 +91,10 @@ export class Converter {
     const sibling = { value: NOTHING, ...expiry }
     let continued = false
     for (const part of this.#parts(this.#fullName(redisKey), value.entries)) {
-      const contents =
-        value.type === 'set'
-          ? { members: part.map((entry) => entry.name) }
-          : { fields: part.map((entry) => ({ field: entry.name, value: entry.value ?? NOTHING })) }
-      const operations = restoreOperations(key, {
-        kind: value.type,
-        ...sibling,
-        ...contents,
-        continued,
-      })!
+      const parts = part.map(({ name, value: held }) =>
+        value.type === 'set' ? { member: name } : { field: name, value: held ?? NOTHING },
+      )
+      const operations = restoreOperations(key, { kind: value.type, ...sibling, parts, continued })!
       yield {
         line,
         key: { key, siblings: [sibling], operations, ...(continued ? { continued } : {}) },
