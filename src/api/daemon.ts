@@ -114,7 +114,7 @@ export interface WatchEvent {
 export const BackupManifest = z.strictObject({
   format: z.literal([1, 2]).describe('The format of the store.'),
   at: wallClock.describe(
-    'Wall clock, milliseconds, when the copy was begun. The backup shows that moment.',
+    'Wall clock, milliseconds, when the snapshot was taken.',
   ),
   version: text.describe('Version of hearsay.'),
   name: text.describe('The daemon that was backed up.'),

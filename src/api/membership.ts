@@ -45,13 +45,13 @@ export const Member = z.strictObject({
     .exactOptional(),
   lastSeen: wallClock
     .describe(
-      'Wall clock of the last sign of life; only for daemons that are not connected. Milliseconds since 1970.',
+      'Wall clock of the last contact; only for daemons that are not connected. Milliseconds since 1970.',
     )
     .exactOptional(),
   behind: count.describe('changes that this daemon has and the peer does not').exactOptional(),
   cause: z
     .enum(['network-key', 'refused', 'unreachable'])
-    .describe('Why it is not connected, by the last attempt: for programs and for people.')
+    .describe('Why it is not connected, by the last attempt: as a code and as text.')
     .exactOptional(),
   reason: text.exactOptional(),
   replacedBy: text.describe('The daemon that has its name now.').exactOptional(),
@@ -78,9 +78,9 @@ export const Formation = z.strictObject({
   met: count.describe('New daemons that have met, this one included.'),
   unanswered: z
     .array(z.strictObject({ address: text, reason: text }))
-    .describe('Bootstrap addresses where no member has answered, with the reason for people.'),
+    .describe('Bootstrap addresses where no member has answered, with a human-readable reason.'),
   existing: texts.describe(
-    'Names of members that have had the whole map. This daemon copies from one of them, and founds no fleet.',
+    'Names of members that have had the whole map. This daemon copies from one of them, and bootstraps no fleet.',
   ),
 })
 export type Formation = z.infer<typeof Formation>

@@ -16,7 +16,7 @@ export const AllowEdit = z.strictObject({
   add: peerIds.exactOptional(),
   addLinked: z.literal(true).describe('Adds all connected peers.').exactOptional(),
   remove: peerIds.exactOptional(),
-  force: z.literal(true).describe('Begins a list even if that disconnects peers.').exactOptional(),
+  force: z.literal(true).describe('Creates a list even if that disconnects peers.').exactOptional(),
 })
 export type AllowChange = { off: true } | z.infer<typeof AllowEdit>
 
@@ -28,7 +28,7 @@ export const InviteRequest = z.strictObject({
   ttlMs: ms.describe('By default an hour. Milliseconds.').exactOptional(),
   addresses: texts
     .describe(
-      'Where the new daemon reaches this one. By default, the addresses that it tells its peers.',
+      'Where the new daemon reaches this one. By default, the addresses that it advertises to its peers.',
     )
     .exactOptional(),
 })

@@ -57,17 +57,17 @@ export const PeerStatus = z.strictObject({
     .exactOptional(),
   dotsBehind: count
     .describe(
-      'Changes that the peer has and this daemon lacks, by the last comparison; absent while unknown.',
+      'Replication lag: changes that the peer has and this daemon lacks, by the last comparison; absent while unknown.',
     )
     .exactOptional(),
   clockOffsetMs: z
     .number()
-    .describe("The peer's clock minus this machine's clock, milliseconds, by the last comparison.")
+    .describe("Clock skew: the peer's clock minus this machine's clock, milliseconds, by the last comparison.")
     .exactOptional(),
   complete: flag.exactOptional(),
   repairing: flag,
   linkedMs: ms
-    .describe('Age of this connection, by a clock that nobody can set. Milliseconds.')
+    .describe('Age of this connection, by the monotonic clock. Milliseconds.')
     .exactOptional(),
   unansweredMs: duration
     .describe('For how long the peer has not answered, milliseconds; absent if no answer is due.')
@@ -84,7 +84,7 @@ export const PeerStatus = z.strictObject({
     )
     .exactOptional(),
   lastReceipt: RepairReceipt.describe(
-    'The latest repair on this connection that changed something here, or failed.',
+    'The latest anti-entropy session on this connection that changed something here, or failed.',
   ).exactOptional(),
 })
 export type PeerStatus = z.infer<typeof PeerStatus>
@@ -100,7 +100,7 @@ export const StoreLoss = z.strictObject({
       'Values that are known to be lost. Absent if that cannot be known, or if an earlier run found the damage.',
     )
     .exactOptional(),
-  damage: texts.describe('What was found, for people.').exactOptional(),
+  damage: texts.describe('What was found, as text.').exactOptional(),
 })
 export type StoreLoss = z.infer<typeof StoreLoss>
 
@@ -110,7 +110,7 @@ export const StoreCheck = z.strictObject({
   durationMs: duration,
   records: count,
   bytes: count.describe('Of keys and values.'),
-  damage: texts.describe('What was damaged, for people; empty if the store is intact.'),
+  damage: texts.describe('What was damaged, as text; empty if the store is intact.'),
   rewritten: flag.describe(
     'Whether the store was then written again from memory, so that nothing is lost.',
   ),
@@ -131,7 +131,7 @@ export const EventLoop = z.strictObject({
   last: z
     .strictObject({ at: wallClock, ms, cause: z.enum(['busy', 'not-scheduled']) })
     .describe(
-      '`busy`: because of its own work. `not-scheduled`: it was paused, swapped out, or did not get the processor.',
+      '`busy`: because of its own work. `not-scheduled`: it was paused, swapped out, or got no CPU time.',
     )
     .exactOptional(),
 })
@@ -203,7 +203,7 @@ export const Status = z.strictObject({
   actor: hex32.describe('Absent until the first write of this run.').exactOptional(),
   startedAt: wallClock,
   upMs: ms
-    .describe('Time since the start, milliseconds, by a clock that nobody can set.')
+    .describe('Time since the start, milliseconds, by the monotonic clock.')
     .exactOptional(),
   dataDir: text,
   socket: text.exactOptional(),
@@ -299,7 +299,7 @@ export type Identity = z.infer<typeof Identity>
 export const HourSample = z.strictObject({
   at: wallClock.describe('the end of the interval'),
   changes: count.describe('changes that arrived here, whichever daemon made them'),
-  repaired: count.describe('values that repair brought or removed'),
+  repaired: count.describe('values that anti-entropy fetched or removed'),
   lackedHere: count.describe('most changes of one peer that were missing here'),
   lackedElsewhere: count.describe('most changes here that one other daemon lacked'),
   missing: count.describe('missing daemons'),

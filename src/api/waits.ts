@@ -86,7 +86,7 @@ export type FleetLaggard = z.infer<typeof FleetLaggard>
 export const ConvergedFleet = z.strictObject({
   ...verdict,
   count: count.describe('Daemons that the answer covers, this one included.'),
-  members: texts.describe('the daemons that the answer includes; a long list is cut'),
+  members: texts.describe('the daemons that the answer includes; a long list is truncated'),
   laggards: z.array(FleetLaggard),
   unreached: texts.describe('known but not reached: the answer does not include them'),
   reason: z.enum(['alone']).exactOptional(),

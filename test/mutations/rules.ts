@@ -45,7 +45,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'anti-entropy/pull/pull-step.js',
     find: `        host.missing(new Map(this.#missing), !pull.moreBuckets);`,
     replace: `        host.missing(new Map(this.#missing), !pull.moreBuckets);
-        this.#talk.commit(0, (change) => {
+        this.#channel.commit(0, (change) => {
             for (const [actor, set] of open)
                 for (let i = 0; i < set.length; i += 2)
                     change.see(actor, set[i], set[i + 1]);
@@ -118,7 +118,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'a pull removes what nothing shows to be removed but a context',
     file: 'anti-entropy/pull/pull-step.js',
     find: `mayGo: () => 'ask',`,
-    replace: `mayGo: (items, vouched) => this.#talk.host.mayGo(items, vouched),`,
+    replace: `mayGo: (items, vouched) => this.#channel.host.mayGo(items, vouched),`,
     from: 735_980,
   },
   {

@@ -29,7 +29,7 @@ export function batchRoute(app: App, context: ControlContext): void {
       onRequest: (request, reply, done) =>
         done(reserveBody(context, request, reply, LINE_BYTES_MAX)),
       schema: {
-        summary: 'Several writes as one: all of them are done, or none',
+        summary: 'Applies several writes atomically',
         description:
           'Request lines are Mutation objects, answer lines WriteAnswer objects, in the same order. If one is refused, nothing is ' +
           'written, and the error says which.',

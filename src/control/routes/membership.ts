@@ -93,7 +93,7 @@ function allowRoutes(app: App, context: ControlContext): void {
         done(reserveBody(context, request, reply, CHANGE_BYTES_MAX)),
       schema: {
         summary:
-          'Adds peers to the allow list and removes others, in one step; disconnects peers that are not on it',
+          'Adds peers to the allow list and removes others, atomically; disconnects peers that are not on it',
         body: AllowEdit,
         response: answer('changed', named('AllowListChanged')),
       },

@@ -60,7 +60,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary:
-          'Lag, writes and repair in the last hour, and since when the fleet has been settled',
+          'Replication lag, writes and anti-entropy in the last hour, and since when the fleet has been settled',
         response: answer('a sample every ten seconds', named('LastHour')),
       },
     },
@@ -130,12 +130,12 @@ function peerRoutes(app: App, { daemon }: ControlContext): void {
     '/v1/repair',
     {
       schema: {
-        summary: 'Runs one repair now, with one peer or with every connected one',
+        summary: 'Runs anti-entropy now, with one peer or with every connected one',
         body: typed<{ peer?: string } | null>(
           z.strictObject({ peer: peerText.exactOptional() }).meta({ type: ['object', 'null'] }),
         ),
         response: answer(
-          'what each repair did',
+          'the result of each session',
           (all) => z.strictObject({ receipts: z.array(all.Receipt) }),
           COMPLETENESS_HEADERS,
         ),

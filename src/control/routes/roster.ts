@@ -67,7 +67,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
     {
       bodyLimit: BODY_BYTES_MAX,
       schema: {
-        summary: 'Removes a member for ever, or revokes a ticket, and waits for the receipts',
+        summary: 'Removes a member permanently, or revokes a ticket, and waits for the receipts',
         body: RemoveRequest,
         response: answer('removed', named('MemberRemoved')),
       },

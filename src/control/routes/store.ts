@@ -46,7 +46,7 @@ export function storeRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary:
-          'A consistent copy of the store, one record after the other: "hearsay backup" saves it',
+          'A consistent snapshot of the store, as a stream of records: "hearsay backup" saves it',
         response: lines(
           'one line for each record, and the manifest as the last line',
           orFailure('SnapshotLine'),

@@ -12,7 +12,7 @@ export const WaitQuery = z.strictObject({
     .int()
     .min(1)
     .max(PEERS_WAITED_FOR_MAX)
-    .describe('answer when this many peers have saved it')
+    .describe('answer when this many peers have it on disk')
     .exactOptional(),
   timeout: count
     .max(WAIT_MS_MAX)
