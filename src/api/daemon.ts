@@ -24,7 +24,7 @@ export type * from './roster.ts'
 export type * from './status.ts'
 export type * from './waits.ts'
 
-/** The name of one change. */
+/** The id (dot) of one change. */
 export const DotView = z.strictObject({
   actor: hex32.describe('32 hexadecimal digits.'),
   counter: z.int().min(1),
@@ -36,14 +36,14 @@ export interface SiblingView {
   dot: DotView
   /**
    * `register`: a string. `counter`: `value` has its decimal digits. `hash`, `set`: the whole key, with an empty value; its time and
-   * writer are those of its first field or member. `unknown`: this version does not know the kind of the value. The value is kept and
+   * writer are those of its first field or member. `unknown`: this version does not know the type of the value. The value is kept and
    * passed on unchanged.
    */
   kind: ValueKind
   value: Uint8Array
   /** How many fields a hash has, or members a set. */
   size?: number
-  /** The writer's timestamp: milliseconds, and the tick within that millisecond. It is for people; it does not order events. */
+  /** The writer's timestamp: milliseconds, and the tick within that millisecond. It is informational; it does not order events. */
   time: { ms: number; tick: number }
   expiresAt?: number
   /** Peer id of the writer if this daemon knows it, otherwise 16 hexadecimal digits of its hash. */
@@ -101,11 +101,11 @@ export interface WatchEvent {
   /** Empty in a notice, and only there. */
   key: Uint8Array
   entry?: EntryView
-  /** From here a later watch goes on (`after`). Absent while the whole map is told, and from daemons of 0.1.0. */
+  /** From here a later watch resumes (`after`). Absent while the whole map is sent, and from daemons of 0.1.0. */
   cursor?: string
   /**
-   * Only in a watch with `after`; it is no change of a key. `anew`: the daemon does not know the cursor, so it now tells every
-   * key that is there. `caught-up`: everything up to `cursor` has been told.
+   * Only in a watch with `after`; it is no change of a key. `anew`: the daemon does not know the cursor, so it now sends
+   * every key that is there. `caught-up`: everything up to `cursor` has been sent.
    */
   notice?: 'anew' | 'caught-up'
 }
@@ -113,9 +113,7 @@ export interface WatchEvent {
 /** The description of a backup. Identifiers and hashes are hexadecimal digits. */
 export const BackupManifest = z.strictObject({
   format: z.literal([1, 2]).describe('The format of the store.'),
-  at: wallClock.describe(
-    'Wall clock, milliseconds, when the snapshot was taken.',
-  ),
+  at: wallClock.describe('Wall clock, milliseconds, when the snapshot was taken.'),
   version: text.describe('Version of hearsay.'),
   name: text.describe('The daemon that was backed up.'),
   peerId: text,
@@ -209,7 +207,7 @@ export interface Daemon {
     /** The same for all daemons that can be reached, also through others. */
     convergedFleet(options: WaitOptions): Promise<ConvergedFleet>
     /**
-     * The peers that have saved a write of this daemon. Resolves when there are `peers` of them, or when the time is over.
+     * The peers that have a write of this daemon on disk. Resolves when there are `peers` of them, or when the time is over.
      * The write stays here in either case.
      */
     confirm(
@@ -226,7 +224,7 @@ export interface Daemon {
     freshen(options: WaitOptions & { staleMs: number }): Promise<Freshness>
   }
   /**
-   * One atomic step on the local map, in the order of the calls: all of it or nothing. Resolves when it is on disk.
+   * One atomic write to the local map, in the order of the calls. Resolves when it is on disk.
    *
    * A write whose token names values that have not arrived waits up to two seconds for them. Writes of other keys pass it,
    * unless they are given the same object as `stream`.
@@ -258,7 +256,7 @@ export interface Daemon {
   /** From now on Redis clients need the password that is in `redis.passwordFile`, if that is set. Throws BAD_CONFIG. */
   reloadRedisPassword(): void
   connect(address: string): Promise<PeerId>
-  /** Runs one repair now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */
+  /** Runs one anti-entropy session now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */
   repair(peer?: PeerId): Promise<RepairReceipt[]>
   /** Large removals that are held back because nothing proves them (R13). */
   removals(): HeldRemovals

@@ -1,7 +1,7 @@
 /** Counters, hashes and sets, as a running daemon offers them. docs/data-types.md says how they merge. */
-/** One change of a counter, a hash or a set, or of the life of any key. Each creates its key if it is absent, where that makes sense. */
+/** One change of a counter, a hash or a set, or of the TTL of any key. Each creates its key if it is absent, where that makes sense. */
 export type KindMutation =
-  /** Adds to a counter, or to a string or field that is a whole number. `by`: 1 if absent. */
+  /** Adds to a counter, or to a string or field that is an integer. `by`: 1 if absent. */
   | { op: 'incr'; key: Uint8Array; by?: bigint }
   | { op: 'hincr'; key: Uint8Array; field: Uint8Array; by?: bigint }
   | {
@@ -21,7 +21,14 @@ export type KindMutation =
   | { op: 'incrfloat'; key: Uint8Array; by: string }
   | { op: 'hincrfloat'; key: Uint8Array; field: Uint8Array; by: string }
   /** `greater`, `less`: only if the score is greater, or less, than the one that the member has, also of concurrent ones. */
-  | { op: 'zadd'; key: Uint8Array; member: Uint8Array; score: number; greater?: boolean; less?: boolean }
+  | {
+      op: 'zadd'
+      key: Uint8Array
+      member: Uint8Array
+      score: number
+      greater?: boolean
+      less?: boolean
+    }
   | { op: 'zincr'; key: Uint8Array; member: Uint8Array; by?: number }
   | { op: 'zrem'; key: Uint8Array; member: Uint8Array }
   | { op: 'lpush'; key: Uint8Array; value: Uint8Array }
@@ -35,7 +42,7 @@ export type KindMutation =
   | { op: 'lrem'; key: Uint8Array; value: Uint8Array; count?: number }
   /** Absolute expiry of the whole key, wall-clock milliseconds. */
   | { op: 'expire'; key: Uint8Array; expiresAt: number }
-  /** Ends the expiry of the whole key. */
+  /** Removes the TTL of the whole key. */
   | { op: 'persist'; key: Uint8Array }
 
 /** What the changes above answer beside what every write does. */

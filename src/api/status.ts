@@ -1,4 +1,4 @@
-/** What a daemon tells about itself. `daemon.ts` has the methods, and says how times are given. */
+/** The status of a daemon. `daemon.ts` has the methods, and says how times are given. */
 import * as z from 'zod'
 import type { Format } from '../core/map/item.ts'
 import type { TransportCounters } from '../net/transport.ts'
@@ -62,7 +62,9 @@ export const PeerStatus = z.strictObject({
     .exactOptional(),
   clockOffsetMs: z
     .number()
-    .describe("Clock skew: the peer's clock minus this machine's clock, milliseconds, by the last comparison.")
+    .describe(
+      "Clock skew: the peer's clock minus this machine's clock, milliseconds, by the last comparison.",
+    )
     .exactOptional(),
   complete: flag.exactOptional(),
   repairing: flag,
@@ -120,7 +122,7 @@ export const StoreCheck = z.strictObject({
 })
 export type StoreCheck = z.infer<typeof StoreCheck>
 
-/** How often the daemon has stood still for a second or more since its start. */
+/** How often the daemon has stalled for a second or more since its start. */
 export const EventLoop = z.strictObject({
   stalls: count,
   stalledMs: ms,
@@ -202,9 +204,7 @@ export const Status = z.strictObject({
   peerId: text,
   actor: hex32.describe('Absent until the first write of this run.').exactOptional(),
   startedAt: wallClock,
-  upMs: ms
-    .describe('Time since the start, milliseconds, by the monotonic clock.')
-    .exactOptional(),
+  upMs: ms.describe('Time since the start, milliseconds, by the monotonic clock.').exactOptional(),
   dataDir: text,
   socket: text.exactOptional(),
   addresses: texts,

@@ -1,4 +1,4 @@
-/** What the page's server answers beside what it passes on from the daemon. The page has the same types. */
+/** What the server of the web UI answers, besides what it proxies from the daemon. The browser code has the same types. */
 import type { SiblingView } from './daemon.ts'
 
 /** What the token of a link is exchanged for. */
@@ -10,11 +10,11 @@ export interface Access {
   readOnly: boolean
 }
 
-/** A line of the list of keys: a key, or a folder of all keys that begin alike. */
+/** A line of the list of keys: a key, or a folder of all keys with a common prefix. */
 export type Row = FolderRow | KeyRow
 
 export interface FolderRow {
-  /** Percent-encoded bytes: what all its keys begin with. */
+  /** Percent-encoded bytes: the prefix of all its keys. */
   folder: string
   /** As people see it, without the part that the whole list has in common. */
   name: string
@@ -48,7 +48,7 @@ export interface Changes {
   keys: string[]
   /** There were more than these. */
   more?: true
-  /** `waiting`: the daemon has ended, and the server tries to reach it. `back`: it is there again. */
+  /** `waiting`: the daemon has stopped, and the server tries to reach it. `back`: it is there again. */
   notice?: 'waiting' | 'back'
 }
 

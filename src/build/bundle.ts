@@ -2,7 +2,7 @@
  * Runs after the compiler in `npm run build`: puts each program, with everything that it needs, into a few files in
  * `dist/program`.
  *
- * A daemon loads some 900 modules. Two thirds of the processor time of its start went into finding, reading and linking
+ * A daemon loads some 900 modules. Two thirds of the CPU time of its start went into finding, reading and linking
  * them: 1.7 CPU seconds from separate files, 0.8 seconds bundled (Node 20; 22 and 24 are alike). V8's compile cache saves
  * only a twentieth of that, needs a directory that it can trust, and does not exist in Node 20. With
  * `node --enable-source-maps bin/hearsayd` stack traces name the source files.

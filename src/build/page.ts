@@ -1,4 +1,4 @@
-/** Puts the page of `hearsay web` into a few files: a browser then needs no other server and no packages. */
+/** Bundles the web UI into a few files: a browser then needs no other server and no packages. */
 import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { build } from 'esbuild'
@@ -17,7 +17,7 @@ export async function bundlePage(project: string, out: string): Promise<void> {
     legalComments: 'none',
     logLevel: 'warning',
   })
-  // The page contains both, so their notices go with it.
+  // The bundle contains both, so their notices go with it.
   const notices = ['preact', 'uplot'].map(async (name) => {
     const licence = await readFile(path.join(project, 'node_modules', name, 'LICENSE'), 'utf8')
     return `${name}\n\n${licence.trim()}\n`

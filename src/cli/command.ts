@@ -73,7 +73,7 @@ async function blamed(error: unknown, client: ControlClient): Promise<unknown> {
   )
 }
 
-/** For an option that is a whole number, 1 or more. */
+/** For an option that is an integer, 1 or more. */
 export function parseCount(text: string, flag: string): number {
   const count = /^\d+$/.test(text) ? Number(text) : 0
   if (count >= 1 && Number.isSafeInteger(count)) return count

@@ -1,4 +1,4 @@
-/** How both programs end after an error: an exit code for scripts, and one line for people. */
+/** How both programs exit after an error: an exit code for scripts, and one line for people. */
 import { CommanderError } from 'commander'
 
 import { HearsayError } from '../errors.ts'
@@ -13,9 +13,9 @@ export const EXIT = {
   /** The key is not there. */
   notFound: 3,
   noDaemon: 4,
-  /** Other daemons did not confirm in time. A write is saved on this daemon all the same. */
+  /** Other daemons did not confirm in time. A write is still durable on this daemon. */
   waited: 5,
-  /** `hearsayd` has a defect; a supervisor should start it again. EX_SOFTWARE of sysexits.h. */
+  /** `hearsayd` has a bug; a supervisor should start it again. EX_SOFTWARE of sysexits.h. */
   defect: 70,
 } as const
 

@@ -1,5 +1,5 @@
 /**
- * What a command must still do when a signal ends it: show the cursor again, remove an incomplete file, report how far it
+ * What a command must still do when a signal kills it: show the cursor again, remove an incomplete file, report how far it
  * came.
  *
  * In Node, a program that listens to a signal is no longer ended by it. So the signal is sent again after these actions,

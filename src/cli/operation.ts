@@ -24,7 +24,7 @@ export function withOperationOptions(command: Command): Command {
     .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
 }
 
-/** All of them in one commit, or none. */
+/** Atomically, in one commit. */
 export function write(options: OperationOptions, operations: Operation[]): Promise<Written[]> {
   return withClient(
     options,

@@ -25,7 +25,7 @@ export interface ConnectOptions {
    * later syncs again, as with a new disk, reads wait for `retryTimeoutMs` and then throw NOT_READY.
    */
   waitForReady?: boolean
-  /** With `waitForReady`: `connect` throws NOT_READY after this time. If absent, it waits for ever. */
+  /** With `waitForReady`: `connect` throws NOT_READY after this time. If absent, it waits forever. */
   readyTimeoutMs?: number
 }
 

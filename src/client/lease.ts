@@ -47,7 +47,7 @@ export type LeaseStatus = { held: true; clockDoubt?: string } | { held: false; e
 export interface Lease {
   /** Whether the latest renewal succeeded. */
   readonly held: boolean
-  /** Stops renewing, and deletes the value. If no daemon answers, it resolves all the same, and the value expires. */
+  /** Stops renewing, and deletes the value. If no daemon answers, it resolves anyway, and the value expires. */
   release(): Promise<void>
 }
 

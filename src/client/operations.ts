@@ -1,4 +1,4 @@
-/** What `batch` takes, and how it is told to the daemon. */
+/** What `batch` takes, and how it is sent to the daemon. */
 import { argumentOf, isOperationName, OPERATIONS } from '../core/data-types/table.ts'
 import type { Argument } from '../core/data-types/table.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
@@ -38,7 +38,7 @@ const FIELDS = new Set([
   ...ARGUMENTS.filter((name) => name !== 'beside' && name !== 'expiresAt'),
 ])
 
-/** Throws BAD_REQUEST for a misspelt or misplaced name: a value would be kept for ever that was meant to expire. */
+/** Throws BAD_REQUEST for a misspelt or misplaced name: a value would be kept forever that was meant to expire. */
 export function operationOf(write: Write): Operation {
   refuseUnknownFields(write, FIELDS)
   const operation = translated(write)

@@ -1,4 +1,4 @@
-/** Calls that continue after a restart of the daemon. */
+/** Retries calls across a restart of the daemon. */
 import { setTimeout } from 'node:timers/promises'
 
 import { HearsayError } from '../errors.ts'

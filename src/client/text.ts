@@ -19,7 +19,7 @@ export function bytesOfKey(key: string, what = 'the key'): Uint8Array {
 
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-/** Text that was cut in the middle of a character has no UTF-8 form: other bytes would be written, and two keys could become one. */
+/** Text that was truncated in the middle of a character has no UTF-8 form: other bytes would be written, and two keys could become one. */
 function bytesOfText(text: string, what: string): Uint8Array {
   if (!LONE_SURROGATE.test(text)) return Buffer.from(text)
   throw new HearsayError('BAD_REQUEST', `${what} has half a surrogate pair; was it truncated?`)

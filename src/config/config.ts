@@ -62,7 +62,7 @@ export interface DaemonConfig extends CoreSettings {
   }
   /** Multiaddrs to listen on. */
   listen: string[]
-  /** Multiaddrs that other daemons are told to use. If empty, they are told the listen addresses. */
+  /** Multiaddrs that other daemons should dial. If empty, the listen addresses are advertised. */
   announce: string[]
   /** Multiaddrs that the daemon tries to connect to for as long as it runs. */
   bootstrap: string[]
@@ -75,7 +75,7 @@ export interface DaemonConfig extends CoreSettings {
   /** A ticket of `fleet invite`, or the path of a file that has one. A daemon that has joined ignores them. */
   join?: string
   joinFile?: string
-  /** Takes a store that was begun without a network key into the fleet of the key. */
+  /** Takes a store that was created without a network key into the fleet of the key. */
   adopt: boolean
   /** Peer ids that may connect. If absent, every peer with a secret of the key may. */
   allow?: string[]
@@ -102,7 +102,7 @@ export interface DaemonConfig extends CoreSettings {
     pretty: boolean | 'auto'
   }
   gossip: CoreSettings['gossip'] & {
-    /** False: nothing is broadcast, and broadcasts are ignored. Then repair carries every change. */
+    /** False: nothing is broadcast, and broadcasts are ignored. Then anti-entropy carries every change. */
     enabled: boolean
     /** How often gossipsub does its periodic work. */
     heartbeat: number

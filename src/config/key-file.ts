@@ -6,7 +6,7 @@
  *     fingerprint: 64 hexadecimal digits  key of the fingerprints that replicas compare; permanent
  *     secrets:                            a peer needs one of them; the first is used, all are accepted
  *       - 64 hexadecimal digits
- *     rotation: added | used              only while a secret is being replaced; key-rotation.ts
+ *     rotation: added | used              only while a secret is being rotated; key-rotation.ts
  *
  * Only the secrets can be changed: cluster and fingerprint are part of the data.
  *

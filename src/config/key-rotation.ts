@@ -1,5 +1,5 @@
 /**
- * Replaces the secret of a key file in three steps. Between two steps no member refuses another one.
+ * Rotates the secret of a key file in three steps. Between two steps no member refuses another one.
  *
  *     step   the file before   after        then every daemon
  *     1      old               old, new     accepts both, and uses the old one: some daemons do not have the new file yet
@@ -10,7 +10,7 @@
  * next step may begin only when every daemon has read the file of the last one.
  *
  * The file itself says which step it has reached (`rotation`), because two secrets alone do not show it. Everything else in it
- * is kept: comments, owner and mode. The file is replaced as a whole or not at all.
+ * is kept: comments, owner and mode. The file is replaced atomically.
  */
 import { randomBytes } from 'node:crypto'
 import { readFile, realpath, stat } from 'node:fs/promises'

@@ -2,7 +2,7 @@
  * The schema of the settings: which values each setting accepts, in the form in which people write them, and what they
  * become.
  *
- * A message says what was expected and what was found; the caller adds the place. Numbers and truth values are also
+ * A message says what was expected and what was found; the caller adds the place. Numbers and booleans are also
  * accepted as text, and lists as comma-separated text, because the environment has only text.
  */
 import { existsSync } from 'node:fs'

@@ -48,7 +48,7 @@ function valueOf(env: Environment, name: string): string | undefined {
 const OF_PLATFORMS =
   /_(?:SERVICE_HOST|SERVICE_PORT\w*|PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)?)$/
 
-/** Probable mistakes that do not stop the daemon, for people. */
+/** Warnings about probable mistakes that do not stop the daemon. */
 export function environmentWarnings(env: Environment): string[] {
   const known = [...knobPaths().map(variableOf), CONFIG]
   return Object.entries(env).flatMap(([name, value = '']) => {

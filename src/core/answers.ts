@@ -1,5 +1,5 @@
 /**
- * What the questions of clients are answered with: data that many files know of, and that knows of none.
+ * The result types of client queries. Many files import them, and they import nothing.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -1,4 +1,4 @@
-/** Questions of a shell. Each is an event with a number, and is answered by one effect with the same number. */
+/** Queries from the shell. Each is an event with a request id, and one effect with the same id answers it. */
 import type { CoreEffect, CoreEvent } from './events.ts'
 
 /** The effect that answers each event. */

@@ -24,8 +24,8 @@ export type CoreEvent =
   | { type: 'tick' }
   | { type: 'write'; id: number; mutations: LocalMutation[] }
   /**
-   * A client's command for counters, hashes and sets, as one step; answered by `commanded`. `isWhole`: these are several
-   * commands that are done together or not at all.
+   * A client's command for counters, hashes and sets, as one atomic step; answered by `commanded`. `isWhole`: these are several
+   * commands that are applied atomically.
    */
   | { type: 'command'; id: number; run: Command<unknown>; bytes: number; isWhole: boolean }
   /** A client reads. It is enough to report this every 100 ms. It only changes who is served first. */
@@ -89,15 +89,15 @@ export type CoreEffect =
   | { type: 'repaired'; id: number; peer: string; receipt: Receipt }
   | { type: 'convergence'; id: number; result: Convergence }
   | { type: 'fleetConvergence'; id: number; result: FleetConvergence }
-  /** The peers that have saved the write. */
+  /** The peers that have the write on disk. */
   | { type: 'confirmed'; id: number; peers: string[] }
   /** How much of the write is still missing here. */
   | { type: 'awaited'; id: number; missing: number }
   | { type: 'freshness'; id: number; peers: PeerFreshness[] }
   | { type: 'drained'; id: number; result: DrainResult }
-  /** Of two contents of one dot (R14), the second is not held any more. It must be saved for people. */
+  /** Of two contents of one dot (R14), the second is not held any more. It must be logged for operators. */
   | { type: 'twin'; peer: string; kept: Item; lost: Item }
-  /** This process must not go on. */
+  /** This process must exit. */
   | { type: 'fatal'; code: 'DUPLICATE_IDENTITY'; message: string }
   | {
       type: 'log'

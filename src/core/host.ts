@@ -1,4 +1,4 @@
-/** What the engine gives to each of its parts: the time, a way out for effects, counters, and a place in the next commit. */
+/** What the engine provides to its parts: the time, a sink for effects, counters, and the commit queue. */
 import { Commits } from './commits.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'
@@ -28,7 +28,7 @@ export class EngineHost {
     this.#now = now
   }
 
-  /** What the event has led to. */
+  /** The effects of the event. */
   end(): CoreEffect[] {
     const effects = this.#effects
     this.#effects = []

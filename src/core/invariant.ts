@@ -1,6 +1,6 @@
 /**
  * Assertions of the rules (docs/internals/protocol.md). They state what the code around them guarantees for every input. Input itself
- * is checked and refused, never asserted. If an assertion fails, the program has a defect, and must stop because data could
+ * is checked and refused, never asserted. If an assertion fails, the program has a bug, and must stop because data could
  * be lost.
  */
 

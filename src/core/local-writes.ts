@@ -1,8 +1,8 @@
 /**
  * Local writes: how many may wait, which dots they get, and what is sent when they are durable (R6).
  *
- * `map/writes.ts` writes plain strings, and nothing else. Everything with counters, hashes and sets is a command on a draft
- * (`data-types/write/transaction.ts`). So are the put and the delete of a key that has such things.
+ * `map/writes.ts` writes plain strings, and nothing else. Everything with counters, hashes and sets is a command in a write
+ * transaction (`data-types/write/transaction.ts`). So are the put and the delete of a key that has such things.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -99,7 +99,7 @@ export class LocalWrites {
     this.#accept<LocalResult[]>({
       bytes,
       run: (change) => {
-        // One that has begun goes on as it began: it may have written its value already.
+        // One that has started continues on the same path: it may have written its value already.
         if (command === undefined && !needsTransaction(change, mutations)) {
           return this.#writePlain(change, mutations)
         }
@@ -115,7 +115,7 @@ export class LocalWrites {
     })
   }
 
-  /** One command, or several that are done together or not at all (`isWhole`). */
+  /** One command, or several that are applied atomically (`isWhole`). */
   command(id: number, command: Command<unknown>, bytes: number, isWhole: boolean): void {
     const commanded = (outcome: CommandOutcome): void =>
       this.#host.emit({ type: 'commanded', id, outcome })
@@ -151,7 +151,7 @@ export class LocalWrites {
       done()
       this.release()
     }
-    // A write that takes several commits would go on beside the command.
+    // A write that takes several commits would interleave with the command.
     const begin = (): void =>
       this.#submitted > 0
         ? this.#host.submit(barrier((ok) => (ok ? begin() : end())))
@@ -159,7 +159,7 @@ export class LocalWrites {
     begin()
   }
 
-  /** Writes that were held go on. */
+  /** Writes that were held resume. */
   release(): void {
     if (this.#isExclusive) return
     for (const step of this.#held.splice(0)) {

@@ -1,5 +1,5 @@
 /**
- * The links to peers: brings each event and message to the part that handles it. Those are the greeting, the sessions with
+ * The links to peers: dispatches each event and message to the part that handles it. Those are the greeting, the sessions with
  * their schedule (`peers/`), the answers to peers that repair (`anti-entropy/answerer.ts`), the questions, the member list, and
  * garbage collection.
  *
@@ -247,7 +247,7 @@ export class PeerLinks {
   }
 
   /**
-   * This process stood still, and messages that peers sent meanwhile are still unread. So restart every timeout that waits
+   * This process stalled, and messages that peers sent meanwhile are still unread. So restart every timeout that waits
    * for a peer.
    */
   restartTimeouts(): void {

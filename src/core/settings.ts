@@ -13,11 +13,11 @@ export interface CoreSettings {
     pullDelay: number
     /** How long a gap may exist before this daemon asks for it. */
     gapDelay: number
-    /** A session without progress for this time is given up. */
+    /** A session without progress for this time is aborted. */
     sessionTimeout: number
-    /** Bytes of a pull that may be on their way to one peer at a time. */
+    /** Bytes of a pull that may be in flight to one peer at a time. */
     windowBytes: number
-    /** Sessions that are answered at a time. Further peers are told "busy". */
+    /** Sessions that are answered at a time. Further peers get "busy". */
     sessionsMax: number
     /** How much all answered pulls together may send per second. */
     bytesPerSecond: number
@@ -67,9 +67,9 @@ export interface EngineOptions {
   /** The id of this peer, as its peers know it. */
   peerId: string
   name: string
-  /** What this process drew at its start: at least 8 bytes that begin with the time. If absent, random bytes. */
+  /** The start nonce of this process: at least 8 bytes that begin with the time. If absent, random bytes. */
   nonce?: Uint8Array
-  /** The version of hearsay that peers are told. */
+  /** The version of hearsay that is announced to peers. */
   release?: string
   /** Whether bootstrap peers are configured or known from earlier runs. */
   hasPeers: boolean
@@ -83,7 +83,7 @@ export interface EngineOptions {
   members?: MemberList
   /** The latest format that it offers; 1 if absent. The switch needs `members`. */
   formatMax?: Format
-  /** Whether it founds a new fleet together with others. The event `searched` then says that they have met. */
+  /** Whether it bootstraps a new fleet together with others. The event `searched` then says that they have met. */
   expectsFleet?: boolean
   /** Peers that connect beyond this number are refused. */
   peersMax?: number

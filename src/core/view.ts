@@ -73,7 +73,7 @@ export class EngineView {
     return this.#parts.writes.writer?.actor
   }
 
-  /** As of `now`, not of the latest event: a replica that is cut off may have none for long. */
+  /** As of `now`, not of the latest event: a replica that is partitioned may have none for long. */
   completeness(now: Now): Completeness {
     const { clock, completeness, links } = this.#parts
     // A hub of metered spokes hears from them only as often as they allow.
@@ -148,13 +148,13 @@ export class EngineView {
     return this.#parts.links.needsForwarding(author)
   }
 
-  /** What watchers have been told by now. */
+  /** The current position of watchers. */
   get told(): WatchPosition {
     const { purge, keyEnds, replica } = this.#parts
     const { wall } = this.#host.now()
     const items = purge.notifiedBefore
     const keys = boundAt(1, keyEnds.notifiedUntil + 1)
-    // Both are told in steps. The one that is further from now counts: a change may be told twice, but none is skipped.
+    // Both advance in steps. The one that is further from now counts: a change may be delivered twice, but none is skipped.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }

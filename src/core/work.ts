@@ -1,4 +1,4 @@
-/** A step that waits for its place in a commit. */
+/** A step in the commit queue. */
 import type { Change } from './map/change.ts'
 
 export interface Work {
@@ -8,7 +8,7 @@ export interface Work {
   durable: boolean
   /** Adds its part to the change. It must not fail, so everything that can be wrong was checked before. */
   run(change: Change): void
-  /** Called when the batch is stored and applied, or was given up. */
+  /** Called when the batch is stored and applied, or has failed. */
   done(committed: boolean): void
 }
 

@@ -1,4 +1,4 @@
-/** One timer for all that looks around every second. Each timer of its own would wake an idle process. */
+/** One shared timer for all tasks that run every second. Separate timers would each wake an idle process. */
 
 const EVERY_MS = 1_000
 

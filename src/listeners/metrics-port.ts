@@ -9,7 +9,7 @@ import type { Log } from '../log.ts'
 import { listenOnPort, tcpAddressOf } from './tcp.ts'
 
 const CONNECTIONS_MAX = 256
-/** A connection that is silent for this long, or whose request takes this long, gives up its place. */
+/** A connection that is silent for this long, or whose request takes this long, is closed. */
 const TIMEOUT_MS = 10_000
 const TEXT = 'text/plain; charset=utf-8'
 const METRICS = 'text/plain; version=0.0.4; charset=utf-8'

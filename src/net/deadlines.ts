@@ -1,7 +1,7 @@
 /**
  * Deadlines for peers, measured in time during which this process was awake.
  *
- * After a stall of this process (a long computation, a stopped process, a machine without processor time), timers run
+ * After a stall of this process (a long computation, a stopped process, a machine without CPU time), timers run
  * before sockets are read. A plain timer would blame the peer although its answer has arrived and is only unread. So a
  * deadline is waited for in slices, and a slice that ends late does not count. After a stall of any length, the peer has at
  * least one whole slice in which its answer can be read.
@@ -9,7 +9,7 @@
 
 /** Longest slice. After each stall, a peer may get up to this much more time than was asked for. */
 const SLICE_MS_MAX = 1_000
-/** Garbage collection and a large batch take tens of milliseconds. If a slice is later than this, the process has stood still. */
+/** Garbage collection and a large batch take tens of milliseconds. If a slice is later than this, the process has stalled. */
 const LATE_MS = 500
 
 /** Calls `expired` after `ms` awake milliseconds, unless the returned function is called before. */

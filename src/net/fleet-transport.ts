@@ -31,11 +31,11 @@ export interface MemberView {
 
 export interface Libp2pTransportOptions {
   privateKey: PrivateKey
-  /** What this process drew at its start (`start-nonce.ts`). */
+  /** The start nonce of this process (`start-nonce.ts`). */
   nonce?: Uint8Array
   /** Multiaddrs to listen on. Without any, the peer can only dial. */
   listen: string[]
-  /** Multiaddrs that others are told instead of the listen addresses. */
+  /** Multiaddrs that are advertised instead of the listen addresses. */
   announce?: string[]
   /** Addresses that are tried for as long as the transport runs. A peer id at the end is optional. Without one, a name stands for a peer at each of its addresses. */
   bootstrap: string[]
@@ -60,7 +60,7 @@ export interface Libp2pTransportOptions {
 
 /** A transport whose members and address book can be changed while it runs. */
 export interface FleetTransport extends Transport {
-  /** Sends to all daemons what an application says. As `publish`: without a guarantee, and never above GOSSIP_BYTES_MAX. */
+  /** Broadcasts pub/sub messages to all daemons. As `publish`: without a guarantee, and never above GOSSIP_BYTES_MAX. */
   post(bytes: Uint8Array): void
   /** Accepts exactly these secrets from now on. Closes connections that were made with another one, and returns their peers. */
   admit(secrets: AdmissionSecret[]): PeerId[]

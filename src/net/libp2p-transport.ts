@@ -4,9 +4,9 @@
  * Each part has its file. `gate.ts` and `admission.ts`: who may connect. `node.ts`: the settings of libp2p. `links.ts`
  * and `link.ts`: the messages between two peers. `frames.ts`: their form on the wire. `gossip.ts`: the topic;
  * `gossip-streams.ts`: its watchdog. `dialler.ts`, `bootstrap.ts`, `neighbourhood.ts`, `address-book.ts`, `peer-exchange.ts` and
- * `discovery/mdns.ts`: whom to dial. `discovery/exchange-schedule.ts`: when peers are told of others. `surplus-links.ts`: which links are given
- * up. `assemble.ts`: how the parts are connected. `link-changes.ts`: what they do together when a link changes.
- * `upkeep.ts`: what they do now and then.
+ * `discovery/mdns.ts`: whom to dial. `discovery/exchange-schedule.ts`: when peer exchange runs. `surplus-links.ts`: which links are
+ * pruned. `assemble.ts`: how the parts are connected. `link-changes.ts`: what they do together when a link changes.
+ * `upkeep.ts`: periodic maintenance.
  *
  * A link is up some milliseconds after its connection. Gossip works 50 to 150 ms later; what is published before that does
  * not reach the peer.

@@ -1,4 +1,4 @@
-/** What the other parts do, and the handlers are told, when a connection or a link changes. */
+/** What the other parts do, and which handlers are called, when a connection or a link changes. */
 import type { Connection, IdentifyResult } from '@libp2p/interface'
 import { addressesOf } from './libp2p/identify.ts'
 import type { LinksEvents } from './link/links.ts'
@@ -24,7 +24,7 @@ export class LinkChanges implements LinksEvents {
     const running = this.#host.running()
     const { met, reported } = addressesOf(answer)
     running?.book.saw(answer.peerId.toString(), met, reported)
-    // Only now can others be told where it is.
+    // Only now can its address be advertised.
     running?.exchangeSchedule.sendToAllSoon()
   }
 

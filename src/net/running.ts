@@ -46,6 +46,6 @@ export interface TransportHost {
   running(): Running | undefined
   /** Dials and waits for the link. */
   dial(addresses: string[]): Promise<PeerId>
-  /** Calls a handler. If it throws, its caller has a defect. That must not end a connection or the process. */
+  /** Calls a handler. If it throws, its caller has a bug. That must not close a connection or crash the process. */
   guard<T>(name: string, call: () => T): T | undefined
 }

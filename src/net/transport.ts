@@ -2,7 +2,7 @@
  * The transport port: what the core needs from a network.
  *
  * A *link* to a peer is up when messages can pass both ways, and down when they cannot. There is at most one link per peer.
- * Messages on a link arrive whole, and in order within a lane, until the link goes down; messages on their way are then
+ * Messages on a link arrive whole, and in order within a lane, until the link goes down; messages in flight are then
  * lost. Gossip may lose messages: each subscriber gets a payload once, never, or sometimes several times. The author does
  * not get its own.
  *
@@ -30,8 +30,8 @@ export const MESSAGE_BYTES_MAX = 17 * 1024 * 1024
 export const GOSSIP_BYTES_MAX = 64 * 1024
 
 /**
- * Largest number of bytes that wait for one peer. A message that does not fit is dropped and counted, and repair brings
- * what it had.
+ * Largest number of bytes that wait for one peer. A message that does not fit is dropped and counted, and anti-entropy
+ * recovers its content.
  */
 export const SEND_QUEUE_BYTES_MAX = 40 * 1024 * 1024
 
@@ -46,17 +46,17 @@ export interface TransportHandlers {
   /** `silentMs`: the link has ended because nothing came for this long. */
   linkDown(peer: PeerId, reason: string, silentMs?: number): void
   message(peer: PeerId, bytes: Uint8Array): void
-  /** A large message from or to the peer is on its way, and a further part has arrived. */
+  /** A large message from or to the peer is in flight, and a further part has arrived. */
   progress?(peer: PeerId): void
   /** What is sent to the peer may not arrive, or arrives again. The link stays up. */
   suspect?(peer: PeerId, isSuspect: boolean): void
   /** `from` is the connected peer that sent it here: the author itself, or another one. */
   gossip(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict
-  /** The same for what an application says to all daemons, which is no part of the map (`FleetTransport.post`). */
+  /** The same for pub/sub messages, which are no part of the map (`FleetTransport.post`). */
   post?(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict
   /**
    * Another process runs with the identity of this peer, on a copied data directory. Called on both sides whenever they
-   * meet. Exactly one of them is told that it was `startedLater`.
+   * meet. Exactly one of them gets `startedLater`.
    */
   duplicateIdentity?(address: string, startedLater: boolean): void
 }
@@ -88,13 +88,13 @@ export interface TransportCounters {
   gossipBytesReceived: number
   gossipStreamsReopened: number
   dialsFailed: number
-  /** Incoming connections, also from strangers, and those that proved to have a secret of the fleet. */
+  /** Incoming connections, also unauthenticated ones, and those that authenticated with a secret of the fleet. */
   connectionsInbound: number
   handshakesInbound: number
   /** Refused connections, and ignored gossip, of peers that are not on the allow list. */
   peersTurnedAway: number
   gossipTurnedAway: number
-  /** Links that were given up because there were more than necessary. */
+  /** Links that were pruned because there were more than necessary. */
   linksGivenUp: number
   /** Links that were ended because the peer broke the framing. */
   protocolViolations: number

@@ -5,13 +5,13 @@ import type { LinksTuning } from './link/links.ts'
 import type { NodeTuning } from './libp2p/node.ts'
 
 export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuning {
-  /** Whether peers tell each other with which others they are linked. */
+  /** Whether peer exchange is on. */
   exchangePeers: boolean
-  /** How often they do so after the first time on each link. */
+  /** How often it repeats after the first time on each link. */
   exchangeIntervalMs: number
-  /** With more links than this, surplus links are given up. */
+  /** With more links than this, surplus links are pruned. */
   linksMax: number
-  /** A younger link is not given up. */
+  /** A younger link is not pruned. */
   linkGraceMs: number
   /** How often surplus links are searched for. */
   surplusIntervalMs: number

@@ -1,4 +1,4 @@
-/** What a running transport does now and then. */
+/** Periodic maintenance of a running transport. */
 import { peerIdFromString } from '@libp2p/peer-id'
 import { sweepPeerStore } from './libp2p/node.ts'
 import type { Running, TransportHost } from './running.ts'

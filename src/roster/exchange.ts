@@ -40,7 +40,7 @@ export function decodeMessage(bytes: Uint8Array): Message {
 
 /**
  * @param since the peer has the receipts up to this revision. `no receipts` is for a handshake: they do not decide who is
- *   admitted, and on a slow line they could outlast it.
+ *   admitted, and on a slow link they could outlast it.
  */
 export async function exchange(
   roster: Roster,

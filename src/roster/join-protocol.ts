@@ -95,7 +95,7 @@ export function answerJoins(inviter: Inviter, components: NoiseComponents): Conn
     })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
-      // It is a member now, and a large roster may take long on its line.
+      // It is a member now, and a large roster may take long on its link.
       channel.deadline = undefined
       channel.send({ keyFile, admin: Buffer.from(roster.admin.raw).toString('hex') })
       await exchange(roster, peer, channel)

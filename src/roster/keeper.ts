@@ -7,7 +7,7 @@ import type { RosterFiles, RosterState } from './files.ts'
 import type { ReceiptBody } from './records.ts'
 import { sign } from './signed.ts'
 
-/** Receipts alone are saved only now and then: members send them again. */
+/** Receipts alone are saved only periodically: members send them again. */
 const UPKEEP_MS = 5_000
 
 export interface KeeperHost {
@@ -57,7 +57,7 @@ export class Keeper {
     await this.#upkeep()
   }
 
-  /** Runs changes one after the other. */
+  /** Serialises changes. */
   inTurn<T>(task: () => Promise<T>): Promise<T> {
     const done = this.#queue.then(task)
     this.#queue = done.catch(() => undefined)
@@ -136,7 +136,7 @@ export class Keeper {
     const addresses = this.#host?.addresses()
     if (addresses === undefined) return
     const before = roster.receiptOf(this.self)
-    // Only a change here counts: two copies of one daemon must not outbid each other for ever.
+    // Only a change here counts: two copies of one daemon must not outbid each other forever.
     const isMoved = addresses.join() !== (this.#announced ?? before?.addresses.join())
     if (before !== undefined && before.removals >= saved.removals && !isMoved) return
     this.#announced = addresses.join()

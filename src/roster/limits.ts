@@ -21,7 +21,7 @@ export const MESSAGE_BYTES_MAX = 96 * KiB
 export const OFFER_BYTES_MAX = 32 * KiB
 /** Enough for the largest roster with its receipts. */
 export const ROUNDS_MAX = 512
-/** For each message of a member, so a slow line may take long. A peer that may be no member has the deadline of the handshake. */
+/** For each message of a member, so a slow link may take long. A peer that may be no member has the deadline of the handshake. */
 export const MESSAGE_MS = 60_000
 
 /** Tickets that a daemon remembers. Closed ones are dropped first. */

@@ -29,7 +29,7 @@ export interface NetworkHost {
 
 export class RosterNetwork implements RosterPort {
   readonly #host: NetworkHost
-  /** Up to which revision each connected member was told. */
+  /** Up to which revision each connected member was updated. */
   readonly #sentRevision = new Map<PeerId, number>()
   readonly #sending = new Set<PeerId>()
   #reportedPeers: Roster | undefined
@@ -89,7 +89,7 @@ export class RosterNetwork implements RosterPort {
     )
   }
 
-  /** Tells each connected member what it has not been told. A failed attempt is repeated at the next call. */
+  /** Sends each connected member what it has not been sent yet. A failed attempt is repeated at the next call. */
   spread(): void {
     if (this.#node === undefined || !this.isInForce) return
     this.#timer ??= setTimeout(() => {

@@ -13,7 +13,7 @@ const Statement = z.discriminatedUnion('type', [
   /** Without a ticket: listed by `fleet init`. */
   z.object({ type: z.literal('member'), peer: Peer, name: Name, ticket: TicketId.optional() }),
   z.object({ type: z.literal('remove'), peer: Peer, name: Name, at: Count }),
-  /** Tells the fleet of a ticket. It has no secret. */
+  /** Announces a ticket to the fleet. It has no secret. */
   z.object({
     type: z.literal('invite'),
     ticket: TicketId,
@@ -34,7 +34,7 @@ export interface RosterRecord {
   signed: Signed
   hash: string
   parents: string[]
-  /** Undefined for a record of a later release. It is stored and passed on all the same. */
+  /** Undefined for a record of a later release. It is stored and passed on anyway. */
   statement: Statement | undefined
 }
 

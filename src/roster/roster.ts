@@ -1,5 +1,5 @@
 /**
- * The roster in memory: a grow-only set of records that the admin key has signed, and the latest receipt of each member.
+ * The roster in memory: a grow-only set (a CRDT) of records that the admin key has signed, and the latest receipt of each member.
  * What it says depends only on the set, never on the order of arrival. Rules: docs/internals/protocol.md#the-roster
  */
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
@@ -57,7 +57,7 @@ export class Roster {
     for (const signed of stored?.receipts ?? []) this.#keep(readReceipt(signed))
   }
 
-  /** A removal is for ever (F1), and only listed peers are members (F3). */
+  /** A removal is permanent (F1), and only listed peers are members (F3). */
   standingOf(peer: PeerId): Standing {
     if (this.#removed.has(peer)) return 'removed'
     return this.#names.has(peer) ? 'member' : 'unlisted'

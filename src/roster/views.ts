@@ -1,4 +1,4 @@
-/** What a roster says for people: who is a member, invited or removed, and who has not confirmed a removal. */
+/** Views of the roster: who is a member, invited or removed, and who has not confirmed a removal. */
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { NamedPeer, Removal, RosterMember, RosterSummary, RosterView } from '../api/roster.ts'

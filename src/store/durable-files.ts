@@ -1,5 +1,5 @@
 /**
- * Files and directories that survive a loss of power. A small file is there completely or not at all: it is written under
+ * Files and directories that survive a power loss. A small file is replaced atomically: it is written under
  * another name, synced, and renamed, and then the directory is synced. So either the old or the new contents are found.
  */
 import { chmod, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'

@@ -4,8 +4,8 @@
  * If the lists of LevelDB are damaged or missing, it makes new ones from the tables and logs that it finds. Then records may be
  * missing, and deleted records may be back; the caller of `load` notices this by its sums.
  *
- * When LevelDB merges a table whose keys are in the wrong order, the process ends. So if a table is damaged, another
- * process opens the store first (`level-trial.ts`). If that process is ended by a signal, the store is refused.
+ * When LevelDB merges a table whose keys are in the wrong order, the process aborts. So if a table is damaged, another
+ * process opens the store first (`level-trial.ts`). If that process is killed by a signal, the store is refused.
  */
 import { readdir } from 'node:fs/promises'
 import { ClassicLevel } from 'classic-level'
@@ -17,7 +17,7 @@ import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, seal } from './level-recor
 import { readRawFiles } from './plain-read.ts'
 import { deadly } from './trial.ts'
 
-/** What is wrong with its tables. Refuses the store if LevelDB would end the process because of them. */
+/** What is wrong with its tables. Refuses the store if LevelDB would abort the process because of them. */
 export async function damageOf(directory: string): Promise<string[]> {
   const damage: string[] = []
   const unreadable = (what: string, error: unknown): never => {

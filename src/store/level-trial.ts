@@ -1,9 +1,9 @@
 /**
  * A program that opens the store in its argument, reads all of it, waits for a merge of tables that the opening may have
- * begun, and closes it. LevelDB ends the process if it finds keys in the wrong order, and nothing can catch that. So if a
+ * begun, and closes it. LevelDB aborts the process if it finds keys in the wrong order, and nothing can catch that. So if a
  * table is damaged, a daemon runs this program first.
  *
- * It ends with 0, with 1 if LevelDB reports an error, or by a signal.
+ * It exits with 0, with 1 if LevelDB reports an error, or by a signal.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openLevel } from './level-open.ts'
@@ -24,7 +24,7 @@ async function merged(level: Level): Promise<void> {
 
 const [directory] = process.argv.slice(2)
 if (directory === undefined) throw new TypeError('the directory of a store is missing')
-// The process that waited for this has ended. An open store here would prevent its next start.
+// The parent process has exited. An open store here would prevent its next start.
 process.on('disconnect', () => process.exit(1))
 try {
   const level = await openLevel(directory)

@@ -1,5 +1,5 @@
 /**
- * Who uses a data directory: a file for people, next to the lock.
+ * Who uses a data directory: an informational file, next to the lock.
  *
  * The lock itself is the fcntl lock of LevelDB. The kernel removes it when the process ends, whatever the reason. This file
  * only names the process. It keeps nobody out, so an old one of a killed process never prevents a start.

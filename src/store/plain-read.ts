@@ -1,7 +1,7 @@
 /**
  * Reads the files of a store as plain bytes before LevelDB reads its tables through a memory mapping. There, a sector that
- * the disk cannot read, or a table that became shorter, ends the process by a signal. Here it is an error that can be
- * reported. A damaged table may end the process as well, so the checksums of the tables are checked, too
+ * the disk cannot read, or a table that became shorter, kills the process with a signal. Here it is an error that can be
+ * reported. A damaged table may abort the process as well, so the checksums of the tables are checked, too
  * (`table-check.ts`).
  *
  * After that the files are in the page cache, so the next reading does not need the disk.

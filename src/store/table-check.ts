@@ -1,7 +1,7 @@
 /**
  * Checks the checksums in a table of LevelDB, because its binding does not (`verify_checksums`).
  *
- * A damaged table may not only lack records. If keys are in the wrong order, an assertion of LevelDB ends the process when
+ * A damaged table may not only lack records. If keys are in the wrong order, an assertion of LevelDB aborts the process when
  * it next merges that table with others. So the damage must be found before LevelDB opens the store.
  *
  * Source: doc/table_format.md of LevelDB. A table has blocks and a footer. Each block is followed by one byte for its

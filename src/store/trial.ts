@@ -6,7 +6,7 @@ const PROGRAM = fileURLToPath(new URL('level-trial.js', import.meta.url))
 /** How much of LevelDB's last message is kept. */
 const TEXT_CHARACTERS_MAX = 500
 
-/** The signal that ended the process, in words. Undefined if the process survived, or could not be started. */
+/** Describes the signal that killed the process. Undefined if the process survived, or could not be started. */
 export function deadly(directory: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const child = fork(PROGRAM, [directory], {

@@ -1,4 +1,4 @@
-/** Data types in words, for people. */
+/** Human-readable names of the data types. */
 import { COLLECTIONS } from '../core/data-types/table.ts'
 import type { Collection } from '../core/data-types/table.ts'
 import { count } from './quantities.ts'

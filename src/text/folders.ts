@@ -1,4 +1,4 @@
-/** Where the folders in a key end. The server and the page share this. */
+/** Where the folders in a key end. The server and the web UI share this. */
 
 const SLASH = 0x2f
 const COLON = 0x3a

@@ -1,4 +1,4 @@
-/** Quantities in words, for people. */
+/** Human-readable quantities. */
 
 const SECOND_MS = 1000
 const MINUTE_MS = 60 * SECOND_MS

@@ -1,10 +1,10 @@
-/** The roster in words: for `members`, `doctor` and `fleet status`. */
+/** The roster as text: for `members`, `doctor` and `fleet status`. */
 import type { Invitation, NamedPeer, RosterMember, RosterSummary } from '../api/roster.ts'
 import { count, span } from './quantities.ts'
 
 const NAMED_MAX = 10
 
-/** `total`: how many there are, if the list is cut. */
+/** `total`: how many there are, if the list is truncated. */
 export function namesOf(some: readonly Pick<NamedPeer, 'name'>[], total = some.length): string {
   const names = some.slice(0, NAMED_MAX).map(({ name }) => name)
   return names.join(', ') + (total > names.length ? ` and ${total - names.length} more` : '')

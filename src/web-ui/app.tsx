@@ -1,4 +1,4 @@
-/** The frame of the page: the daemon's name, the two views, and what to do when nobody answers. */
+/** The frame of the web UI: the daemon's name, the two views, and what to do when nobody answers. */
 import { useEffect } from 'preact/hooks'
 import type { Access } from '../api/web-ui.ts'
 import type { Member, Status } from '../api/daemon.ts'

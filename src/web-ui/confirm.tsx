@@ -1,4 +1,4 @@
-/** A question before something that cannot be taken back. */
+/** A question before something that cannot be undone. */
 import { useEffect, useRef } from 'preact/hooks'
 import { Failure, useAction } from './action.tsx'
 

@@ -1,4 +1,4 @@
-/** State that comes from outside: answers that are asked for again and again, the address of the page, the time. */
+/** State that comes from outside: polled answers, the address of the page, the time. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { RefObject } from 'preact'
 import { Refused } from './server.ts'

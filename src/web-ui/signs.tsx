@@ -1,4 +1,4 @@
-/** Signs that differ in their shape, so that nobody needs to see their colour. */
+/** Status icons that differ in their shape, so that nobody needs to see their colour. */
 import type { Level } from './fleet/member-state.ts'
 
 const SHAPES: Record<Level, string> = {

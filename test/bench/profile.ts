@@ -1,4 +1,4 @@
-/** Shows which code used the processor, from the CPU profiles that Node writes. */
+/** Shows which code used the CPU, from the CPU profiles that Node writes. */
 import { readFileSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { windowsOpen } from './meter.ts'

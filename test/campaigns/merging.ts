@@ -1,5 +1,5 @@
 /**
- * `npm run merging`: both sides of a cut count, add, remove and expire under load, and a daemon is killed twice. Then every
+ * `npm run merging`: both sides of a partition count, add, remove and expire under load, and a daemon is killed twice. Then every
  * value is compared with what clients were told (`scenarios/apart.ts`).
  *
  *     npm run merging -- --seconds 60 --runs 5 --seed 1

@@ -10,7 +10,7 @@ import type { Question } from './judge.ts'
 import { Load } from './load.ts'
 import { eventually, TIMEOUT_MS } from './timeouts.ts'
 
-/** All writers write the same keys again and again, so that the map does not grow. Some keys are contested. */
+/** All writers write the same keys repeatedly, so that the map does not grow. Some keys are contested. */
 const KEYS = 150
 const CONTESTED_KEYS = 20
 /** Too large for a broadcast, so it is announced and pulled. */

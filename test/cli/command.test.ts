@@ -109,7 +109,7 @@ describe('a command', () => {
       })
     }
 
-    it('reports a defect with its stack if the versions are the same', async () => {
+    it('reports a bug with its stack if the versions are the same', async () => {
       await serve(200, () => ({ version: VERSION }))
       const { err, ...rest } = await type('peers')
       assert.match(err, /^hearsay: a bug in hearsay: TypeError.*\n +at /)

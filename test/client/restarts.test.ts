@@ -53,7 +53,7 @@ describe('connect of the small client', () => {
     assert.equal((await daemon.answer(patient, '{}')).socket, socket)
   })
 
-  it('gives its patience to later calls', async () => {
+  it('gives its retry timeout to later calls', async () => {
     const map = await daemon.answer(connect({ socket: daemon.socketPath, patienceMs: 0 }), '{}')
     await assert.rejects(refuse(map.get('k')), stopping)
   })

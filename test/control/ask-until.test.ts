@@ -5,7 +5,7 @@ import { askUntil } from '../../src/control/client/ask-until.ts'
 import { NOW } from '../support/status-fixture.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
-describe('a patient question', () => {
+describe('polling until converged', () => {
   const time = useStoppedTime()
 
   /** Gives the answers one after the other, and notes how long each question may take. */
@@ -18,7 +18,7 @@ describe('a patient question', () => {
     return { asked, ask }
   }
 
-  it('is asked until the answer is yes, each time with more patience, up to a limit', async () => {
+  it('is asked until the answer is yes, each time with a longer timeout, up to a limit', async () => {
     const { asked, ask } = fleet(false, false, true)
     const firstMs = WAIT_MS_MAX / 2 - 1
     const [answer] = await Promise.all([

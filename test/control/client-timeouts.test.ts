@@ -33,7 +33,7 @@ const CALLS: [
   ],
 ]
 
-describe('control: the patience of a client', () => {
+describe('control: the timeouts of a client', () => {
   const daemon = new ScriptedSocket()
   let socket: Socket
   const opened = (message: unknown): void => void ({ socket } = message as { socket: Socket })

@@ -1,4 +1,4 @@
-/** The bytes of an export, however they are cut, and the failure that may be its last line. */
+/** The bytes of an export, however they are chunked, and the failure that may be its last line. */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import * as fc from 'fast-check'

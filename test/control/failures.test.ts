@@ -74,7 +74,7 @@ describe('control: a failed request', () => {
     assert.deepEqual(logged, [], 'a refusal is no matter for the log')
   })
 
-  it('is in the log with its cause if the daemon has a defect', async () => {
+  it('is in the log with its cause if the daemon has a bug', async () => {
     const defect = new RangeError('nobody thought of this')
     assert.deepEqual(await fail(defect), { status: 500, code: 'DAEMON_FAILED' })
     assert.deepEqual(logged, [[{ err: defect }, 'control request failed']])

@@ -232,7 +232,7 @@ describe('control: percent-encoding', () => {
 })
 
 describe('control: lines', () => {
-  it('are the same however the bytes are cut', () => {
+  it('are the same however the bytes are chunked', () => {
     const text = fc.array(
       fc.string({ unit: 'binary', maxLength: 12 }).map((one) => one.replaceAll('\n', '')),
       { maxLength: 8 },

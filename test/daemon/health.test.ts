@@ -65,7 +65,7 @@ describe('the health of a daemon', () => {
     assert.equal(log.text(), '')
   })
 
-  it('has a stall as recent for ten minutes, and counts it for ever', () => {
+  it('has a stall as recent for ten minutes, and counts it forever', () => {
     stall(1_500)
     stall(2_000)
     health.stop()

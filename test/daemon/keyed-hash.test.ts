@@ -10,7 +10,7 @@ describe("a cluster's hash of items", () => {
   const expected = (bytes: Uint8Array): Buffer =>
     createHash('sha256').update(key).update(bytes).digest().subarray(0, 16)
 
-  it('is SHA-256 of key and bytes, cut to 128 bits, for every size', () => {
+  it('is SHA-256 of key and bytes, truncated to 128 bits, for every size', () => {
     for (const size of [0, 1, 15, 300, 16 * 1024 - 1, 16 * 1024, 16 * 1024 + 1, 1024 * 1024]) {
       const bytes = new Uint8Array(size).map((_, i) => i * i)
       assert.deepEqual(Buffer.from(hash(bytes)), expected(bytes), `${size} bytes`)

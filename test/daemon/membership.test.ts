@@ -150,7 +150,7 @@ describe('the membership of a daemon with one link', () => {
     })
   })
 
-  it('forgets a peer that only the address book has, but no stranger and not itself', () => {
+  it('forgets a peer that only the address book has, but no unknown peer and not itself', () => {
     membership.forget('c')
     assert.throws(() => membership.forget('d'), { code: 'UNKNOWN_PEER' })
     assert.throws(() => membership.forget('me', { fleet: true }), /hearsay leave/)

@@ -143,7 +143,7 @@ describe('the course of a check of the store', () => {
     assert.notEqual(checker.latest, before, `no check has ended after ${ms} ms`)
   }
 
-  it('scrubs once in each interval, and sooner where damage could not be mended', async () => {
+  it('scrubs once in each interval, and sooner where damage could not be repaired', async () => {
     const rewrite = () => Promise.reject(new Error('no space'))
     const checker = start({ intervalMs: 24 * HOUR_MS, random: () => 0.5, rewrite })
     // At the start the whole store was read.

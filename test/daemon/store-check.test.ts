@@ -122,7 +122,7 @@ describe('the check of a running store', () => {
     assert.ok(check.records > KEYS && check.bytes > KEYS * 200)
   })
 
-  it('writes a damaged one anew from memory, with what is committed meanwhile', async function () {
+  it('writes a damaged one again from memory, with what is committed meanwhile', async function () {
     this.timeout(30_000)
     await riddleTables()
     const end = new AbortController()
@@ -178,7 +178,7 @@ describe('the check of a running store', () => {
     assert.equal(check.rewritten, true)
   })
 
-  it('goes on with the damaged one when it cannot be written anew, and says so', async () => {
+  it('goes on with the damaged one when it cannot be written again, and says so', async () => {
     await riddleTables()
     const check = await checker({ rewrite: () => Promise.reject(new Error('no space')) }).verify()
     assert.equal(check.rewritten, false)

@@ -37,7 +37,7 @@ describe('a version token', () => {
     }
   })
 
-  it('is refused for another key, changed, cut, or of a later format', () => {
+  it('is refused for another key, changed, truncated, or of a later format', () => {
     const tokens = [
       encodeToken('k', OBSERVED),
       encodeToken('k', OBSERVED, { made: dot('d', 7), gone: [dot('e', 8)] }),

@@ -1,5 +1,5 @@
 /**
- * `npm run demo -- --page`: three daemons that stay, the page of `hearsay web` on one of them, and a cut at a key press. All
+ * `npm run demo -- --page`: three daemons that stay, the page of `hearsay web` on one of them, and a partition at a key press. All
  * three write a little all the time, so that there is something to see.
  */
 import { spawn } from 'node:child_process'

@@ -1,4 +1,4 @@
-/** Act 3: one daemon is cut off, both sides write, the cut is healed. */
+/** Act 3: one daemon is partitioned, both sides write, the partition heals. */
 import type { TestDaemon } from '../support/daemons.ts'
 import { bytes, until } from '../support/daemons.ts'
 import { claim, differs } from './claims.ts'

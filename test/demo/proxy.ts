@@ -1,7 +1,7 @@
 /**
  * A TCP proxy in front of one daemon. Others know only its address, so closing it cuts the daemon off.
  *
- * A cut resets connections and refuses new ones, like a firewall rule that rejects. It needs no privileges, and works on
+ * A partition resets connections and refuses new ones, like a firewall rule that rejects. It needs no privileges, and works on
  * every system.
  */
 import { once } from 'node:events'

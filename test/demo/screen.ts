@@ -1,5 +1,5 @@
 /**
- * What the demo shows: sections, lines, and on a terminal one live line that is drawn anew while something is waited for.
+ * What the demo shows: sections, lines, and on a terminal one live line that is drawn again while something is waited for.
  * Without a terminal there are plain lines only.
  */
 import { styleFor } from '../../src/cli/output/output.ts'
@@ -67,7 +67,7 @@ export function next(why: string, commands: string[]): void {
   for (const typed of commands) line(`  ${style('bold', typed)}`)
 }
 
-/** Shows what is waited for until `work` is done; `detail` is asked anew for each frame. */
+/** Shows what is waited for until `work` is done; `detail` is asked again for each frame. */
 export async function during<T>(
   what: string,
   work: Promise<T>,

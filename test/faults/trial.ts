@@ -43,7 +43,7 @@ export async function tryFault(
 ): Promise<Verdict> {
   const passed: string[] = []
   for (const batch of batches) {
-    // A test may need those before it, or an earlier fault may have spoilt the worker.
+    // A test may need those before it, or an earlier fault may have corrupted the worker.
     for (const tests of [batch, survey.upTo(batch.at(-1)!)]) {
       const faulty = await run(runner, tests, fault.id)
       const [failure] = faulty.failures
@@ -51,7 +51,7 @@ export async function tryFault(
         passed.push(...tests.map(nameOf))
         break
       }
-      // This fault may have spoilt it, too: a promise that nobody awaits can fail the next test.
+      // This fault may have corrupted it, too: a promise that nobody awaits can fail the next test.
       if (tests !== batch) runner.stop()
       const sound = await run(runner, tests.slice(0, faulty.passed + 1), '')
       if (sound.failures.length === 0) {

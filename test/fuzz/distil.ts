@@ -42,7 +42,7 @@ export class Distillery {
     this.#session.disconnect()
   }
 
-  /** Divides the inputs that reach something new, again and again. */
+  /** Divides the inputs that reach something new, repeatedly. */
   #reachNew(target: Target, inputs: readonly Uint8Array[]): Uint8Array[] {
     this.#look()
     for (const input of inputs) target.run(input)

@@ -4,7 +4,7 @@
  *
  * Inputs are mutations of the samples, of what is in `corpus/`, and of what was accepted lately. They run in threads with a
  * small heap, watched from outside: an exception, more memory than any input may cost, or no progress ends a thread, and the
- * input is added to `corpus/`, where `fuzz.test.ts` runs it for ever after.
+ * input is added to `corpus/`, where `fuzz.test.ts` runs it forever after.
  */
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
@@ -136,7 +136,7 @@ function distil(names: readonly string[], runs: number): void {
   distillery.end()
 }
 
-/** For all series in the ledger. A second is one of a thread's processor time. */
+/** For all series in the ledger. A second is one of a thread's CPU time. */
 function report(ledgers: ReadonlyMap<string, TargetLedger>): string {
   const row = (name: string, { runs, accepted, cpuMs }: FuzzTally): string => {
     const share = runs === 0 ? '–' : `${((100 * accepted) / runs).toFixed(1)} % accepted`

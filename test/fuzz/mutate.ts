@@ -62,7 +62,7 @@ interface Field {
 
 type Fields = readonly Field[]
 
-/** Inputs are mutated again and again. */
+/** Inputs are mutated repeatedly. */
 const parsed = new WeakMap<Uint8Array, Fields | 'none'>()
 
 function fieldsOf(input: Uint8Array, prefixBytes: number): Fields | undefined {

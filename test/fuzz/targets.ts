@@ -1,4 +1,4 @@
-/** What is fuzzed: every decoder, together with the code that uses its result. A target throws only if there is a defect. */
+/** What is fuzzed: every decoder, together with the code that uses its result. A target throws only if there is a bug. */
 import { createHash } from 'node:crypto'
 import { Change } from '../../src/core/map/change.ts'
 import { applyKeyState } from '../../src/core/anti-entropy/apply-key-state.ts'
@@ -442,7 +442,7 @@ function queryTarget(): Target {
   }
 }
 
-/** A refusal is one of our errors. Any other error is a defect. */
+/** A refusal is one of our errors. Any other error is a bug. */
 function refuses(read: () => unknown): boolean {
   try {
     read()

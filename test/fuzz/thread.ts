@@ -9,7 +9,7 @@ const SILENCE_MS_MAX = 120_000
 export interface FuzzTally {
   runs: number
   accepted: number
-  /** Processor time of the thread; wall time where the system does not tell. */
+  /** CPU time of the thread; wall time where the system does not tell. */
   cpuMs: number
 }
 

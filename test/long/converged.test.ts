@@ -1,5 +1,5 @@
 /**
- * "Has the fleet converged?" is asked to any daemon again and again while every possible fault happens. No yes may be a
+ * "Has the fleet converged?" is asked to any daemon repeatedly while every possible fault happens. No yes may be a
  * lie. `SEEDS` and `SEED` choose the number of fleets, and the first one.
  */
 import assert from 'node:assert/strict'

@@ -104,7 +104,7 @@ describe('level store', () => {
       for (let seed = 0; seed < 6; seed++) {
         power.lose(new Seeded(seed, 'power'))
         const store = await openLevelStore(directory)
-        // It may be told to be damaged where its list names a table whose name is gone: then it was put together anew.
+        // It may be told to be damaged where its list names a table whose name is gone: then it was put together again.
         const found = (await contentOf(store, () => undefined)).length
         await store.close()
         assert.ok(found >= acknowledged, `of ${acknowledged} acknowledged ${found} are there`)

@@ -22,7 +22,7 @@ import type { Mutation } from './rules.ts'
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '..', '..')
 const MUTATIONS = [...RULE_MUTATIONS, ...KIND_MUTATIONS, ...EXPIRY_MUTATIONS]
 const WORKER = fileURLToPath(new URL('worker.js', import.meta.url))
-/** Processor time for one seed: most take a fraction of a second, a heavy one some seconds. */
+/** CPU time for one seed: most take a fraction of a second, a heavy one some seconds. */
 const HANG_CPU_MS = 60_000
 const POLL_MS = 2_000
 /** The unit of times in `/proc`, the same on every Linux. */
@@ -99,7 +99,7 @@ function runSeeds(
   })
 }
 
-/** The processor time of a process, so that a busy machine does not look like a run that never ends. */
+/** The CPU time of a process, so that a busy machine does not look like a run that never ends. */
 function cpuMsOf(pid: number | undefined): number {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')

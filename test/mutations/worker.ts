@@ -1,4 +1,4 @@
-/** Runs seeds on one build, in a process of its own: a mutant may loop for ever or take all memory. */
+/** Runs seeds on one build, in a process of its own: a mutant may loop forever or take all memory. */
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as Batch from '../simulation/batch.ts'

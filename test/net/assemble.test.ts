@@ -184,7 +184,7 @@ describe('the parts of a transport', () => {
     assert.deepEqual(exchangesOn(b).at(-1)?.lost, [])
   })
 
-  it('do not repeat a telling that was sent early, and send none after the stop', async () => {
+  it('do not repeat a peer-exchange message that was sent early, and send none after the stop', async () => {
     await start()
     const b = await link(B)
     running.exchangeSchedule.sendToAll()
@@ -196,7 +196,7 @@ describe('the parts of a transport', () => {
     assert.equal(exchangesOn(b).length, 2, 'a telling after the stop')
   })
 
-  it('plan no telling for a change after the stop', async () => {
+  it('plan no peer-exchange message for a change after the stop', async () => {
     await start()
     running.exchangeSchedule.stop()
     const b = await link(B)
@@ -209,7 +209,7 @@ describe('the parts of a transport', () => {
     assert.deepEqual(exchangesOn(await link(B)), [])
   })
 
-  it('log a telling or a sweep that fails, and go on', async () => {
+  it('log a peer-exchange message or a sweep that fails, and go on', async () => {
     await start({ tuning: { sweepIntervalMs: 2_000 } })
     const err = new Error('busy')
     const b = await link(B)

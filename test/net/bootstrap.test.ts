@@ -41,7 +41,7 @@ describe('a bootstrap name', () => {
     assert.deepEqual((await begin([one], hosts)).bootstrap.addresses(), [one])
   })
 
-  it('is resolved ever more rarely, but for ever, and soon after one of its daemons was lost', async () => {
+  it('is resolved ever more rarely, but forever, and soon after one of its daemons was lost', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
     bootstrap.reached(at('10.0.0.1'), 'a')
     await time.pass(600_000)

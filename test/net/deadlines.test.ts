@@ -30,7 +30,7 @@ describe('patience', () => {
     assert.equal(expired, false)
   })
 
-  it('a plain timer runs before data from a stall is read, a patient one after it', async () => {
+  it('a plain timer runs before data from a stall is read, a stall-aware one after it', async () => {
     const order: string[] = []
     const server = createServer((socket) => socket.end('answer')).listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -62,7 +62,7 @@ describe('patience', () => {
   })
 })
 
-describe('a patient signal', () => {
+describe('a stall-aware signal', () => {
   const time = useTimeAndChance()
 
   for (const [lateMs, leftMs] of [

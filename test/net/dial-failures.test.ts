@@ -55,7 +55,7 @@ describe('contacts', () => {
     )
   })
 
-  it('note the failure of a known peer at any address, and none of a stranger', () => {
+  it('note the failure of a known peer at any address, and none of an unknown peer', () => {
     const [known, outsider] = [peerId(1), peerId(2)]
     const dialFailures = new DialFailures([], (peer) => peer === known)
     for (const peer of [known, outsider]) dialFailures.failed([`${ADDRESS}/p2p/${peer}`], refusal)

@@ -48,7 +48,7 @@ describe('libp2p transport: admission', () => {
     assert.deepEqual([a.events, b.events], [[], []])
   })
 
-  it('refuses strangers with plain Noise, in both directions', async () => {
+  it('refuses outsiders with plain Noise, in both directions', async () => {
     const a = await net.world.peer('a')
     const outsider = await net.rawPeer(await generateKeyPair('Ed25519'), [noise()])
     await assert.rejects(

@@ -1,4 +1,4 @@
-/** Strangers, proxies and badly behaving peers for the tests of the libp2p transport. */
+/** Outsiders, proxies and badly behaving peers for the tests of the libp2p transport. */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'

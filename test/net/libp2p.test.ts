@@ -251,7 +251,7 @@ describe('libp2p transport', () => {
     })
   })
 
-  it('logs a defect of its user, and goes on', async () => {
+  it('logs a bug of its user, and goes on', async () => {
     const [a, b] = [await net.world.peer('a'), await net.world.peer('b')]
     await a.transport.connect(b.address)
     await linked(a, b)

@@ -171,7 +171,7 @@ describe('neighbourhood', () => {
       assert.ok(model.degrees().min >= LINKS_MIN)
     })
 
-    it(`of ${count} that was cut in two finds together`, () => {
+    it(`of ${count} that was partitioned finds together`, () => {
       const model = new Model(count, count + 2)
       model.rounds(12)
       const half = (name: string): boolean => Number(name.split('-')[1]) < count / 2

@@ -12,7 +12,7 @@ import { useTimeAndChance } from './time-and-chance.ts'
 const PING_AFTER_MS = 15_000
 const KBIT = 1000 / 8
 
-describe('a link on a slow line', () => {
+describe('a link on a slow link', () => {
   const time = useTimeAndChance()
 
   async function linked(

@@ -30,7 +30,7 @@ describe('clocks', function () {
     return { daemon, set }
   }
 
-  it('a life that is given by a slow clock is doubted aloud, whatever way it is given', async () => {
+  it('a TTL that is given by a slow clock is doubted aloud, whatever way it is given', async () => {
     const a = await fleet().start()
     const { daemon: slow } = await withClock(-2 * HOUR_MS, a.bootstrap)
     await linked([a, slow])

@@ -52,7 +52,7 @@ describe('converged, with processes', function () {
     for (const other of others) assert.deepEqual(other, first)
   })
 
-  it('says no while a daemon stands still, and names it; says yes when it continues', async () => {
+  it('says no while a daemon stalls, and names it; says yes when it continues', async () => {
     const daemons = await fleet().startMany(3)
     const [a, , c] = daemons
     await a!.client.put(bytes('k'), bytes('1'))

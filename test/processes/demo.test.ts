@@ -51,7 +51,7 @@ describe('the demo', function () {
     assertNothingLeft(demo)
   })
 
-  it('keeps its daemons with --page, and cuts and heals at a key press', async () => {
+  it('keeps its daemons with --page, and partitions and heals at a key press', async () => {
     const demo = start('--page')
     const link = await until('the link', () => /http:\S+/.exec(demo.out)?.[0])
     assert.equal((await fetch(link)).status, 200)

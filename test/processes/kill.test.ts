@@ -40,7 +40,7 @@ describe('a process under load', function () {
   /**
    * gossipsub keeps a message for mcacheLength (6) heartbeats and offers it for mcacheGossip (4) of them. Here a heartbeat
    * takes 100 ms: after 0.6 s, gossipsub cannot send what was missed. Its other memory, seenTTL (2 min), only suppresses
-   * repeated messages. Messages on their way wait in buffers, at the sender at most 16 MiB for each peer. So more than that
+   * repeated messages. Messages in flight wait in buffers, at the sender at most 16 MiB for each peer. So more than that
    * is written in the meantime.
    */
   it('catches up after a pause for longer than gossip remembers', async function () {

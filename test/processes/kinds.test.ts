@@ -125,7 +125,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.deepEqual((await ok(a, 'smembers', '--base64', 'AAA=')).split('\n'), ['', '/w==', ''])
   })
 
-  it('are exact after both sides of a cut counted, added and removed', async () => {
+  it('are exact after both sides of a partition counted, added and removed', async () => {
     const { network, daemons } = await relayedSides(fleet())
     const [a, b] = daemons as [TestDaemon, TestDaemon]
     const begin: Operation[] = [

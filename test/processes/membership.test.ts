@@ -165,7 +165,7 @@ describe('membership', function () {
     await load
     assert.ok(await ledger.putOwn(a.client, 'ours'))
     await converged([a, b])
-    // It tries again and again, and is refused each time.
+    // It tries repeatedly, and is refused each time.
     const turnedAway = async (): Promise<number> => {
       const statuses = await Promise.all([a, b].map((one) => one.client.status()))
       return statuses.reduce((sum, { transport }) => sum + transport.peersTurnedAway, 0)

@@ -5,7 +5,7 @@ import { writeApart } from '../campaigns/scenarios/apart.ts'
 
 const PARTITION_MS = 5_000
 
-describe('counters, hashes and sets on both sides of a cut, under load', function () {
+describe('counters, hashes and sets on both sides of a partition, under load', function () {
   this.timeout(240_000)
   const fleet = useFleet()
 

@@ -8,7 +8,7 @@ import type { Sides } from '../support/partition-cases.ts'
 import { Namespaces } from '../support/network.ts'
 import { relayedSides } from '../support/relayed.ts'
 
-describe('a cut in network namespaces', function () {
+describe('a partition in network namespaces', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -26,7 +26,7 @@ describe('a cut in network namespaces', function () {
   healsOneWay(sides)
 })
 
-describe('a cut through relays, in one direction', function () {
+describe('a partition through relays, in one direction', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   healsOneWay(() => relayedSides(fleet()))

@@ -59,7 +59,7 @@ describe('kills', function () {
   })
 })
 
-describe('loss of power, as modelled', function () {
+describe('power loss, as modelled', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 

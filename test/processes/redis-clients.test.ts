@@ -1,4 +1,4 @@
-/** Programs that were written for Redis, on three machines. One fleet for all of them: it is cut, and one daemon is killed. */
+/** Programs that were written for Redis, on three machines. One fleet for all of them: it is partitioned, and one daemon is killed. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
@@ -34,7 +34,7 @@ function hearsay(socket: string, ...args: string[]) {
   return run(process.execPath, [program, '--socket', socket, ...args])
 }
 
-describe('Redis libraries on three machines, after a cut and a kill', function () {
+describe('Redis libraries on three machines, after a partition and a kill', function () {
   this.timeout(180_000)
   const fleet = new Fleet()
   const world = new RedisWorld()

@@ -23,7 +23,7 @@ describe('Redis clients of a fleet', function () {
     return client
   }
 
-  it('go on through a cut and a kill, and nothing is lost', async () => {
+  it('go on through a partition and a kill, and nothing is lost', async () => {
     const network = await Relays.create(fleet())
     const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const b = daemons[1]!

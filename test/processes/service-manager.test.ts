@@ -1,4 +1,4 @@
-/** What a daemon reports to systemd: ready when it can answer, and signs of life only while it works. */
+/** What a daemon reports to systemd: ready when it can answer, and watchdog pings only while it works. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -50,7 +50,7 @@ describe('under a service manager', function () {
     assert.equal(notifySocket.count('READY=1'), 1)
   })
 
-  it('gives no sign of life while it stands still, and does again afterwards', async () => {
+  it('sends no watchdog ping while it stalls, and does again afterwards', async () => {
     const daemon = await fleet().create({ wrap: ['env', ...settings()] })
     await daemon.start()
     await until('a sign of life', () => notifySocket.count('WATCHDOG=1') >= 1)
@@ -66,7 +66,7 @@ describe('under a service manager', function () {
     await until('a sign of life again', () => notifySocket.count('WATCHDOG=1') > before)
   })
 
-  it('gives no sign of life while the store cannot be written, says why, and does again afterwards', async function () {
+  it('sends no watchdog ping while the store cannot be written, says why, and does again afterwards', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const data = path.join(disk.dir, 'data')
@@ -118,7 +118,7 @@ describe('under a service manager', function () {
       assert.equal(notifySocket.count('WATCHDOG=1'), 0)
     })
 
-    it('gets no sign of life for exactly as long as there is a problem', async () => {
+    it('gets no watchdog ping for exactly as long as there is a problem', async () => {
       const env = { NOTIFY_SOCKET: notifySocket.path, WATCHDOG_USEC: '300000' }
       managerWith(env)
       let condition: Condition = { summary: 'ill', ailment: 'the store has failed' }

@@ -1,5 +1,5 @@
 /**
- * Identity, allow list, key file, exports, backups and restored stores survive a loss of power right after they were acknowledged.
+ * Identity, allow list, key file, exports, backups and restored stores survive a power loss right after they were acknowledged.
  * Each must sync its contents and its name. And nobody else may read them.
  */
 import assert from 'node:assert/strict'
@@ -36,7 +36,7 @@ describe('files beside the store', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('are whole after a loss of power, and private', async function () {
+  it('are whole after a power loss, and private', async function () {
     needsStrace(this)
     const directory = path.join(fleet().dir, 'disk')
     // Of its own, because a command that writes beside another file syncs the name of that one as well.

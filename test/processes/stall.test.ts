@@ -18,7 +18,7 @@ async function failed(daemon: TestDaemon): Promise<number> {
   return (await daemon.client.status()).counters['sessions.failed'] ?? 0
 }
 
-describe('a daemon that stood still', function () {
+describe('a daemon that stalled', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 

@@ -1,5 +1,5 @@
 /**
- * A stranger connects to a daemon without a secret of the fleet. It gets the label that tells secrets apart. If it pretends
+ * An outsider connects to a daemon without a secret of the fleet. It gets the label that tells secrets apart. If it pretends
  * to have the same secret, it also gets one handshake message. It learns nothing about the map, not a name and not a
  * number. And it cannot keep members out.
  */
@@ -21,7 +21,7 @@ import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { bytes, linked, until, useFleet, within } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 
-/** Everything that a stranger is ever sent over one connection. The longest part is a handshake message. */
+/** Everything that an outsider is ever sent over one connection. The longest part is a handshake message. */
 const RECEIVED_BYTES_MAX = 1024
 /** Of these bytes, 60 are for the negotiation, and 32 + 48 + 16 and the payload for message 2 of Noise. */
 const HANDSHAKE_BYTES_MAX = 400
@@ -40,7 +40,7 @@ describe('strangers', function () {
   let key: NetworkKey
   let daemon: TestDaemon
   let member: TestDaemon
-  /** What must never be sent to a stranger. */
+  /** What must never be sent to an outsider. */
   let secrets: [what: string, bytes: Buffer][]
 
   beforeEach(async () => {

@@ -51,7 +51,7 @@ describe('a watch over a restart', function () {
     assert.deepEqual((await missed(daemon, cursor)).told, [])
   })
 
-  it('begins anew when the data directory was put back to an earlier state', async () => {
+  it('begins again when the data directory was put back to an earlier state', async () => {
     const daemon = await fleet().start()
     await daemon.client.put(bytes('w/kept'), bytes('1'))
     const early = await missed(daemon, '')

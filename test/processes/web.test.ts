@@ -133,7 +133,7 @@ describe('hearsay web', function () {
       }
     })
 
-    it('shows a cut, the siblings after it, and settles them, without being loaded again', async () => {
+    it('shows a partition, the siblings after it, and resolves them, without being loaded again', async () => {
       const [berlin, , rome] = stage.daemons as [TestDaemon, TestDaemon, TestDaemon]
       await page.evaluate(() => Object.assign(globalThis, { isSame: true }))
       await stage.isolate(rome)

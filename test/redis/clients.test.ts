@@ -116,7 +116,7 @@ describe('clients of Redis', () => {
     await client.close()
   })
 
-  it('keyv keeps values with a life, and clears what is its own', async () => {
+  it('keyv keeps values with a TTL, and clears what is its own', async () => {
     const { socket } = await world.start()
     const keyv = new Keyv(new KeyvRedis({ socket: { path: socket, tls: false } }), {
       namespace: 'cache',

@@ -65,7 +65,7 @@ describe('a connection of a Redis client', () => {
     const reads = Buffer.concat(Array.from({ length: 20 }, () => encodeCommand(['GET', 'a'])))
     slow.socket.write(reads)
     await slow.next(20)
-    // The patience with this one begins later. So when it is over, that with the other would be, too.
+    // The timeout of this one begins later. So when it is over, that with the other would be, too.
     await silent.say('CLIENT SETNAME silent')
     silent.socket.pause().write(reads)
     const other = world.client(socket)

@@ -21,7 +21,7 @@ describe('messages between daemons', () => {
   const world = new RedisWorld()
   afterEach(() => world.end())
 
-  /** Two servers. What one of them posts reaches the other, and is noted. */
+  /** Two servers. What one of them publishes reaches the other, and is noted. */
   async function pair() {
     const sizes: number[] = []
     const servers: Record<string, RedisServer> = {}
@@ -131,7 +131,7 @@ describe('messages between daemons', () => {
   })
 })
 
-describe('the posts of one daemon', () => {
+describe('the pub/sub messages of one daemon', () => {
   let clock: Clock
   beforeEach(() => {
     clock = stoppedClock()
@@ -140,7 +140,7 @@ describe('the posts of one daemon', () => {
 
   const turn = () => new Promise((resolve) => setImmediate(resolve))
 
-  /** `sent` has a line for each post: its time, and the channels of its messages or listeners. */
+  /** `sent` has a line for each payload: its time, and the channels of its messages or listeners. */
   function daemon(channels = new Map<string, number>(), patterns = new Map<string, number>()) {
     const sent: string[] = []
     const send = (bytes: Uint8Array): void => {

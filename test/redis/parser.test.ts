@@ -1,4 +1,4 @@
-/** Commands are read from bytes, however they are cut, and within bounds. */
+/** Commands are read from bytes, however they are chunked, and within bounds. */
 import assert from 'node:assert/strict'
 import {
   ProtocolFault,
@@ -27,7 +27,7 @@ function parse(...chunks: (string | Buffer)[]): string[][] {
 }
 
 describe('the parser of Redis commands', () => {
-  it('reads arrays and lines, however they are cut', () => {
+  it('reads arrays and lines, however they are chunked', () => {
     const commands = [['SET', 'a', 'b\r\nc'], ['GET', ''], ['PING'], ['ECHO', '\0\xff $*']]
     const bytes = Buffer.concat([
       ...commands.map(encodeCommand),

@@ -53,7 +53,7 @@ describe('the roster', function () {
       assert.deepEqual(one.names(), ['away', 'first', 'newer', 'other'])
   })
 
-  it('F4: neither a stranger nor a removed member gets records or receipts', async () => {
+  it('F4: neither an outsider nor a removed member gets records or receipts', async () => {
     const x = await first.add('x')
     await first.remove(x)
     await first.confirm()

@@ -11,13 +11,13 @@ describe('counters, sets and hashes', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(120_000)
 
-  it(`are exact after cuts, restarts, old disks and wrong clocks (${SEEDS} seeds)`, () => {
+  it(`are exact after partitions, restarts, old disks and wrong clocks (${SEEDS} seeds)`, () => {
     for (let seed = 1; seed <= SEEDS; seed++) runCounting(seed)
   })
-  it(`are exact in whole fleets after crashes, cuts and lost messages (${FLEETS} seeds)`, () => {
+  it(`are exact in whole fleets after crashes, partitions and lost messages (${FLEETS} seeds)`, () => {
     for (let seed = 1; seed <= FLEETS; seed++) countInFleet(seed)
   })
-  it(`lose nothing that has no end, whatever ends on the other side of a cut (${LIVES} seeds)`, () => {
+  it(`lose nothing that has no end, whatever ends on the other side of a partition (${LIVES} seeds)`, () => {
     for (let seed = 1; seed <= LIVES; seed++) liveInFleet(seed)
   })
 })

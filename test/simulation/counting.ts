@@ -4,7 +4,7 @@
  *
  * Deltas are lost, repeated and reordered. Pulls stop in the middle. Daemons lose unsynced data, restart, and continue from
  * an older image of their disk or from a copy of another one's. Clocks are wrong by weeks, and time passes until every
- * trace of a reset has expired. The rest of the protocol has its own simulator (`run.ts`). Here a world is so small that
+ * tombstone of a reset has expired. The rest of the protocol has its own simulator (`run.ts`). Here a world is so small that
  * thousands run in a minute.
  */
 import type { Failure } from './batch.ts'

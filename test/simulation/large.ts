@@ -1,11 +1,11 @@
 /**
- * Large fleets: how far a write travels and what that costs, and how a fleet heals of which half was cut off for an hour.
+ * Large fleets: how far a write travels and what that costs, and how a fleet heals of which half was partitioned for an hour.
  *
  *     npm run simulate -- --large 100,1000,10000
  *
  * The nodes are linked as daemons link themselves (`src/net/discovery/neighbourhood.ts`): two on either side of the ring, and others at
- * random until each has as many as a daemon wants. At most 100 of them write, 1,000 keys in all. Then the half of the ring is cut off, each half
- * writes another 100 keys, and an hour later the links come back.
+ * random until each has as many as a daemon wants. At most 100 of them write, 1,000 keys in all. Then the half of the ring is
+ * partitioned, each half writes another 100 keys, and an hour later the links come back.
  *
  * Delays: 5 to 50 ms a hop, commits 1 to 5 ms. Message bytes, before framing and encryption. What a daemon would do
  * about lost links, dial others, is left out: the halves keep the links that they have. Repair intervals grow with the fleet, as an

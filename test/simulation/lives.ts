@@ -1,8 +1,8 @@
 /**
- * Keys that expire, persist and begin again on both sides of a cut, in whole simulated fleets.
+ * Keys that expire, persist and begin again on both sides of a partition, in whole simulated fleets.
  *
- * While the fleet is cut, each node is alone, and its clients see a key as one Redis would show it: a small model of each side is
- * enough. What a side holds without an end, because it persisted the key or began it anew after an end, must be there
+ * While the fleet is partitioned, each node is alone, and its clients see a key as one Redis would show it: a small model of each
+ * side is enough. What a side holds without a TTL, because it persisted the key or began it again after an end, must be there
  * when the fleet agrees, and hours later, whatever the other side did.
  */
 import { cellName } from '../../src/core/data-types/cells/cells.ts'
@@ -43,9 +43,9 @@ const COUNTS = binary('n')
 /** A key as clients of one side see it. */
 class Side {
   until = 0
-  /** Whether this side has said, since the cut, that the key has no end. */
+  /** Whether this side has said, since the partition, that the key has no end. */
   isEndless = false
-  /** Its members or fields, and how often each was incremented here since the cut. */
+  /** Its members or fields, and how often each was incremented here since the partition. */
   readonly held = new Map<string, number>()
   /** This side knows until then that the key has had an end. */
   #knownUntil = 0
@@ -57,7 +57,7 @@ class Side {
   }
 
   add(name: string, wall: number): void {
-    // Without any knowledge of an end, this may be the same life as on the other side, which gets an end there.
+    // Without any knowledge of an end, this may be the same generation as on the other side, which gets an end there.
     if (this.held.size === 0) this.isEndless = wall < this.#knownUntil
     this.held.set(name, (this.held.get(name) ?? 0) + 1)
   }
@@ -198,7 +198,7 @@ class LivingFleet {
       for (const [key, { isEndless, held }] of sides) {
         if (!isEndless) continue
         for (const [name, count] of held) {
-          // A reset elsewhere has seen all that was counted before the cut.
+          // A reset elsewhere has seen all that was counted before the partition.
           if (name === COUNTS && count === 0) continue
           for (const node of this.#fleet.nodes)
             this.#checkOne({ when, from, node, key, name, count })

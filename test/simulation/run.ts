@@ -163,7 +163,7 @@ export class Run {
     const { interval, bytesPerSecond } = fleet.settings.repair
     const begin = fleet.time
     const waitMs = AGREE_INTERVALS * Math.max(interval, AGREE_INTERVAL_MS_MIN)
-    // What is on its way to a disk when the faults end must be transferred, too.
+    // What is in flight to a disk when the faults end must be transferred, too.
     const transferMs = (): number =>
       (checks.itemBytes * fleet.nodes.length * 1_000) / bytesPerSecond
     const bound = (): number => begin + heldFor + this.#holdMs + waitMs + transferMs()
@@ -187,10 +187,10 @@ export class Run {
   #checkLasting(): void {
     if (new Seeded(this.#scenario.seed, 'lasting').chance(0.75)) return
     const { fleet, checks } = this
-    // Gossip that was on its way at the end of the faults may bring what its writer has lost since. Then all must get it.
+    // Gossip that was in flight at the end of the faults may bring what its writer has lost since. Then all must get it.
     const late = this.#scenario.world.faults.gossipDelay[1]
     fleet.pass(late + 2 * fleet.settings.repair.interval)
-    // A late broadcast may have arrived at this moment, and be on its way to the disk or held back. And a store that was
+    // A late broadcast may have arrived at this moment, and be in flight to the disk or held back. And a store that was
     // opened again may have brought changes that could not be sent yet.
     const withinMs = this.#linksHeldMs + IDLE_MS + this.#holdMs
     const lasts = fleet.until(() => checks.agreement.difference() === undefined, withinMs)

@@ -123,7 +123,7 @@ export type Action =
   | { do: 'leave'; node: number }
   | { do: 'join'; node: number }
   | { do: 'pause'; node: number; ms: number }
-  /** The whole machine, so its monotonic clock stands still. */
+  /** The whole machine, so its monotonic clock stops. */
   | { do: 'sleep'; node: number; ms: number }
   | { do: 'clockJump'; node: number; ms: number }
   | { do: 'clockRate'; node: number; rate: number; ms: number }

@@ -1,4 +1,4 @@
-/** What each function for small files has written is there after a loss of power. */
+/** What each function for small files has written is there after a power loss. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import {
@@ -34,7 +34,7 @@ const WRITES: Record<string, string> = {
   makeDirectory: "await files.makeDirectory(at + '/one/two', 0o700)",
 }
 
-describe('files that survive a loss of power', function () {
+describe('files that survive a power loss', function () {
   this.timeout(60_000)
   let directory: string
 

@@ -171,7 +171,7 @@ function untilReady(child: ChildProcessWithoutNullStreams): Promise<Ready> {
   })
 }
 
-/** Waits until `attempt` returns something, and calls it again and again. If it fails, the last error is shown. */
+/** Waits until `attempt` returns something, and calls it repeatedly. If it fails, the last error is shown. */
 export async function until<T>(what: string, attempt: () => Promise<T | undefined>): Promise<T> {
   const deadline = Date.now() + 30_000
   for (;;) {

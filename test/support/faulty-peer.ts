@@ -49,7 +49,7 @@ export function mangleLink(bytes: Uint8Array, random: Seeded, only: Corruption):
   return Uint8Array.of(3, 0x08, 0x80)
 }
 
-/** If the decoder throws, that is a defect of the core, which shows when a node gets the message. */
+/** If the decoder throws, that is a bug of the core, which shows when a node gets the message. */
 function isMalformed(bytes: Uint8Array): boolean {
   try {
     return decodeLink(bytes) === 'malformed'

@@ -82,7 +82,7 @@ export class FleetChecks implements Observer {
     }
   }
 
-  /** A replica lost these from its memory and goes on telling that it has seen them. */
+  /** A replica lost these from its memory and keeps reporting that it has seen them. */
   forgot(items: readonly Item[]): void {
     this.#known.forgot(items)
   }

@@ -163,7 +163,7 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
     this.network.started(node)
   }
 
-  /** The process gets no processor time any more, while its clocks continue. */
+  /** The process gets no CPU time any more, while its clocks continue. */
   stop(node: SimNode): void {
     if (!node.awake) return
     node.stopped = []
@@ -274,7 +274,7 @@ export function binary(text: string): string {
   return toBinary(new TextEncoder().encode(text))
 }
 
-/** Like a defect or bad memory: the item is lost, but the context still says that it was seen. */
+/** Like a bug or bad memory: the item is lost, but the context still says that it was seen. */
 export function loseItems(node: SimNode): void {
   for (const one of Array.from(node.live.replica.fromDot('', 0))) node.live.replica.remove(one)
 }

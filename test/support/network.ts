@@ -1,5 +1,5 @@
 /**
- * Networks that tests can cut, with what each needs and how it cuts.
+ * Networks that tests can partition, with what each needs and how it cuts.
  *
  * `Namespaces`: every daemon is in its own network namespace, all on one bridge, or on one for each site. To cut a
  * direction, packets are sent to a hardware address that nobody has. They disappear as with a pulled cable, while the
@@ -7,7 +7,7 @@
  *
  * `Relays`: a TCP relay is in front of every daemon. The daemon announces the relay instead of its own address, because
  * peers tell each other their addresses and would dial around it. To cut a direction, its bytes are kept back; they
- * continue when the cut is healed, like a retransmission. Works everywhere, for two daemons.
+ * continue when the partition heals, like a retransmission. Works everywhere, for two daemons.
  */
 import { spawnSync } from 'node:child_process'
 import { connect, createServer } from 'node:net'

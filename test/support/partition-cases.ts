@@ -1,6 +1,6 @@
 /**
- * A fleet that is silently cut in two: no socket is told. First the cut is proved, because peers that know each other's
- * addresses would dial around an incomplete one. Then both sides continue, and agree after the cut is healed.
+ * A fleet that is silently partitioned: no socket is told. First the partition is proved, because peers that know each other's
+ * addresses would dial around an incomplete one. Then both sides continue, and agree after the partition heals.
  */
 import assert from 'node:assert/strict'
 import type { TestDaemon } from './daemons.ts'

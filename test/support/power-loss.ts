@@ -1,5 +1,5 @@
 /**
- * What a loss of power would leave of a directory: only synced data is certain.
+ * What a power loss would leave of a directory: only synced data is certain.
  *
  * A model of the directory is built from the system calls that changed it, as strace saw them. In a file, everything that
  * was written before its last completed fdatasync or fsync is certain. Each later page may have reached the disk or not,
@@ -109,7 +109,7 @@ export class PowerLoss {
     return compare(this.#root, this.#path)
   }
 
-  /** Replaces the directory by what the loss of power may have left of it. */
+  /** Replaces the directory by what the power loss may have left of it. */
   lose(random: Seeded): Loss {
     const loss: Loss = { writes: 0, names: 0 }
     rmSync(this.#path, { recursive: true, force: true })

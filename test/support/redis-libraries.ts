@@ -1,5 +1,5 @@
 /**
- * Programs that use Redis through a library, one on each machine. Each stays connected through a cut and a kill, and finds
+ * Programs that use Redis through a library, one on each machine. Each stays connected through a partition and a kill, and finds
  * what all of them wrote afterwards.
  */
 import assert from 'node:assert/strict'
@@ -16,7 +16,7 @@ import { until } from './daemons.ts'
 import { encodeCommand } from './redis.ts'
 
 export interface Program {
-  /** While its machine may be cut off. */
+  /** While its machine may be partitioned. */
   write(): Promise<unknown>
   /** While its daemon may be killed, until `isOver`. */
   persist?: (isOver: () => boolean) => Promise<unknown>
@@ -162,7 +162,7 @@ function socketIo(): Library {
       _onServerSideEmit: ([said]: [string]) => heard[at]!.push(said),
     })
     return {
-      // Nobody on the other side of the cut hears it, as with Redis.
+      // Nobody on the other side of the partition hears it, as with Redis.
       write: async () => adapter.serverSideEmit([`in the cut, ${at}`]),
       async check() {
         await until('the servers know each other', async () => (await adapter.serverCount()) === 3)

@@ -110,7 +110,7 @@ export class MemoryRedis {
   driver!: CoreDriver
   /** It tells the keyspace events of the map. */
   serverState!: ServerState
-  /** Of all doors. */
+  /** Of all servers. */
   log!: CollectedLog
   commits = 0
   readonly #drivers = new Drivers()
@@ -157,7 +157,7 @@ export class MemoryRedis {
     }
   }
 
-  /** To the first door, writes through this one look like those of another machine. */
+  /** To the first server, writes through this one look like those of another machine. */
   anotherServer({
     password,
     ...options

@@ -1,4 +1,4 @@
-/** Two daemons with relays between them: a cut that works on every machine. */
+/** Two daemons with relays between them: a partition that works on every machine. */
 import { PARTITION_SETTINGS } from './partition-cases.ts'
 import type { Sides } from './partition-cases.ts'
 import type { Fleet } from './daemons.ts'

@@ -40,7 +40,7 @@ export class Seeded implements Random {
     return bytes
   }
 
-  /** A whole number in [low, high]. */
+  /** An integer in [low, high]. */
   int(low: number, high: number): number {
     return low + Math.floor(this.float() * (high - low + 1))
   }

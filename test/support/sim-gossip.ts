@@ -143,7 +143,7 @@ export class SimGossip<Node extends Station> {
     if (!first) this.#host.copied?.(node)
     if (!first && !forced) return
     if (first) seen.set(payload.id, this.#host.time)
-    // As in `src/daemon/network-events.ts`: what comes from a peer that was not greeted does not count, and is known all the same.
+    // As in `src/daemon/network-events.ts`: what comes from a peer that was not greeted does not count, and is known anyway.
     const verdict = node.hears(from.id) ? this.#host.take(node, payload, from) : 'ignore'
     if (!first) return
     this.deliveries++

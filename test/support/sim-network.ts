@@ -3,7 +3,7 @@
  *
  * As over the real transport, a link has two lanes. Each keeps the order of its messages, but `control` overtakes what
  * waits on `bulk`. A direction may have a bandwidth. Then messages wait for those before them, up to the limit of the send
- * queue, and further ones are dropped. If a link is cut, the messages on their way are lost, and each end learns of it some
+ * queue, and further ones are dropped. If a link is cut, the messages in flight are lost, and each end learns of it some
  * time later. A *deaf* direction loses messages while the link still seems fine, until the pings notice it. Lost links are
  * dialled again. Everything random about a direction comes from its own stream.
  */
@@ -31,7 +31,7 @@ export type Span = readonly [number, number]
 
 export interface LinkFaults {
   linkDelay: Span
-  /** Probability for each message that the link is cut while it is on its way. */
+  /** Probability for each message that the link is cut while it is in flight. */
   linkReset: number
   /** Of each direction of each link, bytes a second. */
   bandwidth: number
@@ -56,7 +56,7 @@ interface Way {
   random: Seeded
 }
 
-/** The connection of two nodes. `epoch` counts its lives: when one ends, messages on their way are lost. */
+/** The connection of two nodes. `epoch` counts its lives: when one ends, messages in flight are lost. */
 interface Wire<Node extends Station> {
   ends: readonly [Node, Node]
   up: boolean

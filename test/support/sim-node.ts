@@ -37,7 +37,7 @@ export class SimNode implements Station {
   broken = false
   /** It never returns. */
   gone = false
-  /** A wall clock with a wrong speed: with `rate` 0 it stands still, with a negative one it runs backward. */
+  /** A wall clock with a wrong speed: with `rate` 0 it stops, with a negative one it runs backward. */
   #odd: { rate: number; since: number; wall: number } | undefined
 
   constructor(index: number, monoAhead: number) {
@@ -73,7 +73,7 @@ export class SimNode implements Station {
     return { wall: wall + this.wallAhead, mono: time + this.monoAhead }
   }
 
-  /** For a node that was just stopped: its monotonic clock stands still from now on, and its wall clock continues. */
+  /** For a node that was just stopped: its monotonic clock stops from now on, and its wall clock continues. */
   sleeps(time: number): void {
     if (this.stopped !== undefined) this.#sleep = { stopped: this.stopped, since: time }
   }

@@ -55,7 +55,7 @@ export function useStoppedTime(uptimeMs = 2400 * HOUR_MS) {
     },
     /** Until no timer is left. */
     passAll: async (): Promise<void> => void (await clock.runAllAsync()),
-    /** The process stands still: timers fire at the end. */
+    /** The process stalls: timers fire at the end. */
     stall: (ms: number): void => void clock.jump(ms),
     setWallClock: (ms: number): void => clock.setSystemTime(ms),
     timers: (): number => clock.countTimers(),

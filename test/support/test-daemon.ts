@@ -14,7 +14,7 @@ import { until, WAIT_MS, within } from './waits.ts'
 /** Where package.json, bin and node_modules are: this file is compiled to dist/test/support. */
 export const PROJECT_ROOT = path.resolve(import.meta.dirname, '../../..')
 
-/** A process needs a processor for a second to start, and a busy machine may take long to give it. */
+/** A process needs a CPU for a second to start, and a busy machine may take long to give it. */
 const START_MS = 4 * WAIT_MS
 const LOG_BYTES_MAX = 4 * 1024 * 1024
 const LOG_LINES_SHOWN = 60

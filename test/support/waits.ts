@@ -5,7 +5,7 @@ import { once } from 'node:events'
 export const WAIT_MS = Number(process.env['HEARSAY_TEST_WAIT_MS'] ?? 30_000)
 const POLL_MS = 25
 /**
- * Calls `attempt` again and again until it returns something other than undefined or false. Errors of the control socket
+ * Calls `attempt` repeatedly until it returns something other than undefined or false. Errors of the control socket
  * mean "not yet"; other errors end the wait.
  */
 export async function until<T>(

@@ -35,7 +35,7 @@ export function debounceOption(): Option {
   )
 }
 
-/** Without a timeout it waits for ever. Throws BAD_ARGUMENT. */
+/** Without a timeout it waits forever. Throws BAD_ARGUMENT. */
 export function timingOf(debounce: string, timeout: string | undefined): Timing {
   return {
     debounceMs: parseDurationFlag('--debounce', debounce, { like: '200ms or 5s', most: 3_600_000 }),

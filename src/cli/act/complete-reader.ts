@@ -11,7 +11,7 @@ import { refuseSyncing, View } from './view.ts'
 const POLL_MS = 200
 /**
  * The leases of other machines expire in a daemon that is down. After its start it shows none of them until it has caught
- * up with a peer. The wait for that is limited, because a partitioned machine must go on working.
+ * up with a peer. The wait for that is limited, because a partitioned machine must continue working.
  */
 const CATCH_UP_MS = 10_000
 

@@ -27,7 +27,7 @@ interface Options extends GlobalOptions, FormOptions {
   database?: string
 }
 
-/** A value longer than this is cut on a terminal: some lines of it. Elsewhere it is written whole. */
+/** A value longer than this is truncated on a terminal: some lines of it. Elsewhere it is written whole. */
 const SHOWN_BYTES_MAX = 200
 
 export function listCommand(): Command {
@@ -82,7 +82,7 @@ async function list(prefix: string, options: Options): Promise<void> {
   })
 }
 
-/** The beginning of its keys. */
+/** The prefix of its keys. */
 function databaseOf(text = '0'): Uint8Array {
   if (!/^\d+$/.test(text) || Number(text) >= DATABASE_COUNT) {
     const message = `--database: expected a number from 0 to ${DATABASE_COUNT - 1}, got ${JSON.stringify(text)}`

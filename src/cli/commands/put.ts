@@ -20,7 +20,7 @@ interface Options extends GlobalOptions, FormOptions {
   timeout?: string
 }
 
-/** Until the last moment that a value can have as its end, some 8,900 years from now. */
+/** Until the last moment that a value can expire, some 8,900 years from now. */
 const TTL = { like: '90s or 24h', least: 1, most: EXPIRY_MS_MAX }
 
 export function putCommand(): Command {

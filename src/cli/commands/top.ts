@@ -23,7 +23,7 @@ const INTERVAL_MS_MIN = 100
 
 const NO_ANSWER = 'the daemon does not answer; is it paused, or very busy?'
 
-/** Size of a frame that goes to a pipe or a file, where nothing has to be cut. */
+/** Size of a frame that goes to a pipe or a file, where nothing has to be truncated. */
 const COLUMNS_ONCE = 200
 const ROWS_ONCE = 1_000
 

@@ -114,7 +114,7 @@ async function watch(prefix: string, options: Options): Promise<void> {
   })
 }
 
-/** Says how the watch itself is. */
+/** Reports the state of the watch itself. */
 class Progress {
   readonly #what: string
   readonly #timeout: string

@@ -47,7 +47,7 @@ async function web(options: Options): Promise<void> {
     const message = `--port: expected a number up to ${PORT_MAX}, found ${options.port}`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  // A wrong socket is an error here, and not on the page.
+  // A wrong socket is an error here, and not in the web UI.
   await withClient(options, (client) => client.id())
   const { startWeb } = await import('../web/server.ts')
   const page = await startWeb(

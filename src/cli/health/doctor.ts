@@ -154,7 +154,7 @@ const REACH_MAX = 16
 
 /**
  * Tries the bootstrap addresses of peers that are not connected. Connected peers are not tried, because they would count a
- * connection without a handshake as one from a stranger.
+ * connection without a handshake as an unauthenticated one.
  */
 export function reachAll({ bootstrap, peers }: Status): Promise<Surroundings['reach']> {
   return Promise.all(

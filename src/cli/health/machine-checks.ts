@@ -1,4 +1,4 @@
-/** Checks of what the machine gives to the daemon: clock, processor and memory. */
+/** Checks of what the machine gives to the daemon: clock, CPU and memory. */
 import type { Check } from './check.ts'
 import type { EventLoop, Status } from '../../api/daemon.ts'
 import { clockIsOff } from '../output/peer-lines.ts'

@@ -1,4 +1,4 @@
-/** Checks of the exchange with peers: do their changes arrive, and can this daemon believe them? */
+/** Checks of the exchange with peers: do their changes arrive, and can this daemon trust them? */
 import type { Check } from './check.ts'
 import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
 import { printable } from '../options/bytes.ts'

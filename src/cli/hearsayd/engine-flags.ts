@@ -2,10 +2,10 @@
  * The daemon imports this first: it sets options of V8.
  *
  * - V8 optimises a function only after it has run for longer. In the first seconds under load nearly every function becomes
- *   worth optimising, many of them several times while types are still settling. The compiler then needs as much processor
+ *   worth optimising, many of them several times while types are still settling. The compiler then needs as much CPU
  *   time as the work itself: five daemons on two cores spent 2.1 of 5.5 CPU seconds on it before they had exchanged 10,000
- *   keys. With about twice the patience it is a third of that, and busy functions are still optimised, a little later.
- * - On a machine with one processor, the thread that made young objects also collects them. Helper threads would only take
+ *   keys. With about twice the threshold it is a third of that, and busy functions are still optimised, a little later.
+ * - On a machine with one CPU, the thread that made young objects also collects them. Helper threads would only take
  *   turns with it, and a pause would take up to twice as long.
  * - Arrays outside of the heap count towards the limit of all memory, which grows with the data. Otherwise every 64 MB of
  *   new arrays begin a full collection. A daemon that sends its map to a peer makes that much every few seconds, and with a

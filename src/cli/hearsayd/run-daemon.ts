@@ -1,9 +1,9 @@
 /**
  * Makes a configuration from flags, environment and file, and runs one daemon in the foreground.
  *
- * SIGTERM and SIGINT drain and stop it, with exit code 0. A second signal ends it at once; its disk has every acknowledged write.
- * SIGHUP makes it read its key file and its Redis password again. If it cannot start, it ends with one line and exit code 1. Exit code 2 is wrong
- * usage, 70 a defect of the program.
+ * SIGTERM and SIGINT drain and stop it, with exit code 0. A second signal kills it at once; its disk has every acknowledged write.
+ * SIGHUP makes it read its key file and its Redis password again. If it cannot start, it logs one line and exits with 1. Exit
+ * code 2 is wrong usage, 70 a bug.
  */
 import { mkdirSync } from 'node:fs'
 import path from 'node:path'
@@ -111,7 +111,7 @@ function reloadOnHangup(daemon: Daemon, log: Logger): void {
   })
 }
 
-/** Resolves at the first signal, which may come during the start. The second signal ends the process. */
+/** Resolves at the first signal, which may come during the start. The second signal kills the process. */
 function stopSignal(): Promise<string> {
   return new Promise((resolve) => {
     let asked = false

@@ -1,6 +1,6 @@
 /**
  * Tells the service manager (systemd, Type=notify) that the daemon is ready, that it stops, a line for `systemctl status`,
- * and signs of life for the watchdog.
+ * and pings for the watchdog.
  *
  * The protocol sends a datagram to the unix socket in NOTIFY_SOCKET, and Node cannot send such datagrams. The packages that
  * can compile machine code when they are installed, and have had no release for years. `systemd-notify` comes with every
@@ -8,7 +8,7 @@
  * for a gigabyte, in which nothing else happens. So a shell is started early, while this process is small, and the shell
  * starts `systemd-notify`. The unit needs NotifyAccess=all, because a child process sends the messages.
  *
- * A sign of life is sent only while the daemon does its work. A timer sends it, so the event loop must turn; and none is
+ * A ping is sent only while the daemon does its work. A timer sends it, so the event loop must turn; and none is
  * sent while the store has failed or hangs. It is sent three times within the allowed time, so that one may be lost.
  */
 import { spawn } from 'node:child_process'
@@ -120,7 +120,7 @@ export class ServiceManager {
   }
 }
 
-/** The service manager expects a sign of life of this process within this time, in milliseconds. */
+/** The service manager expects a ping from this process within this time, in milliseconds. */
 function watchdogMs(env: NodeJS.ProcessEnv): number | undefined {
   const microseconds = Number(env['WATCHDOG_USEC'] ?? 0)
   const pid = env['WATCHDOG_PID']

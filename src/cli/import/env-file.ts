@@ -2,7 +2,7 @@
  * `.env` files: NAME=value.
  *
  * This reader accepts what dotenv and Docker Compose read in the same way. Where they differ (variables, most escapes, a #
- * without a space before it) it refuses the line, or with `literal` takes the text as it stands. Messages never show a value,
+ * without a space before it) it refuses the line, or with `literal` takes the text literally. Messages never show a value,
  * because it may be a password.
  */
 import { BadLine, onLine, textKey } from './file-key.ts'

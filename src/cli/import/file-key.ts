@@ -29,13 +29,13 @@ export interface ReadOptions {
   key?: string
   /** Of text that is not UTF-8 and has no byte-order mark. */
   encoding?: string
-  /** `.env`: takes values that programs read differently as they stand. */
+  /** `.env`: takes values that programs read differently literally. */
   literal?: boolean
   /** etcd: takes an export in which no key has a value. */
   emptyValues?: boolean
   /** What the caller will put before each key. */
   prefix?: Uint8Array
-  /** Called now and then while a snapshot is checked. */
+  /** Called periodically while a snapshot is checked. */
   onChecked?: (keys: number) => void
 }
 

@@ -11,7 +11,7 @@ export const JSON_SETTINGS = 'JSON settings'
 
 /** If an object has a name twice, the later value counts, as in every common parser. */
 export function readJsonSettings(content: string, leftOut: LeftOut): FileKey[] {
-  // The library goes on after errors, and takes comments.
+  // The library continues after errors, and takes comments.
   onLine(1, () => parseJson(content))
   let root: Setting | undefined
   /** For each open object or array: takes its next value. */

@@ -20,7 +20,7 @@ export function confirmOptions(options: { wait?: string; timeout?: string }): Co
   return { wait: peers, ...timeoutOption(timeout) }
 }
 
-/** What these options let a command wait for, as people are told after a second. */
+/** What these options let a command wait for, for the notice after a second. */
 export function awaitedBy(options: {
   wait?: string
   after?: string

@@ -1,4 +1,4 @@
-/** The answer to "has the fleet converged?", for people. */
+/** Formats the answer to "has the fleet converged?". */
 import type { Converged, ConvergedFleet, ConvergedPeer, ConvergedSide } from '../../api/daemon.ts'
 import { printable } from '../options/bytes.ts'
 import { count, span } from '../../text/quantities.ts'

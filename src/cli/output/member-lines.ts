@@ -38,7 +38,7 @@ export function isMissing({ state }: Member): boolean {
   return state === 'away' || state === 'refused' || state === 'unreached'
 }
 
-/** For how long it has been away, in words; empty if that is not known. */
+/** For how long it has been away, as text; empty if that is not known. */
 export function awayFor({ lastSeen }: Member, now: number): string {
   return lastSeen === undefined ? '' : ` for ${span(now - lastSeen)}`
 }

@@ -1,6 +1,6 @@
 /**
- * One frame of `hearsay top`, as a pure function of two statuses and the size of the screen. Long lines are cut at the
- * right, and the list of peers at its end. It begins with the peers that need attention most. 80 columns and 24 rows are
+ * One frame of `hearsay top`, as a pure function of two statuses and the size of the screen. Long lines are truncated at
+ * the right, and the list of peers at its end. It begins with the peers that need attention most. 80 columns and 24 rows are
  * enough.
  */
 import type { PeerStatus, Status } from '../../api/daemon.ts'

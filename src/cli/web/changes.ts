@@ -1,4 +1,4 @@
-/** The changes under a prefix, for the page: only which keys, and a few times a second, however much is written. */
+/** The changes under a prefix, for the web UI: only which keys, and a few times a second, however much is written. */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ControlClient, FollowEvent } from '../../control/client/client.ts'
 import { percentEncode } from '../../control/format/percent.ts'
@@ -39,7 +39,7 @@ export async function* changesOf(
   }
 }
 
-/** What has changed since it was told last. */
+/** What has changed since the last report. */
 class Heap {
   #keys = new Set<string>()
   #more = false

@@ -1,5 +1,5 @@
 /**
- * Decides which requests the page's server answers. Any web site that is open in the browser can send requests to loopback,
+ * Decides which requests the server of the web UI answers. Any web site that is open in the browser can send requests to loopback,
  * and so can every user of this machine. So a request needs three things:
  *
  * - `Host` names loopback. Otherwise a site could give its own name the address 127.0.0.1 and read the answers. The port may

@@ -73,7 +73,7 @@ export async function matchingRows(
   for (const listed of found) {
     let shown = listed
     for await (const whole of await client.list({ prefix: listed.key, limit: 1, values: true })) {
-      // A key that was deleted meanwhile keeps its row, because the page counts on full pages.
+      // A key that was deleted meanwhile keeps its row, because the web UI counts on full pages.
       if (whole.key.length === listed.key.length) shown = whole
     }
     rows.push(keyRow(shown, prefix))

@@ -1,4 +1,4 @@
-/** Whether the fleet has converged, asked until it has. */
+/** Polls until the fleet has converged. */
 import { WAIT_MS_MAX } from '../format/limits.ts'
 
 /** Time between two questions. Without it, each question would be answered "no" at once while a daemon is behind. */

@@ -33,7 +33,7 @@ export type Scored =
   | Extract<Found, { found: false }>
   | { found: true; completeness: Completeness; score: number; rank: number }
 
-/** Streams throw NOT_FOUND where the key is absent, and everything WRONG_KIND where it is of another kind. */
+/** Streams throw NOT_FOUND where the key is absent, and everything WRONG_KIND where it is of another type. */
 export class KindsClient {
   readonly #keys: KeyReader
 
@@ -70,7 +70,7 @@ export class KindsClient {
     return this.#parts(key, 'fields', fieldOfJson)
   }
 
-  /** Every field with all its concurrent values, also where a value of another kind is shown. */
+  /** Every field with all its concurrent values, also where a value of another type is shown. */
   fieldsWithAll(key: Uint8Array): Promise<Stream<PartView>> {
     return this.#keys.stream(key, { parts: 'fields', all: true }, fieldPartOfJson)
   }
@@ -80,7 +80,7 @@ export class KindsClient {
     return this.#parts(key, 'members', memberOfJson)
   }
 
-  /** The same, also where a value of another kind is shown. */
+  /** The same, also where a value of another type is shown. */
   membersOfAny(key: Uint8Array): Promise<Stream<Uint8Array>> {
     return this.#keys.stream(key, { parts: 'members', all: true }, memberOfJson)
   }

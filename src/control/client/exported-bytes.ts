@@ -1,6 +1,6 @@
 /**
  * An export as the daemon sends it. A key with all its concurrent values can be longer than the longest string, so its line is
- * never held; only the last line is looked at, because it may say why the export could not go on.
+ * never held; only the last line is looked at, because it may say why the export could not continue.
  */
 import { errorOfJson, failure } from './http.ts'
 import { parseObject } from '../format/json.ts'

@@ -1,5 +1,5 @@
 /**
- * A watch that survives the end of its daemon. When the daemon ends, this client asks again and again until it is back, and
+ * A watch that survives a restart of its daemon. When the daemon stops, this client retries until it is back, and
  * continues after the last change that was read. Leaving the loop or aborting ends it.
  *
  * A daemon of version 0.1.0 has no cursors. A watch of one ends with it, unless the next daemon is a later version. That
@@ -11,7 +11,7 @@ import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
 import type { Stream } from './stream.ts'
 
-/** How often it tries to reach a daemon that has ended, milliseconds. */
+/** How often it tries to reach a daemon that has stopped, milliseconds. */
 const RETRY_MS = 200
 
 /** Errors of a daemon that is being restarted. */
@@ -27,7 +27,7 @@ export interface FollowOptions {
   /** A cursor after which to continue; empty to get every key first; `now` if absent. */
   after?: string
   /**
-   * For how long to wait for a daemon that has ended, milliseconds; for ever if absent. After that it throws the reason of
+   * For how long to wait for a daemon that has stopped, milliseconds; forever if absent. After that it throws the reason of
    * the end.
    */
   retryTimeoutMs?: number
@@ -36,7 +36,7 @@ export interface FollowOptions {
   signal?: AbortSignal
 }
 
-/** `waiting`: the daemon has ended, and the client tries to reach it. `caught-up` or `anew`: it is back. */
+/** `waiting`: the daemon has stopped, and the client tries to reach it. `caught-up` or `anew`: it is back. */
 export type FollowEvent = Omit<WatchEvent, 'notice'> & {
   notice?: NonNullable<WatchEvent['notice']> | 'waiting'
 }
@@ -74,7 +74,7 @@ export async function follow(watch: Watch, options: FollowOptions): Promise<Stre
           changes = await again(watch, cursor, signal, { loss, retryTimeoutMs })
         }
       } catch (error) {
-        // A caller that ended it need not be told that the wait was interrupted.
+        // A caller that ended it need not learn that the wait was interrupted.
         if (!signal.aborted) throw error
       } finally {
         ended.abort()

@@ -17,7 +17,7 @@ export interface Call {
   body?: string | Uint8Array
   /** HTTP statuses that are answers here, not errors. */
   accept?: number[]
-  /** Give up after this time without data. */
+  /** Time out after this time without data. */
   timeoutMs: number
   /** Wait only for the beginning of the answer: its lines come when there is something to report. */
   stream?: boolean

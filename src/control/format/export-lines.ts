@@ -21,7 +21,7 @@ import { pagesOf, partJson, restoringParts } from './parts.ts'
 export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<string> {
   const [shown] = entry.siblings
   if (!isCollection(shown?.kind)) {
-    // Values of other kinds that a string hides would come back as concurrent strings.
+    // Values of other types that a string hides would come back as concurrent strings.
     const siblings = entry.siblings.filter((one) => one === shown || STRINGS.has(one.kind))
     return yield* entryJsonPieces({ key: entry.key, siblings })
   }

@@ -27,13 +27,13 @@ export const HEADER_BYTES_MAX = 32 * 1024
 /** Connections at once. Further ones are closed without an answer, so the limit is far above REQUESTS_MAX. */
 export const CONNECTIONS_MAX = 1024
 
-/** A connection without a request for this time is closed, milliseconds. */
+/** An idle connection is closed, milliseconds. */
 export const CONNECTION_IDLE_MS = 72_000
 
 /** Requests at once, open watches and write streams included. The next one is answered with OVERLOADED. */
 export const REQUESTS_MAX = 512
 
-/** If nothing more of a body arrives for this time, the request is given up, milliseconds. */
+/** If nothing more of a body arrives for this time, the request times out, milliseconds. */
 export const BODY_STALL_MS = 10_000
 
 /** Bodies and unfinished lines in memory for all callers together, bytes. Above it, requests get OVERLOADED. */

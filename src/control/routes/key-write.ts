@@ -5,8 +5,8 @@
  * never fails because the key has changed since, and a value that was written meanwhile stays as a sibling. Without If-Match
  * a write replaces all values that this daemon has of the key.
  *
- * A write with `wait=N` is answered when N peers have saved it. If too few have saved it in time, the answer is
- * TOO_FEW_PEERS, with the ETag of the write: it is saved here, and stays.
+ * A write with `wait=N` is answered when N peers have it on disk. If too few have it in time, the answer is
+ * TOO_FEW_PEERS, with the ETag of the write: it is durable here, and stays.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import * as z from 'zod'

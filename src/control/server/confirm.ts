@@ -1,4 +1,4 @@
-/** Waits until other daemons have saved a write. The routes that write use it. */
+/** Waits until other daemons have a write on disk. The routes that write use it. */
 import type { Daemon, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../net/transport.ts'

@@ -2,7 +2,7 @@
  * Reports when a request is over: it was answered completely, or its connection was closed.
  *
  * If a request waits behind another one on its connection (HTTP pipelining) and the connection closes, Node reports
- * neither. So connections are watched as well. Otherwise such a request would be counted for ever.
+ * neither. So connections are watched as well. Otherwise such a request would be counted forever.
  */
 import type { Socket } from 'node:net'
 import type { FastifyReply } from 'fastify'

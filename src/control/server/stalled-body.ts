@@ -1,5 +1,5 @@
 /**
- * Gives up a request when nothing more of its body arrives. Each request counts as one in progress, so a few hundred
+ * Aborts a request when nothing more of its body arrives. Each request counts as one in progress, so a few hundred
  * uploads of a client that hangs would keep all others out. A slow upload that still moves may continue.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify'

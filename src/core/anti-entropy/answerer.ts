@@ -1,7 +1,7 @@
 /**
- * The answering side of repair for one peer. It has no state except the one pull that it sends.
+ * The answering side of anti-entropy for one peer. It has no state except the one pull that it sends.
  *
- * Pulls are limited by the credit of the asker (for what it has committed), by the daemon's budget of repair bytes per
+ * Pulls are limited by the credit of the asker (for what it has committed), by the daemon's rate limit in bytes per
  * second, and by the number of pulls that are answered at a time. If there are too many, the answer is "busy", with the
  * time after which to ask again.
  */
@@ -37,7 +37,7 @@ export interface AnswererHost {
   /** Whether one more pull may be answered now. */
   mayPull(): boolean
   complete(): boolean
-  /** Whether a peer has, or may have, something that is on its way here. */
+  /** Whether a peer has, or may have, something that is in flight to this replica. */
   isCatchingUp(): boolean
   /** Whether dots that are dead here by hearsay must not empty a key elsewhere. */
   keepsHearsay(): boolean
@@ -63,7 +63,7 @@ export class Answerer {
     return this.#pull !== undefined
   }
 
-  /** Monotonic time when the current pull is given up, unless the asker sends something. */
+  /** Monotonic time when the current pull times out, unless the asker sends something. */
   get expiresAt(): number {
     return this.#pull === undefined ? Infinity : this.#progressAt + this.#host.timeoutMs
   }
@@ -72,7 +72,7 @@ export class Answerer {
     this.#pull = undefined
   }
 
-  /** The wait for the asker starts again. */
+  /** Restarts the timeout for the asker. */
   restartTimeouts(): void {
     this.#progressAt = this.#host.mono()
   }

@@ -25,7 +25,7 @@ export interface KeyStateJudge {
    * `ask`: not because of what the answerer has said so far.
    */
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict
-  /** Something that a peer has is on its way to the answerer. */
+  /** Something that a peer has is in flight to the answerer. */
   catchingUp: boolean
   /** Whether an item has expired by the answerer's clock. */
   hasExpired(item: Item): boolean

@@ -1,11 +1,11 @@
 /**
- * Digests: with them two replicas find out whether they agree, in less than a hundred bytes in each direction.
+ * Anti-entropy digests. With them two replicas find out whether they agree, in less than a hundred bytes in each direction.
  *
  * The asker's clock decides for both sides what is compared:
  * - the *horizon*: the clock rounded down to the minute. Items that expire at or before it are left out, so that replicas
- *   that purge at different moments do not differ for ever.
+ *   that purge at different moments do not differ forever.
  * - the *settled bound*, some seconds earlier. Items without expiry and with an older timestamp are settled. Newer ones may
- *   differ only because gossip is still on its way.
+ *   differ only because gossip is still in flight.
  *
  * Contexts show which side lacks which mutations, and a pull brings those. Fingerprints show whether the same mutations
  * left the same items. If the contexts agree and the fingerprints do not, a removal was missed or data was damaged, and the

@@ -1,4 +1,4 @@
-/** What a repair session did. */
+/** The result of an anti-entropy session. */
 export interface Receipt {
   /**
    * `postponed`: this daemon is pulling from another peer, or cannot store anything now. `busy`: the peer answers too many

@@ -1,5 +1,5 @@
 /**
- * What all steps of a repair session share: its messages, its commits, and its end.
+ * What all steps of an anti-entropy session share: its messages, its commits, and its end.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -17,7 +17,7 @@ export class SessionChannel {
   readonly receipt = emptyReceipt()
   /** Monotonic. */
   readonly startedAt: number
-  /** When the peer last sent something, or the session was given up. */
+  /** When the peer last sent something, or the session was aborted. */
   now: Now
   /** Monotonic time of the latest message or commit. */
   progressAt: number

@@ -1,4 +1,4 @@
-/** What a repair session needs of the daemon that runs it. */
+/** What an anti-entropy session needs of the daemon that runs it. */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Hash } from '../map/item.ts'

@@ -1,5 +1,5 @@
 /**
- * The asking side of repair: one session with one peer, from the first digest to a receipt.
+ * The asking side of anti-entropy ("repair" in commands and settings): one session with one peer, from the first digest to a receipt.
  *
  *     digest ── contexts differ ──> pull (── by buckets ──> pull …) ──┐
  *        │                                                            ├──> done
@@ -10,7 +10,7 @@
  *   interrupted session adds nothing more (R3). A range alone removes nothing.
  * - If the answerer holds a dot and its item did not arrive, the dot is left out of its range.
  * - A sibling is removed only because of what the answerer says: `ctx0` covers it, or `resolved` lists it as removed (R4).
- * - Partial progress is right progress: everything that was committed stays, and the next session asks for the rest.
+ * - Partial progress is kept: everything that was committed stays, and the next session asks for the rest.
  *
  * A session that must *prove* agreement ends when this replica has everything that the answerer had at the beginning of
  * the session. Equal digests show it at once. Otherwise the pull leaves nothing to gossip, and the range step compares
@@ -92,7 +92,7 @@ export class RepairSession {
     return this.#channel.progressAt
   }
 
-  /** The wait for the peer begins anew. */
+  /** Restarts the timeout for the peer. */
   set progressAt(mono: number) {
     this.#channel.progressAt = mono
   }
@@ -148,7 +148,7 @@ export class RepairSession {
     else if (message.type === 'digestAnswer') this.#onDigest(message.body)
   }
 
-  /** Gives up the session. Everything that was committed stays. */
+  /** Aborts the session. Everything that was committed stays. */
   fail(reason: string, now: Now): void {
     this.#channel.now = now
     this.#channel.end('failed', reason)

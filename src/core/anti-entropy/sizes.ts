@@ -1,6 +1,6 @@
 /**
- * How much one step of a repair handles. The sender chooses these sizes, well within what a receiver accepts. Daemons use
- * `SIZES`. Simulations draw small ones, so that full messages also happen in small worlds.
+ * Batch sizes of anti-entropy. The sender chooses these sizes, well within what a receiver accepts. Daemons use
+ * `SIZES`. Simulations pick small ones, so that full messages also happen in small worlds.
  */
 export interface RepairSizes {
   /**
@@ -23,7 +23,7 @@ export interface RepairSizes {
   compared: number
   /**
    * If a peer lacks this many dots, and has received as many since the range step was last planned, it is filling, and the
-   * step does not run. It would find everything that is on its way to the peer, and compare it for nothing.
+   * step does not run. It would find everything that is in flight to the peer, and compare it for nothing.
    */
   fill: number
   /** Keys, and dots, in one `resolve`. */

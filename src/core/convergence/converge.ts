@@ -29,7 +29,7 @@ import type { Work } from '../work.ts'
 
 /** Questions of operators at a time. Many are cheap, because questions of the same moment share their sessions. */
 export const QUERIES_MAX = 64
-/** Questions of one peer that may wait for a session. For more, the peer is told that this daemon is busy. */
+/** Questions of one peer that may wait for a session. For more, this daemon replies that it is busy. */
 const PROOFS_MAX = 64
 /** Nobody waits longer for one answer. */
 export const WITHIN_MS_MAX = 60_000
@@ -239,7 +239,7 @@ export class Converge {
     }
   }
 
-  /** Calls back when everything that this replica has now would survive a loss of power. */
+  /** Calls back when everything that this replica has now would survive a power loss. */
   #durably(done: (committed: boolean) => void): void {
     this.#host.submit(barrier(done))
   }

@@ -7,11 +7,11 @@
  * One yes keeps the data. But it may come from the spoke that wrote it, which is partitioned once its hub has stopped. So
  * the daemon also waits for running peers that are no neighbours of one that said yes, while their links work.
  *
- * A peer says `stopping` on the same lane as its answers. So a yes either comes after that word and does not count as one
+ * A peer says `stopping` on the same lane as its answers. So a yes either comes after that message and does not count as one
  * of a running peer, or comes before it, and then the peer's own drain covers this daemon's writes.
  *
  * A daemon stays until its stopping peers have drained, because it may be their only way to a running one. What they
- * bring meanwhile is handed on.
+ * bring meanwhile is forwarded.
  */
 import type { DrainResult, Side } from '../answers.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -52,7 +52,7 @@ interface Run {
   asks: Map<Peer, Ask>
   /** Who has confirmed, and how many dots this replica had then. */
   stored: { outcome: 'stored' | 'exchanged'; peers: string[]; dots: number } | undefined
-  /** Whether peers were told that it has drained. */
+  /** Whether it has announced that it has drained. */
   isDrained: boolean
 }
 

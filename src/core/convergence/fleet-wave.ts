@@ -125,7 +125,7 @@ export class FleetWaves {
 
   // Steps.
 
-  /** Fresh reads may begin many waves a second. The oldest one that is done gives way. */
+  /** Fresh reads may begin many waves a second. The oldest finished one is evicted. */
   #makeRoom(): boolean {
     if (this.#waves.size < WAVES_MAX) return true
     const done = [...this.#waves.values()].find(({ isDone }) => isDone)

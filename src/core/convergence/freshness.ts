@@ -1,8 +1,8 @@
 /**
- * How old the data of this replica may be. For each linked peer, this is the latest moment at which this replica is known
- * to have had everything that the peer had. A comparison without a difference shows it for the moment when it began, and so
- * does a proof. If that is too long ago, the peers are asked now. Ages are counted back from the question. So an age of 0
- * means: everything that was there when the question was asked.
+ * Bounded staleness: how old the data of this replica may be. For each linked peer, this is the latest moment at which this
+ * replica is known to have had everything that the peer had. A comparison without a difference shows it for the moment when it
+ * began, and so does a proof. If that is too long ago, the peers are asked now. Ages are counted back from the question. So an
+ * age of 0 means: everything that was there when the question was asked.
  */
 import type { PeerFreshness } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'

@@ -1,5 +1,5 @@
 /**
- * Waits until single writes have reached a place.
+ * Write acknowledgements from peers, and read-your-writes across daemons.
  *
  * - *Confirm*: a client wants N peers to have a write of this daemon. Each linked peer is asked (`coverAsk`), also one that
  *   is linked later. It answers (`coverAnswer`) when a synced commit of its own has the write. No answer means no.
@@ -33,7 +33,7 @@ export const AWAITED_DOTS_MAX = 1024
 const WITHIN_MS_MAX = 10 * 60_000
 /** Gossip takes milliseconds. If a write has not come by then, it was lost, or its writer is no neighbour. */
 const FETCH_AFTER_MS = 250
-/** Then it is asked for again; the pause doubles up to the usual interval of repair. */
+/** Then it is asked for again; the backoff doubles up to the usual interval of repair. */
 const FETCH_AGAIN_MAX_MS = 5_000
 /** If the neighbours have not confirmed by then, daemons further away are asked, too. */
 const RELAY_AFTER_MS = 1_000
@@ -112,7 +112,7 @@ export class WriteConfirmations {
     else this.#askAll(one)
   }
 
-  /** A relayed question stays until its time is over if too few daemons are behind this one. The oldest gives way. */
+  /** A relayed question stays until its time is over if too few daemons are behind this one. The oldest is evicted. */
   #makeRoom(): boolean {
     if (this.#confirmations.size < WAITS_MAX) return true
     for (const { id, parent } of this.#confirmations.values()) {

@@ -1,4 +1,4 @@
-/** The name of one mutation: the actor that made it, and its number there. */
+/** The id of one mutation: the actor that made it, and its sequence number. */
 import type { ActorId } from './bytes.ts'
 
 export const ACTOR_BYTES = 16

@@ -1,6 +1,6 @@
 /**
  * A set of positive integers that grows in very many small steps. Adding to one list of intervals would copy all of it.
- * Here a step copies only the recent numbers, and now and then these are joined with the rest.
+ * Here a step copies only the recent numbers, and occasionally these are joined with the rest.
  */
 import type { ActorId } from './bytes.ts'
 import * as intervals from './intervals.ts'

@@ -1,6 +1,6 @@
 /**
  * A generation is a key from its creation until it is replaced, deleted or expires. A TTL belongs to a generation, so it can
- * never end a later key of the same name (E1). Its id is the dot of the write that created it.
+ * never expire a later key of the same name (E1). Its id is the dot of the write that created it.
  *
  * Each value names its generation, and the deadline that its writer knew. EXPIRE and PERSIST write an expiry record, which
  * overrides these deadlines (E2, E3).

@@ -1,5 +1,5 @@
 /**
- * A delta: one mutation as it travels between daemons, and what it does to the map of another one.
+ * A CRDT delta: one mutation as it travels between daemons, and how it merges into another replica.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -19,7 +19,7 @@ export interface Delta {
 }
 
 /**
- * Accepts a mutation that came by gossip. In any order, twice or never, the map is the same.
+ * Accepts a mutation that came by gossip. The merge is commutative and idempotent.
  *
  * Returns how many more mutations are now seen without their effect (R13): a replaced write that never arrived may itself
  * have replaced an item that is still here. It is one less if this is such a write, and it was only late.
@@ -50,7 +50,7 @@ export function applyDelta(change: Change, delta: Delta): number {
   return wasSeen && removed + missed > 0 ? missed - 1 : missed
 }
 
-/** If it finds none, it has no effect: what it replaces stays until repair brings both (R5). */
+/** If it finds none, it has no effect: what it replaces stays until anti-entropy fetches both (R5). */
 function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true
   return change.replica.memory.takes(change, item, () =>

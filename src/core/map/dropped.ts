@@ -46,7 +46,7 @@ export class Dropped {
 
 /**
  * Whether the removed item is the one to keep of two contents of its dot, given the hash of the other one. It is if it
- * would stay when both were held. Otherwise each could replace the next around a ring of replicas, for ever. An item that
+ * would stay when both were held. Otherwise each could replace the next around a ring of replicas, forever. An item that
  * expires loses, because it disappears by itself.
  */
 export function outlasts(dropped: Item, prefix: string): boolean {

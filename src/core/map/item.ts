@@ -33,7 +33,7 @@ const MS_MAX = 2 ** 48 - 1
 const TICK_MAX = 2 ** 16 - 1
 
 export const KIND_REGISTER = 1
-/** A part of a counter: what runs of daemons have counted, or what a reset leaves (`data-types/counter/shards.ts`). */
+/** A part of a counter: its shards, or the tombstone of a reset (`data-types/counter/shards.ts`). */
 export const KIND_PART = 2
 
 /** An expiry record: the deadline of a generation (`expiry/generation.ts`). */
@@ -55,7 +55,7 @@ export interface Lifetime {
   deadline: number
 }
 
-/** Of an item that begins a generation. `until`: wall-clock milliseconds, 0 for never. */
+/** Of an item that starts a generation. `until`: wall-clock milliseconds, 0 for never. */
 export function newLifetime(until: number): Lifetime {
   return { generation: OWN_GENERATION, deadline: until === 0 ? NEVER : until }
 }
@@ -66,7 +66,7 @@ export const HASH_PREFIX_BYTES = 8
 export type Hash = (bytes: Uint8Array) => Uint8Array
 
 /**
- * A hybrid timestamp: 48 bits of wall-clock milliseconds and a 16-bit tick. It only decides which of several siblings is
+ * A hybrid logical clock timestamp: 48 bits of wall-clock milliseconds and a 16-bit tick. It only decides which of several siblings is
  * shown. Nothing that must be safe depends on it.
  */
 export interface Stamp {
@@ -89,7 +89,7 @@ export class Item implements Dot, Stamp {
   readonly counter: number
   readonly ms: number
   readonly tick: number
-  /** When every replica drops it by itself (R12): a TTL of format 1, or the end of a trace. Wall-clock milliseconds; 0 for never. */
+  /** When every replica drops it by itself (R12): a TTL of format 1, or the expiry of a tombstone. Wall-clock milliseconds; 0 for never. */
   readonly expiry: number
   /** Undefined in format 1. */
   generation: string | undefined
@@ -98,7 +98,7 @@ export class Item implements Dot, Stamp {
   readonly lane1: number
   readonly lane2: number
   readonly lane3: number
-  /** Negative where the item has tallies, which then takes no field of its own in every item. */
+  /** Negative where the item has counter shards, which then takes no field of its own in every item. */
   readonly #kind: number
   #envelope: Uint8Array | Slab
   /** The position in the slab. */
@@ -127,7 +127,7 @@ export class Item implements Dot, Stamp {
     return this.#kind < 0 ? -1 - this.#kind : this.#kind
   }
 
-  /** Whether it tells what was counted, or reset (`data-types/counter/shards.ts`). */
+  /** Whether it carries counter shards, or a reset (`data-types/counter/shards.ts`). */
   get hasCounts(): boolean {
     return this.#kind < 0
   }
@@ -181,7 +181,7 @@ export class Item implements Dot, Stamp {
   }
 
   /**
-   * The value, and the encoded tallies if the item has some. Both are views of the envelope. A decoder for these two alone
+   * The value, and the encoded counter shards if the item has some. Both are views of the envelope. A decoder for these two alone
    * would refuse some damaged envelopes that were accepted when they came.
    */
   content(): { value: Uint8Array; tallies: Uint8Array | undefined } {

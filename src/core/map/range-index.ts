@@ -54,7 +54,7 @@ class Totals implements Laned {
   lane3 = 0
 }
 
-/** Its tally counts the items in or below it. */
+/** Its aggregate counts the items in or below it. */
 class Node<T> extends Totals {
   /** Items of a leaf, or the least items of an inner node's children. The first `length` are in use. */
   slots: T[]
@@ -280,7 +280,7 @@ export class RangeIndex<T> implements Iterable<T> {
     if (this.#lanes) subtractLanes(totals, item as Laned)
   }
 
-  /** Calculates the tally of a node again from its slots. */
+  /** Recomputes the aggregate of a node from its slots. */
   #recount(node: Node<T>): void {
     const totals = new Totals()
     for (let i = 0; i < node.length; i++) this.#addSlot(totals, node, i)

@@ -1,6 +1,6 @@
 /**
- * Items that readers looked up by their key, to find them again at once. The search in the ordered index visits some twenty
- * items all over the memory, and waits for most of them.
+ * A two-way set-associative cache of the items that readers looked up by key. The search in the ordered index visits some twenty
+ * items all over the memory, and most of them are CPU cache misses.
  *
  * Each key has two places, which it shares with other keys, and the latest one takes one of them. So the memory is limited.
  */
@@ -25,7 +25,7 @@ export class RecentItems {
 
   /** Remembers the only item of a key. `items`: how many there are in all. */
   add(item: Item, items: number): void {
-    // It begins anew, because each key gets other places.
+    // The cache is cleared, because each key gets other places.
     if (this.#places.length < Math.min(items * PLACES_PER_ITEM, PLACES_MAX)) {
       this.#places = placesFor(items)
     }

@@ -1,4 +1,4 @@
-/** Why a local write is not done. */
+/** Why a local write is refused. */
 
 /** Codes are those of the error policy. */
 export interface Refusal {

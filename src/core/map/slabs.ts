@@ -1,6 +1,6 @@
 /**
- * The envelopes of held items, outside of the heap. On the heap they would be half of everything, and each pause of the
- * garbage collector, however short, would visit all their pages.
+ * A slab allocator that keeps the envelopes of held items off the heap. On the heap they would be half of everything, and each
+ * pause of the garbage collector, however short, would visit all their pages.
  *
  * Envelopes are appended to slabs, each after its length. Bytes are never written twice, so a view does not change while
  * somebody uses it. A released envelope leaves its bytes in the slab. If less than half of a slab is in use, the rest is

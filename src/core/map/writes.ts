@@ -66,7 +66,7 @@ export interface Writer {
   counted?: Map<string, number>
 }
 
-/** Checks that need no look at the map. */
+/** Checks that do not read the map. */
 export function refuseBySize(mutation: LocalMutation, limits: WriteLimits): Refusal | undefined {
   const { key, value } = mutation
   if (key.length === 0)
@@ -87,7 +87,7 @@ export function refuseBySize(mutation: LocalMutation, limits: WriteLimits): Refu
   return undefined
 }
 
-/** Applies one write, with all of its mutations or none. Returns the deltas to broadcast when it is durable. */
+/** Applies the mutations of one write atomically. Returns the deltas to broadcast when it is durable. */
 export function applyWrite(
   change: Change,
   mutations: readonly LocalMutation[],

@@ -2,8 +2,8 @@
  * The member list: a record of each member (`record.ts`), and which members can be reached from here.
  *
  * There are no heartbeats. Each record names neighbours of its member, as in link-state routing, and a member is reachable
- * if such links lead to it. So a daemon behind a failed hub, or in the other half of a partition, is unreachable without a
- * word about it.
+ * if such links lead to it. So a daemon behind a failed hub, or in the other half of a partition, is unreachable without any
+ * message about it.
  *
  * A daemon names a neighbour only if the named links do not lead there yet, and takes it out when the link ends. So
  * every real link has a path of named links, and every named link is real. Most links of a large fleet come and go
@@ -16,7 +16,7 @@ import type { Now } from '../now.ts'
 import { blankFields, decodeRecord, isNewer, makeRecord, MEMBERS_MAX, shortId } from './record.ts'
 import type { MemberFields, MemberRecord } from './record.ts'
 
-/** Other members notice the end of a daemon within this time of the first one. */
+/** Other members detect the failure of a daemon within this time of the first one. */
 const NOTICED_WITHIN_MS = 60_000
 
 export interface MemberEntry {
@@ -267,7 +267,7 @@ export class MemberList {
     this.isUnsettled = false
   }
 
-  /** A neighbour knows name and release at first hand. A report only fills in what is missing. */
+  /** A neighbour knows name and release first-hand. A report only fills in what is missing. */
   #writeProxies(released: Neighbours['released'], now: Now): void {
     for (const [peer, { name = '', release }] of released) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)

@@ -1,7 +1,7 @@
 /**
  * Whether this replica is catching up: a peer has reported dots that have not arrived here yet, or has not reported yet. If
  * a dot is dead here only because a peer said so, its replacement may be among the missing ones (R5). A peer that has left
- * in the meantime still had them. If they do not arrive for long, they are no longer waited for (R16). What was on its way
+ * in the meantime still had them. If they do not arrive for long, they are no longer waited for (R16). What was in flight
  * when the replica was last stopped is not stored. So after a start it could be anything, for as long as it would have been
  * waited for.
  *

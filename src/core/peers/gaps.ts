@@ -1,6 +1,6 @@
 /**
  * Gaps: dots that are missing below the greatest one seen of their actor. Gossip changes the order, so a gap is given a
- * moment to close. Then one peer after the other is asked, with growing pauses. If every linked peer has the same gap, the
+ * moment to close. Then one peer after the other is asked, with backoff. If every linked peer has the same gap, the
  * dot is lost, not late: only the disk of its writer had it.
  */
 import type { Context } from '../dots/context.ts'

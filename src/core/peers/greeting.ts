@@ -1,4 +1,4 @@
-/** The first message on a link: who the two daemons are, and why they may have to refuse each other. */
+/** The hello handshake on a link: who the two daemons are, and why they may have to refuse each other. */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'
 import { IDENTITY_BYTES } from '../self/map-identity.ts'
@@ -171,7 +171,7 @@ export class Greeting {
   }
 }
 
-/** What the later one of two processes with the same peer id is told. */
+/** The refusal for the later one of two processes with the same peer id. */
 export function duplicateIdentity(peer: string): Objection {
   const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later: give it a data directory of its own`
   return { code: 'DUPLICATE_IDENTITY', message }

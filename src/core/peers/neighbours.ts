@@ -3,7 +3,7 @@
  *
  * The author of a payload sends it to all of its own neighbours. So a receiver need not forward it to a neighbour that is
  * also the author's. In a fleet where all are linked, each payload then crosses each link once, not once for each pair of
- * neighbours. If the information is outdated and a payload is missed, repair brings it.
+ * neighbours. If the information is outdated and a payload is missed, anti-entropy fetches it.
  *
  * A suspect link is not reported. So the other neighbours forward around it before it is known to be dead.
  */
@@ -18,7 +18,7 @@ const NEIGHBOURS_MAX = 4096
 
 export class NeighbourTracker {
   readonly #peers: ReadonlyMap<string, Peer>
-  /** Monotonic time when the neighbours are told. */
+  /** Monotonic time when the links are announced to the neighbours. */
   announceAt = Infinity
 
   constructor(peers: ReadonlyMap<string, Peer>) {

@@ -1,10 +1,10 @@
 /**
- * Two processes with the same peer id (on a copied data directory) are told apart by their nonces. Each process draws one
- * at its start.
+ * Two processes with the same peer id (on a copied data directory) are told apart by their nonces. Each process generates
+ * one at its start.
  *
  * A daemon that restarts has a new nonce, and never uses an old one again. So if an old nonce is seen again after another
- * one, both processes ran at the same time, and one of them must end. All peers must choose the same one, in whatever order
- * they meet them, and so must the transport, which compares the same nonces. Otherwise both would end. So it is the one
+ * one, both processes ran at the same time, and one of them must exit. All peers must choose the same one, in whatever order
+ * they meet them, and so must the transport, which compares the same nonces. Otherwise both would exit. So it is the one
  * with the greater nonce. A nonce begins with the time of the start (`net/admission/start-nonce.ts`), so this is the process that was
  * started later.
  */
@@ -26,7 +26,7 @@ export class Nonces {
   /**
    * Whether the process that says hello with this nonce may stay.
    * @param isOrdered false for version 0.1.0, whose nonces are only random: of its processes, the one that was seen later
-   * must end
+   * must exit
    */
   admit(peer: string, bytes: Uint8Array, isOrdered: boolean): boolean {
     const nonce = toBinary(bytes)

@@ -21,7 +21,7 @@ import type { Now } from '../now.ts'
 export interface ProofRequest {
   /** Monotonic time when the wait ends. */
   by: number
-  /** Removals need not be proved. That saves the range step, which takes long while writes go on. */
+  /** Removals need not be proved. That saves the range step, which takes long during writes. */
   itemsOnly: boolean
   done(outcome: ProofOutcome): void
 }
@@ -34,7 +34,7 @@ const RANGES_EVERY_MS = 3_000
 const RANGES_EVERY_WHEN_HELD_BACK_MS = 60_000
 /**
  * How soon the next comparison follows one that differed, or one with a peer that is not complete yet. By then the changes
- * on their way have arrived, or were lost and are no longer left to gossip. The time doubles while differences go on, up to
+ * in flight have arrived, or were lost and are no longer left to gossip. The time doubles while differences persist, up to
  * the usual interval. So continuous writes cost no more comparisons than silence.
  */
 const PROVISIONAL_RETRY_MS = 1_000
@@ -70,7 +70,7 @@ export class Peer {
   hello: Hello | undefined
   /** Ids of those that wait for it. */
   greetedFor: number[] = []
-  /** The identity of this map that the peer was last told. */
+  /** The identity of this map that was last sent to the peer. */
   sentIdentity: string | undefined
   /** Monotonic time when it must have said hello. */
   helloBy: number
@@ -165,7 +165,7 @@ export class Peer {
       this.#settledDiffers = 0
     } else {
       this.#differsSince ??= now.mono
-      // If the contexts are equal, no change on its way can explain a difference.
+      // If the contexts are equal, no change in flight can explain a difference.
       this.#settledDiffers = contextsEqual || !settledEqual ? this.#settledDiffers + 1 : 0
     }
     const ranges = this.#ranges(contextsEqual, now)
@@ -174,7 +174,7 @@ export class Peer {
     return { pull: !contextsEqual, ranges: isDeferred ? 'none' : ranges }
   }
 
-  /** This cannot go on for ever: it waits at most once, and once for every `fill` dots that the peer lacked at first. */
+  /** This terminates: it waits at most once, and once for every `fill` dots that the peer lacked at first. */
   #isFilling(behind: number, fill: number): boolean {
     const before = this.#behind
     this.#behind = behind
@@ -238,7 +238,7 @@ export class Peer {
   }
 
   /**
-   * Whether the peer has dots that are still on their way here, or may have some, because it has not reported yet. If a dot
+   * Whether the peer has dots that are still in flight to this replica, or may have some, because it has not reported yet. If a dot
    * does not arrive for long, it is no longer waited for (R16).
    */
   isAhead(context: Context, mono: number): boolean {

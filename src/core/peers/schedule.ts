@@ -1,6 +1,6 @@
 /**
- * When this replica is compared with each of its peers: at once on a new link (the peer with the lower id asks, and the
- * other one answers and also uses the digest that it received); every `repair.interval` with jitter; soon after a gap
+ * The anti-entropy schedule. This replica is compared with each of its peers at once on a new link (the peer with the lower id
+ * asks, and the other one answers and also uses the digest that it received); every `repair.interval` with jitter; soon after a gap
  * shows; and soon after a comparison that differed, so that `status` is soon right again. One exchange serves both sides.
  */
 import type { Context } from '../dots/context.ts'

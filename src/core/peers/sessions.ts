@@ -1,5 +1,5 @@
 /**
- * The repair sessions with linked peers, at most one with each: how they begin, and what follows from them.
+ * The anti-entropy sessions with linked peers, at most one with each: how they begin, and what follows from them.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -13,18 +13,18 @@
  *   and this daemon, agree within the allowed skew. If the two daemons of a fleet of two disagree, neither purges until
  *   they agree.
  * - alone (no peer linked, and none configured or left): the clock has run steadily for `STEADY_MS`.
- * - cut off from configured peers: it does not end. Expired items stay hidden, and wait.
+ * - partitioned from configured peers: it does not end. Expired items stay hidden, and wait.
  *
  * The end of a doubt lasts: if peers agreed and then left, this is no reason for a new one.
  *
- * This file also notices sleep. Monotonic time stands still while a machine sleeps, so everything measured in it would seem
- * as fresh after eight hours as before. Wall-clock time goes on.
+ * This file also notices sleep. Monotonic time stops while a machine sleeps, so everything measured in it would seem
+ * as fresh after eight hours as before. Wall-clock time keeps running.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Now } from '../now.ts'
 
-/** Longer than a time daemon needs to notice and correct a clock that was wrong after booting. */
+/** Longer than NTP needs to notice and correct a clock that was wrong after booting. */
 const STEADY_MS = 10 * 60_000
 /** If between two events the wall clock moved this much more than the monotonic clock, the machine slept or its clock was set. */
 const SLEEP_MS_MIN = 1_000

@@ -3,7 +3,7 @@
  *
  * A replica is complete as of a moment in two cases. In a pull from a complete peer, the peer fixed its context at that
  * moment, and this replica's own context now covers it. Or the contexts of the two were found equal at that moment. The
- * latest such moment is stored: after a restart, and while cut off, a replica is complete as of then.
+ * latest such moment is stored: after a restart, and during a partition, a replica is complete as of then.
  *
  * In a new fleet no daemon is complete, so one *claims* to be: the one that knows no peer, or that is told to be the first.
  * If the disk of that daemon is replaced, it does so again, and is wrong. So it makes the claim only after it has tried

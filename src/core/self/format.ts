@@ -46,7 +46,7 @@ export interface FormatHost {
   knowsMembers(): boolean
   /** Asks for a commit, which stores the format. */
   store(): void
-  /** Tells the peers, and disconnects those that cannot follow. */
+  /** Announces it to the peers, and disconnects those that cannot follow. */
   switched(): void
   /** Runs a command while clients do not write. */
   exclusively(command: Command<void>, done: () => void): void
@@ -161,7 +161,8 @@ export class FormatSwitch {
   #whyFormat1(): string {
     if (this.#offered === 1) return 'this daemon has the setting upgrade.format: 1'
     const names = this.#heldBy().map(({ record }) => record.name || record.peer)
-    if (names.length === 0) return 'this daemon has not met all of its fleet yet: try again when it is ready'
+    if (names.length === 0)
+      return 'this daemon has not met all of its fleet yet: try again when it is ready'
     return `these members are too old for it, or have upgrade.format: 1: ${names.join(', ')}`
   }
 
@@ -206,7 +207,11 @@ export class FormatSwitch {
     }
     // With nothing to write again, the first link need not wait.
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
-    else this.#host.exclusively(revertingToFormat1((key) => (obstacle = key)), done)
+    else
+      this.#host.exclusively(
+        revertingToFormat1((key) => (obstacle = key)),
+        done,
+      )
   }
 
   /** It tries again with the next hello of an old peer, and follows one that has switched. */

@@ -4,17 +4,17 @@
  * With keys, the maps of two fleets have different ids. Without a key all maps have the same id, and two unrelated ones may
  * meet on one port of a machine. So such a map has an identity of 16 bytes, and a peer with another one is refused.
  *
- * - A daemon that knows no peer draws its identity at its first start (`encodeBirth`), before any other can connect.
+ * - A daemon that knows no peer generates its identity at its first start (`encodeBirth`), before any other can connect.
  * - A daemon that knows peers has none, and takes that of the first peer that has one, whatever was written before.
  * - If neither side of a link has one, the side that was dialled makes it.
  *
  * When several daemons start together, they may make several identities in the last way before all have met. This also
- * happens if the first daemon of a fleet is started last. They would refuse each other for ever. Therefore an identity that
+ * happens if the first daemon of a fleet is started last. They would refuse each other forever. Therefore an identity that
  * was made on a link begins with the time. During its first minutes it is replaced by a settled one if they meet, and of
- * two new ones the older one stays. After that it never changes. An identity that was drawn at a first start is settled at
+ * two new ones the older one stays. After that it never changes. An identity that was generated at a first start is settled at
  * once: its first bytes are not a time of these minutes.
  *
- * Peers are told the identity only when it is on disk. Otherwise a daemon could crash, forget what it told, and take
+ * The identity is sent to peers only when it is on disk. Otherwise a daemon could crash, forget what it sent, and take
  * another one. The identity is also in the first batch after it was taken, so that nothing of a map is on disk without it.
  *
  * Daemons of version 0.1.0 neither send nor keep one, and are accepted.
@@ -33,7 +33,7 @@ export interface MapIdentityHost {
   now(): Now
   /** Puts `current` into the store, and calls back when it is on disk. */
   store(done: () => void): void
-  /** Peers must be told something new. */
+  /** There is a new identity to announce. */
   changed(): void
 }
 
@@ -54,7 +54,7 @@ export class MapIdentity {
     return this.#current
   }
 
-  /** What peers may be told. */
+  /** What may be sent to peers. */
   get durable(): string | undefined {
     return this.#durable
   }

@@ -1,8 +1,8 @@
 /**
- * Notices a store that is an old copy: the disk was set back, or a backup or a copy replaced it. The store is intact, so
+ * Detects a rolled-back store: the disk was reverted, or a backup or a copy replaced it. The store is intact, so
  * nothing inside shows it. But no mutation is sent before it is durable here (R6). So if a peer has a mutation of an
  * earlier run of this daemon that is missing here, this store had it once. Peers send back what they have. What no peer had
- * received is lost, and people must be told.
+ * received is lost, so operators must be warned.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -152,7 +152,7 @@ export function decodeLink(bytes: Uint8Array): LinkMessage | 'unknown' | 'malfor
 
 type AskerMessage = Extract<LinkMessage, { body: { session: number } }>
 
-/** Answers of repair. */
+/** Answers in anti-entropy. */
 const FOR_ASKER: ReadonlySet<LinkType> = new Set<LinkType>([
   'digestAnswer',
   'pullBuckets',

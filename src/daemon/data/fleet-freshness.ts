@@ -51,7 +51,7 @@ export class FleetFreshness {
   }
 }
 
-/** By both clocks: the monotonic one stands still while the machine sleeps. */
+/** By both clocks: the monotonic one stops while the machine sleeps. */
 export function ageOf({ began }: Wave, asked: Now): number {
   if (began.mono >= asked.mono) return 0
   return Math.max(asked.mono - began.mono, Math.abs(asked.wall - began.wall))

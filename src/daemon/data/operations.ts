@@ -74,7 +74,7 @@ function plainStep(mutation: LocalMutation, limits: WriteLimits): Command<Step> 
 
 function kindStep(mutation: KindMutation, limits: WriteLimits): Command<Step> {
   const key = toBinary(mutation.key)
-  // What has been done of it when it goes on in the next commit.
+  // What has been done of it when it continues in the next commit.
   const progress = {}
   return (txn) => {
     check({ op: 'delete', key }, limits)

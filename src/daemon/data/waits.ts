@@ -1,4 +1,4 @@
-/** What clients wait for on other daemons: writes that they save, writes that they made, fresh data, convergence. */
+/** What clients wait for on other daemons: write acknowledgements, their own writes, fresh data, convergence. */
 import type { FleetConvergence, Target } from '../../core/answers.ts'
 import { toBinary } from '../../core/dots/bytes.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
@@ -59,7 +59,7 @@ export class Waits {
     return convergedFleetView(result, this.#others(), this.#host.expectsPeers())
   }
 
-  /** The peers that have saved the write. Resolves when there are enough of them, or when the time is over. */
+  /** The peers that have the write on disk. Resolves when there are enough of them, or when the time is over. */
   async confirm(
     key: Uint8Array,
     written: Written,

@@ -1,6 +1,6 @@
 /**
- * A cursor as programs hold it: what a watcher has been told, in 19 characters. It names a state of the map (8 bytes, see
- * `core/map/change-log/change-log.ts`) and the moment up to which expiries were told (milliseconds, 6 bytes).
+ * A cursor as programs hold it: the position of a watcher, in 19 characters. It names a state of the map (8 bytes, see
+ * `core/map/change-log/change-log.ts`) and the moment up to which expiries were delivered (milliseconds, 6 bytes).
  */
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { STATE_BYTES } from '../../core/map/change-log/change-entry.ts'
@@ -16,14 +16,14 @@ export function encodeCursor({ state, expiredBefore }: WatchPosition): string {
   return bytes.toString('base64url')
 }
 
-/** Undefined for what is no cursor. `now`: what watchers have been told by now. */
+/** Undefined for what is no cursor. `now`: the current position of watchers. */
 export function decodeCursor(cursor: string, now: WatchPosition): WatchPosition | undefined {
   const bytes = Buffer.from(cursor, 'base64url')
   if (bytes.length !== STATE_BYTES + MS_BYTES) return undefined
   const state = toBinary(bytes.subarray(0, STATE_BYTES))
   const ms = bytes.readUIntBE(STATE_BYTES, MS_BYTES)
   const expiredBefore = boundAt(1, ms)
-  // Of what expires within that millisecond some may have been told: where the clock was set back, all of it is told again.
+  // Some expiries of that millisecond may have been delivered. If the clock was set back, all of them are delivered again.
   const clockWentBack = compareBounds(expiredBefore, now.expiredBefore) >= 0
   return { state, expiredBefore: clockWentBack ? boundAt(1, ms + 1) : expiredBefore }
 }

@@ -1,5 +1,5 @@
 /**
- * Takes a store that was begun without a network key into the fleet of a key. This happens once, with the flag --adopt.
+ * Takes a store that was created without a network key into the fleet of a key. This happens once, with the flag --adopt.
  *
  * The id of such a store says that it is local, and its items are hashed with a key that is the same everywhere. After the
  * adoption it has the id of the fleet's map, and every item is hashed again. Dots, contents and context stay, so that

@@ -11,7 +11,7 @@ const HASH_BYTES = 16
  */
 const AT_ONCE_BYTES_MAX = 16 * 1024
 
-/** The key of a store that was begun without a network key. All such daemons are in the same, local cluster, on loopback only. */
+/** The key of a store that was created without a network key. All such daemons are in the same, local cluster, on loopback only. */
 const LOCAL_CLUSTER: Pick<NetworkKey, 'clusterId' | 'fingerprintKey'> = {
   clusterId: new Uint8Array(16),
   fingerprintKey: new Uint8Array(32),
@@ -48,7 +48,7 @@ export function serviceName(clusterId: Uint8Array): string {
 }
 
 /**
- * SHA-256 of key and bytes, cut to 128 bits. The key has a fixed length and the output is cut, so nobody can extend a
+ * SHA-256 of key and bytes, truncated to 128 bits. The key has a fixed length and the output is truncated, so nobody can extend a
  * message with a known hash. Without the key, nobody can predict a sum of hashes or construct one.
  */
 function keyedHash(key: Uint8Array): Hash {

@@ -1,4 +1,4 @@
-/** What clients wait for: each write, command and question has a number, with which the core answers it. */
+/** Pending requests: each write, command and query has an id, with which the core answers it. */
 import type { Answer, Question } from '../../core/asking.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
@@ -12,7 +12,7 @@ type CommandDone = Extract<CoreEffect, { type: 'commanded' }>
 type WriteDone = Written | CommandDone
 type Refusal = Extract<WriteOutcome, { ok: false }>['refusal']
 
-/** What a command came to; `dots` are those of its mutations, `removed` what these took the place of. */
+/** The result of a command; `dots` are those of its mutations, `removed` what these took the place of. */
 export interface Commanded<T> {
   value: T
   dots: Dot[]
@@ -40,7 +40,7 @@ export class Requests {
   #nextQuestion = 1
   /**
    * By their numbers. A number that is free again is used again. A Map that is filled and emptied with every write would leave
-   * old tables behind: with all that was in them, they stay in memory until the next large collection of garbage.
+   * old tables behind: with all that was in them, they stay in memory until the next major garbage collection.
    */
   readonly #writes: (Waiting<WriteDone> | undefined)[] = []
   readonly #free: number[] = []
@@ -144,7 +144,7 @@ export class Requests {
   }
 }
 
-/** What a command throws to tell the core how to go on. */
+/** What a command throws to tell the core how to continue. */
 function isUncommitted(error: unknown): boolean {
   return error instanceof RefusedWrite || error instanceof Unfinished || error instanceof Again
 }

@@ -27,9 +27,9 @@ const STEP_RECORDS = 128
 const SCRUB_RATE_MIN = 4 * 1024 * 1024
 /** If a store is too large for that speed, it is read within this part of the interval. */
 const SCRUB_PART = 0.5
-/** How often a check that failed begins again before it gives up. */
+/** How often a failed check is retried. */
 const ATTEMPTS_MAX = 3
-/** How long it waits before it begins again. */
+/** The delay before a retry. */
 const RETRY_MS = 500
 /**
  * A damaged store that could not be written again is checked again after this time, milliseconds, unless the interval is

@@ -13,7 +13,7 @@ export class StoreWriter {
   readonly #host: StoreWriterHost
   /** Monotonic time when the current commit was given to the store. */
   #since: number | undefined
-  /** Settles when the latest commit was answered and the core was told. */
+  /** Settles when the latest commit was answered and the core was notified. */
   #handled: Promise<void> = Promise.resolve()
   /** Commits wait for this promise. It never rejects. */
   #gate: Promise<void> = Promise.resolve()

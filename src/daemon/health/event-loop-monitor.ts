@@ -1,9 +1,9 @@
 /**
- * Notices when this process has stood still, and finds the cause.
+ * Detects event loop stalls, and finds the cause.
  *
- * While the event loop stands still, the daemon reads, answers and decides nothing. There are two causes, which need
- * different help, and the processor time tells them apart. Either the loop was busy (a large batch, garbage collection), or
- * the process did not get the processor (it was stopped or swapped out, or the machine was overloaded or paused).
+ * While the event loop stalls, the daemon reads, answers and decides nothing. There are two causes, which need
+ * different help, and the CPU time tells them apart. Either the loop was busy (a large batch, garbage collection), or
+ * the process got no CPU time (it was stopped or swapped out, or the machine was overloaded or paused).
  *
  * Other parts make sure that peers are not blamed for such a pause: `net/deadlines.ts`, and `PeerLinks.restartTimeouts` in the core.
  */
@@ -18,7 +18,7 @@ const TICK_MS = 400
 const STALL_MS_MIN = 1_000
 /** How long a stall counts as recent. */
 const RECENT_MS = 10 * 60_000
-/** If the processor time of a stall is a larger share of it than this, the loop itself was busy. */
+/** If the CPU time of a stall is a larger share of it than this, the loop itself was busy. */
 const BUSY_SHARE_MIN = 0.5
 
 export type StallCause = 'busy' | 'not-scheduled'
@@ -93,7 +93,7 @@ export class EventLoopMonitor {
     const ms = Math.round(lateMs)
     this.#count++
     this.#totalMs += lateMs
-    // For people. Decisions use the monotonic times in `recent`.
+    // Human-readable. Decisions use the monotonic times in `recent`.
     this.#last = { at: Date.now(), ms, cause }
     this.#recent.push({ endedAt: performance.now(), ms })
     const fields = { code: 'EVENT_LOOP_STALLED', ms, cause, cpuTimeMs: Math.round(cpuMs) }

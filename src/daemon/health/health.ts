@@ -101,7 +101,7 @@ export async function freeBytes(dir: string): Promise<number> {
   return bavail * bsize
 }
 
-/** Why the store does not work, in words. */
+/** Why the store does not work, as text. */
 export function storeProblem(store: { failing?: string; commitMs?: number }): string | undefined {
   if (store.failing !== undefined) return `the store has failed: ${store.failing}`
   const { commitMs = 0 } = store

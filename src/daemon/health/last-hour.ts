@@ -1,5 +1,5 @@
 /**
- * How the last hour was, for people who look only afterwards: a sample every ten seconds, and since when the fleet has been
+ * The history of the last hour: a sample every ten seconds, and since when the fleet has been
  * settled or not. It is kept in memory, and begins with the daemon.
  */
 import type { Now } from '../../core/now.ts'

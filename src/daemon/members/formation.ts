@@ -1,5 +1,5 @@
 /**
- * How identical daemons found a fleet (`bootstrapExpect`). None of them is the first, and each may also be the
+ * How identical daemons bootstrap a fleet (`bootstrapExpect`). None of them is the first, and each may also be the
  * replacement of a pod in a fleet that has data.
  *
  * A daemon may call its empty map complete when enough new daemons have met, no member has ever been complete, and every

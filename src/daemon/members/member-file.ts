@@ -1,5 +1,5 @@
 /**
- * The member list over restarts: `members.json` in the data directory. If the file cannot be read, it is moved aside, and
+ * The member list across restarts: `members.json` in the data directory. If the file cannot be read, it is moved aside, and
  * peers send the list again.
  *
  * Version 0.2.0 reads `members`, and refuses more than 1,024. So those that it must not list are under `others`: this

@@ -14,7 +14,7 @@ import { aboutOf, isHidden, membersOf, summaryOf } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import { nowOfProcess } from '../now.ts'
 
-/** How often the last signs of life are written, so that they are in the file if the process ends suddenly. */
+/** How often the last-seen times are written, so that they are in the file if the process crashes. */
 const SAVE_EVERY_MS = 3600 * 1000
 
 export interface MembersHost {
@@ -28,7 +28,7 @@ export interface MembersHost {
   linked(): LinkedMember[]
   /** Changes seen here. */
   dots(): number
-  /** The list has something to tell the peers. */
+  /** The list has updates for the peers. */
   changed(): void
   last(isLast: boolean): void
   log: Log
@@ -135,7 +135,7 @@ export class Members implements MemberView {
       book: new Map(transport.known().map((entry) => [entry.peer, entry])),
       allows: (peer) => host.allows(peer),
     })
-    // Told to the fleet, so that it stays replaced when its successor is gone, too.
+    // Announced to the fleet, so that it stays replaced when its successor is gone, too.
     for (const { peer = '', replacedBy } of members) {
       if (replacedBy === undefined || this.isGone(peer)) continue
       this.list.retire(peer, nowOfProcess(), replacedBy)

@@ -20,7 +20,7 @@ export const processMemory = {
 
 export type ProcessMemory = typeof processMemory
 
-/** In the old part of the heap. */
+/** In the old generation of the heap. */
 function heapUsed(): number {
   let bytes = 0
   for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
@@ -29,7 +29,7 @@ function heapUsed(): number {
   return bytes
 }
 
-/** What the young part takes, in use or not. */
+/** What the young generation takes, in use or not. */
 function youngSize(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')!.space_size
 }

@@ -1,8 +1,8 @@
 /**
- * The address book: peers that this daemon has met, with their addresses, kept in a file over restarts. The file also has
+ * The address book: peers that this daemon has met, with their addresses, kept in a file across restarts. The file also has
  * the ports of this daemon, so that others find it again.
  *
- * The file is a cache. It is written now and then, always as a whole. Without it a daemon only needs its bootstrap peers. A
+ * The file is a cache. It is written periodically and atomically. Without it a daemon only needs its bootstrap peers. A
  * damaged file is moved aside.
  */
 import { randomBytes } from 'node:crypto'
@@ -24,9 +24,9 @@ export const MET_ADDRESSES_MAX = 4
 export const ADVERTISED_ADDRESSES_MAX = 8
 /** More than any daemon listens on. */
 const PORTS_MAX = 16
-/** A peer that was not seen for this long is forgotten, unless the book is told another time. */
+/** A peer that was not seen for this long is forgotten, unless another time is configured. */
 export const FORGET_AFTER_MS = 14 * 24 * 3600 * 1000
-/** How often a lasting connection is noted, so that it is in the file if the process ends suddenly. */
+/** How often a lasting connection is noted, so that it is in the file if the process crashes. */
 const SEEN_EVERY_MS = 3600 * 1000
 /** How long changes are collected before they are written. */
 const SAVE_DELAY_MS = 2_000

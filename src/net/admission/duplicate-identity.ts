@@ -1,7 +1,7 @@
 /**
  * Two processes with the same peer id: a machine was cloned with its data directory (R14).
  *
- * Each process draws a nonce at its start, which begins with the time, and sends it in the handshake. A restarted peer has
+ * Each process generates a nonce at its start, which begins with the time, and sends it in the handshake. A restarted peer has
  * a new nonce, and so has a copy. To tell them apart, the process that is linked already is asked: if it still answers,
  * there are two.
  *
@@ -23,7 +23,7 @@ const HANDSHAKES_MAX = 1_024
 /** If a copy continues to run, it is not dialled for this long. */
 const RETRY_MS = 60_000
 
-/** How long a copy may take to read that it must end. */
+/** How long a copy may take to read that it must exit. */
 const LEAVE_MS = 5_000
 
 export interface DuplicateIdentityHost {
@@ -40,20 +40,20 @@ export interface DuplicateIdentityHost {
 }
 
 /**
- * Decides which of two processes is linked. The connection of the new one is *set aside* until it is known whether the linked
+ * Decides which of two processes is linked. The connection of the new one is *quarantined* until it is known whether the linked
  * process still runs.
  */
 export class DuplicateIdentity {
   readonly #host: DuplicateIdentityHost
   readonly #processes = new Processes()
-  /** Connections that are set aside, with the function that takes the stream of the peer. */
+  /** Connections that are quarantined, with the function that takes the stream of the peer. */
   readonly #aside = new WeakMap<Connection, (stream: Stream) => void>()
 
   constructor(host: DuplicateIdentityHost) {
     this.#host = host
   }
 
-  /** A handshake succeeded. `nonce` is what the process at the other end drew at its start. */
+  /** A handshake succeeded. `nonce` is the start nonce of the process at the other end. */
   onHandshakeDone(peer: PeerId, address: string, nonce: string): void {
     this.#processes.onHandshakeDone(peer, address, nonce)
   }
@@ -69,7 +69,7 @@ export class DuplicateIdentity {
     return this.#aside.has(connection)
   }
 
-  /** Keeps a stream until its connection is taken or dismissed. False if the connection is not set aside. */
+  /** Keeps a stream until its connection is taken or dismissed. False if the connection is not quarantined. */
   holds(stream: Stream, connection: Connection): boolean {
     const hold = this.#aside.get(connection)
     hold?.(stream)
@@ -172,7 +172,7 @@ function answers(connections: readonly Connection[]): Promise<boolean> {
   )
 }
 
-/** When its core reads this message, the later process ends. This is also so for version 0.1.0. */
+/** When its core reads this message, the later process exits. This is also so for version 0.1.0. */
 function refusalOfCopy(peer: PeerId): Uint8Array {
   return encodeLink('refused', { ...duplicateIdentity(peer), retryMs: RETRY_MS })
 }

@@ -4,7 +4,7 @@ import type { HandshakeListener } from './admission.ts'
 import type { Log } from '../../log.ts'
 
 export interface OwnHandshakesHost {
-  /** What this process drew at its start, hexadecimal. */
+  /** The start nonce of this process, hexadecimal. */
   nonce: string
   log: Log
   duplicate(address: string, startedLater: boolean): void

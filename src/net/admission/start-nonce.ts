@@ -1,5 +1,5 @@
 /**
- * What a process draws at its start: the time, then random bytes. It differs for every process, and has the order of their
+ * The start nonce of a process: the time, then random bytes. It differs for every process, and has the order of their
  * starts.
  */
 import { randomBytes } from 'node:crypto'

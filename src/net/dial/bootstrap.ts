@@ -2,7 +2,7 @@
  * The configured addresses, and what they stand for now.
  *
  * A DNS name without a peer id stands for a daemon at each of its addresses, as the name of a headless service does. It is
- * resolved again for as long as the transport runs: with growing pauses, and soon after one of its daemons was lost. The
+ * resolved again for as long as the transport runs: with backoff, and soon after one of its daemons was lost. The
  * dial loop treats each address like a configured one.
  */
 import { isIPv6 } from 'node:net'

@@ -1,4 +1,4 @@
-/** The probable cause of a failed attempt to connect or to listen, in words that help the reader. */
+/** The probable cause of a failed attempt to connect or to listen, as a helpful message. */
 import { HearsayError } from '../../errors.ts'
 import { isLinkLocal, LINK_LOCAL } from '../address/addresses.ts'
 

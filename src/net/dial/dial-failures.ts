@@ -1,7 +1,7 @@
 /**
  * Why peers are not linked: the last failure of each peer, or of each configured address whose peer is unknown.
  *
- * This is for people and for the list of members. The dialler itself decides whom it dials next.
+ * This is for diagnostics and for the list of members. The dialler itself decides whom it dials next.
  */
 import { parseAddress } from '../address/addresses.ts'
 import { failureOf } from './connect-errors.ts'
@@ -15,7 +15,7 @@ export interface Failure {
   /** The address as it was dialled; absent if the peer connected to this daemon. */
   address?: string
   kind: FailureKind | 'parted'
-  /** For people. */
+  /** Human-readable. */
   reason: string
   /** Wall clock, milliseconds. */
   at: number
@@ -61,7 +61,7 @@ export class DialFailures {
     this.#note(peer, { peer, kind: 'refused', reason })
   }
 
-  /** The link was given up, or will be. Both daemons are well. */
+  /** The link was pruned, or will be. Both daemons are healthy. */
   parted(peer: PeerId): void {
     this.#note(peer, { peer, kind: 'parted', reason: 'there are enough links' })
   }

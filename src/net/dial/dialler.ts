@@ -3,7 +3,7 @@
  * for as long as the transport runs. Each has its own exponential backoff with jitter.
  *
  * `neighbourhood.ts` decides whom to dial: peers on the ring always; others and bootstrap addresses only while links are
- * missing, and after that now and then a random one.
+ * missing, and after that occasionally a random one.
  *
  * A discovered address cannot be trusted: anybody on the network can announce anything. So only a few are kept, for a short
  * time, and outside of the address book. A peer that answers there and is admitted goes into the book like any other.
@@ -29,9 +29,9 @@ export interface DialTuning {
 const PARALLEL_DIALS_MAX = 8
 /** After this many failures in a row a peer counts as gone. */
 const LIKELY_FAILURES_MAX = 1
-/** How long after the last attempt such a peer is tried again. The fleet may have been cut in two, and be whole again. */
+/** How long after the last attempt such a peer is tried again. The fleet may have been partitioned, and have healed since. */
 const UNLIKELY_FOR_MS = 10 * 60_000
-/** Peers that were discovered but never met. The network may be full of strangers. */
+/** Peers that were discovered but never met. The network may be full of untrusted hosts. */
 const DISCOVERED_MAX = 64
 /** After this time a discovered peer that was never met is forgotten, unless it is discovered again. */
 const DISCOVERED_FOR_MS = 10 * 60_000
@@ -45,7 +45,7 @@ interface Target {
   /** The peer that answered there, or that must answer. */
   peer: PeerId | undefined
   failures: number
-  /** Monotonic, like all times here: if the clock is set back, dialling must go on. */
+  /** Monotonic, like all times here: if the clock is set back, dialling must continue. */
   dueAt: number
   dialling: boolean
 }
@@ -60,7 +60,7 @@ export interface DiallerDeps {
   allows: (peer: PeerId) => boolean
   /** Whether the address leads to this process itself. */
   isOwn: (address: string) => boolean
-  /** Whether the peer has left the fleet. A bootstrap address is dialled all the same: another daemon may answer there. */
+  /** Whether the peer has left the fleet. A bootstrap address is dialled anyway: another daemon may answer there. */
   isGone?: (peer: PeerId) => boolean
   /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
   needsAllBootstrap?: () => boolean
@@ -121,7 +121,7 @@ export class Dialler {
 
   /**
    * A link was lost. If it was short, it counts as a failure, although the dial succeeded. Otherwise two peers that refuse
-   * each other would connect again and again without a pause.
+   * each other would connect repeatedly without a pause.
    */
   linkDown(peer: PeerId, stable: boolean): void {
     if (this.#deps.book.get(peer) !== undefined) this.#bookTarget(peer)

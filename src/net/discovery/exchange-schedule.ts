@@ -1,13 +1,13 @@
-/** When linked peers are told of others (`peer-exchange.ts`): on a new link, soon after links have changed, and now and then. */
+/** When peer-exchange messages are sent (`peer-exchange.ts`): on a new link, soon after links have changed, and periodically. */
 import type { Log } from '../../log.ts'
 import type { PeerExchange } from './peer-exchange.ts'
 import type { PeerId } from '../transport.ts'
 
-/** Links change in bursts. One round of tellings covers a whole burst. */
+/** Links change in bursts. One round of messages covers a whole burst. */
 const ANNOUNCE_DELAY_MS = 1_000
 
 export interface ExchangeScheduleHost {
-  /** Absent if nobody is told. */
+  /** Absent if peer exchange is off. */
   exchange: PeerExchange | undefined
   neighbours(): PeerId[]
   log: Log
@@ -22,7 +22,7 @@ export class ExchangeSchedule {
     this.#host = host
   }
 
-  /** Never rejects. `leaving`: the link will be given up. */
+  /** Never rejects. `leaving`: the link will be pruned. */
   async sendTo(peer: PeerId, leaving = false): Promise<void> {
     try {
       await this.#host.exchange?.sendTo(peer, leaving)

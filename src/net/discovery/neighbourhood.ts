@@ -1,20 +1,20 @@
 /**
- * Chooses the peers with which a peer keeps links.
+ * The overlay topology: chooses the peers with which a peer keeps links.
  *
  * In a fleet of up to `wanted` + 1 peers, all are linked with each other. In a larger fleet each peer keeps
  *
  * - *ring links*: all peers stand on a circle, ordered by the hash of their ids. Each is linked with the next two on either
  *   side. While these links exist, the mesh is connected, whatever the other links are: one can walk around the circle.
  *   There are two on each side, so that the circle stays closed when single peers disappear. Ring links are dialled before
- *   all others, and never given up.
- * - *random links* with others, up to `wanted` in total. They make the ways through the mesh short, and very probably keep
+ *   all others, and never pruned.
+ * - *random links* with others, up to `wanted` in total. They keep the paths through the mesh short, and very probably keep
  *   it connected while the ring is still being found. They are random because every other rule (the nearest, the longest
  *   known, the first) would choose the same peers for many, and the fleet would form islands and hubs.
  *
- * A peer with `wanted` links dials no more, except now and then a random one (*exploring*). Otherwise, if a fleet was cut
- * in two for long, each half would have enough links and never search for the other. A peer with more than `max` links
- * gives up random ones, a few at a time. Between `wanted` and `max` it does nothing, so that links do not come and go. It
- * does not give up peers that have few links themselves, that have not reported yet how many, or that connected only now: a
+ * A peer with `wanted` links dials no more, except occasionally a random one (*exploring*). Otherwise, if a fleet was
+ * partitioned for long, each half would have enough links and never search for the other. A peer with more than `max` links
+ * prunes random ones, a few at a time. Between `wanted` and `max` it does nothing, so that links do not come and go. It
+ * does not prune peers that have few links themselves, that have not reported yet how many, or that connected only now: a
  * new peer must first learn from it which others there are.
  *
  * Everything here is a function of its arguments. The dial loop and the transport carry out the result.
@@ -25,11 +25,11 @@ import type { PeerId } from '../transport.ts'
 /** On the ring, on either side. */
 const RING_LINKS_PER_SIDE = 2
 /**
- * How many links are given up at a time. The numbers that others reported may be outdated, and several peers may give up
+ * How many links are pruned at a time. The numbers that others reported may be outdated, and several peers may prune
  * the same one.
  */
 const PRUNED_AT_ONCE_MAX = 2
-/** A peer with at most this share of the wanted links is not given up. */
+/** A peer with at most this share of the wanted links is not pruned. */
 const FEW_PART = 2 / 3
 
 const POSITION_BYTES = 6
@@ -99,11 +99,11 @@ export interface LinkView {
 export interface LinkBounds {
   wanted: number
   max: number
-  /** A younger link is not given up: in this time a new peer learns of others and dials them. */
+  /** A younger link is not pruned: in this time a new peer learns of others and dials them. */
   graceMs: number
 }
 
-/** Which links to give up now. None, unless there are more than `max`. */
+/** Which links to prune now. None, unless there are more than `max`. */
 export function surplus(
   self: PeerId,
   links: readonly LinkView[],

@@ -1,22 +1,22 @@
 /**
- * Peers tell each other with which others they are linked. So a fleet that began with one bootstrap peer does not depend on
- * it.
+ * Peer exchange: peers report to each other with which others they are linked. So a fleet that began with one bootstrap peer does
+ * not depend on it.
  *
- * When a link is up, and later now and then, each side opens a stream of PEERS_PROTOCOL, writes one length-prefixed JSON
+ * When a link is up, and later periodically, each side opens a stream of PEERS_PROTOCOL, writes one length-prefixed JSON
  * object (`ExchangeMessage`), and closes it. There is no answer. The content is only a hint: it goes into the address book as a
- * hint, and the peer at such an address must still be admitted and have the right peer id. A wrong telling is dropped.
+ * hint, and the peer at such an address must still be admitted and have the right peer id. A malformed message is dropped.
  * Unknown fields come from a later version, and are ignored.
  *
- * A telling also says how many links its sender has, so that others keep their links with a peer that has few. It has the
- * public labels of the admission secrets that the sender accepts, so that an operator who replaces a secret can see which
+ * A message also says how many links its sender has, so that others keep their links with a peer that has few. It has the
+ * public labels of the admission secrets that the sender accepts, so that an operator who rotates a secret can see which
  * daemons lack it. And a peer with too many links says so before it ends this one, so that the receiver connects to others
  * for a while.
  *
  * And it names the peers that the sender has lost, so that all daemons know soon who is missing, also those that had no link
- * with it. What only its neighbours told the sender is told apart, and not passed on again: two peers could otherwise
- * go on repeating to each other what was true once. Two steps reach everybody also in a fleet of hundreds.
+ * with it. Second-hand reports are listed separately, and not forwarded again: two peers could otherwise
+ * keep repeating to each other what was true once. Two steps reach everybody also in a fleet of hundreds.
  *
- * Two daemons with member lists know from those who is there. They tell each other only addresses that are new, and nothing
+ * Two daemons with member lists know from those who is there. They send each other only addresses that are new, and nothing
  * if nothing has changed.
  */
 import { decode, encode } from 'it-length-prefixed'
@@ -34,15 +34,15 @@ export const PEERS_PROTOCOL = '/hearsay/peers/1'
 
 /** More than a peer wants links. */
 const PEERS_MAX = 32
-/** Lost peers in one telling: the latest. */
+/** Lost peers in one message: the latest. */
 const LOST_MAX = 32
-/** Size of a telling with the most peers and the longest addresses. */
+/** Size of a message with the most peers and the longest addresses. */
 const EXCHANGE_BYTES_MAX = 64 * 1024
 const ADDRESS_LENGTH_MAX = 200
 const PEER_ID_LENGTH_MAX = 128
 const LABEL_LENGTH_MAX = 64
 const LABELS_MAX = 16
-/** Longest name and version; longer ones are cut. */
+/** Longest name and version; longer ones are truncated. */
 const WORD_LENGTH_MAX = 100
 /** For the whole exchange. */
 const DEADLINE_MS = 10_000
@@ -92,11 +92,11 @@ export interface ExchangeDeps {
 
 export class PeerExchange {
   readonly #deps: ExchangeDeps
-  /** The latest telling of each linked peer, with its monotonic time. */
+  /** The latest message of each linked peer, with its monotonic time. */
   readonly #reported = new Map<PeerId, ExchangeMessage & { at: number }>()
   /** Peers whose links here were lost, with the monotonic time. */
   readonly #lost = new Map<PeerId, number>()
-  /** What each linked peer was told: of each other peer, and under the empty name everything else. */
+  /** What was sent to each linked peer: of each other peer, and under the empty name everything else. */
   readonly #sent = new Map<PeerId, Map<string, string>>()
 
   constructor(deps: ExchangeDeps) {
@@ -107,7 +107,7 @@ export class PeerExchange {
     return this.#reported.get(peer)?.links
   }
 
-  /** Absent until the peer has sent a telling. */
+  /** Absent until the peer has sent a message. */
   acceptedBy(peer: PeerId): string[] | undefined {
     return this.#reported.get(peer)?.accepts
   }
@@ -183,7 +183,7 @@ export class PeerExchange {
     return hasMemberList === true && this.#deps.members !== undefined
   }
 
-  /** Tellings that came before a link that never came up. */
+  /** Messages that came before a link that never came up. */
   #dropUnlinked(): void {
     for (const [peer, { at }] of this.#reported) {
       const isOld = performance.now() - at > LINK_EXPECTED_MS
@@ -192,7 +192,7 @@ export class PeerExchange {
   }
 
   /**
-   * In a large fleet each telling has another part of the peers. A peer that cannot be dialled is named as well, because it
+   * In a large fleet each message has another part of the peers. A peer that cannot be dialled is named as well, because it
    * is there.
    */
   #peersFor(peer: PeerId, neighbours: PeerId[], connection: Connection): ExchangeMessage['peers'] {
@@ -227,12 +227,12 @@ export class PeerExchange {
     return { lost: some(lost.map(([peer]) => peer)), lostElsewhere: some([...elsewhere]) }
   }
 
-  /** Takes the telling of a stream. Call it in the handler of the stream, before its first `await`. */
+  /** Takes the message of a stream. Call it in the handler of the stream, before its first `await`. */
   async receive(stream: Stream, from: PeerId): Promise<void> {
     const exchangeMessage = await readExchangeMessage(stream)
     if (exchangeMessage === undefined) return
-    // The first telling may arrive before the link is up on this side. What it says about others can be used anyway, and a
-    // peer that tells only changes does not repeat it.
+    // The first message may arrive before the link is up on this side. What it says about others can be used anyway, and a
+    // peer that sends only changes does not repeat it.
     if (
       this.#deps.connectionTo(from) !== undefined ||
       this.#sendsDeltas(exchangeMessage.memberList)

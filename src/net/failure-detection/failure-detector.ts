@@ -4,8 +4,8 @@
  * *Suspect*: while this daemon publishes, it pings every few seconds, and the answer is late. Gossip then goes around the
  * link. A wrong suspicion costs only some duplicates, so it may be quick.
  *
- * *Dead*: nothing at all has arrived for twice `pingAfterMs`, although the peer was pinged. Any frame or gossip counts as
- * a sign of life, so a transfer of any length keeps its link.
+ * *Dead*: nothing at all has arrived for twice `pingAfterMs`, although the peer was pinged. Any frame or gossip counts
+ * as a heartbeat, so a transfer of any length keeps its link.
  */
 import { awakeTimeout } from '../deadlines.ts'
 
@@ -34,7 +34,7 @@ export class FailureDetector {
     this.#host = host
   }
 
-  /** Both ends use the longer of their times, so that a metered line is spared by its peer, too. */
+  /** Both ends use the longer of their times, so that a metered link is spared by its peer, too. */
   peerPingsAfter(ms: number): void {
     this.#pingAfterMs = Math.max(this.#pingAfterMs, ms)
   }
@@ -44,7 +44,7 @@ export class FailureDetector {
   }
 
   /**
-   * Called every `stepMs`. `silentMs`: since the last frame. A peer whose gossip fills the line is still pinged, because
+   * Called every `stepMs`. `silentMs`: since the last frame. A peer whose gossip saturates the link is still pinged, because
    * it may hear nothing else.
    */
   check(silentMs: number, stepMs: number): void {

@@ -1,5 +1,5 @@
 /**
- * Finds connections whose other end has disappeared without closing them, and closes them.
+ * Finds half-open connections, whose other end has disappeared, and closes them.
  *
  * A link with acknowledgements does that itself (`failure-detector.ts`), and only gets its checks from here. Any other
  * connection is pinged if nothing has arrived for a while. If nothing comes for as long again, it is closed. This ping needs
@@ -55,7 +55,7 @@ export class KeepAlive {
         () => this.#notBefore.set(connection, performance.now() + this.#silenceMs),
         (error: unknown) => {
           this.#notBefore.delete(connection)
-          // On a slow line the answer may wait behind data that is still arriving.
+          // On a slow link the answer may wait behind data that is still arriving.
           if (!this.#silent(this.#silenceMs).includes(connection)) return
           connection.abort(error instanceof Error ? error : new Error(String(error)))
         },

@@ -1,6 +1,6 @@
 /**
- * Every peer that connects is asked where it listens and which protocols it speaks. Before it has answered, other peers
- * cannot be told about it, and it gets no gossip.
+ * The identify protocol, with retries. Every peer that connects is asked where it listens and which protocols it speaks. Before
+ * it has answered, it cannot be advertised to other peers, and it gets no gossip.
  *
  * libp2p asks once, and waits for five seconds. A peer that was busy at that moment would stay unknown for the whole
  * connection.

@@ -1,9 +1,9 @@
 /**
  * Flow control of a link: how many bytes may be sent before the peer has acknowledged them.
  *
- * TCP and yamux accept hundreds of kilobytes at once. On a slow line that is a queue of minutes, and gossip and pings wait
+ * TCP and yamux accept hundreds of kilobytes at once. On a slow link that is a queue of minutes, and gossip and pings wait
  * behind it. So the window follows the delay, as in LEDBAT: it doubles in each round trip while acknowledgements come
- * nearly as fast as on an empty line, and shrinks while they come later.
+ * nearly as fast as on an idle link, and shrinks while they come later.
  *
  * Positions count the bytes of all frames of one direction, without their length prefixes. Times are monotonic.
  */
@@ -17,9 +17,9 @@ const WINDOW_BYTES_FIRST = 2 * WINDOW_BYTES_MIN
 /** More than yamux allows. */
 const WINDOW_BYTES_MAX = 4 * 1024 * 1024
 const PIECES_PER_WINDOW = 4
-/** How long the queue on the line may be. */
+/** How long the queueing delay may be. */
 const QUEUE_MS = 500
-/** After this time without a transfer the line may have changed, so the window starts again. */
+/** After this time without a transfer the path may have changed, so the window starts again. */
 const IDLE_MS = 30_000
 /** Send times that are kept. Beyond it, frames share one. */
 const MARKS_MAX = 4096
@@ -28,7 +28,7 @@ export class FlowControl {
   #sent = 0
   #acked = 0
   #received = 0
-  /** The position that the peer was last told. */
+  /** The position that was last acknowledged to the peer. */
   #ackedToPeer = 0
   #window = WINDOW_BYTES_FIRST
   #windowUsedAt = -Infinity
@@ -78,7 +78,7 @@ export class FlowControl {
     if (delayMs > this.#roundTripMs + QUEUE_MS) {
       this.#window = Math.max(Math.min(this.#window, inFlight) - bytes / 2, WINDOW_BYTES_MIN)
     } else if (inFlight >= this.#window / 2) {
-      // A window that is not used says nothing about the line.
+      // A window that is not used says nothing about the path.
       this.#window = Math.min(this.#window + bytes, WINDOW_BYTES_MAX)
     }
   }

@@ -1,7 +1,7 @@
 /**
  * The framing of a link: how messages travel on one byte stream.
  *
- * A message is cut into pieces. Each piece is one frame with a varint as length prefix:
+ * A message is split into pieces. Each piece is one frame with a varint as length prefix:
  *
  *     varint length of what follows | header, 1 byte | piece
  *

@@ -38,7 +38,7 @@ export const LINK_PROTOCOLS = [ACKED_LINK_PROTOCOL, LINK_PROTOCOL]
 /** Streams of a link per connection and direction: one in use, and some that are being closed. */
 export const LINK_STREAMS_MAX = 4
 
-/** How often a transfer reports that it goes on. */
+/** How often a transfer reports progress. */
 const PROGRESS_MS = 250
 /** Acknowledgements do not wait in the queue. If this much waits in the stream, the peer sends and never reads. */
 const UNREAD_BYTES_MAX = 4 * 1024 * 1024
@@ -113,7 +113,7 @@ export class Link {
     return this.#upAt
   }
 
-  /** The same moment by the wall clock, for people. */
+  /** The same moment by the wall clock, for display. */
   get connectedAt(): number {
     return this.#connectedAt
   }
@@ -206,7 +206,7 @@ export class Link {
     })
     this.#acks = { flow, detector }
     this.#frameAt = this.#receivedAt = performance.now()
-    // Tells the peer how often to ping, and measures the empty line.
+    // Tells the peer how often to ping, and measures the idle round-trip time.
     this.#acknowledge(flow, pingAfterMs)
   }
 
@@ -309,7 +309,7 @@ export class Link {
     const stream = this.#outbound
     if (stream === undefined) return
     const flow = this.#acks?.flow
-    // Gossip may fill the line for long. The failure detector knows better whether the peer is there.
+    // Gossip may saturate the link for long. The failure detector knows better whether the peer is there.
     const stallMs = flow === undefined ? this.#tuning.sendStallMs : Infinity
     this.#writing = true
     while (this.#state !== 'down') {
@@ -326,7 +326,7 @@ export class Link {
     if (this.#isLeaving()) await stream.close()
   }
 
-  /** Ends a link that still has something to say when the peer has read it, or after `withinMs`. Then calls `left`. */
+  /** Ends a link that still has messages to send when the peer has read it, or after `withinMs`. Then calls `left`. */
   leave(reason: string, withinMs: number, left: () => void): void {
     this.#state = 'leaving'
     this.#left = left

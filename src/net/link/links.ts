@@ -170,7 +170,7 @@ export class Links {
     })
   }
 
-  /** A handshake succeeded, and its connection will open now. `nonce` is what the process at the other end drew at its start. */
+  /** A handshake succeeded, and its connection will open now. `nonce` is the start nonce of the process at the other end. */
   onHandshakeDone(peer: PeerId, address: string, nonce: string): void {
     this.#copies.onHandshakeDone(peer, address, nonce)
   }
@@ -231,7 +231,7 @@ export class Links {
    * the reason.
    */
   hangUp(peer: PeerId, reason: string): void {
-    // A connection that is set aside belongs to another process.
+    // A connection that is quarantined belongs to another process.
     const connections = this.#connections(peer).filter((one) => !this.#copies.isQuarantined(one))
     this.#leave(peer, connections, reason)
   }

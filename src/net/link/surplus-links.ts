@@ -1,4 +1,4 @@
-/** Gives up links when there are more than necessary; `neighbourhood.ts` says which. */
+/** Prunes links when there are more than necessary; `neighbourhood.ts` says which. */
 import type { DialFailures } from '../dial/dial-failures.ts'
 import type { Dialler } from '../dial/dialler.ts'
 import type { Links } from './links.ts'
@@ -8,7 +8,7 @@ import type { ExchangeSchedule } from '../discovery/exchange-schedule.ts'
 import type { PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 
-/** For how long two peers that gave up their link do not dial each other. */
+/** For how long two peers that pruned their link do not dial each other. */
 export const PRUNE_BACKOFF_MS = 10 * 60_000
 
 export interface SurplusParts {
@@ -19,7 +19,7 @@ export interface SurplusParts {
   dialFailures: DialFailures
 }
 
-/** Returns how many links are given up. Their peers are told first, so that they connect to others for a while. */
+/** Returns how many links are pruned. Their peers are notified first, so that they connect to others for a while. */
 export function pruneSurplus(
   self: PeerId,
   { links, dialler, exchange, exchangeSchedule, dialFailures }: SurplusParts,

@@ -62,7 +62,7 @@ export interface Caller {
   /** Commands that wait for EXEC; undefined outside of a transaction. */
   readonly queued: number | undefined
   readonly listens: Readonly<Record<Way, Set<string>>>
-  /** How many names it listens to. */
+  /** Number of its subscriptions. */
   readonly subscribed: number
   /** In a command that waits for other daemons. */
   readonly isBlocked: boolean
@@ -71,7 +71,7 @@ export interface Caller {
   name: string
   database: number
   protocol: Protocol
-  /** Has given the password, or needs none. */
+  /** Has authenticated, or needs no password. */
   isAuthenticated: boolean
   sendReply(reply: Reply): void
   push(words: readonly Reply[]): void
@@ -123,7 +123,7 @@ export interface WriteCommand extends Common {
 /** Concerns the connection or the daemon. */
 export interface ConnectionCommand extends Common {
   readonly does: 'connection'
-  /** `undefined` where it has told the client itself. A promise only where it is alone, or the caller `mayWait`. */
+  /** `undefined` if it has replied itself. A promise only where it is alone, or the caller `mayWait`. */
   readonly run: (caller: Caller, args: Arguments) => Reply | Promise<Reply> | undefined
   /** Refused inside MULTI. */
   readonly isAlone: boolean

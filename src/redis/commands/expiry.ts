@@ -84,7 +84,7 @@ function isMet(conditions: Set<string>, before: number, after: number): boolean 
   return !conditions.has('LT') || before === 0 || after < before
 }
 
-/** The arguments of EXPIRE and similar commands: the new end for a key with this one, unless a condition forbids it. */
+/** The arguments of EXPIRE and similar commands: the new expiry for a key with this one, unless a condition forbids it. */
 export function readExpire(
   args: Arguments,
   name: string,

@@ -1,4 +1,4 @@
-/** What Redis has no word for: the state of the fleet, and concurrent values. Every client can read these replies. */
+/** Commands that Redis lacks: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../../control/format/limits.ts'
 import { cellName, shownOfCell } from '../../core/data-types/index.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'

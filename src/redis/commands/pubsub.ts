@@ -1,4 +1,4 @@
-/** Channels: messages that go to everybody who listens, on all machines, and are kept nowhere. */
+/** Pub/Sub: messages go to all subscribers, on all machines, and are not stored. */
 import type { Arguments } from './arguments.ts'
 import { IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, ConnectionCommand, Commands } from './command.ts'
@@ -56,7 +56,7 @@ function publishing(way: ChannelWay): ConnectionCommand {
     client.shared.subscriptions.deliver(channel, text, way)
     return reached
   }
-  // Whoever hears it reads what was written before it.
+  // Whoever receives it reads what was written before it.
   return connectionCommand(3, publish, { waits: true, inScript: true, foresee })
 }
 

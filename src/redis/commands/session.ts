@@ -66,7 +66,7 @@ function reset(client: Caller): Reply {
   return new Status('RESET')
 }
 
-/** Without a time it waits for ever. */
+/** Without a time it waits forever. */
 function wait(client: Caller, args: Arguments): Reply | Promise<Reply> {
   const [daemons, ms] = [
     args.integer(1),

@@ -154,7 +154,7 @@ export function overwritten(old: Uint8Array, from: number, part: Uint8Array): Ui
   return value
 }
 
-/** Replaces a string by what is made of it, unless that is the string itself. Keeps its end. */
+/** Replaces a string by what is made of it, unless that is the string itself. Keeps its TTL. */
 function changing(
   key: string,
   change: (old: Uint8Array) => Uint8Array,

@@ -1,4 +1,4 @@
-/** Commands that share one draft and are written as a whole: those of a transaction, or of a script. */
+/** Commands that share one write transaction and commit atomically: those of a transaction, or of a script. */
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
@@ -16,7 +16,7 @@ export class AtomicWrite {
   readonly client: Client
   readonly txn: WriteTransaction
   readonly budget: Budget
-  /** What happens when the write is on the disk. So nobody hears of what did not happen. */
+  /** What happens when the write is on the disk. So a failed write has no side effects. */
   readonly afterwards: (() => unknown)[] = []
   /** The names of those that have run. */
   readonly commands: string[] = []

@@ -1,4 +1,4 @@
-/** What a client is told when the core refuses. */
+/** The error replies for refusals of the core. */
 import { RefusedWrite } from '../../core/data-types/index.ts'
 import { HearsayError } from '../../errors.ts'
 import { NOT_AN_INTEGER } from '../commands/arguments.ts'

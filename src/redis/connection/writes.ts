@@ -1,8 +1,8 @@
 /**
  * The writes of one client. They take effect in their order, even if one of them needs several commits.
  *
- * Those that arrive together share one draft, because a draft for each would cost as much as the write itself. If one of
- * them is refused halfway, nothing of the draft is kept, and each of them gets a draft of its own.
+ * Those that arrive together share one write transaction, because a transaction for each would cost as much as the write itself.
+ * If one of them is refused halfway, the transaction is rolled back, and each of them gets its own transaction.
  */
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
 import type { Command, WriteTransaction } from '../../core/data-types/index.ts'
@@ -54,7 +54,7 @@ export class Writes {
     )
   }
 
-  /** All of it or nothing. */
+  /** Atomic. */
   async whole(run: Command<Reply>, bytes: number): Promise<Reply> {
     this.#send()
     let reply: Reply = null
@@ -105,7 +105,7 @@ export class Writes {
 class Together {
   readonly #all: readonly Pending[]
   #replies: Reply[] = []
-  /** Each gets a draft of its own. */
+  /** Each gets its own transaction. */
   #isApart = false
 
   constructor(all: readonly Pending[]) {
@@ -153,7 +153,7 @@ class Together {
   }
 }
 
-/** A command that refuses before it has changed anything gets its answer, and the others go on. */
+/** A command that refuses before it has changed anything gets its answer, and the others continue. */
 function replyOf(one: Pending, txn: WriteTransaction): Reply {
   try {
     return one.run(txn)

@@ -4,7 +4,7 @@ import type { IndexedView } from './read-view.ts'
 import { shownKeys } from './shown-keys.ts'
 import { endOf } from './values.ts'
 
-/** The count of a large map is reused for this many times the processor time that it took. */
+/** The count of a large map is reused for this many times the CPU time that it took. */
 const REUSE_FACTOR = 20
 
 export interface KeyCount {

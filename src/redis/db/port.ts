@@ -1,4 +1,4 @@
-/** What the door needs of the map that its clients use. */
+/** What the Redis server needs of the map. */
 import type { Answer, Question } from '../../core/asking.ts'
 import type { Command } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
@@ -6,7 +6,7 @@ import type { Replica } from '../../core/map/replica.ts'
 
 export interface Commands {
   /**
-   * One step, after all that was written before it; `isWhole`: several that are done together or not at all. `bytes`: what
+   * One step, after all that was written before it; `isWhole`: several that are applied atomically. `bytes`: what
    * it takes in memory while it waits.
    */
   command<T>(

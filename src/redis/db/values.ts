@@ -20,7 +20,7 @@ export function bytesAt(view: ReadView, key: string): Uint8Array | null {
   return value === undefined ? null : bytesOf(value)
 }
 
-/** Throws WRONGTYPE for a key of another kind. Returns whether the key exists. */
+/** Throws WRONGTYPE for a key of another type. Returns whether the key exists. */
 export function isKind(view: ReadView, key: string, kind: KeyKind): boolean {
   const found = kindOf(view, key, view.wall)
   if (found === undefined) return false

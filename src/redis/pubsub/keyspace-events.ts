@@ -1,8 +1,8 @@
 /**
  * Keyspace events. As in Redis there are none until a client asks for them with CONFIG SET notify-keyspace-events.
  *
- * What Redis clients of this daemon write is told with Redis's names, once it is on the disk. Of all other changes, made on other
- * machines or over HTTP, only the result is known: the event says what changed.
+ * What Redis clients of this daemon write is published with Redis's event names, once it is on the disk. Of all other changes,
+ * made on other machines or over HTTP, only the result is known: the event says what changed.
  */
 import { BY_LETTER } from '../../core/data-types/table.ts'
 import {
@@ -48,7 +48,7 @@ const GENERAL = 'g'
 const BAD_LETTER =
   "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
 
-/** Tells a keyspace event; `key` is the core's. Without an event: the key was written, and reads as before. */
+/** Publishes a keyspace event; `key` is the core's. Without an event: the key was written, and reads as before. */
 export type Notify = (event: string | undefined, key: string) => void
 
 /** Events of one write, until it is on the disk. */
@@ -63,11 +63,11 @@ const NOBODY: PendingEvents = { notify: () => undefined, end: () => undefined }
 export class KeyspaceEvents {
   readonly #deliver: (channel: string, text: string) => void
   #letters = new Set<string>()
-  /** Keys with events that are told by `PendingEvents`, by their number. */
+  /** Keys with events that are published by `PendingEvents`, by their number. */
   readonly #own = new Map<string, number>()
   /** Those of them that the core has named meanwhile. They may have expired before their write was answered. */
   readonly #named = new Map<string, () => ReadView>()
-  /** The deadlines that were told as `expired`: of generations, and of TTLs of format 1. */
+  /** The deadlines that were published as `expired`: of generations, and of TTLs of format 1. */
   readonly #notifiedDeadlines = new WeakMap<Generation | Item, number>()
 
   constructor(deliver: (channel: string, text: string) => void) {
@@ -182,7 +182,7 @@ function ofString(view: ReadView, key: string): string | undefined {
   const value = readCellOf(view, key, key, view.wall)
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
   if (isThere(view, key)) return undefined
-  // A deleted counter leaves a trace for a while, which is visible and shows nothing.
+  // A deleted counter leaves a tombstone for a while, which is visible and shows nothing.
   return view.siblings(key).some((item) => !isVisible(item, view.wall)) ? 'expired' : 'del'
 }
 

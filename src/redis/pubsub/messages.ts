@@ -1,8 +1,8 @@
 /**
- * Messages between the daemons of a fleet. They go by gossip, at most once, and are never stored.
+ * Pub/Sub messages between the daemons of a fleet. They go by gossip, at most once, and are never stored.
  *
- * Each daemon tells the others who listens at it: soon after a change, and again and again while anybody does, because a post can be
- * lost and a daemon can end without a word.
+ * Each daemon announces its subscriptions: soon after a change, and periodically while it has any, because a payload
+ * can be lost and a daemon can crash.
  */
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { Post } from '../../core/wire/messages.ts'
@@ -18,7 +18,7 @@ const BYTES_PER_SECOND = 8 * 1024 * 1024
 const ANNOUNCE_DELAY_MS = 20
 const ANNOUNCE_INTERVAL_MS = 5_000
 const FORGOTTEN_MS = 3.5 * ANNOUNCE_INTERVAL_MS
-/** Daemons whose listeners are remembered. */
+/** Daemons whose subscribers are remembered. */
 const DAEMONS_MAX = 10_000
 
 interface Listeners {
@@ -47,7 +47,7 @@ export class FleetMessages {
   #bytesOfSecond = 0
   #timer: NodeJS.Timeout | undefined
   #announceAt = Infinity
-  /** Whether others may remember listeners. At the start they may know those of the run before. */
+  /** Whether others may remember subscribers. At the start they may know those of the run before. */
   #isRemembered = true
   readonly counters = { sent: 0, received: 0, dropped: 0 }
 
@@ -55,7 +55,7 @@ export class FleetMessages {
     this.#host = host
   }
 
-  /** Sends a message to the other daemons, together with what else is said in this turn. */
+  /** Sends a message to the other daemons, together with the others of this turn. */
   say(channel: string, text: string, way: ChannelWay = 'channels'): void {
     if (this.#host.send === undefined) return
     const bytes = channel.length + text.length + 16
@@ -85,7 +85,7 @@ export class FleetMessages {
     this.#host.send?.(Post.encode({ said, sharded }))
   }
 
-  /** Who listens here has changed, or somebody new may want to know it. */
+  /** The subscriptions here have changed, or a new peer may need them. */
   audienceChanged(waitMs = ANNOUNCE_DELAY_MS): void {
     const at = performance.now() + waitMs
     if (this.#host.send === undefined || at >= this.#announceAt) return
@@ -104,7 +104,7 @@ export class FleetMessages {
     if (!isEmpty) this.audienceChanged(ANNOUNCE_INTERVAL_MS)
   }
 
-  /** A post of another daemon. False where it is none. */
+  /** A pub/sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean {
     let post
     try {
@@ -168,7 +168,7 @@ export class FleetMessages {
     return all
   }
 
-  /** Nobody listens here any more. */
+  /** There are no subscribers here any more. */
   stop(): void {
     this.#flush()
     clearTimeout(this.#timer)

@@ -1,12 +1,12 @@
-/** Who listens at this daemon: channels and patterns with their clients. */
+/** The subscriptions at this daemon: channels and patterns with their clients. */
 import { globOf } from '../resp/glob.ts'
 
 interface Listener {
-  /** Tells it what it has not asked for just now. */
+  /** Pushes a message to it. */
   push(words: readonly string[]): void
 }
 
-/** How many clients listen, by channel or pattern. */
+/** Number of subscribers, by channel or pattern. */
 export type Counts = ReadonlyMap<string, number>
 
 /** Shard channels are a namespace of their own, which no pattern matches. */

@@ -11,7 +11,7 @@ export function globOf(pattern: string): (text: string) => boolean {
   return (text) => matches(parts, text)
 }
 
-/** The common beginning of all matches. */
+/** The common prefix of all matches. */
 export function literalStart(pattern: string): string {
   return /^[^*?[\\]*/.exec(pattern)?.[0] ?? ''
 }

@@ -1,4 +1,4 @@
-/** The state of a member, in words. */
+/** The state of a member, as text. */
 import { count, span } from '../../text/quantities.ts'
 import type { Member, PeerStatus, Status } from '../../api/daemon.ts'
 
@@ -15,7 +15,7 @@ export interface MemberState {
 /** A peer answers within milliseconds, a busy one within a second. */
 const SILENT_MS = 2_000
 
-/** `keepsUp`: every daemon has what was written before the latest question. What is on its way since then is no lag. */
+/** `keepsUp`: every daemon has what was written before the latest question. What is in flight since then is no lag. */
 export function memberState(
   member: Member,
   peer: PeerStatus | undefined,

@@ -1,4 +1,4 @@
-/** Each daemon of the fleet: how it is, what it waits for, and how much it lacks. */
+/** Each daemon of the fleet: its state and its replication lag. */
 import { number } from '../../text/quantities.ts'
 import type { Member, PeerStatus, Status } from '../../api/daemon.ts'
 import { memberState } from './member-state.ts'
@@ -68,7 +68,7 @@ export function Members({ members, ...context }: Context & { members: readonly M
   )
 }
 
-/** What is on its way is no lag. */
+/** What is in flight is no lag. */
 function behindOf({ state, behind = 0 }: Member, keepsUp: boolean): number {
   return keepsUp && state === 'linked' ? 0 : behind
 }

@@ -3,7 +3,7 @@ import { count, span } from '../../text/quantities.ts'
 import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
 
 export interface Verdict {
-  /** `busy`: on its way, nobody has to do anything. */
+  /** `busy`: in progress, nobody has to do anything. */
   level: 'good' | 'busy' | 'bad'
   title: string
   detail: string

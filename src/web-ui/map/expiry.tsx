@@ -1,4 +1,4 @@
-/** When a key ends, and how to change that. */
+/** The TTL of a key, and the form that changes it. */
 import { useState } from 'preact/hooks'
 import { span } from '../../text/quantities.ts'
 import { parseDuration } from '../../config/units.ts'

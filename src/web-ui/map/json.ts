@@ -1,4 +1,4 @@
-/** JSON for people. Only white space changes, so large numbers, escapes and repeated names stay as they were written. */
+/** Pretty-prints JSON. Only white space changes, so large numbers, escapes and repeated names stay as they were written. */
 
 /** Indentation grows with the square of the depth. */
 const DEPTH_MAX = 40

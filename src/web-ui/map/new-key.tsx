@@ -1,4 +1,4 @@
-/** The form for a new key of any kind. */
+/** The form for a new key of any type. */
 import { useState } from 'preact/hooks'
 import {
   COLLECTION_KINDS,

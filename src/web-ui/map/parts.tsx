@@ -41,7 +41,7 @@ export function Parts({ name, type, entry, nameOf, again }: Props) {
       }
       setParts(found)
     }
-    // A key that has just ended has no parts.
+    // A key that has just expired has no parts.
     read().catch(() => undefined)
     return () => ended.abort()
   }, [name, type, limit, entry])

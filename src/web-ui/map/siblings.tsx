@@ -1,4 +1,4 @@
-/** Concurrent values side by side. One click keeps one of them, and can be taken back. */
+/** Concurrent values side by side. One click keeps one of them, and can be undone. */
 import { useState } from 'preact/hooks'
 import { Failure, useAction } from '../action.tsx'
 import { ValueEditor } from './value-editor.tsx'

@@ -10,7 +10,7 @@ interface Props {
   name: string
   /** What the user begins with. */
   text: string
-  /** Of the key as it is now. Absent if the key has values of several kinds: then all of them are replaced. */
+  /** Of the key as it is now. Absent if the key has values of several types: then all of them are replaced. */
   token: string | undefined
   expiresAt: number | undefined
   /** `isWritten`: false after a cancel. */

@@ -66,7 +66,7 @@ export async function clusterOf<N extends Node>(
 }
 
 const POLL_MS = 5
-/** Asking uses processor time on both sides. So the longer it takes, the less often it asks. */
+/** Asking uses CPU time on both sides. So the longer it takes, the less often it asks. */
 const POLL_SHARE = 0.01
 
 /** Waits until `holds` returns true. It notices this at most 5 ms later, or a hundredth of the time that it has waited. */

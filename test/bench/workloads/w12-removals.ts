@@ -4,7 +4,7 @@
  * Away: one daemon of three is stopped while all keys are deleted, far more than removal logs remember. Measured from its start
  * until all agree. At full speed: two daemons get many puts and deletes of the same keys at the same time, with values so large
  * that gossip cannot keep up. Measured from the last acknowledgement until they agree. Standing still: the same with a third
- * daemon. It gets no processor time in the first half, then continues while many writes arrive. So it has seen the mutations
+ * daemon. It gets no CPU time in the first half, then continues while many writes arrive. So it has seen the mutations
  * with many gaps.
  */
 import { randomFillSync } from 'node:crypto'

@@ -2,7 +2,7 @@
  * W15: what a key costs when there are ten times the keys, when values are ten times as large, and when there are three times the
  * daemons. All daemons write, until all have everything.
  *
- * Wire bytes are without the key and its value. Every fleet writes some keys before. Otherwise the processor time would mostly be
+ * Wire bytes are without the key and its value. Every fleet writes some keys before. Otherwise the CPU time would mostly be
  * that of V8's compiler. Memory is that of the median daemon at rest. It is not divided by the keys, because much of it does not
  * depend on them.
  */
@@ -17,7 +17,7 @@ import { writeEverywhere } from './w3-convergence.ts'
 
 const ASK_MS = 250
 
-/** Like `allHold`, but asks rarely: each answer costs processor time, which is measured here. */
+/** Like `allHold`, but asks rarely: each answer costs CPU time, which is measured here. */
 async function allHoldAtLast(nodes: readonly Node[], keys: number): Promise<void> {
   await waitFor(`${keys} keys on all`, async () => {
     await pause(ASK_MS)

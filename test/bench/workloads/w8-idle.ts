@@ -1,4 +1,4 @@
-/** W8: processor time and traffic of an idle fleet, with an empty and with a full map. */
+/** W8: CPU time and traffic of an idle fleet, with an empty and with a full map. */
 import type { Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'

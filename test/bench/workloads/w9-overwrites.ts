@@ -1,4 +1,4 @@
-/** W9: two daemons overwrite the same keys again and again, each its own half. Does memory or disk grow? */
+/** W9: two daemons overwrite the same keys repeatedly, each its own half. Does memory or disk grow? */
 import type { Bench, Notes, Workload } from '../bench-run.ts'
 import { diskBytes, residentMiB } from '../machine.ts'
 import { metered } from '../meter.ts'

@@ -1,12 +1,12 @@
 /**
- * Keys that expire while the fleet is cut. Both sides know them before. Then one side gives them an end that comes soon, and
+ * Keys that expire while the fleet is partitioned. Both sides know them before. Then one side gives them an end that comes soon, and
  * the other side, which does not learn of it, goes on writing to them:
  *
- * - it does nothing about their life: they are gone everywhere, with what it wrote.
- * - it gives them a longer life, or removes their end: they are there, with everything that it knew.
+ * - it does nothing about their TTL: they are gone everywhere, with what it wrote.
+ * - it gives them a longer TTL, or removes their end: they are there, with everything that it knew.
  *
- * Others have an end that both sides know. The first side makes their life longer, and the other one writes to them when they have
- * expired there: they are there, with what both sides had, and without an end, because what was written anew has none.
+ * Others have an end that both sides know. The first side makes their TTL longer, and the other one writes to them when they have
+ * expired there: they are there, with what both sides had, and without a TTL, because what was written again has none.
  */
 import assert from 'node:assert/strict'
 import type { Operation } from '../../../src/api/daemon.ts'
@@ -17,7 +17,7 @@ import type { Seeded } from '../../support/seeded.ts'
 const SOON_MS = [50, 2_000] as const
 const LONG_MS = 3_600_000
 const KEYS_OF_EACH = 4
-/** After the beginning of the cut, on a slow machine, too. */
+/** After the beginning of the partition, on a slow machine, too. */
 const KNOWN_MS = 20_000
 const OUTCOMES = ['goes on elsewhere', 'ends', 'lasts longer', 'never ends'] as const
 
@@ -75,7 +75,7 @@ export class Lives {
     return this.#lives.flatMap(({ life, outcome }) => (outcome === OUTCOMES[0] ? [life] : []))
   }
 
-  /** In the cut: `here` they get their ends, and `there` they are written to before and after that. */
+  /** During the partition: `here` they get their ends, and `there` they are written to before and after that. */
   async run(here: TestDaemon, there: TestDaemon, random: Seeded): Promise<void> {
     const known = this.#known()
     const end = Math.max(...known.map(({ expiresAt = 0 }) => expiresAt))

@@ -1,5 +1,5 @@
 /**
- * A fleet that counts, adds, removes and expires while it is cut in two. On one side a daemon is killed, twice. When all agree
+ * A fleet that counts, adds, removes and expires while it is partitioned. On one side a daemon is killed, twice. When all agree
  * again, every value is compared with what clients were told.
  *
  * The ledger of the other campaigns knows each value by the write that made it. A counter is made by many writes, so these
@@ -18,7 +18,7 @@ import { Lives } from '../kinds/lives.ts'
 import { Load } from '../load.ts'
 
 const WRITERS = 3
-/** Between a start and the next kill, and before the end of the cut. */
+/** Between a start and the next kill, and before the end of the partition. */
 const WRITES_BETWEEN = 100
 const KILLS = 2
 const AGREE_MS = 120_000

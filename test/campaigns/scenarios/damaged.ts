@@ -1,5 +1,5 @@
 /**
- * A fleet of three. Again and again, one daemon is stopped, damaged and started, while the other two continue.
+ * A fleet of three. Repeatedly, one daemon is stopped, damaged and started, while the other two continue.
  *
  * Whatever was done to its files, the daemon must recover by itself, or refuse to start with one line and a code. Then its
  * operator does what that line says. At the end all three agree, and have the contents of the ledger: no acknowledged write

@@ -1,10 +1,10 @@
 /**
- * Daemons that are killed again and again while they are written to. The checker is a separate process and knows every
+ * Daemons that are killed repeatedly while they are written to. The checker is a separate process and knows every
  * acknowledgement.
  *
  * After each kill the daemon must have what it acknowledged itself. Peers could repair a loss before anybody looks. So
  * there are worlds with one daemon, and in worlds with three the others are often paused until that one was checked.
- * Neither a kill nor a loss of power may look like damage: a daemon that reports lost records or an old store fails the
+ * Neither a kill nor a power loss may look like damage: a daemon that reports lost records or an old store fails the
  * test. At the end all agree, and have the contents of the ledger.
  *
  * In a world that loses power, only the last daemon does (`power-loss.ts`).
@@ -181,7 +181,7 @@ export class Kills {
     return this.#options.losesPower && daemon === this.#daemons.at(-1)
   }
 
-  /** What is left of its directory: everything, or what a loss of power leaves. */
+  /** What is left of its directory: everything, or what a power loss leaves. */
   async #ended(victim: TestDaemon, moment: Moment): Promise<Killed> {
     if (!this.#losesPower(victim)) return { moment, writes: 0, names: 0 }
     const trace = path.join(victim.dir, 'trace')

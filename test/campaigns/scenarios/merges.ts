@@ -1,5 +1,5 @@
 /**
- * A daemon that is stopped or killed again and again while its store merges tables. LevelDB leaves incomplete files, and
+ * A daemon that is stopped or killed repeatedly while its store merges tables. LevelDB leaves incomplete files, and
  * its next opening uses their names for other tables. None of this is damage, and nothing is lost.
  *
  * Only a stream of large values that cannot be compressed fills tables fast enough for merges. The ledger reads a key before

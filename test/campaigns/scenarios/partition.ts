@@ -1,5 +1,5 @@
 /**
- * Two sites with a bad line between them, which is cut and healed. Half of the fleet is at each site. Every packet between
+ * Two sites with a bad line between them, which is partitioned and healed. Half of the fleet is at each site. Every packet between
  * them is delayed by 200 ms in each direction, and one of ten is lost. The settings are those of `config/wan.yaml`.
  */
 import assert from 'node:assert/strict'

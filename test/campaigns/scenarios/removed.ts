@@ -1,4 +1,4 @@
-/** A member is removed from the allow list of all others while its gossip is on its way. */
+/** A member is removed from the allow list of all others while its gossip is in flight. */
 import assert from 'node:assert/strict'
 import { bytes, contents } from '../../support/daemons.ts'
 import { linksOf } from '../links.ts'

@@ -29,7 +29,7 @@ export const sideBySide: Scenario = {
           { world: north, daemons: await create(operator, network, 0, half) },
           { world: south, daemons: await create(new Operator(fleet), network, half, count) },
         ]
-        // Mixed, so that each meets strangers before its own members.
+        // Mixed, so that each meets foreign daemons before its own members.
         await operator.start(clusters.flatMap(({ daemons }) => daemons))
         for (const { daemons } of clusters) await operator.meshed(daemons)
         const formed = performance.now() - start

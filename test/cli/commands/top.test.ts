@@ -142,12 +142,12 @@ describe('the command top', () => {
     )
   })
 
-  it('--once cuts lines to the width of a terminal', async () => {
+  it('--once truncates lines to the width of a terminal', async () => {
     own.stdout.columns = 10
     assert.match(await printedOnce(), /^edge-7 {2}h…\n/)
   })
 
-  it('--once cuts nothing on a terminal that does not know its width', async () => {
+  it('--once truncates nothing on a terminal that does not know its width', async () => {
     own.stdout.columns = 0
     assert.match(await printedOnce(), /^edge-7 .* 03:00:01Z\n/)
   })

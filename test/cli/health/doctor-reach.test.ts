@@ -57,7 +57,7 @@ describe('the doctor and a bootstrap address', () => {
 
   const here = '/ip4/127.0.0.1/tcp/9'
   const from = (host: string) => ({ direction: 'inbound', address: `${host}/tcp/50123` }) as const
-  // A connected peer would count the attempt as that of a stranger.
+  // A connected peer would count the attempt as unauthenticated.
   const cases: ['tries' | 'skips', when: string, address: string, Partial<PeerStatus>][] = [
     ['skips', 'has its id', `${here}/p2p/${peer.peer}`, {}],
     ['skips', 'was dialled there', here, { address: here }],

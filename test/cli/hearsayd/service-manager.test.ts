@@ -65,7 +65,7 @@ describe('messages to the service manager', () => {
     })
   }
 
-  it('have a problem on one line instead of the sign of life, and the log has it once', async () => {
+  it('have a problem on one line instead of the watchdog ping, and the log has it once', async () => {
     await ready()
     ailment = 'disk\nfull'
     assert.deepEqual([await heardIn(1_000), await heardIn(1_000)], [['disk full'], ['disk full']])

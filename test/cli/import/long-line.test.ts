@@ -60,7 +60,7 @@ describe('import: a long line', () => {
     assert.deepEqual(readLongLine(Buffer.from(lineOf(one)), hearsay, new LeftOut()), one)
   })
 
-  it('is refused when it is spoilt, and nothing of it is shown', () => {
+  it('is refused when it is corrupted, and nothing of it is shown', () => {
     const line = lineOf({ key: Buffer.from('k'), siblings: [{ value: Buffer.from('hunter2') }] })
     const spoilt = fc.record({
       at: fc.nat(line.length),

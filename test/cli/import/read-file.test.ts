@@ -294,7 +294,7 @@ describe('import: files', () => {
     })
   }
 
-  it('shows nothing of a value in any refusal, wherever a line is spoilt', async () => {
+  it('shows nothing of a value in any refusal, wherever a line is corrupted', async () => {
     const secret = 'correct-horse'
     const lines = [
       json({ key: 'a', value: secret }),

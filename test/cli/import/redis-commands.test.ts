@@ -240,7 +240,7 @@ describe('import: Redis commands', () => {
     assert.deepEqual(ends, [far])
   })
 
-  it('says that the last command is cut off', async () => {
+  it('says that the last command is truncated', async () => {
     const bytes = inProtocol(['SET a 1', 'SET b 2'])
     for (const cut of [1, 5, 20, 26]) {
       const { found, leftOut } = await read(bytes.subarray(0, -cut))

@@ -118,7 +118,7 @@ describe('an import', () => {
     )
   })
 
-  it('does not blame the file for a defect or a missing daemon', async () => {
+  it('does not blame the file for a bug or a missing daemon', async () => {
     const defect = new TypeError('a defect')
     await assert.rejects(run(defect), defect)
     const alone = new Import(new ControlClient({ socketPath: disk.at('nobody') }), 'file', {

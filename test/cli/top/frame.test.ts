@@ -131,7 +131,7 @@ describe('a frame of top', () => {
     ])
   })
 
-  it('uses the last row and the last column before it cuts', () => {
+  it('uses the last row and the last column before it truncates', () => {
     const peers = ['a', 'b', 'c'].map((name) => peerNamed(name))
     const end = (rows: number) =>
       draw(sample({ peers }), undefined, { rows })

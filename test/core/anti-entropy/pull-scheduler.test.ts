@@ -33,7 +33,7 @@ function budgetOf(bytesPerSecond: number): Budget {
 }
 
 describe('core: scheduler of the pulling peers', () => {
-  it('no peer is kept waiting by one that asks again and again, even if the budget is always spent (seed 756905)', () => {
+  it('no peer is kept waiting by one that asks repeatedly, even if the budget is always spent (seed 756905)', () => {
     const served: string[] = []
     const answerers = ['a', 'b', 'c'].map((name) => newAnswerer(name, served))
     const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => answerers)

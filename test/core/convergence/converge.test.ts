@@ -35,7 +35,7 @@ function ask(fleet: Fleet, check: ConvergeCheck, node: SimNode, withinMs = 5_000
   return answer.result
 }
 
-/** Lets every message between nodes change on its way. */
+/** Lets every message between nodes change in flight. */
 function tamper(fleet: Fleet, change: (message: LinkMessage, bytes: Uint8Array) => Uint8Array) {
   const { network } = fleet
   const send = network.send.bind(network)
@@ -92,7 +92,7 @@ describe('converged', function () {
     assert.equal(check.yes, fleet.nodes.length)
   })
 
-  it('says no while a connected daemon stands still, and names it', () => {
+  it('says no while a connected daemon stalls, and names it', () => {
     const { fleet, check } = started()
     const [a, , c] = fleet.nodes
     fleet.stop(c!)

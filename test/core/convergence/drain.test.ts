@@ -44,7 +44,7 @@ class World extends Fleet {
     return nodes.map((node) => this.ends.get(node)!)
   }
 
-  /** The keys after a loss of power. */
+  /** The keys after a power loss. */
   keysOnDisk(node: SimNode): string[] {
     this.pass(20)
     this.crash(node, node.disk.durable)

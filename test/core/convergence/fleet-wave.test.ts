@@ -77,7 +77,7 @@ describe('converged, of a whole fleet', function () {
     assert.equal(world.check.yes, 6)
   })
 
-  it('names a daemon that stands still, even if it is no neighbour, and counts the others', () => {
+  it('names a daemon that stalls, even if it is no neighbour, and counts the others', () => {
     const world = new World()
     const { nodes } = world.fleet
     world.fleet.stop(nodes[4]!)

@@ -196,7 +196,7 @@ describe('a key with a life', () => {
     }
   })
 
-  it('is told to watchers when its life ends, though its cells last a little longer', () => {
+  it('is told to watchers when its TTL ends, though its cells last a little longer', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
     const until = fleet.now(a).wall + 10 * MINUTE_MS
@@ -265,7 +265,7 @@ describe('a set of very many members', () => {
     const progress = {}
     fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
     agree(fleet)
-    // In a cut, another daemon may make its life longer. So the members stay until they expire.
+    // In a cut, another daemon may make its TTL longer. So the members stay until they expire.
     fleet.pass(1.1 * MINUTE_MS)
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
     agree(fleet)
@@ -313,7 +313,7 @@ describe('a set of very many members', () => {
     }
   })
 
-  it('keeps a member that is added while its life is made longer', () => {
+  it('keeps a member that is added while its TTL is made longer', () => {
     const { fleet, a, b } = twoNodes()
     const add = (txn: WriteTransaction): void => {
       for (let i = 0; i < 3_500; i++) addMember(txn, KEY, String(i))

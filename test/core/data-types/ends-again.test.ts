@@ -1,4 +1,4 @@
-/** Keys that get a new end again and again, as sessions and limits do. */
+/** Keys that get a new TTL repeatedly, as sessions and limits do. */
 import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'

@@ -1,4 +1,4 @@
-/** What a new life of a key does to the earlier one, which another daemon may have made longer in a cut. */
+/** What a new generation of a key does to the earlier one, which another daemon may have made longer in a cut. */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
@@ -55,12 +55,12 @@ function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNo
   return { fleet, a, b, wall }
 }
 
-describe('a key that expires on one side of a cut, and lives longer on the other', () => {
+describe('a key that expires on one side of a partition, and lives longer on the other', () => {
   for (const [what, ends] of [
     ['was renewed', [2]],
     ['was made shorter and then longer', [60, 2]],
   ] as const) {
-    it(`keeps its members, and what the other side added after its end, if its life ${what}`, () => {
+    it(`keeps its members, and what the other side added after its end, if its TTL ${what}`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -91,7 +91,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
   })
 
-  /** After the end of the longer life, and of everything that it has left. */
+  /** After the end of the longer TTL, and of everything that it has left. */
   function assertStays(fleet: Fleet, members: readonly string[]): void {
     fleet.heal()
     agree(fleet)
@@ -108,7 +108,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     ['soon', 2.1],
     ['when the cells of the earlier life have expired, too', 4],
   ] as const) {
-    it(`keeps for ever what was added after its end without an expiry, ${when}`, () => {
+    it(`keeps forever what was added after its end without an expiry, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
@@ -118,7 +118,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     })
   }
 
-  it('keeps for ever what one side persisted, and what the other added after its end', () => {
+  it('keeps forever what one side persisted, and what the other added after its end', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(2.1 * MINUTE_MS)
@@ -128,7 +128,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     assertStays(fleet, ['old', 'new'])
   })
 
-  it('keeps for ever what one side persisted while the other made its life longer', () => {
+  it('keeps forever what one side persisted while the other made its TTL longer', () => {
     const { fleet, a, b, wall } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(1_000)
@@ -162,7 +162,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     }
   }
 
-  it('keeps for ever what was added after a delete, where the deleted key has expired', () => {
+  it('keeps forever what was added after a delete, where the deleted key has expired', () => {
     const { fleet, a, wall } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 3 * MINUTE_MS, {}))
     fleet.command(a, (txn) => removeKey(txn, KEY))
@@ -241,7 +241,7 @@ describe('a key that expires on one side of a cut, and lives longer on the other
     ['just now', 3],
     ['and was purged', 30],
   ] as const) {
-    it(`keeps its members where the next life has ended, too, ${when}`, () => {
+    it(`keeps its members where the next generation has ended, too, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -314,7 +314,7 @@ describe('a key that has expired', () => {
     })
   }
 
-  it('shows when its next life was written, and not the earlier one', () => {
+  it('shows when its next generation was written, and not the earlier one', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS

@@ -31,7 +31,7 @@ function meet(engineOf: (index: number) => Partial<EngineOptions>): void {
   for (const node of fleet.nodes) assert.equal(node.live.replica.keys, 1, node.id)
 }
 
-describe('gossip of strangers', () => {
+describe('gossip of peers that have not said hello', () => {
   it('with another map and no network key is not taken', () => {
     meet(() => ({ keyless: true }))
   })

@@ -253,7 +253,7 @@ describe('the change log', () => {
     assert.deepEqual(map.since(after), ['b'])
   })
 
-  it('is kept when the store is written anew', () => {
+  it('is kept when the store is written again', () => {
     const map = new Written()
     const begun = map.state
     map.put('a')

@@ -5,7 +5,7 @@ import { binary, Fleet, START_WALL_MS } from '../../support/fleet.ts'
 const HOUR_MS = 3_600_000
 
 describe('what watchers are told of expiry', () => {
-  it('is told anew when the clock was ahead and is set back: the value is there again, and expires later', () => {
+  it('is notified again when the clock was ahead and is set back: the value is there again, and expires later', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     const told: { key: string; at: number }[] = []

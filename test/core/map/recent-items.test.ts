@@ -11,7 +11,7 @@ describe('items that were looked up before', () => {
     const replica = new Replica(hash)
     const held = new Map<string, Set<Item>>()
     for (let counter = 1; counter <= 20_000; counter++) {
-      // More and more keys, so that the places are distributed anew, and some of them taken.
+      // More and more keys, so that the places are distributed again, and some of them taken.
       const key = `key ${random.int(0, counter >> 4)}`
       const items = held.get(key) ?? new Set()
       held.set(key, items)

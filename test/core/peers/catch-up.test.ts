@@ -83,7 +83,7 @@ describe('core: catching up', () => {
     assert.equal(beganWithout.mayLackSuccessors(context, LINKED_AT + MINUTE_MS), false)
   })
 
-  it('does not wait for ever, neither for a missing change nor for a silent peer', () => {
+  it('does not wait forever, neither for a missing change nor for a silent peer', () => {
     const { peers, peer, catchUp, context } = start()
     const later = LINKED_AT + 3 * MINUTE_MS
     assert.equal(catchUp.isUnderWay(context, later), false)

@@ -83,7 +83,7 @@ describe('removal guard (R13)', () => {
     assert.equal(guard.judge(claim('q', [item(9, one.key)]), 1), 'hold')
   })
 
-  it('holds nothing for ever', () => {
+  it('holds nothing forever', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.judge(claim('p', [one]), 0), 'hold')

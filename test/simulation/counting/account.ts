@@ -97,7 +97,7 @@ export class Account {
 
   /**
    * The daemon is about to write to the key. If this has expired, what was written without knowing of its end has this end from now on,
-   * unless another daemon has made its life longer.
+   * unless another daemon has made its TTL longer.
    */
   begins(site: Site, key: string): void {
     const view = viewOf(site.replica)
@@ -128,7 +128,7 @@ export class Account {
     }
   }
 
-  /** As long as cells of an expired key last, its life may be longer elsewhere, and nobody may remove them. */
+  /** As long as cells of an expired key last, its TTL may be longer elsewhere, and nobody may remove them. */
   removed(site: Site, items: readonly Item[]): void {
     for (const name of new Set(items.map(({ key }) => key))) {
       const view = viewOf(site.replica)
@@ -212,7 +212,7 @@ function endOf(site: Site, { key }: Place): Pick<Mortal, 'until' | 'isUnaware'> 
   return { until, isUnaware: until === Infinity }
 }
 
-/** Whether a tally includes an increment: in its lane, or in the past that includes the lane. */
+/** Whether a shard list includes an increment: in its lane, or in the past that includes the lane. */
 function isIn({ actor, counter, ms }: Increment, tally: Shards): boolean {
   for (const lane of tally.values()) {
     if (lane.actor === actor && lane.start <= counter && counter <= lane.at) return true

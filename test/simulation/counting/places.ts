@@ -12,13 +12,13 @@ const SET = 's'
 /** This key gets an expiry, as a set and as a hash. */
 export const MORTAL_SET = 't'
 export const MORTAL_HASH = 'u'
-/** This hash has two lives before everything else begins. */
+/** This hash has two generations before everything else begins. */
 export const REBORN = { key: 'v', field: 'n' }
 
-/** This set has a longer life on one side of a cut, and then a new one on the other. */
+/** This set has a longer TTL on one side of a partition, and then a new one on the other. */
 export const APART = { key: 'w', fields: ['here', 'away'] }
 
-/** This set is purged on one side of a cut, and has a longer life on the other. */
+/** This set is purged on one side of a partition, and has a longer TTL on the other. */
 export const PURGED = { key: 'x', field: 'member' }
 
 export const COUNTERS: Place[] = [{ key: COUNTER }, { key: HASH, field: 'n' }]

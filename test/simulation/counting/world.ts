@@ -1,4 +1,4 @@
-/** Daemons that are cut, restarted and put back to older disks, while clients write and time passes. */
+/** Daemons that are partitioned, restarted and put back to older disks, while clients write and time passes. */
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import { addMember, increment, removeCell, setExpiry } from '../../../src/core/data-types/index.ts'
@@ -72,11 +72,11 @@ export class World implements Surroundings {
       for (let i = 0; i < steps; i++) this.#step()
       this.#heal()
       this.#check(`epoch ${epoch}`)
-      // Daemons tidy, the traces of resets expire, and earlier runs ended long ago.
+      // Daemons compact, the tombstones of resets expire, and earlier runs ended long ago.
       for (const pause of [0, MEMORY_MS / 2 + UNIT, MEMORY_MS / 2 + GRACE]) this.#rest(pause)
       this.#check(`epoch ${epoch}, when traces are gone`)
     }
-    // A clock that was weeks ahead has made traces that last that much longer.
+    // A clock that was weeks ahead has made tombstones that last that much longer.
     for (let round = 0; round < 12; round++) {
       this.#rest(MEMORY_MS / 2 + GRACE)
       this.#check('at last')
@@ -99,8 +99,9 @@ export class World implements Surroundings {
   }
 
   /**
-   * The end of a key's life removes what a daemon had counted, and a reset elsewhere has seen that. An earlier reset shows the daemon
-   * an older total of the same lane. What it counts in the key's next life must not be taken for what the other reset had seen (K7).
+   * The expiry of a key removes what a daemon had counted, and a reset elsewhere has seen that. An earlier reset shows the daemon
+   * an older total of the same lane. What it counts in the key's next generation must not be taken for what the other reset had
+   * seen (K7).
    */
   #countInTwoLives(): void {
     const random = this.#random
@@ -110,7 +111,7 @@ export class World implements Surroundings {
       for (let i = 0; i < times; i++) site.write((txn) => increment(txn, key, 1n, field))
     }
     const reset = (site: Site): unknown => site.write((txn) => removeCell(txn, key, 'f', field))
-    // An increment takes the place of a trace that is only about its own daemon.
+    // An increment takes the place of a tombstone that is only about its own daemon.
     count(1, away)
     this.#heal()
     count(random.int(1, 3))
@@ -131,8 +132,8 @@ export class World implements Surroundings {
   }
 
   /**
-   * One side of a cut makes the life of a set longer. The other side does not learn of it, and begins a new life when the earlier end has
-   * passed, while the members have not expired. Nothing that either side has may be lost (K9).
+   * One side of a partition makes the TTL of a set longer. The other side does not learn of it, and begins a new generation when
+   * the earlier end has passed, while the members have not expired. Nothing that either side has may be lost (K9).
    */
   #liveApart(): void {
     const { key, fields } = APART
@@ -151,7 +152,7 @@ export class World implements Surroundings {
     }
     this.#heal()
     this.#mustHold(key, fields)
-    // What began anew without an end stays when the longer life is over, too.
+    // What began again without a TTL stays when the longer TTL is over, too.
     this.#rest(2 * GRACE)
     this.#mustHold(key, fields.slice(1))
   }
@@ -211,7 +212,7 @@ export class World implements Surroundings {
     })
   }
 
-  /** A loss of power. If another disk has everything that this one has, also an older image of it, or a copy of another one's. */
+  /** A power loss. If another disk has everything that this one has, also an older image of it, or a copy of another one's. */
   #restart(site: Site): void {
     const random = this.#random
     if (this.#hasBadClocks) site.skew = random.pick([0, 0, 0, -3, 3]) * MEMORY_MS

@@ -39,7 +39,7 @@ export const DAY_MS = 24 * 3_600_000
 const VALUES_MAX = 31
 /** A lone node that has restarted trusts its clock after ten minutes. */
 const FREED_MS = 11 * 60_000
-/** The trace of a counter's reset lasts seven days, by a clock that may have been a day fast. */
+/** The tombstone of a counter's reset lasts seven days, by a clock that may have been a day fast. */
 const TRACES_MS = 9 * DAY_MS
 const SLEEP_MS_MIN = 60_000
 
@@ -370,7 +370,7 @@ export class HistoryRun {
     if (ms > 0) this.step(`${ms < SLEEP_MS_MIN ? 'pass' : 'sleep'} ${ms}`)
   }
 
-  /** Garbage collection alone is silent, and takes a dot for each item. Format 1 and old traces are purged without dots. */
+  /** Garbage collection alone is silent, and takes a dot for each item. Format 1 and old tombstones are purged without dots. */
   #collected(run: () => void): void {
     const { replica } = this.fleet.running[0]!.live
     const total = (): number => replica.context.dots + replica.size

@@ -1,7 +1,7 @@
 /**
  * At every commit
  * - one content: a dot has one content, whoever stores it
- * - no return: what is stored anew was not covered before; so nothing removed comes back
+ * - no return: what is stored again was not covered before; so nothing removed comes back
  * - durable first: a context never covers a mutation that is not durable at its origin (R6)
  * - growth: contexts only grow
  * - memory: what is in memory afterwards is what was stored

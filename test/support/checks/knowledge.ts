@@ -61,7 +61,7 @@ export class Knowledge {
     this.twins = new Twins(fleet, (actor) => this.originOf(actor))
   }
 
-  /** A replica lost these from its memory and goes on telling that it has seen them. */
+  /** A replica lost these from its memory and keeps reporting that it has seen them. */
   forgot(items: readonly Item[]): void {
     for (const item of items) this.forgotten.set(dotText(item), { gone: false })
   }

@@ -62,7 +62,7 @@ export function stringValue(bytes: Uint8Array): RedisValue {
 /** The latest expiry that the daemon keeps exactly. Redis takes 64 bits. */
 const EXPIRES_AT_MAX = 2 ** 52
 
-/** A large hash or set is handed on in parts, so that it is never in memory as a whole. */
+/** A large hash or set is streamed in parts, so that it is never in memory as a whole. */
 const PART_ENTRIES_MAX = 1000
 const PART_BYTES_MAX = 1024 * 1024
 

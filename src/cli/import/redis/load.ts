@@ -2,7 +2,7 @@
  * Loads the files of Redis as Redis does: a snapshot, then the commands that follow it.
  *
  * Everything is checked before the first key is returned, so nothing of a damaged file is imported. Only the keys that a command
- * names are held in memory. For this a snapshot is read up to three times: to check it, to restore those keys, and to hand on
+ * names are held in memory. For this a snapshot is read up to three times: to check it, to restore those keys, and to stream
  * all others.
  */
 import { read, readSync } from 'node:fs'

@@ -110,7 +110,7 @@ const MS_PER_UNIT: Readonly<Record<string, bigint>> = {
   PX: 1n,
 }
 
-/** The clock of the map stands still, so a TTL becomes a point in time. A TTL of 0 or less is left to the command. */
+/** The clock of the map is frozen, so a TTL becomes a point in time. A TTL of 0 or less is left to the command. */
 function withAbsoluteTtl(original: Call, now: number): Call {
   const { name, words } = original
   const args = new Arguments(words, 0)

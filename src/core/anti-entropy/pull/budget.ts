@@ -5,9 +5,9 @@ import type { CoreSettings } from '../../settings.ts'
 const DEBT_PART = 1 / 3
 
 /**
- * A budget of bytes per second. At most one second can be saved up, and one message may overdraw it. Debt above `DEBT_PART`
+ * A token bucket of bytes per second. It holds at most one second's worth, and one message may overdraw it. Debt above `DEBT_PART`
  * is cancelled: a peer that waits for the next message takes a long silence for the end of the session. Otherwise an item
- * that takes longer to send, and that the asker cannot accept, would block everything after it for ever (R16).
+ * that takes longer to send, and that the asker cannot accept, would block everything after it forever (R16).
  */
 export class Budget {
   readonly #perSecond: number

@@ -228,7 +228,7 @@ class ChunkBuilder {
   /**
    * False if it does not fit. The first key of a chunk always fits, with at least the item for which it is named. So does
    * every other key of the same dot (one with two contents may have several): if a chunk stopped where it began, it would
-   * be sent again for ever.
+   * be sent again forever.
    */
   #nameKey(key: string, cause: Item | Removal): boolean {
     const named = this.#keys.get(key) ?? this.#loneToo(key, cause)

@@ -1,9 +1,9 @@
 /**
- * What the asker of a pull told the answerer, and what it knows about the answerer in return.
+ * What the asker of a pull sent to the answerer, and what it knows about the answerer in return.
  *
  * The answerer fixes its context `ctx0`, and first sends its intervals of every actor in which the two differ, in either
  * direction. So within the scope of the pull the asker knows `ctx0` exactly: every actor that is not named there is as the
- * asker told it. Out of scope it knows nothing, and takes nothing for dead.
+ * asker sent it. Out of scope it knows nothing, and takes nothing for dead.
  *
  * With hundreds of actors a pull is narrowed first: the asker sends hashes of buckets of actors, learns which differ, and
  * asks for some of those.

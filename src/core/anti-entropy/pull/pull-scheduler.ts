@@ -1,6 +1,6 @@
 /**
- * Which of the pulling peers gets the next chunk: the one that was served the longest ago. If it was the first that asks,
- * one peer that asks again and again would get the whole budget, and those behind it nothing, ever (R16).
+ * Fair scheduling of pulls: the least recently served peer gets the next chunk. If it was the first that asks,
+ * one peer that asks repeatedly would get the whole budget, and those behind it would starve (R16).
  *
  * A call sends one chunk. A pull gets its first one at once. The others are sent in ticks of the engine, not when the asker
  * grants room. The asker grants room for many chunks together, whenever it has committed a batch, and programs that read or
@@ -16,7 +16,7 @@ import type { Budget } from './budget.ts'
 
 /**
  * Pulls that may begin while the budget is overdrawn. A chunk delays the next one for at most a third of the silence that
- * ends a session (`budget.ts`). If there were more pulls, each would be given up before its second chunk. Then everything
+ * ends a session (`budget.ts`). If there were more pulls, each would time out before its second chunk. Then everything
  * behind an item that cannot be accepted would never arrive (R16).
  */
 const OVERDRAWN_PULLS_MAX = 2

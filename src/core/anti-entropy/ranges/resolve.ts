@@ -9,7 +9,7 @@
  * by one that was set back to an earlier moment. The content with the greater hash stays everywhere (R14). If that is the
  * answerer's, it sends it, under whatever key it has it. Otherwise it fetches the asker's at its next comparison. The same
  * is done if it has removed another content than the asker's (`dropped.ts`): it takes that back when it sees the asker's.
- * Otherwise a third replica could have it removed here again before the asker returns, for ever.
+ * Otherwise a third replica could have it removed here again before the asker returns, forever.
  *
  * A replica that is catching up may lack the very value that replaced a dead dot. So may one that has started recently and
  * may have been catching up before. If another replica removed the dot because of its answer, a key could be empty there
@@ -49,7 +49,7 @@ export function encodeResolve(
 }
 
 export interface AnswerState {
-  /** Whether a peer has, or may have, something that is on its way here. */
+  /** Whether a peer has, or may have, something that is in flight to this replica. */
   catchingUp: boolean
   /** Whether a dot that is dead here by hearsay is not called removed if nothing of its key is held. */
   keepsHearsay: boolean

@@ -57,7 +57,7 @@ export interface CollectorHost extends Pick<
   isComplete(): boolean
   /** `done` gets undefined if the command was refused. */
   write(command: Command<number>, done: (count: number | undefined) => void): void
-  /** Writes that waited for memory may go on. */
+  /** Writes that waited for memory may resume. */
   release(): void
   /** Asks for a commit, which stores the history. */
   store(): void
@@ -77,7 +77,7 @@ export class Collector {
   #isRunning = false
   /** Another daemon has begun a round during this one. */
   #isCrossed = false
-  /** Monotonic times: of the next look, if anything expires; and before which no round may be hurried. */
+  /** Monotonic times: of the next check, if anything expires; and before which no round may be hurried. */
   #turnAt: number | undefined
   #hurryAt = -Infinity
   #isHurried = false
@@ -291,7 +291,7 @@ export class Collector {
     this.#absent = new Set()
   }
 
-  /** Daemons that pay for their bytes are not asked more often than they compare. */
+  /** Daemons on metered links are not asked more often than they compare. */
   #idleMs(): number {
     const { metered, settings } = this.#host.options
     const ofPeers = Array.from(this.#host.peers.values(), ({ idleMs }) => idleMs)

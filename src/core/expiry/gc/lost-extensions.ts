@@ -1,5 +1,5 @@
 /**
- * The price of collecting without a member (E8): a TTL that only it had extended ends all the same. When it returns, it counts and
+ * The price of collecting without a member (E8): a TTL that only it had extended expires anyway. When it returns, it counts and
  * logs these keys.
  *
  * Repair does not say why a value is gone. So a key that a client deleted elsewhere in the same time is among them.

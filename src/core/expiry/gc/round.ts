@@ -52,7 +52,7 @@ interface Round {
   startedAt: number
   by: number
   reportsBy: number
-  /** Children that have not reported, and those whose data is on its way. */
+  /** Children that have not reported, and those whose data is in flight. */
   asked: Set<Peer>
   proving: number
   /** Those that take part. */
@@ -118,7 +118,7 @@ export class Rounds {
     this.#goOn(round)
   }
 
-  /** Tells the participants of a round, down its tree. */
+  /** Sends to the participants of a round, down its tree. */
   fence(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
     if (round === undefined || round.parent !== from) return

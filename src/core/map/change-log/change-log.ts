@@ -1,5 +1,5 @@
 /**
- * The change log: which keys the latest commits changed, for watchers that were away.
+ * The change log: which keys the latest commits changed, for watchers that reconnect.
  *
  * A state of the map is named by the hash in the store's record of sums (`record-layout.ts`), which is in every batch. An entry
  * is in the batch that it describes, and names the state before and after it. A watcher that names the last state it knows
@@ -9,10 +9,11 @@
  * Changes that a commit added are written as dots. If the item of a dot is still held, it names its key. Any other was
  * removed by a later commit, which has its own entry. Only keys that lost values and got none are written by name.
  *
- * A commit can write cells again that read as before (`data-types/write/renewed.ts`). Only a watcher that does not know the contents yet is told
- * of these. So the entry has their old dots, too: an earlier entry that names one of them leads to the cells of the later one.
+ * A commit can write cells again that read as before (`data-types/write/renewed.ts`). Only a watcher that does not know the
+ * contents yet is notified of these. So the entry has their old dots, too: an earlier entry that names one of them leads to the
+ * cells of the later one.
  *
- * In the store the entries are a ring of records. They look like hearsay of actors that begin with zeros, because version
+ * In the store the entries are a ring buffer of records. They look like hearsay of actors that begin with zeros, because version
  * 0.1.0 ignores such records. It would take a record of an unknown kind for damage.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
@@ -36,7 +37,7 @@ import { RenewalIndex } from './renewals.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
 /**
- * So many commits, because each costs some 7 µs of processor time at the next start. `bytes` limits all entries together, for
+ * So many commits, because each costs some 7 µs of CPU time at the next start. `bytes` limits all entries together, for
  * deletes of very many keys.
  */
 const LIMITS = { entries: 16_384, bytes: 8 * 1024 * 1024 }

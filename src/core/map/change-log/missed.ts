@@ -1,4 +1,4 @@
-/** What a watcher has missed while it was away or too slow. */
+/** What a watcher has missed while it was disconnected or too slow. */
 import type { KeyDeadlines } from '../../expiry/key-deadlines.ts'
 import { expirySince } from '../purge.ts'
 import { boundAt, compareBounds } from '../replica.ts'
@@ -7,7 +7,7 @@ import type { Bound, Replica } from '../replica.ts'
 /** Keys that one step reads, which takes some milliseconds. */
 const STEP_KEYS = 1024
 
-/** What a watcher has been told: all commits up to a state of the map, and all expiries before a place. */
+/** The position of a watcher: all commits up to a state of the map, and all expiries before a place. */
 export interface WatchPosition {
   state: string
   expiredBefore: Bound
@@ -16,7 +16,7 @@ export interface WatchPosition {
 export interface Missed {
   /** Some keys that have changed, or all of them. Each may have changed back. */
   keys: Set<string>
-  /** What a watcher has been told when it knows these keys. */
+  /** The position of the watcher after these keys. */
   told: WatchPosition
   isAll: boolean
 }

@@ -1,4 +1,4 @@
-/** The records of a store, made anew for another cluster. */
+/** The records of a store, rebuilt for another cluster. */
 import { toBinary, toHex } from '../../dots/bytes.ts'
 import type { Hash } from '../item.ts'
 import { Loader } from './loader.ts'
