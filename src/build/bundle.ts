@@ -23,7 +23,7 @@ import { removeStale } from './stale.ts'
 /** This file runs in dist/src/build. */
 const DIST = path.resolve(import.meta.dirname, '../..')
 const OUT = path.join(DIST, 'program')
-/** `store/trial.ts` and `redis/scripts/lua.ts` start the last two, so each must be beside its starter in both forms. */
+/** `store/level-salvage.ts` and `redis/scripts/lua.ts` start the last two, so each must be beside its starter in both forms. */
 const PROGRAMS = ['cli/hearsayd', 'cli/hearsay', 'store/level-trial', 'redis/scripts/lua-thread']
 
 /** Packages in CommonJS load Node's modules with `require`, which does not exist in an ES module. */

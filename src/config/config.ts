@@ -9,6 +9,7 @@
 import { homedir, hostname } from 'node:os'
 import path from 'node:path'
 
+import { EXPIRY_HOLD_MS } from '../core/settings.ts'
 import type { CoreSettings } from '../core/settings.ts'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
@@ -252,7 +253,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     expiry: {
       skew: MINUTE_MS,
       grace: 10 * MINUTE_MS,
-      hold: 24 * HOUR_MS,
+      hold: EXPIRY_HOLD_MS,
       purgeInterval: 10 * SECOND_MS,
     },
     connections: {

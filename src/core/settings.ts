@@ -2,6 +2,9 @@ import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
 import type { RepairSizes } from './anti-entropy/sizes.ts'
 
+/** The default of `expiry.hold`. */
+export const EXPIRY_HOLD_MS = 24 * 60 * 60_000
+
 /** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
 export interface CoreSettings {
   repair: {
@@ -42,7 +45,7 @@ export interface CoreSettings {
     skew: number
     /** Further time before an item with a TTL of format 1 is removed, or a generation if absent members hold up much garbage. */
     grace: number
-    /** For how long after its deadline a quorum keeps a generation that absent members may have extended. A day if absent. */
+    /** For how long after its deadline a quorum keeps a generation that absent members may have extended. If absent, `EXPIRY_HOLD_MS`. */
     hold?: number
     purgeInterval: number
   }

@@ -15,7 +15,8 @@ import { openLevel } from './level-open.ts'
 import type { Level } from './level-open.ts'
 import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, seal } from './level-records.ts'
 import { readRawFiles } from './plain-read.ts'
-import { deadly } from './trial.ts'
+import { fork } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 
 /** What is wrong with its tables. Refuses the store if LevelDB would abort the process because of them. */
 export async function damageOf(directory: string): Promise<string[]> {
@@ -105,4 +106,27 @@ async function salvage(
   } catch (error) {
     throw damaged(directory, `${reason}, and it cannot be rebuilt: ${reasonText(error)}`)
   }
+}
+
+/** The program that tries whether a process survives opening a store. */
+const PROGRAM = fileURLToPath(new URL('level-trial.js', import.meta.url))
+/** How much of LevelDB's last message is kept. */
+const TEXT_CHARACTERS_MAX = 500
+
+/** Describes the signal that killed the process. Undefined if the process survived, or could not be started. */
+function deadly(directory: string): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const child = fork(PROGRAM, [directory], {
+      execArgv: [],
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    })
+    let output = ''
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      output = (output + text).slice(0, TEXT_CHARACTERS_MAX)
+    })
+    child.once('error', () => resolve(undefined))
+    child.once('close', (_code, signal) => {
+      resolve(signal === null ? undefined : `${signal}: ${output.trim()}`)
+    })
+  })
 }

@@ -1,6 +1,6 @@
 /** Metrics for the textfile collector of node_exporter. */
 import assert from 'node:assert/strict'
-import { forTextfile } from '../../src/cli/output/textfile.ts'
+import { forTextfile } from '../../src/cli/commands/metrics.ts'
 
 describe('metrics for a text file', () => {
   it('lack those that node_exporter has itself', () => {

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { parse } from 'yaml'
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../src/daemon/metrics/member-metrics.ts'
-import { forTextfile } from '../../src/cli/output/textfile.ts'
+import { forTextfile } from '../../src/cli/commands/metrics.ts'
 import {
   COUNTERS,
   describedSources,

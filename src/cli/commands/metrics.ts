@@ -3,7 +3,6 @@ import { Command } from 'commander'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print } from '../output/output.ts'
-import { forTextfile } from '../output/textfile.ts'
 
 export function metricsCommand(): Command {
   const command = new Command('metrics')
@@ -23,4 +22,18 @@ command leaves them out, because node_exporter has metrics with these names.`,
     'hearsay metrics | grep ^hearsay_behind_seconds',
     'hearsay metrics > hearsay.prom.tmp && mv hearsay.prom.tmp hearsay.prom || rm -f hearsay.prom',
   ])
+}
+
+/**
+ * The metrics of a daemon for the textfile collector of node_exporter. `process_*` is left out: node_exporter has metrics
+ * with the same names, and refuses a file that has them, too.
+ */
+const OF_THE_PROCESS = /^(?:# (?:HELP|TYPE) )?process_/
+
+export function forTextfile(exposition: string): string {
+  return exposition
+    .split('\n')
+    .filter((line) => !OF_THE_PROCESS.test(line))
+    .join('\n')
+    .replaceAll(/\n{3,}/g, '\n\n')
 }

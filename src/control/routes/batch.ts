@@ -11,7 +11,7 @@ import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
 import { confirm } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
-import { reserveBody } from '../server/reserved-body.ts'
+import { reserveBody } from '../server/request-body.ts'
 
 const sent = named('Mutation')
 

@@ -22,7 +22,7 @@ import { answer, binary, COMPLETENESS_HEADERS, ETAG, named } from '../schemas/re
 import { confirm } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
-import { reserveBody } from '../server/reserved-body.ts'
+import { reserveBody } from '../server/request-body.ts'
 
 const IfMatch = z.object({
   'if-match': text

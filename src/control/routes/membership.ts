@@ -5,7 +5,7 @@ import { ALLOWED_PEERS_MAX, PEER_ID_LENGTH_MAX, peerId, AllowEdit } from '../../
 import type { App } from '../schemas/openapi.ts'
 import { answer, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
-import { reserveBody } from '../server/reserved-body.ts'
+import { reserveBody } from '../server/request-body.ts'
 import { rosterRoutes } from './roster.ts'
 
 /** Room for a whole list to add, and one to remove. */

@@ -6,7 +6,7 @@ import { endpointOf, parseAddress } from '../address/addresses.ts'
 import type { Links } from '../link/links.ts'
 import type { Node } from '../libp2p/node.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import { reach } from './reach.ts'
+import { reach } from './happy-eyeballs.ts'
 import type { PeerId } from '../transport.ts'
 
 interface Parts {

@@ -6,11 +6,10 @@
 import { toBinary } from '../../dots/bytes.ts'
 import { creatorOf } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
+import { EXPIRY_HOLD_MS } from '../../settings.ts'
 import type { CoreSettings } from '../../settings.ts'
 import type { Participant } from '../../wire/messages.ts'
 
-/** For settings of a program that knows no `expiry.hold`. */
-const HOLD_MS = 24 * 60 * 60_000
 /** If garbage that waits for absent members takes this share of what a map may take, it waits only briefly. */
 export const GARBAGE_SHARE = 0.1
 /** A full daemon is helped if a round frees this share. */
@@ -53,7 +52,7 @@ export function fenceOf(present: readonly Participant[]): Map<string, number> | 
 export function verdictOn(
   candidates: readonly Candidate[],
   { present, isEveryone, isQuorum }: Attendance,
-  { skew, grace, hold = HOLD_MS }: CoreSettings['expiry'],
+  { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
 ): { safe: Generation[]; forced: Generation[] } {
   const earliest = Math.min(...present.map(({ clock }) => clock))
   const fence = fenceOf(present)
