@@ -53,6 +53,7 @@ export class Commits {
 
   end(committed: boolean): void {
     const works = this.#underWay?.works ?? []
+    this.#underWay?.change.replica.memory.requests.commitEnded()
     this.#underWay = undefined
     for (const work of works) work.done(committed)
   }

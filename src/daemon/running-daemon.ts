@@ -197,7 +197,12 @@ export class RunningDaemon implements Daemon {
         const address = config.metrics.listen
         this.#metricsPort = await startMetricsPort({ address, daemon: this, isStopping, log })
       }
-      this.#control = await startHttpSockets(this, config, log)
+      this.#control = await startHttpSockets(
+        this,
+        config,
+        log,
+        () => this.#driver.map.memory.requests,
+      )
       const searched = (): void => this.#driver.handle({ type: 'searched' })
       this.#endSearch =
         config.bootstrapExpect === undefined

@@ -3,6 +3,7 @@ import type { DaemonConfig } from '../config/config.ts'
 import { startControlServer } from '../control/server/server.ts'
 import type { ControlServer } from '../control/server/server.ts'
 import type { Daemon } from '../api/daemon.ts'
+import type { RequestMemory } from '../core/map/request-memory.ts'
 import type { Log } from '../log.ts'
 import { VERSION } from '../version.ts'
 import { extraSocketsOf } from './extra-sockets.ts'
@@ -12,6 +13,7 @@ export async function startHttpSockets(
   daemon: Daemon,
   config: DaemonConfig,
   log: Pick<Log, 'info' | 'error'>,
+  memory: () => RequestMemory,
 ): Promise<ControlServer> {
   const { path: socketPath, ...rights } = config.socket
   const servers: ControlServer[] = []
@@ -20,7 +22,7 @@ export async function startHttpSockets(
   }
   try {
     for (const socket of [...extraSocketsOf(config, 'http'), { socketPath, ...rights }]) {
-      servers.push(await startControlServer({ ...socket, daemon, version: VERSION, log }))
+      servers.push(await startControlServer({ ...socket, daemon, version: VERSION, log, memory }))
     }
   } catch (error) {
     await close()

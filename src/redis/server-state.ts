@@ -1,4 +1,5 @@
 /** What all Redis clients of a daemon share. */
+import type { RequestMemory } from '../core/map/request-memory.ts'
 import type { Log } from '../log.ts'
 import { AccessEvents } from './pubsub/access-events.ts'
 import { Claims } from './monitoring/claims.ts'
@@ -73,6 +74,7 @@ export class ServerState implements Shared {
   readonly since = Date.now()
   readonly limits: RequestLimits
   readonly input: Budget = { taken: 0, max: INPUT_BYTES_MAX }
+  readonly memory = (): RequestMemory => this.driver.map.memory.requests
   readonly backlogs: Shared['backlogs']
   readonly disconnects: ThrottledLog
   readonly scriptLog: ThrottledLog

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
+import { RequestMemory, Reservation } from '../../src/core/map/request-memory.ts'
 import { InputBudget, stopping } from '../../src/control/server/context.ts'
 import {
   CHUNK_BYTES,
@@ -47,6 +48,7 @@ class Session {
     new WriteSession({
       daemon,
       input: this.input,
+      memory: new Reservation(() => new RequestMemory()),
       signal: this.stop.signal,
       anySiblings: false,
       waiting: {},

@@ -1,6 +1,7 @@
 /** How large the map may become, and when garbage is collected. The memory is simulated. */
 import assert from 'node:assert/strict'
 import type { MemoryBounds } from '../../src/core/map/memory-bound.ts'
+import { RequestMemory } from '../../src/core/map/request-memory.ts'
 import { LoadGuard, MemoryMonitor } from '../../src/daemon/memory/memory-monitor.ts'
 import type { Collection, ProcessMemory } from '../../src/daemon/memory/process-memory.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
@@ -33,9 +34,11 @@ describe('the watch over the memory', () => {
   let memory: Memory
   let map: { bytes: number; leavesOut: boolean; bounds?: MemoryBounds }
   let watch: MemoryMonitor
+  let requests: RequestMemory
 
   beforeEach(() => {
     memory = new Memory()
+    requests = new RequestMemory()
     map = { bytes: 2_000, leavesOut: false }
   })
   afterEach(() => watch.stop())
@@ -46,7 +49,13 @@ describe('the watch over the memory', () => {
       map.bounds = { writes: Math.round(writes), peers: Math.round(peers) }
     }
     watch = new MemoryMonitor(
-      { limit, mapBytes: () => map.bytes, leavesOut: () => map.leavesOut, bounds },
+      {
+        limit,
+        mapBytes: () => map.bytes,
+        leavesOut: () => map.leavesOut,
+        bounds,
+        requests: () => requests,
+      },
       memory,
     )
   }
@@ -82,6 +91,18 @@ describe('the watch over the memory', () => {
     memory.live -= 1_000
     time.tick(1_000)
     assert.equal(map.bounds.writes, 6_000, 'some is free again')
+  })
+
+  it('lowers no limit for what requests held during a collection', () => {
+    start()
+    const footprint = { heap: 3_000, external: 0 }
+    requests.hold(footprint)
+    memory.live += 3_500
+    memory.report?.(['full'])
+    assert.equal(map.bounds?.writes, 7_500)
+    requests.release(footprint)
+    for (let n = 0; n < 3; n++) memory.report?.(['full'])
+    assert.equal(map.bounds.writes, 4_500, 'it has stayed')
   })
 
   it('collects the garbage of the start if that leaves no room', () => {

@@ -3,10 +3,12 @@
  * survives, even after restarts.
  */
 import assert from 'node:assert/strict'
+import path from 'node:path'
 import type { Mutation } from '../../src/api/daemon.ts'
 import { bytes, converged, until, useFleet } from '../support/daemons.ts'
 import type { DaemonOptions, TestDaemon } from '../support/daemons.ts'
 import { hearsay } from '../support/hearsay.ts'
+import { WireClient } from '../support/redis.ts'
 import { residentMiB } from '../bench/machine.ts'
 
 /** The program itself needs about half of it. */
@@ -42,6 +44,31 @@ describe('a daemon with little memory', function () {
     }
     return outcomes
   }
+
+  it('refuses requests that do not fit, on each interface, and goes on', async () => {
+    const daemon = await fleet().start(SMALL)
+    const redis = new WireClient(path.join(daemon.dir, 's-redis.sock'))
+    const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
+    await redis.say('SADD s a b')
+    const requests = [
+      [['SADD', 'large', ...numbers(100_000)]],
+      [['SADD', 'large', ...numbers(30_000)]],
+      [['SRANDMEMBER', 's', -1_000_000]],
+      [['MULTI'], ...numbers(30_000).map((i) => ['SET', i, 'v']), ['EXEC']],
+      [['EVAL', 'local t = {} for i = 1, 100000 do t[i] = i end return t', 0]],
+    ]
+    for (const commands of requests) {
+      const errors = (await redis.all(commands)).filter(({ sign }) => sign === '-')
+      assert.match(errors[0]?.text ?? '', /too little free memory/, String(commands[0]![0]))
+    }
+    const puts = numbers(60_000).map(
+      (i) => ({ op: 'put', key: bytes(`${i}`), value: bytes('') }) as const,
+    )
+    await assert.rejects(daemon.client.batch(puts), { code: 'MEMORY_FULL' })
+    assert.equal(await redis.say('SET small value'), '+OK')
+    assert.equal(await redis.say('DBSIZE'), ':2')
+    redis.end()
+  })
 
   it('refuses writes that make the map larger, continues with the rest, and can restart', async () => {
     const daemon = await fleet().start(SMALL)

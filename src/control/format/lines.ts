@@ -7,7 +7,7 @@
  */
 import { isAscii, isUtf8 } from 'node:buffer'
 
-export type LineFault = 'too-long' | 'not-utf8' | 'dropped'
+export type LineFault = 'too-long' | 'not-utf8' | 'dropped' | 'no-memory'
 
 export interface Line {
   number: number
@@ -61,8 +61,8 @@ export class LineSplitter {
   }
 
   /** Drops the unfinished line and the rest of it that is still to come, because memory is short. */
-  drop(): void {
-    this.#skip('dropped')
+  drop(fault: 'dropped' | 'no-memory' = 'dropped'): void {
+    this.#skip(fault)
   }
 
   #skip(fault: LineFault): void {
@@ -115,6 +115,19 @@ export class LineSplitter {
     else if (length > this.#bytesMax) lines.push({ number, text: '', fault: 'too-long' })
     else lines.push({ number, text: '', bytes: Buffer.from(text) })
   }
+}
+
+/** Blank ones too. */
+export function lineCount(bytes: Buffer): number {
+  let count = 1
+  for (let at = 0; at < bytes.length; at++) if (bytes[at] === LINE_FEED) count++
+  return count
+}
+
+/** Heap for JSON text and the strings that are parsed from it. Long ASCII text is outside of the heap. Other text may take two bytes a character. */
+export function parsedBytes(json: Buffer): number {
+  if (!isAscii(json)) return 4 * json.length
+  return (json.includes('\\u') ? 2 : 1) * json.length
 }
 
 /** Pure ASCII, such as base64, is copied unchanged: a large value is decoded 16 times as fast. */

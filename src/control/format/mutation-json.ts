@@ -105,7 +105,31 @@ export function mutationJson(mutation: Operation): string {
 }
 
 export function mutationOfJson(text: string): Operation {
+  if (text.length > PARTS_MAX && hasManyParts(text))
+    throw bad('the line has too many fields or elements for one write')
   return mutationOfObject(parseObject(text))
+}
+
+/** Far more than a write has. Each takes about twenty times its length when it is parsed. */
+const PARTS_MAX = 10_000
+
+function hasManyParts(json: string): boolean {
+  const sign = /["[{,]/g
+  let parts = 0
+  for (let found = sign.exec(json); found !== null; found = sign.exec(json)) {
+    if (++parts > PARTS_MAX) return true
+    if (found[0] === '"') sign.lastIndex = endOfString(json, found.index) + 1
+  }
+  return false
+}
+
+function endOfString(json: string, start: number): number {
+  for (let at = json.indexOf('"', start + 1); at !== -1; at = json.indexOf('"', at + 1)) {
+    let backslashes = 0
+    while (json[at - backslashes - 1] === '\\') backslashes++
+    if (backslashes % 2 === 0) return at
+  }
+  return json.length
 }
 
 /** One write on each line. An error names its line. */

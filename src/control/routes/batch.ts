@@ -5,13 +5,18 @@
  */
 import { NDJSON } from '../format/headers.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
+import { lineCount, parsedBytes } from '../format/lines.ts'
 import { mutationsOfLines } from '../format/mutation-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
 import { confirm } from '../server/confirm.ts'
+import { noMemory } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
 import { reserveBody } from '../server/request-body.ts'
+
+/** Heap for one write, from its line to its answer. */
+const WRITE_HEAP_BYTES = 2_000
 
 const sent = named('Mutation')
 
@@ -44,7 +49,12 @@ export function batchRoute(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const mutations = mutationsOfLines((request.body as Buffer | undefined) ?? Buffer.alloc(0))
+      const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
+      const heap = WRITE_HEAP_BYTES * lineCount(body) + parsedBytes(body)
+      if (!context.reservation(reply).grow({ heap, external: 2 * body.length })) {
+        throw noMemory('a batch of this size', 'send several smaller ones')
+      }
+      const mutations = mutationsOfLines(body)
       const done = await daemon.write(mutations)
       // The last one that changed anything stands for all.
       const last = Math.max(

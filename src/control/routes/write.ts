@@ -70,7 +70,8 @@ export function writeRoute(app: App, context: ControlContext): void {
       const { daemon, input } = context
       const { 'any-siblings': anySiblings = false, ...waiting } = request.query
       const streams = { request: request.raw, response: reply.raw }
-      new WriteSession({ daemon, input, signal, anySiblings, waiting, ...streams }).start()
+      const memory = context.reservation(reply)
+      new WriteSession({ daemon, input, memory, signal, anySiblings, waiting, ...streams }).start()
     },
   )
 }

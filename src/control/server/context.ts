@@ -1,6 +1,7 @@
 /** What the routes share: the daemon, the limit for unfinished input, and the streams that end when the server closes. */
 import type { FastifyReply } from 'fastify'
 import type { Daemon } from '../../api/daemon.ts'
+import { noMemoryFor, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { onRequestEnd } from './request-end.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
@@ -27,6 +28,7 @@ export class ControlContext {
   readonly snapshotReadTimeoutMs: number
   readonly input = new InputBudget()
   readonly #streams = new Set<AbortController>()
+  readonly #memory: () => RequestMemory
   closing = false
 
   constructor(
@@ -34,11 +36,20 @@ export class ControlContext {
       ControlContext,
       'daemon' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
     >,
+    memory = (): RequestMemory => new RequestMemory(),
   ) {
+    this.#memory = memory
     this.daemon = options.daemon
     this.version = options.version
     this.watchHeartbeatMs = options.watchHeartbeatMs
     this.snapshotReadTimeoutMs = options.snapshotReadTimeoutMs
+  }
+
+  /** Memory of one request, until its response is over. */
+  reservation(reply: FastifyReply): Reservation {
+    const reservation = new Reservation(this.#memory)
+    onRequestEnd(reply, () => reservation.release())
+    return reservation
   }
 
   /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. */
@@ -59,6 +70,10 @@ export class ControlContext {
 
 export function stopping(): HearsayError {
   return new HearsayError('STOPPING', 'the daemon is stopping; ask again when it is up')
+}
+
+export function noMemory(what: string, advice: string): HearsayError {
+  return new HearsayError('MEMORY_FULL', noMemoryFor(what, advice))
 }
 
 export function overloaded(what: string): HearsayError {

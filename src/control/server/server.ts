@@ -11,6 +11,7 @@
  */
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Daemon } from '../../api/daemon.ts'
+import type { RequestMemory } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ControlContext, overloaded, stopping } from './context.ts'
@@ -64,6 +65,8 @@ export interface ControlServerOptions {
   isExtra?: boolean
   version: string
   log: Pick<Log, 'info' | 'error'>
+  /** Without it, only the fixed limits apply. */
+  memory?: () => RequestMemory
   watchHeartbeatMs?: number
   bodyStallMs?: number
   snapshotReadTimeoutMs?: number
@@ -76,12 +79,15 @@ export interface ControlServer {
 
 /** Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
 export async function startControlServer(options: ControlServerOptions): Promise<ControlServer> {
-  const { daemon, socketPath, version, log } = options
+  const { daemon, socketPath, version, log, memory } = options
   const {
     watchHeartbeatMs = WATCH_HEARTBEAT_MS,
     snapshotReadTimeoutMs = SNAPSHOT_READ_TIMEOUT_MS,
   } = options
-  const context = new ControlContext({ daemon, version, watchHeartbeatMs, snapshotReadTimeoutMs })
+  const context = new ControlContext(
+    { daemon, version, watchHeartbeatMs, snapshotReadTimeoutMs },
+    memory,
+  )
   const app = createApp(context, options)
   const { group, mode = 0o600, isExtra = false } = options
   try {

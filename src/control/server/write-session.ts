@@ -1,10 +1,11 @@
 /** One streaming write request. `routes/write.ts` says what it promises. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Daemon, Written } from '../../api/daemon.ts'
+import type { Reservation } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { confirm } from './confirm.ts'
 import type { WaitQuery } from '../schemas/parameters.ts'
-import { overloaded, type InputBudget } from './context.ts'
+import { noMemory, overloaded, type InputBudget } from './context.ts'
 import { errorBody, failureLine } from '../format/http-errors.ts'
 import {
   CHUNK_BYTES,
@@ -12,7 +13,7 @@ import {
   WRITE_BYTES_IN_FLIGHT_MAX,
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../format/limits.ts'
-import { LineSplitter, type Line } from '../format/lines.ts'
+import { LineSplitter, parsedBytes, type Line } from '../format/lines.ts'
 import { mutationOfJson } from '../format/mutation-json.ts'
 
 /** A line between its write and its answer. They form a list in the order of the lines. */
@@ -26,6 +27,8 @@ interface Slot {
 interface Parts {
   daemon: Daemon
   input: InputBudget
+  /** For the unfinished line. */
+  memory: Reservation
   signal: AbortSignal
   /** For all lines: `limits.siblings` does not apply. */
   anySiblings: boolean
@@ -47,6 +50,8 @@ export class WriteSession {
   #bytesInFlight = 0
   /** The part of the input budget that the unfinished line uses. */
   #reserved = 0
+  /** Heap for each byte of the unfinished line, when it is parsed. */
+  #heapFactor = 1
   #answers = ''
   #flushScheduled = false
   /** The reader of the answers is behind. */
@@ -81,6 +86,7 @@ export class WriteSession {
     // Pushed one by one: a spread of very many lines would overflow the stack.
     for (const line of lines) this.#waiting.push(line)
     this.#reserveUnfinished()
+    this.#reserveParsing(chunk, lines.length > 0)
     this.#pump()
   }
 
@@ -94,6 +100,20 @@ export class WriteSession {
       return
     }
     this.#splitter.drop()
+    this.#release()
+  }
+
+  /** Before the line is whole, because then it is decoded at once. */
+  #reserveParsing(chunk: Buffer, isNewLine: boolean): void {
+    const { memory } = this.#parts
+    const carried = this.#splitter.carriedBytes
+    if (isNewLine) this.#heapFactor = 1
+    memory.release()
+    if (carried === 0) return
+    const part = chunk.subarray(-carried)
+    this.#heapFactor = Math.max(this.#heapFactor, parsedBytes(part) / part.length)
+    if (memory.grow({ heap: this.#heapFactor * carried, external: carried })) return
+    this.#splitter.drop('no-memory')
     this.#release()
   }
 
@@ -229,6 +249,7 @@ function answerJson(line: number, written: Written | undefined): string {
 
 function faultOf(fault: NonNullable<Line['fault']>): HearsayError {
   if (fault === 'dropped') return overloaded('too many large values are arriving at once')
+  if (fault === 'no-memory') return noMemory('a line of this size', 'send the value with PUT')
   if (fault === 'too-long') {
     return new HearsayError('VALUE_TOO_LARGE', `the line is longer than ${LINE_BYTES_MAX} bytes`)
   }

@@ -16,6 +16,7 @@
 import { KIND_RECORD, sizeOf } from './item.ts'
 import type { Item } from './item.ts'
 import type { Refusal } from './refusal.ts'
+import { RequestMemory } from './request-memory.ts'
 
 /** Sizes of the map, as `Replica.bytes` counts them. */
 export interface MemoryBounds {
@@ -35,6 +36,7 @@ const LOG_SHARE = 1 / 16
 const NAMED_MAX = 5
 
 export class MemoryBound {
+  readonly requests = new RequestMemory()
   #bounds: MemoryBounds = { writes: Infinity, peers: Infinity }
   /** The size of the map when an item was last skipped; undefined if a pull may bring everything. */
   #fullAt: number | undefined

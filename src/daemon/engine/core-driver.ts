@@ -98,6 +98,7 @@ export class CoreDriver {
       mapBytes: () => this.#engine.replica.bytes,
       leavesOut: () => this.#engine.replica.memory.leavesOut,
       bounds: (bounds) => this.#engine.replica.memory.set(bounds),
+      requests: () => this.#engine.replica.memory.requests,
     })
     this.#arm()
   }
@@ -265,7 +266,8 @@ export class CoreDriver {
   }
 
   #refused({ code, message }: Extract<WriteOutcome, { ok: false }>['refusal']): HearsayError {
-    if (code === 'MEMORY_FULL') this.#memory.full()
+    // The code also refuses a request that is too large beside a small map.
+    if (code === 'MEMORY_FULL' && this.#engine.replica.memory.writesRefused > 0) this.#memory.full()
     return new HearsayError(code, message)
   }
 

@@ -12,6 +12,7 @@
  * and a machine or container without free memory. Keys are on the heap, values are outside of it.
  */
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'
+import type { RequestMemory, Spare } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { everySecond } from '../every-second.ts'
@@ -25,6 +26,11 @@ const MiB = 1024 * 1024
  */
 const WRITES_SHARE = 0.7
 const PEERS_SHARE = 0.76
+/** With the requests in progress (`core/map/request-memory.ts`). They get at most half of all memory. */
+const REQUESTS_SHARE = 0.82
+/** They get at least this, however full the map is: enough to write the largest value. */
+const REQUESTS_HEAP_SHARE_MIN = REQUESTS_SHARE - PEERS_SHARE
+const REQUESTS_BYTES_MIN = 72 * MiB
 /**
  * Share of the memory of the machine or container, if no setting gives a limit. The rest is for garbage, the program and
  * the system.
@@ -56,6 +62,7 @@ export interface MemoryMonitorHost {
   /** Whether values of peers are being left out now. */
   leavesOut(): boolean
   bounds(bounds: MemoryBounds): void
+  requests(): RequestMemory
 }
 
 export class MemoryMonitor {
@@ -65,6 +72,11 @@ export class MemoryMonitor {
   readonly #stopPolling: () => void
   readonly #limit: number
   #bounds: MemoryBounds = { writes: 0, peers: 0 }
+  /** Sizes of the map at which nothing would be left for requests. */
+  #requestBounds: Spare = { heap: 0, all: 0 }
+  /** What requests took at most, before the latest full collection. */
+  #requestPeak = 0
+  readonly #requestsHeapMin: number
   #boundBy: MapRoom['boundBy'] = 'heap'
   #collectedAt = -Infinity
   #mapAtCollection = 0
@@ -76,6 +88,7 @@ export class MemoryMonitor {
     this.#host = host
     this.#memory = memory
     this.#limit = memoryLimit(host.limit, memory)
+    this.#requestsHeapMin = REQUESTS_HEAP_SHARE_MIN * memory.heapLimit()
     this.#endObserving = memory.onCollections((collections) => {
       if (collections.includes('full')) this.#measure(true)
       if (collections.includes('young')) this.#busyAt = performance.now()
@@ -120,6 +133,23 @@ export class MemoryMonitor {
     this.#measure(true)
   }
 
+  /** A collection keeps what requests had while it ran. That is soon garbage, so it lowers no limit. */
+  #ofRequests(): number {
+    const before = this.#requestPeak
+    this.#requestPeak = this.#host.requests().takePeak()
+    return Math.max(before, this.#requestPeak)
+  }
+
+  #spare(): Spare {
+    const map = this.#host.mapBytes()
+    const { heap, all } = this.#requestBounds
+    return {
+      heap: Math.max(heap - map, this.#requestsHeapMin),
+      all: Math.max(Math.min(all - map, this.#limit / 2), REQUESTS_BYTES_MIN),
+      isExhausted: heap < map,
+    }
+  }
+
   #rest(): void {
     if (performance.now() < this.#busyAt + REST_MS) return
     this.#busyAt = Infinity
@@ -136,12 +166,20 @@ export class MemoryMonitor {
     const bound = (share: number): number => map + Math.min(ofHeap(share), ofAll(share))
     const found = { writes: bound(WRITES_SHARE), peers: bound(PEERS_SHARE) }
     if (collected || found.writes > this.#bounds.writes) {
-      this.#bounds = found
+      const passing = collected ? this.#ofRequests() : 0
+      const next = (old: number, now: number): number => Math.max(now, Math.min(old, now + passing))
+      const { writes, peers } = this.#bounds
+      this.#bounds = { writes: next(writes, found.writes), peers: next(peers, found.peers) }
+      this.#requestBounds = {
+        heap: next(this.#requestBounds.heap, map + ofHeap(REQUESTS_SHARE)),
+        all: next(this.#requestBounds.all, map + ofAll(REQUESTS_SHARE)),
+      }
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
       this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
     }
     // Also if nothing has changed: the core may have started again from its store.
     this.#host.bounds(this.#bounds)
+    this.#host.requests().measureBy(() => this.#spare())
   }
 }
 

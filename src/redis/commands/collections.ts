@@ -12,17 +12,34 @@ import type { Cursors } from '../db/cursors.ts'
 import { globOf } from '../resp/glob.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { sampleEntries } from '../db/sampling.ts'
+import { ENTRY_BYTES, sampleEntries } from '../db/sampling.ts'
 import type { Entry } from '../db/sampling.ts'
 import { isKind, isThere } from '../db/values.ts'
 
 export type { Entry }
 
+/** Heap of an entry in a reply: of its name alone, and with a value. */
+const NAME_BYTES = 64
+const PAIR_BYTES = 250
+
+const replyBytesOf = (letter: PartLetter): number => (letter === 'm' ? NAME_BYTES : PAIR_BYTES)
+
 /** None if the key does not exist. Throws WRONGTYPE for a key of another kind. */
-export function entriesAt(view: ReadView, key: string, letter: PartLetter): Iterable<Entry> {
-  return isKind(view, key, BY_LETTER[letter].kind)
-    ? entriesInOrder(view, key, letter, view.wall)
-    : []
+export function* entriesAt(
+  view: ReadView,
+  key: string,
+  letter: PartLetter,
+  bytes = replyBytesOf(letter),
+): Generator<Entry> {
+  if (!isKind(view, key, BY_LETTER[letter].kind)) return
+  for (const entry of entriesInOrder(view, key, letter, view.wall)) {
+    view.reserve(bytes)
+    yield entry
+  }
+}
+
+export function namesAt(view: ReadView, key: string, letter: PartLetter): string[] {
+  return Array.from(entriesAt(view, key, letter, NAME_BYTES), ({ field }) => field)
 }
 
 export function sizeAt(view: ReadView, key: string, letter: PartLetter): number {
@@ -94,7 +111,10 @@ export function scanEntries(
   const found: Reply[] = []
   let seen = 0
   for (const entry of entriesInOrder(view, key, letter, view.wall, after)) {
-    if (matches(entry.field)) found.push(...show(entry))
+    if (matches(entry.field)) {
+      view.reserve(replyBytesOf(letter))
+      found.push(...show(entry))
+    }
     if (++seen >= count) return [cursors.add(of, entry.field), found]
   }
   return ['0', found]
@@ -129,9 +149,15 @@ export function randomEntries(
 ): Entry[] {
   if (!isKind(view, key, BY_LETTER[letter].kind)) return []
   if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
+  const most =
+    count < 0 ? -count : Math.min(count, view.committed.cellCounts.of(key)?.[letter] ?? 0)
+  view.reserve(most * replyBytesOf(letter))
   const sample = sampleEntries(view, key, letter, { count: Math.abs(count), mayRepeat: count < 0 })
   if (sample !== undefined) return sample
-  const entries = [...entriesAt(view, key, letter)]
+  const entries = Array.from(entriesAt(view, key, letter), (entry) => {
+    view.reserve(ENTRY_BYTES)
+    return entry
+  })
   return count >= 0 ? chosenOf(entries, count) : drawnOf(entries, -count)
 }
 

@@ -15,7 +15,7 @@ import {
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { entriesAt } from './collections.ts'
+import { namesAt } from './collections.ts'
 import { write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import { coreKey } from '../db/databases.ts'
@@ -64,7 +64,7 @@ function transferringCells(
   const kind = kindOf(txn, from, txn.wall)
   if (!isCollection(kind)) return undefined
   const { letter } = COLLECTIONS[kind]
-  const fields = Array.from(entriesAt(txn, from, letter), ({ field }) => field)
+  const fields = namesAt(txn, from, letter)
   const until = endOf(txn, from)
   const progress = {}
   let hasEnd = until === 0

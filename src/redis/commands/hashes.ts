@@ -10,7 +10,7 @@ import {
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
-import { choosing, entriesAt, removing, scanEntries, sizeAt } from './collections.ts'
+import { choosing, entriesAt, namesAt, removing, scanEntries, sizeAt } from './collections.ts'
 import type { Entry } from './collections.ts'
 import { read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
@@ -83,9 +83,7 @@ export const HASHES: Commands = {
   hgetall: read(2, (view, args) =>
     aggregate('map', Array.from(entriesAt(view, args.key(1), 'f'), pair).flat()),
   ),
-  hkeys: read(2, (view, args) =>
-    Array.from(entriesAt(view, args.key(1), 'f'), ({ field }) => field),
-  ),
+  hkeys: read(2, (view, args) => namesAt(view, args.key(1), 'f')),
   hvals: read(2, (view, args) =>
     Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => bytesOf(value)),
   ),

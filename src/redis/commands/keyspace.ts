@@ -26,6 +26,9 @@ import { sampleKey } from '../db/sampling.ts'
 import { shownKeys } from '../db/shown-keys.ts'
 import { isThere, stringAt } from '../db/values.ts'
 
+/** Heap of a key in a reply. It shares its bytes with the map. */
+const KEY_REPLY_BYTES = 48
+
 function typeAt(view: ReadView, key: string): string {
   const kind = kindOf(view, key, view.wall)
   return kind === 'counter' ? 'string' : (kind ?? 'none')
@@ -61,7 +64,9 @@ function* keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
     if (name === undefined) yield
     else {
       const key = userKey(args.database, name)
-      if (matches(key)) found.push(key)
+      if (!matches(key)) continue
+      view.reserve(KEY_REPLY_BYTES)
+      found.push(key)
     }
   }
   return found
@@ -147,7 +152,10 @@ export const KEYSPACE: Commands = {
       const type = typeAt(view, key)
       const isWanted = options.type === undefined ? type !== 'none' : type === options.type
       const name = userKey(database, key)
-      if (isWanted && options.matches(name)) found.push(name)
+      if (isWanted && options.matches(name)) {
+        view.reserve(KEY_REPLY_BYTES)
+        found.push(name)
+      }
       if (++seen >= options.count) return [cursors.add(of, key), found]
     }
     return ['0', found]

@@ -143,7 +143,7 @@ export class Client implements Caller {
   }
 
   begin(): void {
-    this.transaction = new Transaction()
+    this.transaction = new Transaction(this.shared.memory)
   }
 
   commit(): Promise<Reply> | Reply {
@@ -151,6 +151,7 @@ export class Client implements Caller {
   }
 
   discard(): void {
+    this.transaction?.release()
     this.transaction = undefined
     this.unwatch()
   }

@@ -8,6 +8,7 @@
  * The reading also stops while commands wait for the daemon. That ends without the client.
  */
 import type { Socket } from 'node:net'
+import { Reservation } from '../../core/map/request-memory.ts'
 import { Backlog } from './backlog.ts'
 import type { ServerState } from '../server-state.ts'
 import { Execution } from './execution.ts'
@@ -90,6 +91,7 @@ export class Connection {
     this.#parser = new RequestParser(
       () => (client.isAuthenticated ? serverState.limits : UNAUTHENTICATED_LIMITS),
       serverState.input,
+      new Reservation(serverState.memory),
     )
     socket.on('data', (chunk) => {
       serverState.stats.inputBytes += chunk.length
@@ -111,6 +113,7 @@ export class Connection {
     socket.on('close', () => {
       this.#isEnding = true
       this.#parser.release()
+      client.discard()
       this.#replies.clear()
       this.#commands.clear()
       client.unsubscribeAll()
@@ -211,12 +214,14 @@ export class Connection {
 
   /** Whether there were new replies. */
   #flush(): boolean {
-    this.#serverState.stats.outputBytes += this.#output.bytes
+    const { bytes } = this.#output
+    this.#serverState.stats.outputBytes += bytes
     const pieces = this.#output.take()
     const socket = this.#socket
     const replies = this.#replies
     if (socket.destroyed) return false
-    if (replies.bytes === 0 && !socket.writableNeedDrain) {
+    // TLS would copy all of a large reply at once.
+    if (replies.bytes === 0 && !socket.writableNeedDrain && bytes <= 2 * OUTPUT_BYTES_MAX) {
       if (pieces.length > 1) socket.cork()
       for (const piece of pieces) socket.write(piece)
       if (pieces.length > 1) socket.uncork()

@@ -3,6 +3,7 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
 import type { ScriptCommand } from '../commands/command.ts'
+import { reserveReply } from '../resp/footprints.ts'
 import { Failure, aggregate, multiReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { evaluate } from '../scripts/evaluation.ts'
@@ -26,12 +27,13 @@ export function commit(client: Client): Reply | Promise<Reply> {
     write = new AtomicWrite(client, txn, events.notify)
     if (isTouched(txn)) return aggregate('none', [])
     return queue.map((one, at) => {
-      const reply = inside(write, one)
+      const reply = reserveReply(txn, inside(write, one))
       effects[at] = write.afterwards.splice(0)
       return reply
     })
   }
   return client.writes.whole(run, bytes).then((value) => {
+    transaction.release()
     const isDone = !(value instanceof Failure)
     if (isDone) write.done()
     else client.database = database
@@ -54,7 +56,7 @@ export async function runScript(
   let reply: Reply = null
   const refusal = await client.writes.whole((txn) => {
     write = new AtomicWrite(client, txn, events.notify)
-    reply = orFailure(() => evaluate(write, command, args))
+    reply = orFailure(() => reserveReply(txn, evaluate(write, command, args)))
     return null
   }, args.bytesOfAll)
   if (refusal === null) write!.done()

@@ -5,6 +5,7 @@
  * commit, so it sees the write. Nothing else begins before everything that it must see is on the disk. Until then the
  * client is `isBusy`, and its connection reads no further.
  */
+import { noMemoryFor, SMALL_BYTES } from '../../core/map/request-memory.ts'
 import { loadingRefusal, readOnlyRefusal } from './access.ts'
 import { Arguments, wrongNumber } from '../commands/arguments.ts'
 import { Client } from './client.ts'
@@ -16,7 +17,8 @@ import type { ServerState } from '../server-state.ts'
 import { commit, runScript } from './exec.ts'
 import { failureOrThrow } from './failures.ts'
 import { committedView } from '../db/read-view.ts'
-import type { IndexedView } from '../db/read-view.ts'
+import type { CommittedReadView } from '../db/read-view.ts'
+import { commandFootprint, replyFootprint } from '../resp/footprints.ts'
 import type { Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
 import { flushRefusal, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
@@ -28,6 +30,7 @@ import type { Found } from '../commands/table.ts'
 /** How many answers one client may wait for. After that its next commands wait. */
 const WAITING_MAX = 4096
 const QUEUED_BYTES_MAX = 64 * 1024 * 1024
+const LARGE_REPLY_BYTES = 1024 * 1024
 const QUEUED = new Status('QUEUED')
 /** These run at once, also inside a transaction. */
 const AT_ONCE = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
@@ -45,13 +48,17 @@ const FOR_SUBSCRIBERS = new Set([
   'quit',
   'reset',
 ])
+/** The daemon keeps their arguments. */
+const KEEPING = new Set(['subscribe', 'psubscribe', 'ssubscribe', 'watch'])
 const BEFORE_AUTH = new Set(['auth', 'hello', 'quit', 'reset'])
 
 export class Execution {
   readonly client: Client
   readonly #serverState: ServerState
   readonly #wake: () => void
-  #view: IndexedView | undefined
+  #view: CommittedReadView | undefined
+  /** Heap of its commands that wait for their replies. */
+  #heldBytes = 0
   /** The latest command, until its latency is counted or left to its later reply. */
   #call: Call | undefined
   /** A command takes its time. */
@@ -72,14 +79,16 @@ export class Execution {
 
   /** Whether the next command has to wait. */
   get isBusy(): boolean {
-    return this.#isWaiting || this.#next !== undefined || this.client.waiting >= WAITING_MAX
+    if (this.#isWaiting || this.#next !== undefined) return true
+    if (this.client.waiting >= WAITING_MAX) return true
+    return this.#heldBytes > SMALL_BYTES && this.#serverState.memory().isTight
   }
 
-  execute({ args, tooLarge }: Request): void {
+  execute({ args, tooLarge, lacksMemory }: Request): void {
     const { client } = this
     client.next()
     const found = commandOf(args)
-    const refusal = this.#refusal(found, args, tooLarge)
+    const refusal = lacksMemory ? noMemory('command') : this.#refusal(found, args, tooLarge)
     if (refusal !== undefined) return this.#refuse(refusal, found)
     const { name, command } = found as Found
     client.latest = name
@@ -88,10 +97,8 @@ export class Execution {
       this.#begin(command, args)
       if (this.#next === undefined) this.#ended()
       this.#serverState.stats.commands++
-    } else {
-      client.transaction.add(name, command, args)
-      client.sendReply(QUEUED)
-    }
+    } else if (client.transaction.add(name, command, args)) client.sendReply(QUEUED)
+    else this.#refuse(noMemory('transaction'), found)
   }
 
   #refuse(refusal: Failure, found: Found | Failure): void {
@@ -104,7 +111,7 @@ export class Execution {
       const failure = refusal instanceof Refusal ? new Refusal(message, why) : new Failure(message)
       return client.reject(name, failure)
     }
-    if (client.transaction !== undefined) client.transaction.isAborted = true
+    client.transaction?.abort()
     client.reject(name, refusal)
   }
 
@@ -130,6 +137,9 @@ export class Execution {
       return new Failure(
         `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
       )
+    }
+    if (KEEPING.has(name) && this.#serverState.memory().isExhausted) {
+      return new Refusal(`OOM ${noMemoryFor('more subscriptions and watched keys', 'end some')}`)
     }
     const noFlush = flushRefusal(name, this.#serverState)
     if (noFlush !== undefined) return noFlush
@@ -164,7 +174,10 @@ export class Execution {
       }
       if (command.does === 'read') {
         const { lookups } = this.#serverState.stats
-        if (isQuiet) return client.sendReply(lookups.read(command, this.#now(), args))
+        if (isQuiet) {
+          const view = this.#now()
+          return client.sendReply(this.#sendable(view, lookups.read(command, view, args)))
+        }
         return client.writes.add(new PendingRead(command, args, lookups, this.#later()))
       }
       const run = (): Promise<Reply> | Reply | undefined =>
@@ -197,7 +210,13 @@ export class Execution {
     const call = this.#call!
     this.#call = undefined
     const answer = this.client.deferReply()
+    const memory = this.#serverState.memory()
+    const footprint = commandFootprint(call.args)
+    memory.hold(footprint)
+    this.#heldBytes += footprint.heap
     return (reply) => {
+      memory.release(footprint)
+      this.#heldBytes -= footprint.heap
       this.#serverState.stats.byCommand.ended(call, this.client)
       answer(reply)
     }
@@ -223,20 +242,35 @@ export class Execution {
   }
 
   /** The map in this turn of the event loop, in which it does not change: the commands of a pipeline share it. */
-  #now(): IndexedView {
+  #now(): CommittedReadView {
     if (this.#view === undefined) {
       this.#view = committedView(this.#serverState.driver.read(), Date.now())
       queueMicrotask(() => (this.#view = undefined))
     }
-    return this.#view
+    return this.#view.forNextCommand()
+  }
+
+  /** Throws a `Refusal` if memory has no room to send it. A large reply counts beside all that clients have not read yet. */
+  #sendable(view: CommittedReadView, reply: Reply): Reply {
+    if (typeof reply !== 'object' || reply instanceof Uint8Array) return reply
+    const { heap, external } = replyFootprint(reply)
+    const unread = external > LARGE_REPLY_BYTES ? this.#serverState.backlogs.replies.taken : 0
+    view.reserve(heap, external + unread)
+    return reply
   }
 
   /** At once if it is short. */
   #scanCommand(command: ScanCommand, args: Arguments): Reply | Promise<Reply> {
-    const steps = command.run(this.#now(), args, this.#serverState.cursors)
+    const view = committedView(this.#serverState.driver.read(), Date.now())
+    const steps = command.run(view, args, this.#serverState.cursors)
     const first = steps.next()
-    return first.done === true ? first.value : finish(steps)
+    if (first.done === true) return this.#sendable(view, first.value)
+    return finish(steps, view).then((reply) => this.#sendable(view, reply))
   }
+}
+
+function noMemory(what: 'command' | 'transaction'): Refusal {
+  return new Refusal(`OOM ${noMemoryFor(`a ${what} of this size`, 'send several smaller ones')}`)
 }
 
 function nameOf(found: Found | Failure): string {
@@ -244,9 +278,12 @@ function nameOf(found: Found | Failure): string {
   return found instanceof Failure ? '' : found.name
 }
 
-async function finish(steps: Generator<void, Reply>): Promise<Reply> {
+async function finish(steps: Generator<void, Reply>, view: CommittedReadView): Promise<Reply> {
+  const { requests } = view.committed.memory
   for (;;) {
+    requests.hold(view.footprint)
     await new Promise((resolve) => setImmediate(resolve))
+    requests.release(view.footprint)
     const step = steps.next()
     if (step.done === true) return step.value
   }

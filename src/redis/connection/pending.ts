@@ -5,6 +5,7 @@ import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/comma
 import { Creations } from '../pubsub/creations.ts'
 import type { PendingEvents } from '../pubsub/keyspace-events.ts'
 import { transactionView } from '../db/read-view.ts'
+import { reserveReply } from '../resp/footprints.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { Lookups } from '../monitoring/stats.ts'
@@ -81,7 +82,7 @@ export class PendingRead implements Pending {
   }
 
   run(txn: WriteTransaction): Reply {
-    return this.#lookups.read(this.#command, transactionView(txn), this.#args)
+    return reserveReply(txn, this.#lookups.read(this.#command, transactionView(txn), this.#args))
   }
 
   reset(): void {

@@ -2,6 +2,9 @@
 import { keyOfCell } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
+import { Reservation } from '../../core/map/request-memory.ts'
+import type { RequestMemory } from '../../core/map/request-memory.ts'
+import { commandFootprint } from '../resp/footprints.ts'
 import { isThere } from '../db/values.ts'
 import type { Command } from '../commands/command.ts'
 import type { ReadView } from '../db/read-view.ts'
@@ -69,14 +72,35 @@ export class Watches {
 }
 
 export class Transaction {
-  readonly queue: Queued[] = []
+  queue: Queued[] = []
   bytes = 0
-  /** Something was sent that is not a command, so nothing of the transaction will run. */
+  /** A command was refused, so nothing of the transaction will run. */
   isAborted = false
+  readonly #memory: Reservation
 
-  /** Copies the words, because each may keep the whole chunk in memory in which it arrived. */
-  add(name: string, command: Command, args: readonly Uint8Array[]): void {
+  constructor(memory: () => RequestMemory) {
+    this.#memory = new Reservation(memory)
+  }
+
+  /**
+   * False if memory has no room for the command. Copies the words, because each may keep the whole chunk in memory in which it
+   * arrived.
+   */
+  add(name: string, command: Command, args: readonly Uint8Array[]): boolean {
+    if (this.isAborted) return true
+    if (!this.#memory.grow(commandFootprint(args))) return false
     for (const { length } of args) this.bytes += length + 128
-    this.queue.push({ name, command, args: args.map((arg) => Uint8Array.from(arg)) })
+    this.queue.push({ name, command, args: args.map((arg) => new Uint8Array(arg)) })
+    return true
+  }
+
+  abort(): void {
+    this.isAborted = true
+    this.queue = []
+    this.release()
+  }
+
+  release(): void {
+    this.#memory.release()
   }
 }

@@ -14,11 +14,16 @@ import { isOrdered } from '../../core/data-types/table.ts'
 import type { PartLetter } from '../../core/data-types/table.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
+import { noMemoryFor } from '../../core/map/request-memory.ts'
+import type { Footprint } from '../../core/map/request-memory.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 
 /** The map at one moment: what is committed, or a write in the making. */
 export interface ReadView extends MapView {
   readonly wall: number
+  /** For what a command collects, if its arguments do not bound that. Throws if memory has no room for it. */
+  reserve(heap: number, external?: number): void
 }
 
 /** With all of its keys. */
@@ -27,12 +32,14 @@ export interface IndexedView extends ReadView {
   keysFrom(database: number, from?: string): Iterable<string>
 }
 
-export function committedView(replica: Replica, wall: number): IndexedView {
+export function committedView(replica: Replica, wall: number): CommittedReadView {
   return new CommittedReadView(replica, wall)
 }
 
-class CommittedReadView extends CommittedView implements IndexedView {
+export class CommittedReadView extends CommittedView implements IndexedView {
   readonly wall: number
+  /** Of the command that reads. */
+  readonly footprint: Footprint = { heap: 0, external: 0 }
 
   constructor(replica: Replica, wall: number) {
     super(replica)
@@ -41,6 +48,19 @@ class CommittedReadView extends CommittedView implements IndexedView {
 
   keysFrom(database: number, from?: string): Iterable<string> {
     return keysOf(this.committed, database, from)
+  }
+
+  reserve(heap: number, external = 0): void {
+    this.footprint.heap += heap
+    this.footprint.external += external
+    if (this.committed.memory.requests.fits(this.footprint)) return
+    throw new Refusal(`OOM ${noMemoryFor('what this command reads', 'read less at once')}`)
+  }
+
+  forNextCommand(): this {
+    this.footprint.heap = 0
+    this.footprint.external = 0
+    return this
   }
 }
 
@@ -54,6 +74,7 @@ export function transactionView(txn: WriteTransaction): IndexedView {
     siblings: (name) => txn.siblings(name),
     cells: (key, letter, after) => txn.cells(key, letter, after),
     committed: txn.committed,
+    reserve: (heap, external) => txn.reserve(heap, external),
     changed: (key, letter) => txn.changed(key, letter),
     logs: (key, letter) => txn.logs(key, letter),
     countChanges: (key) => txn.countChanges(key),

@@ -17,6 +17,9 @@ const MISSES_EACH = 4
 const AFTER = '\u0100'
 const CELLS = cellPrefix('').slice(0, 2)
 
+/** Heap of an `Entry`. */
+export const ENTRY_BYTES = 250
+
 export interface Entry {
   field: string
   value: CellValue
@@ -45,6 +48,7 @@ export function sampleEntries(
   const prefix = cellPrefix(key, letter)
   const ranks = ranksOf(view.committed, prefix)
   if (ranks.count < MISSES_MAX + MISSES_EACH * count) return undefined
+  view.reserve(count * ENTRY_BYTES)
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {

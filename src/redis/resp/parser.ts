@@ -4,6 +4,8 @@
  * Every length is checked before anything is kept, and everything that is kept is counted. An argument that is too large is
  * skipped, so its command gets an error and the connection continues.
  */
+import type { Reservation } from '../../core/map/request-memory.ts'
+import { argumentFootprint } from './footprints.ts'
 import { splitInline } from './inline.ts'
 
 const LINE_BYTES_MAX = 64 * 1024
@@ -46,6 +48,8 @@ export interface Request {
   args: Buffer[]
   /** Length of the first argument that was skipped. */
   tooLarge: number | undefined
+  /** Memory had no room for it. Only its name is kept. */
+  lacksMemory?: true
 }
 
 /** After this error nobody can tell where the next command begins. */
@@ -62,6 +66,7 @@ interface Bulk {
 export class RequestParser {
   readonly #limits: () => RequestLimits
   readonly #budget: Budget
+  readonly #memory: Reservation | undefined
   #chunk: Buffer = NOTHING
   #at = 0
   #request: Request | undefined
@@ -71,7 +76,8 @@ export class RequestParser {
   #bulk: Bulk | undefined
 
   /** Asked for with each command, because they change when a client gives the password. */
-  constructor(limits: () => RequestLimits, budget: Budget) {
+  constructor(limits: () => RequestLimits, budget: Budget, memory?: Reservation) {
+    this.#memory = memory
     this.#limits = limits
     this.#budget = budget
   }
@@ -80,6 +86,7 @@ export class RequestParser {
   release(): void {
     this.#budget.taken -= this.#bytes
     this.#bytes = 0
+    this.#memory?.release()
   }
 
   /** No command has come in part. */
@@ -162,10 +169,18 @@ export class RequestParser {
   }
 
   #hasRoom(length: number): boolean {
+    const request = this.#request!
+    if (request.lacksMemory) return false
     const { argumentBytes, bytes } = this.#limits()
     const isTooMuch = this.#bytes + length > bytes || this.#budget.taken + length > this.#budget.max
     const isKept = length <= argumentBytes && !isTooMuch
-    if (!isKept) this.#request!.tooLarge ??= length
+    if (!isKept) request.tooLarge ??= length
+    else if (this.#memory?.grow(argumentFootprint(length)) === false) {
+      request.lacksMemory = true
+      request.args = request.args.slice(0, 1)
+      this.release()
+      return false
+    }
     const taken = ARGUMENT_BYTES + (isKept ? length : 0)
     this.#bytes += taken
     this.#budget.taken += taken

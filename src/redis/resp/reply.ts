@@ -64,7 +64,7 @@ export function multiReply(protocol: Protocol, replied: readonly Reply[]): Multi
 
 const ROOM_BYTES = 64 * 1024
 /** Copied into the shared memory; larger values are sent directly. */
-const COPIED_BYTES_MAX = 4 * 1024
+export const COPIED_BYTES_MAX = 4 * 1024
 /** What comes before such a value. */
 const HEAD_BYTES_MAX = 8
 const SIGNS = { map: '%', set: '~', push: '>' } as const
@@ -75,9 +75,9 @@ let used = 0
 let start = 0
 let owner: Output | undefined
 
-/** Whether a piece of an `Output` is a part of the shared memory, all of which lives as long as the piece. */
+/** Whether a piece of an `Output` is a small part of the shared memory, all of which lives as long as the piece. */
 export function isPooled(piece: Uint8Array): boolean {
-  return piece.buffer.byteLength === ROOM_BYTES && piece.length < ROOM_BYTES
+  return piece.buffer.byteLength === ROOM_BYTES && piece.length < ROOM_BYTES - 2 * COPIED_BYTES_MAX
 }
 
 /** Bytes that are on their way to a client. */

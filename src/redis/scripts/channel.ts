@@ -12,6 +12,8 @@ export interface Job {
   args: string[]
   /** False: it is only compiled. */
   runs: boolean
+  /** Heap that the daemon has for the result, and for the arguments of one command. */
+  bytesMax: number
 }
 
 /** The reply to `redis.call`, in the forms of lua-redis-wasm. */
@@ -36,6 +38,8 @@ export type FromLua =
   | { type: 'call'; words: string[]; protocol: 2 | 3 }
   | { type: 'log'; level: number; text: string }
   | { type: 'done'; tokens: Tokens }
+  /** A command or the result is above `bytesMax`. */
+  | { type: 'too large' }
   /** The engine cannot be used any more. */
   | { type: 'broken'; reason: string }
 

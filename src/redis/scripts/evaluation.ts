@@ -5,6 +5,7 @@ import { Arguments } from '../commands/arguments.ts'
 import { hasArity } from '../commands/command.ts'
 import type { ConnectionCommand, ScriptCommand } from '../commands/command.ts'
 import { flushRefusal, UnknownCommand, UNSUPPORTED_BY_DESIGN } from '../monitoring/refusals.ts'
+import { luaFootprint } from '../resp/footprints.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { commandOf } from '../commands/table.ts'
@@ -66,7 +67,8 @@ class Evaluation implements LuaHost {
   run(script: Script, keys: string[], args: string[]): Reply {
     const { client, budget } = this.#write
     try {
-      const tokens = client.shared.scripts.run(script, keys, args, budget, this)
+      const bytesMax = Math.floor(Math.min(client.shared.memory().freeHeap, 2 ** 31))
+      const tokens = client.shared.scripts.run(script, { keys, args, bytesMax }, budget, this)
       if (this.#refused !== undefined) throw this.#refused
       return tokens[0] === 'failed' ? failureOfScript(tokens, script) : replyOf(tokens)
     } catch (error) {
@@ -129,7 +131,13 @@ class Evaluation implements LuaHost {
     this.#write.commands.push(name)
     if (command.does === 'connection') return this.#connectionCommand(name, command, args)
     if (command.does === 'script') return new Failure(NOT_ALLOWED)
-    const reply = this.#write.run(command, args)
+    const { txn } = this.#write
+    const reply = txn.briefly(() => {
+      const made = this.#write.run(command, args)
+      const { heap, external } = luaFootprint(made)
+      txn.reserve(heap, external)
+      return made
+    })
     if (command.does === 'write') {
       this.#count(args.bytesOfAll + (GROWING.has(name) && typeof reply === 'number' ? reply : 0))
     }

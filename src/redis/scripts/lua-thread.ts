@@ -13,6 +13,7 @@ const UNTOUCHED = Buffer.alloc(2048)
 
 const channel = new Channel<FromLua, Job | CallReply>(workerData as ChannelPorts, 1)
 let protocol: 2 | 3 = 2
+let job: Job
 let stackEnd: Uint8Array
 
 const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1')
@@ -36,7 +37,11 @@ function valueOf(reply: CallReply): ReplyValue {
 }
 
 function call(words: Buffer[]): ReplyValue {
-  channel.send({ type: 'call', words: words.map((word) => word.toString('latin1')), protocol })
+  if (words.reduce((sum, { length }) => sum + length, 0) > job.bytesMax) {
+    channel.send({ type: 'too large' })
+  } else {
+    channel.send({ type: 'call', words: words.map((word) => word.toString('latin1')), protocol })
+  }
   return valueOf(channel.receive() as CallReply)
 }
 
@@ -68,9 +73,10 @@ async function start(): Promise<LuaEngine> {
   return engine
 }
 
-function run(engine: LuaEngine, { source, keys, args, runs }: Job): Tokens {
+function run(engine: LuaEngine): Tokens {
+  const { source, keys, args, runs, bytesMax } = job
   protocol = 2
-  const words = [...args, source, runs ? 'run' : 'compile']
+  const words = [...args, source, runs ? 'run' : 'compile', String(bytesMax)]
   const result = engine.evalWithArgs(ENTRY, keys.map(bytesOf), words.map(bytesOf))
   if (!UNTOUCHED.equals(stackEnd)) throw new Error('its calls or its data are nested too deeply')
   if (!Array.isArray(result)) throw new Error(String((result as { err?: Buffer } | null)?.err))
@@ -80,7 +86,11 @@ function run(engine: LuaEngine, { source, keys, args, runs }: Job): Tokens {
 try {
   const engine = await start()
   channel.send({ type: 'ready' })
-  for (;;) channel.send({ type: 'done', tokens: run(engine, channel.receive() as Job) })
+  for (;;) {
+    job = channel.receive() as Job
+    const tokens = run(engine)
+    channel.send(tokens[0] === 'too large' ? { type: 'too large' } : { type: 'done', tokens })
+  }
 } catch (error) {
   channel.send({ type: 'broken', reason: error instanceof Error ? error.message : String(error) })
 }

@@ -5,12 +5,14 @@
  * endless script, and it never interrupts code of the daemon.
  */
 import { MessageChannel, Worker } from 'node:worker_threads'
+import { noMemoryFor } from '../../core/map/request-memory.ts'
 import { Channel } from './channel.ts'
 import type { CallReply, FromLua, Job, Tokens } from './channel.ts'
 
 /** Fixed in the engine. */
 const MEMORY_MIB = 64
 const START_MS = 10_000
+const TOO_LARGE = noMemoryFor('its result, or for one of its commands', 'make them smaller')
 
 /** The script did not come to its end. */
 export class Stopped extends Error {}
@@ -41,6 +43,7 @@ export class Lua {
         budget.usedMs = nowMs() - began
         if (received === undefined) throw new Stopped(`it ran for more than ${budget.ms} ms`)
         if (received.type === 'done') return received.tokens
+        if (received.type === 'too large') throw new Stopped(TOO_LARGE)
         if (received.type === 'broken') throw new Stopped(reasonOf(received.reason))
         if (received.type === 'log') host.log(received.level, received.text)
         channel.send(received.type === 'call' ? host.call(received.words, received.protocol) : null)

@@ -5,7 +5,7 @@
  * compiles a script at each run, and overflows its stack on a deeply nested reply.
  */
 
-/** Runs the job. Its source and whether it runs are the last two of ARGV. */
+/** Runs the job. Its source, whether it runs and its `bytesMax` are the last three of ARGV. */
 export const ENTRY = 'return __hearsay()'
 
 export const PRELUDE = String.raw`
@@ -14,7 +14,8 @@ local pcall, xpcall, tonumber, format, gsub = pcall, xpcall, tonumber, string.fo
 local send, setresp, log = redis.pcall, redis.setresp, redis.log
 local floor, ceil, concat = math.floor, math.ceil, table.concat
 local INT32, INT64, DEPTH_MAX, COMPILED_BYTES_MAX = 2^31, 2^63, 200, 1024 * 1024
-local protocol = 2
+local ELEMENT_BYTES = 256
+local protocol, bytesLeft = 2, 0
 
 local function fail(message) error({ err = 'ERR ' .. message }) end
 
@@ -159,6 +160,8 @@ end
 -- Appends a type and a content; an aggregate has its length as content, and its elements follow.
 local function flatten(value, out, depth)
   local function put(sign, content)
+    bytesLeft = bytesLeft - ELEMENT_BYTES - (type(content) == 'string' and #content or 0)
+    if bytesLeft < 0 then error('too large') end
     local length = #out
     out[length + 1], out[length + 2] = sign, content
   end
@@ -229,12 +232,13 @@ end
 
 function __hearsay()
   if isRunning then fail('a script cannot run another one') end
-  protocol, isRunning = 2, true
+  protocol, isRunning, bytesLeft = 2, true, tonumber(table.remove(ARGV))
   local runs = table.remove(ARGV) == 'run'
   local ok, out = pcall(run, table.remove(ARGV), runs)
   isRunning = false
   -- The next script gets nearly all of the memory, also if this one has stopped the collector.
   collectgarbage(collectgarbage('count') > 8192 and 'collect' or 'step')
+  if bytesLeft < 0 then return { 'too large' } end
   return ok and out or { 'failed', 'ERR ' .. tostring(out) }
 end
 `

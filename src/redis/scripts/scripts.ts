@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { latin1Of } from '../../latin1.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
-import type { Tokens } from './channel.ts'
+import type { Job, Tokens } from './channel.ts'
 import { Lua, Stopped } from './lua.ts'
 import type { Budget, LuaHost } from './lua.ts'
 
@@ -95,11 +95,11 @@ export class Scripts {
   }
 
   /** Throws `Stopped`. */
-  run(script: Script, keys: string[], args: string[], budget: Budget, host: LuaHost): Tokens {
+  run(script: Script, input: Omit<Job, 'source' | 'runs'>, budget: Budget, host: LuaHost): Tokens {
     // A pipeline of one endless script would take the budget again and again, before anybody else is served.
     if (this.#stopped.has(script.sha)) throw new Stopped('it was over its budget a moment ago')
     try {
-      return this.#lua.run({ source: script.source, keys, args, runs: true }, budget, host)
+      return this.#lua.run({ source: script.source, runs: true, ...input }, budget, host)
     } catch (error) {
       if (this.#stopped.size === 0) setImmediate(() => this.#stopped.clear())
       this.#stopped.add(script.sha)
@@ -118,7 +118,7 @@ export class Scripts {
       )
     }
     const script = { sha, ...withoutShebang(latin1Of(bytes)) }
-    const job = { source: script.source, keys: [], args: [], runs: false }
+    const job = { source: script.source, keys: [], args: [], runs: false, bytesMax: 0 }
     try {
       const [outcome, problem] = this.#lua.run(job, this.budget(), NO_HOST)
       if (outcome === '_') return script

@@ -102,6 +102,7 @@ const FAULTS = {
   'too-long': `longer than ${LINE_BYTES_MAX} bytes`,
   'not-utf8': 'not UTF-8 text: write other bytes as \\x and two digits, in quotation marks',
   dropped: 'dropped',
+  'no-memory': 'too long for the memory',
 }
 
 async function readProtocol(

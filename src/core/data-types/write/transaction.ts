@@ -18,6 +18,8 @@ import {
   winnerFirst,
 } from '../../map/item.ts'
 import type { Dot, Format, Hash, Item, Lifetime, Stamp } from '../../map/item.ts'
+import { noMemoryFor, SMALL_BYTES } from '../../map/request-memory.ts'
+import type { Footprint } from '../../map/request-memory.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { WriteLimits, Writer } from '../../map/writes.ts'
 import type { Refusal } from '../../map/refusal.ts'
@@ -33,6 +35,14 @@ import type { Counts } from '../counter/shards.ts'
 
 /** How many cells of a key one commit changes. Further ones follow in the next commits. */
 export const STEP_MUTATIONS_MAX = 1_000
+/** The same in bytes of new items. */
+const STEP_BYTES_MAX = 4 * 1024 * 1024
+/** Heap for a mutation until it is stored and sent, besides its name. */
+const MUTATION_HEAP_BYTES = 1_000
+/** Of a name or an item at that time: in the map, in the batch of the store, and in a message. */
+const COPIES = 3
+/** Such a write is never refused for its footprint, so that a full daemon can still delete in steps. */
+const SMALL_WRITE = { mutations: 2 * STEP_MUTATIONS_MAX, bytes: 1024 * 1024 }
 /** Largest number of mutations in a write that is done as a whole or not at all. */
 const WRITE_MUTATIONS_MAX = 10_000
 
@@ -109,6 +119,9 @@ export class WriteTransaction implements MapView {
   #hasKinds = false
   /** Memory of the new items. */
   #bytes = 0
+  /** What its mutations take until the commit has ended, and what its commands have read. */
+  readonly #writing: Footprint = { heap: 0, external: 0 }
+  #reading: Footprint = { heap: 0, external: 0 }
   #head: number
 
   constructor(host: TransactionHost) {
@@ -154,7 +167,9 @@ export class WriteTransaction implements MapView {
 
   logs(key: string, letter: Letter): readonly (readonly string[])[] {
     const prefix = cellPrefix(key, letter)
-    return [this.#host.change.cellLog(prefix), this.#names.log(prefix)].filter((log) => log !== undefined)
+    return [this.#host.change.cellLog(prefix), this.#names.log(prefix)].filter(
+      (log) => log !== undefined,
+    )
   }
 
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[] {
@@ -205,7 +220,36 @@ export class WriteTransaction implements MapView {
 
   /** Whether a step that may continue in the next commit has done enough for this one. */
   get isFull(): boolean {
-    return !this.#host.isWhole && this.#steps.length >= STEP_MUTATIONS_MAX
+    if (this.#host.isWhole) return false
+    return this.#steps.length >= STEP_MUTATIONS_MAX || this.#bytes >= STEP_BYTES_MAX
+  }
+
+  /** For what a command reads. Refuses the write if memory has no room for it. */
+  reserve(heap: number, external = 0): void {
+    const before = this.#reading
+    this.#reading = { heap: before.heap + heap, external: before.external + external }
+    if (this.#reading.heap + this.#reading.external <= SMALL_BYTES) return
+    this.#needMemory('what this request reads', 'read less at once')
+  }
+
+  /** What `run` reads is garbage afterwards. */
+  briefly<T>(run: () => T): T {
+    const before = this.#reading
+    try {
+      return run()
+    } finally {
+      this.#reading = before
+    }
+  }
+
+  get #footprint(): Footprint {
+    const [writing, reading] = [this.#writing, this.#reading]
+    return { heap: writing.heap + reading.heap, external: writing.external + reading.external }
+  }
+
+  #needMemory(what: string, advice: string): void {
+    if (this.committed.memory.requests.fits(this.#footprint)) return
+    throw new RefusedWrite('MEMORY_FULL', noMemoryFor(what, advice))
   }
 
   /** One mutation: replaces all items of a cell. */
@@ -254,7 +298,10 @@ export class WriteTransaction implements MapView {
   /** Refuses a write that older daemons could not read. `what` is a plural. */
   needFormat2(what: string): void {
     if (this.format > 1) return
-    throw new RefusedWrite('NEEDS_UPGRADE', `${what} need format 2, but ${this.committed.whyFormat1()}`)
+    throw new RefusedWrite(
+      'NEEDS_UPGRADE',
+      `${what} need format 2, but ${this.committed.whyFormat1()}`,
+    )
   }
 
   /** Refuses a value that is too large. */
@@ -285,10 +332,16 @@ export class WriteTransaction implements MapView {
     }
     this.#steps.push(step)
     for (const one of step.gone) this.#counts.count(one, -1)
-    if (step.item === undefined) return
-    this.#counts.count(step.item, 1)
-    // A TTL can be set in a full map: it is a way to free memory.
-    if (step.item.kind !== KIND_RECORD) this.#bytes += sizeOf(step.item)
+    const { item } = step
+    this.#writing.heap += MUTATION_HEAP_BYTES + COPIES * (item?.key.length ?? 0)
+    if (item !== undefined) {
+      this.#counts.count(item, 1)
+      this.#writing.external += COPIES * item.envelopeBytes
+      // A TTL can be set in a full map: it is a way to free memory.
+      if (item.kind !== KIND_RECORD) this.#bytes += sizeOf(item)
+    }
+    if (this.#steps.length <= SMALL_WRITE.mutations && this.#bytes <= SMALL_WRITE.bytes) return
+    this.#needMemory('a write of this size', 'send several smaller ones')
   }
 
   /** For `since`. */
@@ -309,6 +362,7 @@ export class WriteTransaction implements MapView {
   apply(): { deltas: Delta[]; removed: Dot[] } {
     const { change, writer } = this.#host
     this.checkMemory()
+    this.committed.memory.requests.holdForCommit(this.#footprint)
     const deltas: Delta[] = []
     const removed: Dot[] = []
     for (const { dot: made, item, gone } of this.#steps) {

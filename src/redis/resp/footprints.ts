@@ -1,0 +1,69 @@
+/** What commands and replies take in memory, for `core/map/request-memory.ts`. The numbers are rounded up. */
+import type { WriteTransaction } from '../../core/data-types/index.ts'
+import type { Footprint } from '../../core/map/request-memory.ts'
+import { COPIED_BYTES_MAX } from './reply.ts'
+import type { Reply } from './reply.ts'
+
+/** The buffer of an argument, its text, and what a command makes for it before it writes. */
+const ARGUMENT_BYTES = 320
+/** A command that waits for its commit or for EXEC. */
+const COMMAND_BYTES = 512
+/** Node keeps longer strings outside of the heap. */
+const HEAP_STRING_BYTES_MAX = 1_000_000
+/** The head and the line end of an element on the wire. */
+const FRAME_BYTES = 12
+/** A value that is not copied is a piece of its own in the queue of the socket, and so is its head. */
+const PIECE_BYTES = 512
+/** An element of a reply on its way to a script. */
+const LUA_ELEMENT_BYTES = 256
+
+const onHeap = (length: number): number => (length > HEAP_STRING_BYTES_MAX ? 0 : length)
+
+export function argumentFootprint(length: number): Footprint {
+  return { heap: ARGUMENT_BYTES + onHeap(length), external: length }
+}
+
+export function commandFootprint(args: readonly Uint8Array[]): Footprint {
+  const footprint = { heap: COMMAND_BYTES, external: 0 }
+  for (const { length } of args) {
+    footprint.heap += ARGUMENT_BYTES + onHeap(length)
+    footprint.external += length
+  }
+  return footprint
+}
+
+/** What it takes to send a reply to a client. */
+export function replyFootprint(reply: Reply): Footprint {
+  const footprint = { heap: 0, external: 0 }
+  eachElement(reply, (length, isText) => {
+    if (length > COPIED_BYTES_MAX) footprint.heap += PIECE_BYTES
+    footprint.external += FRAME_BYTES + (isText || length <= COPIED_BYTES_MAX ? length : 0)
+  })
+  return footprint
+}
+
+/** For a reply that waits until a commit has ended. Throws if memory has no room for it. */
+export function reserveReply(txn: WriteTransaction, reply: Reply): Reply {
+  const { heap, external } = replyFootprint(reply)
+  txn.reserve(heap, external)
+  return reply
+}
+
+/** What it takes to give a reply to a script. Each value becomes a string, a message to its thread, and a string there. */
+export function luaFootprint(reply: Reply): Footprint {
+  const footprint = { heap: 0, external: 0 }
+  eachElement(reply, (length) => {
+    footprint.heap += LUA_ELEMENT_BYTES + length
+    footprint.external += 3 * length
+  })
+  return footprint
+}
+
+function eachElement(reply: Reply, visit: (length: number, isText: boolean) => void): void {
+  if (typeof reply === 'string') return visit(reply.length, true)
+  if (reply instanceof Uint8Array) return visit(reply.length, false)
+  const isObject = typeof reply === 'object' && reply !== null
+  const items = isObject && 'items' in reply ? reply.items : reply
+  if (!Array.isArray(items)) return visit(0, false)
+  for (const item of items as Reply[]) eachElement(item, visit)
+}
