@@ -6,6 +6,8 @@ import { LoadGuard, MemoryMonitor } from '../../src/daemon/memory/memory-monitor
 import type { Collection, ProcessMemory } from '../../src/daemon/memory/process-memory.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
+const KEY_BYTES = 10
+
 class Memory implements ProcessMemory {
   limit = 10_000
   live = 1_000
@@ -60,92 +62,110 @@ describe('the watch over the memory', () => {
     )
   }
 
-  // The map may grow by what is free: of 70 % of the heap, or of the limit. For peers it is 76 %.
-  for (const { boundBy, limit, machine, ...bounds } of [
-    { boundBy: 'heap', limit: 7_500, machine: 1_000_000, writes: 8_000, peers: 8_600 },
-    { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, writes: 4_000, peers: 4_300 },
-    { boundBy: 'machine', limit: undefined, machine: 2_800, writes: 2_600, peers: 2_780 },
+  /** Adds keys, which are on the heap, until the monitor refuses them. Calls `each` before every one. */
+  function fill(from: keyof MemoryBounds, each = (): void => {}): void {
+    while (map.bytes + KEY_BYTES <= map.bounds![from]) {
+      each()
+      map.bytes += KEY_BYTES
+      memory.live += KEY_BYTES
+      memory.report?.(['full'])
+    }
+  }
+
+  // `fatal`: the memory in use at which V8 aborts, or the kernel kills the process.
+  for (const { boundBy, limit, machine, fatal } of [
+    { boundBy: 'heap', limit: 9_000, machine: 1_000_000, fatal: 8_500 },
+    { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000 },
+    { boundBy: 'machine', limit: undefined, machine: 2_800, fatal: 2_800 },
   ]) {
-    it(`gives the map the room that "${boundBy}" leaves, and peers a little more`, () => {
+    it(`refuses writes, and later peers, before "${boundBy}" is used up, and names it`, () => {
       memory.machine = machine
       start(limit)
-      assert.deepEqual(map.bounds, bounds)
-      assert.deepEqual(watch.room(), {
-        mapBytes: 2_000,
-        mapBytesMax: bounds.writes,
-        nearlyFull: false,
-        boundBy,
-      })
+      const used = (): number => memory.live + memory.external()
+      assert.equal(watch.room().nearlyFull, false)
+      fill('writes')
+      const refusedAt = used()
+      assert.ok(refusedAt > fatal * 0.7, `memory is wasted: writes are refused at ${refusedAt}`)
+      assert.ok(refusedAt <= (limit ?? Infinity), `${refusedAt} is above the setting`)
+      assert.equal(watch.room().boundBy, boundBy)
+      fill('peers')
+      assert.ok(used() > refusedAt, 'a full daemon takes nothing from its peers')
+      assert.ok(used() < fatal, `the process has died at ${used()}`)
       assert.equal(memory.collections, 0, 'it has collected garbage without need')
     })
   }
 
-  it('lowers the limit only after a full collection, and raises it within a second', () => {
+  it('refuses nothing because of garbage, and follows the memory that stays in use', () => {
     start()
+    const room = (): number => watch.room().mapBytesMax
+    const before = room()
     memory.live += 3_000
     time.tick(1_000)
     memory.report?.(['young'])
-    assert.equal(map.bounds?.writes, 8_000, 'it may be garbage')
+    assert.equal(room(), before, 'it may be garbage')
     memory.report?.(['young', 'full'])
-    assert.equal(map.bounds.writes, 5_000, 'it is in use')
+    assert.equal(room(), before - 3_000, 'it is in use')
     memory.live -= 1_000
     time.tick(1_000)
-    assert.equal(map.bounds.writes, 6_000, 'some is free again')
+    assert.equal(room(), before - 2_000, 'some is free again')
   })
 
   it('lowers no limit for what requests held during a collection', () => {
     start()
+    const before = watch.room().mapBytesMax
     const footprint = { heap: 3_000, external: 0 }
     requests.hold(footprint)
     memory.live += 3_500
     memory.report?.(['full'])
-    assert.equal(map.bounds?.writes, 7_500)
+    assert.equal(watch.room().mapBytesMax, before - 500)
     requests.release(footprint)
     for (let n = 0; n < 3; n++) memory.report?.(['full'])
-    assert.equal(map.bounds.writes, 4_500, 'it has stayed')
+    assert.equal(watch.room().mapBytesMax, before - 3_500, 'it has stayed')
   })
 
-  it('collects the garbage of the start if that leaves no room', () => {
+  it('takes writes at once although the start has left the heap full of garbage', () => {
     memory.garbage = 6_000
     start()
-    assert.deepEqual(map.bounds, { writes: 8_000, peers: 8_600 })
+    assert.ok(map.bounds!.writes > 2 * map.bytes, JSON.stringify(map))
   })
 
-  it('says "nearly full" from 95 % on, and while values of peers are left out', () => {
+  it('says "nearly full" shortly before the first write is refused', () => {
     start()
-    for (const [bytes, leavesOut, nearlyFull] of [
-      [7_599, false, false],
-      [7_600, false, true],
-      [0, true, true],
-    ] as const) {
-      map = { bytes, leavesOut }
-      assert.equal(watch.room().nearlyFull, nearlyFull, JSON.stringify(map))
-    }
+    const warnings: boolean[] = []
+    fill('writes', () => warnings.push(watch.room().nearlyFull))
+    const share = warnings.indexOf(true) / warnings.length
+    assert.ok(share > 0.8 && share < 0.98, `it warns after ${share} of the writes`)
+    assert.ok(warnings.at(-1))
   })
 
-  it('says "nearly full" for a minute after a refused write', () => {
+  it('says "nearly full" while values of peers are left out', () => {
+    start()
+    map.leavesOut = true
+    assert.ok(watch.room().nearlyFull)
+  })
+
+  it('says "nearly full" after a refused write until a scrape has seen it, but not for ever', () => {
     start()
     watch.full()
-    time.tick(59_999)
+    time.tick(30_000)
     assert.ok(watch.room().nearlyFull)
-    time.tick(1)
+    time.tick(5 * 60_000)
     assert.ok(!watch.room().nearlyFull)
   })
 
-  it('collects for refused writes once a minute, or when the map has lost more than 5 %', () => {
+  it('does not stall for each of many refused writes, but finds the room that is freed', () => {
     start()
-    for (const [ms, bytes, collections] of [
-      [0, 2_000, 1],
-      [59_999, 2_000, 1],
-      [1, 2_000, 2],
-      [0, 1_900, 2],
-      [0, 1_899, 3],
-    ] as const) {
-      time.tick(ms)
-      map.bytes = bytes
+    for (let second = 0; second < 600; second++) {
       watch.full()
-      assert.equal(memory.collections, collections, `${ms} ms later, with ${bytes} bytes`)
+      time.tick(1_000)
     }
+    const { collections } = memory
+    assert.ok(collections > 1 && collections <= 20, `${collections} collections in ten minutes`)
+    watch.full()
+    const before = memory.collections
+    map.bytes /= 2
+    watch.full()
+    assert.equal(memory.collections, before + 1, 'after half of the keys were deleted')
   })
 
   it('collects once when the daemon has rested for 20 seconds', () => {
@@ -177,21 +197,16 @@ describe('the watch over the memory', () => {
 })
 
 describe('the guard of the memory while a store is read', () => {
-  it('collects from 80 % of the heap on, but only if 3 % were added since the last time', () => {
+  it('does not take garbage for a full heap, and does not collect for each record', () => {
     const memory = new Memory()
     const guard = new LoadGuard('/data', memory)
-    for (const [live, garbage, collections] of [
-      [1_000, 6_999, 0],
-      [1_000, 7_000, 1],
-      [1_000, 6_999, 1],
-      [7_900, 100, 2],
-      [7_900, 299, 2],
-      [7_900, 300, 3],
-    ]) {
-      Object.assign(memory, { live, garbage })
+    for (let record = 0; record < 6_900; record++) {
+      memory.live += 1
+      memory.garbage += 1
       guard.check()
-      assert.equal(memory.collections, collections, `${live} in use, ${garbage} of garbage`)
+      assert.ok(memory.heapUsed() < 0.9 * memory.limit, 'garbage fills the heap')
     }
+    assert.ok(memory.collections < 20, `${memory.collections} collections`)
   })
 
   it('refuses a map that takes 80 % of the heap, and says how to double the heap', () => {

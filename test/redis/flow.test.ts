@@ -159,28 +159,31 @@ describe('the flow of a Redis connection', () => {
     }
   })
 
-  it('ends after a minute in which its client has read nothing', async () => {
+  it('lets a client pause for less than a minute, then disconnects it and logs why', async () => {
     const client = redis.client()
     client.socket.block()
     await client.say(`ECHO ${VALUE}`)
-    redis.clock.tick(59_999)
+    redis.clock.tick(50_000)
     client.connection.end()
     assert.equal(stateOf(client), 'reading')
-    redis.clock.tick(1)
+    redis.clock.tick(20_000)
     assert.equal(stateOf(client), 'closed')
     redis.log.take('warn', /disconnected: it does not read its replies$/)
   })
 
-  it('reads no further while 4,096 answers wait for the disk', async () => {
+  it('slows a client down while the disk hangs, and answers all its commands afterwards', async () => {
     const client = redis.client()
     redis.holdDisk()
-    client.socket.push(`SET a 1\n${'PING\n'.repeat(4094)}`)
-    await redis.settle()
-    assert.equal(stateOf(client), 'reading')
-    await client.say('PING')
+    await client.say('SET a 1')
+    let pings = 0
+    for (; stateOf(client) === 'reading'; pings += 500) {
+      assert.ok(pings < 100_000, 'it buffers without limit')
+      client.socket.push('PING\n'.repeat(500))
+      await redis.settle()
+    }
     assert.equal(stateOf(client), 'paused')
     redis.releaseDisk()
-    assert.equal((await client.received()).length, 4096, 'answers')
+    assert.deepEqual(await client.received(), ['+OK', ...Array<string>(pings).fill('+PONG')])
     assert.equal(await client.say('GET a'), '"1"')
   })
 

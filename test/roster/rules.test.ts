@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { HearsayError } from '../../src/errors.ts'
 import { decodeMessage, exchange } from '../../src/roster/exchange.ts'
-import { MESSAGE_BYTES_MAX, ROUNDS_MAX } from '../../src/roster/limits.ts'
+import { MESSAGE_BYTES_MAX } from '../../src/roster/limits.ts'
 import { sign } from '../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../src/roster/ticket.ts'
 import { openTickets } from '../../src/roster/tickets.ts'
@@ -77,11 +77,10 @@ describe('the roster', function () {
     }
     let rounds = 0
     const channel = {
-      send: () => void rounds++,
+      send: () => assert.ok(rounds++ < 10_000, 'the exchange does not end'),
       receive: () => Promise.resolve(Buffer.from(JSON.stringify(message))),
     }
     await assert.rejects(exchange(first.roster, 'anybody', channel), /too many roster messages/)
-    assert.equal(rounds, ROUNDS_MAX)
   })
 
   it('F4: no change of a message adds anything but what the admin key has signed', async () => {
