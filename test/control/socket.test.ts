@@ -144,7 +144,8 @@ describe('control: socket', () => {
       const client = new ControlClient({ socketPath, timeoutMs: 200 })
       const told = refused('TIMEOUT', socketPath, '0.2 s')
       await assert.rejects(client.status(), told)
-      await assert.rejects(client.get(utf8('k')), told)
+      // A read may also wait for other daemons, for this much longer.
+      await assert.rejects(client.get(utf8('k'), { timeoutMs: 0 }), told)
       await assert.rejects(client.watch(utf8('')), told)
       await assert.rejects(collect(client.write([])), told)
     } finally {

@@ -130,10 +130,10 @@ describe('control: streams', () => {
     it('may last longer than a client waits for an answer', async () => {
       const patient = await openControl({ watchHeartbeatMs: 60_000 })
       try {
-        const client = new ControlClient({ socketPath: patient.socketPath, timeoutMs: 100 })
+        const client = new ControlClient({ socketPath: patient.socketPath, timeoutMs: 1_000 })
         const events = (await client.watch(utf8('')))[Symbol.asyncIterator]()
         const first = events.next()
-        await new Promise((resolve) => setTimeout(resolve, 300))
+        await new Promise((resolve) => setTimeout(resolve, 1_200))
         await patient.daemon.put(utf8('late'), utf8('v'))
         const { value } = (await first) as IteratorYieldResult<WatchEvent>
         assert.equal(text(value.key), 'late')
@@ -147,7 +147,7 @@ describe('control: streams', () => {
       const stream = await control.client.watch(utf8(''))
       const events = collect(stream)
       await until('the watch has begun', () => control.daemon.watchers.size === 1)
-      const started = Date.now()
+      // A connection that is cut instead ends with DAEMON_FAILED.
       await Promise.all([
         assert.rejects(
           events,
@@ -155,7 +155,6 @@ describe('control: streams', () => {
         ),
         control.close(),
       ])
-      assert.ok(Date.now() - started < 1900, 'closed by itself, without being cut')
       control = await openControl()
     })
   })

@@ -83,7 +83,10 @@ describe('members', function () {
   })
 
   it('tells since when a machine has been silent, not when that was noticed', async () => {
-    const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
+    const [a, b] = (await fleet().startMany(2, { connections: { pingAfter: '3s' } })) as [
+      TestDaemon,
+      TestDaemon,
+    ]
     await seen(a, b.peerId, { state: 'linked', behind: 0 })
     b.pause()
     const pausedAt = Date.now()
@@ -93,7 +96,7 @@ describe('members', function () {
       { waitMs: 4 * WAIT_MS },
     )
     const noticedAt = Date.now()
-    // It is noticed after two silent intervals of a quarter of a minute.
+    // It is noticed after two intervals of `pingAfter`.
     assert.ok((away.lastSeen ?? 0) - pausedAt < (noticedAt - pausedAt) / 2)
     b.resume()
     await seen(a, b.peerId, { state: 'linked' })

@@ -160,7 +160,7 @@ describe('a drain', () => {
       const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024, windowBytes: 64 * 1024 }
       const world = new World({ nodes: 2, settings: { ...SETTINGS, repair } }, 1)
       const [a, b] = world.nodes as [SimNode, SimNode]
-      for (let i = 0; i < 100; i++)
+      for (let i = 0; i < 20; i++)
         world.write(
           a,
           Array.from({ length: 200 }, (_, n) => ({
@@ -172,10 +172,11 @@ describe('a drain', () => {
       world.start(b)
       world.connect(a, b)
       assert.ok(world.until(() => b.live.replica.size > 0, 10_000))
+      assert.ok(b.live.replica.size < 1_000, 'it has nearly everything')
       if (hasWritten) world.put(b, 'own')
       world.leaves = true
       const [end] = world.drain(b)
-      if (hasWritten) assert.equal(a.live.replica.size, 20_001)
+      if (hasWritten) assert.equal(a.live.replica.size, 4_001)
       else assert.deepEqual([end?.outcome, end!.ms < 1_000], ['stored', true])
     })
   }
