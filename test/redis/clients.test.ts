@@ -46,7 +46,7 @@ describe('clients of Redis', () => {
       assert.deepEqual(keys, ['h', 'n', 's'])
       await client.select(0)
       assert.equal(await client.dbSize(), 0)
-      await assert.rejects(client.lPush('l', 'a'), /ERR unknown command 'LPUSH'/)
+      await assert.rejects(client.pfAdd('l', 'a'), /ERR unknown command 'PFADD'/)
       await client.close()
     })
   }

@@ -1,33 +1,17 @@
 /** Sends the same random commands to redis-server and to one daemon. Both must give the same answers. */
 import assert from 'node:assert/strict'
+import { commandsOf } from '../support/redis-memory.ts'
 import { encodeCommand, eventsUntilNow, RedisWorld, shown } from '../support/redis.ts'
 import type { WireClient, WireReply } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
+import { drawCommand, drawOrderedCommand } from './comparison-commands.ts'
 
 const SEEDS = Number(process.env['HEARSAY_SEEDS'] ?? 10)
 const FIRST_SEED = Number(process.env['HEARSAY_SEED'] ?? 1)
-const BATCHES = 40
-
-type Pick = <T>(...of: readonly T[]) => T
-
-const KEYS = ['a', 'b', 'c', 'd', 'e\0', 'f g']
-const VALUES = [
-  '',
-  '0',
-  '7',
-  '-3',
-  '01',
-  'x',
-  'hello',
-  '9223372036854775807',
-  '\xff\0',
-  'y'.repeat(60),
+const DRAWS = [
+  { subject: 'strings, hashes and sets', draw: drawCommand, batches: 40, batchMax: 8 },
+  { subject: 'sorted sets, lists and floats', draw: drawOrderedCommand, batches: 25, batchMax: 24 },
 ]
-const FIELDS = ['', 'f', 'g', 'h', '1', '2']
-const NUMBERS = ['1', '-1', '5', '0', '-9223372036854775808', '9223372036854775807', 'x', '1.5', '']
-const COUNTS = ['0', '1', '2', '9', '-2', '-9', 'x']
-const ENDS = ['100000', '200000', '0', '-1', 'x', '9223372036854775807']
-const PATTERNS = ['*', '?', 'a*', '[a-c]', '[^a]', 'e\0', '\\a', '*g', '[', 'f ?']
 
 /** Commands whose answers have no fixed order in Redis. */
 const UNORDERED = new Set([
@@ -43,127 +27,6 @@ const UNORDERED = new Set([
 /** The answers are times. They differ a little, because the two servers are not asked at the same moment. */
 const NEARLY = new Set(['ttl', 'pttl', 'expiretime', 'pexpiretime'])
 
-/** One random command. */
-function draw(random: Seeded): string[] {
-  const pick: Pick = (...of) => of[Math.floor(random.float() * of.length)]!
-  const some = (of: readonly string[], most = 3): string[] =>
-    Array.from({ length: 1 + Math.floor(random.float() * most) }, () => pick(...of))
-  const key = (): string => pick(...KEYS)
-  const value = (): string => pick(...VALUES)
-  const field = (): string => pick(...FIELDS)
-  const end = (): string[] =>
-    pick<string[]>(
-      ['EX', pick(...ENDS)],
-      ['PX', pick(...ENDS)],
-      ['EXAT', '99999999999'],
-      ['PXAT', '99999999999999'],
-    )
-  const options = (): string[] =>
-    pick<string[]>(
-      [],
-      [],
-      end(),
-      ['KEEPTTL'],
-      ['NX'],
-      ['XX'],
-      ['GET'],
-      ['NX', 'GET'],
-      [...end(), 'XX', 'GET'],
-      ['FOO'],
-    )
-  const makers: (() => string[])[] = [
-    () => ['set', key(), value(), ...options()],
-    () => ['set', key(), value(), ...options()],
-    () => ['get', key()],
-    () => ['get', key()],
-    () => ['setex', key(), pick(...ENDS), value()],
-    () => ['psetex', key(), pick(...ENDS), value()],
-    () => ['setnx', key(), value()],
-    () => ['getset', key(), value()],
-    () => ['getdel', key()],
-    () => ['getex', key(), ...pick<string[]>([], end(), ['PXAT', '1'], ['PERSIST'], ['FOO'])],
-    () => ['mget', ...some(KEYS)],
-    () => ['mset', key(), value(), ...pick<string[]>([], [key(), value()], [key()])],
-    () => ['strlen', key()],
-    () => ['append', key(), value()],
-    () => ['getrange', key(), pick(...COUNTS), pick(...COUNTS)],
-    () => [pick('incr', 'decr'), key()],
-    () => [pick('incr', 'decr'), key()],
-    () => [pick('incrby', 'decrby'), key(), pick(...NUMBERS)],
-    () => [pick('del', 'unlink', 'exists', 'touch'), ...some(KEYS)],
-    () => ['type', key()],
-    () => ['type', key()],
-    () => [
-      pick('expire', 'pexpire'),
-      key(),
-      pick(...ENDS),
-      ...pick<string[]>(
-        [],
-        [],
-        ['NX'],
-        ['XX'],
-        ['GT'],
-        ['LT'],
-        ['XX', 'GT'],
-        ['NX', 'XX'],
-        ['GT', 'LT'],
-        ['no'],
-      ),
-    ],
-    () => [pick('expireat', 'pexpireat'), key(), pick('99999999999', '99999999998', '1', 'x')],
-    () => [pick('ttl', 'pttl', 'expiretime', 'pexpiretime'), key()],
-    () => ['persist', key()],
-    () => ['keys', pick(...PATTERNS)],
-    () => ['dbsize'],
-    () => ['hset', key(), field(), value(), ...pick<string[]>([], [field(), value()], [field()])],
-    () => ['hset', key(), field(), value()],
-    () => ['hmset', key(), field(), value()],
-    () => ['hsetnx', key(), field(), value()],
-    () => ['hget', key(), field()],
-    () => ['hmget', key(), ...some(FIELDS)],
-    () => ['hgetall', key()],
-    () => ['hdel', key(), ...some(FIELDS)],
-    () => [pick('hexists', 'hstrlen'), key(), field()],
-    () => [pick('hlen', 'hkeys', 'hvals'), key()],
-    () => ['hincrby', key(), field(), pick(...NUMBERS)],
-    () => ['sadd', key(), ...some(FIELDS)],
-    () => ['sadd', key(), ...some(FIELDS)],
-    () => ['srem', key(), ...some(FIELDS)],
-    () => ['smembers', key()],
-    () => ['sismember', key(), field()],
-    () => ['smismember', key(), ...some(FIELDS)],
-    () => ['scard', key()],
-    () => [pick('sinter', 'sunion', 'sdiff'), ...some(KEYS)],
-    () => [pick('srandmember', 'hrandfield', 'spop'), key(), pick('0', 'x')],
-    () => ['select', pick('0', '1', '2', '16', 'x')],
-    () => ['echo', value()],
-    () => [pick('rename', 'renamenx'), key(), key()],
-    () => [
-      'copy',
-      key(),
-      key(),
-      ...pick<string[]>([], ['REPLACE'], ['DB', pick('0', '1', '16')], ['no']),
-    ],
-    () => ['smove', key(), key(), field()],
-    () => [pick('sinterstore', 'sunionstore', 'sdiffstore'), key(), ...some(KEYS)],
-    () => [
-      'sintercard',
-      pick('1', '2', '0', 'x'),
-      ...some(KEYS),
-      ...pick<string[]>([], ['LIMIT', pick('0', '1', '-1')]),
-    ],
-    () => ['msetnx', key(), value(), ...pick<string[]>([], [key(), value()], [key()])],
-    () => ['setrange', key(), pick('0', '3', '-1', 'x'), value()],
-    () => ['substr', key(), pick(...COUNTS), pick(...COUNTS)],
-    () => [pick('multi', 'exec', 'discard')],
-    () => ['watch', ...some(KEYS)],
-    () => ['unwatch'],
-    () => [pick('get', 'set', 'incr', 'hset', 'foo', 'config', 'object')],
-    () => [pick('lpush2', 'FOO'), key(), value()],
-  ]
-  return pick(...makers)()
-}
-
 /** The reply in the form in which both are compared. `name` is the command that it answers. */
 function normal(reply: WireReply, name: string): unknown {
   const { sign, text, items } = reply
@@ -176,6 +39,8 @@ function normal(reply: WireReply, name: string): unknown {
       ...flat.flatMap((one, at) => (at % 2 === 0 ? [`${one}=${flat[at + 1]}`] : [])).sort(),
     ]
   }
+  // A score has no negative zero here.
+  if (text === '-0') return `${sign}0`
   if (!NEARLY.has(name) || sign !== ':' || Number(text) < 0) return `${sign}${text}`
   return name.startsWith('p') ? Math.round(Number(text) / 20_000) : Math.round(Number(text) / 20)
 }
@@ -198,6 +63,27 @@ class Queue {
 }
 
 const SCRIPTS = [
+  [
+    'ZADD z 1.5 a',
+    'ZRANDMEMBER z',
+    'ZRANDMEMBER z -2 WITHSCORES',
+    'ZRANDMEMBER z 2 WITHSCORES',
+    'ZRANDMEMBER z -9223372036854775807 WITHSCORES',
+    'ZRANDMEMBER none',
+    'ZRANDMEMBER none -2',
+    'ZSCAN z 0',
+    'ZADD z inf b',
+    'ZINCRBY z -inf b',
+    'ZINCRBY z NX a',
+    'RPUSH l a',
+    'SCAN 0 COUNT 100 TYPE zset',
+    'SCAN 0 COUNT 100 TYPE list',
+    'OBJECT ENCODING l',
+    "EVAL return(redis.call('zrange','z',0,-1,'withscores')) 0",
+    "EVAL redis.setresp(3);return(redis.call('zrange','z',0,-1,'withscores')) 0",
+    "EVAL redis.setresp(3);return(redis.call('zscore','z','a').double*2) 0",
+    "EVAL return{redis.call('lpop','none',1),redis.call('lmpop',1,'l','left')} 0",
+  ],
   [
     'MULTI',
     'WAIT 0 0',
@@ -389,6 +275,11 @@ const EVENTFUL = [
   ['SDIFFSTORE', 't', 's', 'none'],
   ['SPOP', 's'],
   ['DEL', 't'],
+  ...[
+    'INCRBYFLOAT n 1.5; HINCRBYFLOAT h f 1.5; LPUSH l a b; RPUSH l c d; LPOP l; RPOP l; LTRIM l 0 0; LREM l 0 a',
+    'ZADD z 0 a 0 b 0 c 0 d 0 e 0 f; ZREMRANGEBYLEX z - [a; ZINCRBY z 1 b; ZRANGESTORE y z 0 1; ZUNIONSTORE y 1 z',
+    'ZINTERSTORE y 1 z; ZDIFFSTORE y 1 z; ZREM z c; ZREMRANGEBYSCORE z 1 1; ZREMRANGEBYRANK z 0 0; ZPOPMIN z; ZPOPMAX z',
+  ].flatMap(commandsOf),
 ]
 
 async function repliesTo(client: WireClient, script: readonly string[]): Promise<string[]> {
@@ -431,7 +322,7 @@ describe('random commands to redis-server and to a daemon', function () {
   it('tell a client the events that it asks for, and no others', async () => {
     const { socket } = await world.start({ allowFlush: true })
     const pairs = [redis!, socket].map((where) => [world.client(where), world.client(where)])
-    for (const letters of ['Kg', 'K$', 'Ks', 'Kh', 'Kx', 'Ks$', 'E$', 'K', 'g', '']) {
+    for (const letters of ['Kg', 'K$', 'Ks', 'Kh', 'Kl', 'Kz', 'Kx', 'Ks$', 'E$', 'K', 'g', '']) {
       const heard = pairs.map(async ([client, listener]) => {
         await client!.ask('FLUSHDB')
         await listener!.ask('CONFIG', 'SET', 'notify-keyspace-events', letters)
@@ -447,35 +338,38 @@ describe('random commands to redis-server and to a daemon', function () {
   })
 
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-    it(`have the same answers (seed ${seed})`, async () => {
-      const { socket } = await world.start()
-      const [theirs, ours] = [world.client(redis!), world.client(socket)]
-      const random = new Seeded(seed)
-      const listeners = [world.client(redis!), world.client(socket)]
-      for (const listener of listeners) {
-        await listener.ask('CONFIG', 'SET', 'notify-keyspace-events', 'KEA')
-        await listener.ask('PSUBSCRIBE', '*')
-      }
-      await theirs.ask('FLUSHALL')
-      if (seed % 2 === 0) for (const client of [theirs, ours]) await client.ask('HELLO', 3)
-      const queues = [new Queue(), new Queue()] as const
-      const history: string[] = []
-      for (let batch = 0; batch < BATCHES; batch++) {
-        const length = 1 + Math.floor(random.float() * 8)
-        const commands = Array.from({ length }, () => draw(random))
-        const answers = await Promise.all(
-          [theirs, ours].map((client: WireClient) => client.all(commands)),
-        )
-        for (const [at, command] of commands.entries()) {
-          history.push(JSON.stringify(command))
-          const [expected, found] = answers.map((replies, side) =>
-            queues[side as 0 | 1].compare(command[0]!, replies[at]!),
-          )
-          assert.deepEqual(found, expected, `after ${history.slice(-25).join('\n')}`)
+    for (const { subject, draw, batches, batchMax } of DRAWS) {
+      it(`have the same answers for ${subject} (seed ${seed})`, async () => {
+        const isOld = draw === drawCommand && seed % 4 >= 2
+        const { socket } = await world.start({}, { format: isOld ? 1 : 2 })
+        const [theirs, ours] = [world.client(redis!), world.client(socket)]
+        const random = new Seeded(seed)
+        const listeners = [world.client(redis!), world.client(socket)]
+        for (const listener of listeners) {
+          await listener.ask('CONFIG', 'SET', 'notify-keyspace-events', 'KEA')
+          await listener.ask('PSUBSCRIBE', '*')
         }
-        const [events, ownEvents] = await Promise.all(listeners.map(eventsUntilNow))
-        assert.deepEqual(ownEvents, events, `events of ${history.slice(-length).join('\n')}`)
-      }
-    })
+        await theirs.ask('FLUSHALL')
+        if (seed % 2 === 0) for (const client of [theirs, ours]) await client.ask('HELLO', 3)
+        const queues = [new Queue(), new Queue()] as const
+        const history: string[] = []
+        for (let batch = 0; batch < batches; batch++) {
+          const length = 1 + Math.floor(random.float() * batchMax)
+          const commands = Array.from({ length }, () => draw(random))
+          const answers = await Promise.all(
+            [theirs, ours].map((client: WireClient) => client.all(commands)),
+          )
+          for (const [at, command] of commands.entries()) {
+            history.push(JSON.stringify(command))
+            const [expected, found] = answers.map((replies, side) =>
+              queues[side as 0 | 1].compare(command[0]!, replies[at]!),
+            )
+            assert.deepEqual(found, expected, `after ${history.slice(-25).join('\n')}`)
+          }
+          const [events, ownEvents] = await Promise.all(listeners.map(eventsUntilNow))
+          assert.deepEqual(ownEvents, events, `events of ${history.slice(-length).join('\n')}`)
+        }
+      })
+    }
   }
 })

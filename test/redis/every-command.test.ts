@@ -113,6 +113,53 @@ SUNIONSTORE o m n                   :2
 SMOVE m o x                         :0
 SRANDMEMBER n                       "b"
 SPOP n                              "b"
+INCRBYFLOAT f 0.5                   "0.5"
+HINCRBYFLOAT h g 0.25               "7.25"
+RPUSH l b c                         :2
+LPUSH l a                           :3
+RPUSHX l d                          :4
+LPUSHX l a                          :5
+LREM l 1 a                          :1
+LRANGE l 1 -1                       *["b" "c" "d"]
+LINDEX l -1                         "d"
+LPOS l c                            :2
+LTRIM l 0 2                         +OK
+LLEN l                              :3
+LPOP l                              "a"
+RPOP l                              "c"
+LMPOP 2 none l LEFT                 *["l" *["b"]]
+ZADD z 1 a 2 b 3 c 4 d              :4
+ZINCRBY z 0.5 a                     "1.5"
+ZREM z d e                          :1
+ZCARD z                             :3
+ZSCORE z b                          "2"
+ZMSCORE z c x                       *["3" $-1]
+ZRANK z c                           :2
+ZREVRANK z c                        :0
+ZCOUNT z 2 +inf                     :2
+ZRANGE z 0 0 WITHSCORES             *["a" "1.5"]
+ZREVRANGE z 0 1                     *["c" "b"]
+ZRANGEBYSCORE z (2 3                *["c"]
+ZREVRANGEBYSCORE z 3 2              *["c" "b"]
+ZSCAN z 0 MATCH a                   *["0" *["a" "1.5"]]
+ZUNION 2 z m WITHSCORES             *["a" "2.5" "b" "3" "c" "3"]
+ZINTER 2 z m                        *["a" "b"]
+ZDIFF 2 z m                         *["c"]
+ZINTERCARD 2 z m                    :2
+ZINTERSTORE y 2 z m                 :2
+ZDIFFSTORE y 2 z m                  :1
+ZRANDMEMBER y                       "c"
+ZUNIONSTORE y 2 z m WEIGHTS 0 0     :3
+ZRANGEBYLEX y [b +                  *["b" "c"]
+ZREVRANGEBYLEX y (c -               *["b" "a"]
+ZLEXCOUNT y - +                     :3
+ZREMRANGEBYLEX y - [a               :1
+ZREMRANGEBYRANK y 0 0               :1
+ZREMRANGEBYSCORE y 0 0              :1
+ZRANGESTORE y z 0 1                 :2
+ZPOPMIN z                           *["a" "1.5"]
+ZPOPMAX z                           *["c" "3"]
+ZMPOP 1 z MIN                       *["z" *[*["b" "2"]]]
 HEARSAY.SIBLINGS s                  *["7"]
 HEARSAY.CONVERGED                   :1
 HEARSAY.STATUS                      *["name" "edge-7" "version" "1.2.3" "peer_id" "12D3KooWSelf" "completeness" "complete" "peers" :1 "missing" :2 "behind" :5]

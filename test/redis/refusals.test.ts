@@ -11,7 +11,7 @@ describe('a refused Redis command', () => {
   for (const [what, line, message] of [
     ['an unknown one', 'geoadd private 1 1 x', /command GEOADD: hearsay does not have it/],
     ['an unknown subcommand', 'CLIENT tracking private', /command CLIENT TRACKING: hearsay does/],
-    ['an unknown one in a transaction', 'MULTI; LPUSH private 1; EXEC', /command LPUSH: /],
+    ['an unknown one in a transaction', 'MULTI; PFADD private 1; EXEC', /command PFADD: /],
     ['one whose name is no word', 'private\u001b[2J', /command \(unreadable\): /],
     ['FLUSHDB', 'FLUSHDB', /command FLUSHDB: .*redis\.allowFlush$/],
     ['a long key', `SET ${LONG_KEY} private; GET a`, /command SET: .* have 2000 bytes/],
@@ -23,6 +23,7 @@ describe('a refused Redis command', () => {
     ['a setting', 'CONFIG SET requirepass private', /command CONFIG SET: only notify-keyspace/],
     ['FLUSHALL', 'FLUSHALL', /command FLUSHALL: .*redis\.allowFlush$/],
     ['a blocking pop', 'BLPOP private 0', /command BLPOP: .*two machines could take the same job/],
+    ['an edit of a list', 'LSET private 0 a', /command LSET: .*only by pushes and removals, bec/],
     ['a stream', 'XADD private * a 1', /command XADD: hearsay has no streams, because/],
     ['a cluster', 'CLUSTER SLOTS', /command CLUSTER: .*cluster support disabled/],
     ['a wrong password', 'AUTH somebody private', /command AUTH: WRONGPASS/],

@@ -143,7 +143,7 @@ export class RedisWorld {
   /** The server of a lone daemon's core. */
   async start(
     redis: DaemonConfig['redis'] = {},
-    options: Partial<RedisServerOptions> = {},
+    { format = 2, ...options }: Partial<RedisServerOptions> & { format?: 1 | 2 } = {},
   ): Promise<{ server: RedisServer; driver: CoreDriver; socket: string }> {
     const network = liveNetwork()
     const data = await this.#drivers.dataDirectory()
@@ -152,6 +152,7 @@ export class RedisWorld {
     const driver = await this.#drivers.start('a', transport, data, undefined, (keys) =>
       server?.changed(keys),
     )
+    driver.map.format = format
     const socket = { path: path.join(data.path, 'hearsay.sock'), mode: 0o600 }
     const config = options.config ?? { ...defaultConfig(data.path), socket }
     server = await startRedisServer({

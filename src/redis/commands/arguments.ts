@@ -7,6 +7,7 @@ import { Failure } from '../resp/reply.ts'
 
 export const SYNTAX = 'ERR syntax error'
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range'
+export const NOT_A_FLOAT = 'ERR value is not a valid float'
 
 export function wrongNumber(command: string): Failure {
   return new Failure(`ERR wrong number of arguments for '${command}' command`)
@@ -81,6 +82,13 @@ export class Arguments {
   /** Not exact above 2^53, which no length, count or position needs. */
   integer(at: number, message = NOT_AN_INTEGER): number {
     return Number(this.bigint(at, message))
+  }
+
+  /** `message` is also that for a word that is no number. */
+  atLeast(at: number, least: number, message: string): number {
+    const number = this.integer(at, message)
+    if (number < least) throw new Failure(message)
+    return number
   }
 
   /** The number of a database. */

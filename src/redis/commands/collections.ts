@@ -94,7 +94,7 @@ export function cursorAt(args: Arguments, at: number): string {
   return String(BigInt(cursor))
 }
 
-/** HSCAN and SSCAN. */
+/** HSCAN, SSCAN and ZSCAN. */
 export function scanEntries(
   view: ReadView,
   args: Arguments,
@@ -120,7 +120,7 @@ export function scanEntries(
   return ['0', found]
 }
 
-const COUNT_OUT_OF_RANGE = 'ERR value is out of range'
+export const COUNT_OUT_OF_RANGE = 'ERR value is out of range'
 
 /** HRANDFIELD and SRANDMEMBER: one entry; some different ones; or, with a negative count, some that may repeat. */
 export function choosing(
@@ -174,7 +174,7 @@ export function chosenOf<T>(all: T[], count: number): T[] {
 }
 
 /** As many as one answer may have. The client chooses the count, and a large one costs it nothing. */
-const DRAWN_MAX = 1_000_000
+export const DRAWN_MAX = 1_000_000
 
 function drawnOf<T>(all: readonly T[], count: number): T[] {
   return Array.from({ length: count }, () => all[Math.floor(Math.random() * all.length)]!)

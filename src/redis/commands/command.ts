@@ -101,6 +101,8 @@ interface Common {
   readonly arity: number
   /** Positions of its keys: the first, the last (negative: from the end), and the step. */
   readonly keys: readonly [first: number, last: number, step: number]
+  /** Position of a word that says how many further keys follow it. */
+  readonly keyCountAt?: number
 }
 
 export interface ReadCommand extends Common {
@@ -153,7 +155,11 @@ export function hasArity({ arity }: Command, words: number): boolean {
 
 const ONE_KEY = [1, 1, 1] as const
 export const ALL_KEYS = [1, -1, 1] as const
-const NO_KEYS = [0, 0, 0] as const
+export const NO_KEYS = [0, 0, 0] as const
+
+export function withKeyCount<T extends Command>(keyCountAt: number, command: T): T {
+  return { ...command, keyCountAt }
+}
 
 export function read(
   arity: number,

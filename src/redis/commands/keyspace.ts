@@ -106,10 +106,13 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
   }
 }
 
+/** Those that Redis has for large collections. */
+const ENCODINGS = { hash: 'hashtable', set: 'hashtable', zset: 'skiplist', list: 'quicklist' }
+
 function encodingAt(view: ReadView, key: string): string | null {
   const kind: KeyKind | undefined = kindOf(view, key, view.wall)
   if (kind === undefined) return null
-  if (isCollection(kind)) return 'hashtable'
+  if (isCollection(kind)) return ENCODINGS[kind]
   const bytes = bytesOf(stringAt(view, key)!)
   if (integerOf(bytes) !== undefined) return 'int'
   return bytes.length <= 44 ? 'embstr' : 'raw'

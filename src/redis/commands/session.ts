@@ -79,7 +79,9 @@ function wait(client: Caller, args: Arguments): Reply | Promise<Reply> {
 function flagsOf(command: Command): string[] {
   if (command.does === 'script')
     return [command.isReadOnly ? 'readonly' : 'write', 'noscript', 'movablekeys']
-  return command.does === 'write' ? ['write'] : command.does === 'connection' ? [] : ['readonly']
+  if (command.does === 'connection') return []
+  const access = command.does === 'write' ? 'write' : 'readonly'
+  return command.keyCountAt === undefined ? [access] : [access, 'movablekeys']
 }
 
 function describe(name: string, command: Command): Reply {

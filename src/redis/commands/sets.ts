@@ -4,7 +4,7 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { choosing, entriesAt, randomEntries, removing, scanEntries, sizeAt } from './collections.ts'
-import { ALL_KEYS, read, scanCommand, write } from './command.ts'
+import { ALL_KEYS, NO_KEYS, read, scanCommand, withKeyCount, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import { storing as storingSet } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
@@ -165,5 +165,5 @@ export const SETS: Commands = {
   sinterstore: storing(inAll, 'sinterstore'),
   sdiffstore: storing(inFirstAlone, 'sdiffstore'),
   sunionstore: storing(inAny, 'sunionstore'),
-  sintercard: read(-3, countCommon, [0, 0, 0]),
+  sintercard: withKeyCount(1, read(-3, countCommon, NO_KEYS)),
 }

@@ -8,8 +8,13 @@ import type { Command, Commands } from './command.ts'
 import { COPYING } from './copying.ts'
 import { EXPIRY } from './expiry.ts'
 import { FLEET } from './fleet.ts'
+import { FLOATS } from './floats.ts'
 import { HASHES } from './hashes.ts'
 import { KEYSPACE } from './keyspace.ts'
+import { COMBINATIONS } from './ordered/combinations.ts'
+import { LISTS } from './ordered/lists.ts'
+import { RANGES } from './ordered/ranges.ts'
+import { SORTED_SETS } from './ordered/sorted-sets.ts'
 import { PUBSUB } from './pubsub.ts'
 import { UnknownCommand, UNSUPPORTED_BY_DESIGN } from '../monitoring/refusals.ts'
 import type { Failure } from '../resp/reply.ts'
@@ -29,6 +34,11 @@ export const COMMANDS: Commands = {
   ...COPYING,
   ...HASHES,
   ...SETS,
+  ...SORTED_SETS,
+  ...RANGES,
+  ...COMBINATIONS,
+  ...LISTS,
+  ...FLOATS,
   ...PUBSUB,
   ...SCRIPTING,
   ...FLEET,

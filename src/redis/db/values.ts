@@ -6,7 +6,7 @@ import { Failure } from '../resp/reply.ts'
 
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value'
 
-/** Undefined if the key does not exist. Throws WRONGTYPE for a hash or a set. */
+/** Undefined if the key does not exist. Throws WRONGTYPE for a collection. */
 export function stringAt(view: ReadView, key: string): CellValue | undefined {
   const value = readCellOf(view, key, key, view.wall)
   if (value === undefined && view.hasKinds && kindOf(view, key, view.wall) !== undefined) {

@@ -16,12 +16,16 @@ const NO_QUEUES =
   'hearsay has no blocking pops and no moves between lists, because two machines could take the same job. Keep job queues on Redis'
 const NO_STREAMS =
   'hearsay has no streams, because machines cannot agree on one order of entries, and two could take the same job. Keep streams and job queues on Redis'
+const NO_EDITS =
+  'hearsay changes lists only by pushes and removals, because an index or a neighbour can be another element on another machine. Use a hash or a sorted set'
 
-/** Commands that promise "only one", which no leaderless map can keep, with the reason. */
+/** Commands whose promise no leaderless map can keep, with the reason. */
 export const UNSUPPORTED_BY_DESIGN: ReadonlyMap<string, string> = new Map([
   ...'blpop brpop blmpop bzpopmin bzpopmax bzmpop lmove blmove rpoplpush brpoplpush'
     .split(' ')
     .map((name) => [name, NO_QUEUES] as const),
+  ['lset', NO_EDITS],
+  ['linsert', NO_EDITS],
   ...'xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim'
     .split(' ')
     .map((name) => [name, NO_STREAMS] as const),

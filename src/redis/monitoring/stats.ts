@@ -8,17 +8,22 @@ import { isThere } from '../db/values.ts'
 /** What is needed of a `ReadCommand`. */
 interface Read {
   readonly keys: readonly [first: number, last: number, step: number]
+  readonly keyCountAt?: number
   readonly run: (view: IndexedView, args: Arguments) => Reply
 }
 
 export function keyPositions(
-  { keys: [first, last, step] }: Pick<Read, 'keys'>,
+  { keys: [first, last, step], keyCountAt }: Pick<Read, 'keys' | 'keyCountAt'>,
   args: Arguments,
 ): number[] {
   const positions: number[] = []
-  if (first === 0) return positions
   const end = last < 0 ? args.length + last : last
-  for (let at = first; at <= end; at += step) positions.push(at)
+  for (let at = first; first > 0 && at <= end; at += step) positions.push(at)
+  if (keyCountAt === undefined) return positions
+  const lastCounted = keyCountAt + Number(args.text(keyCountAt))
+  // Then the command fails, and reads no key.
+  if (lastCounted >= args.length) return positions
+  for (let at = keyCountAt + 1; at <= lastCounted; at++) positions.push(at)
   return positions
 }
 

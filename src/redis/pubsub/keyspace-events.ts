@@ -12,6 +12,7 @@ import {
   isVisible,
   keyTtlOf,
   parseCell,
+  pushedTo,
   readCellOf,
   stateOf,
   withName,
@@ -28,22 +29,17 @@ import { endOf, isThere } from '../db/values.ts'
 /** Letters that stand for kinds of events, in the order in which Redis shows them; `A` is all of these. */
 const ALL = 'g$lshzxetd'
 const OTHERS = 'KEmn'
-const LETTERS: Readonly<Record<string, string>> = {
-  set: '$',
-  append: '$',
-  setrange: '$',
-  incrby: '$',
-  hset: 'h',
-  hincrby: 'h',
-  hdel: 'h',
-  sadd: 's',
-  srem: 's',
-  spop: 's',
-  sinterstore: 's',
-  sunionstore: 's',
-  sdiffstore: 's',
-  expired: 'x',
+const EVENTS = {
+  $: 'set append setrange incrby incrbyfloat',
+  l: 'lpush rpush lpop rpop ltrim lrem',
+  s: 'sadd srem spop sinterstore sunionstore sdiffstore',
+  h: 'hset hincrby hincrbyfloat hdel',
+  z: 'zadd zincr zrem zpopmin zpopmax zremrangebyrank zremrangebyscore zremrangebylex zrangestore zinterstore zunionstore zdiffstore',
+  x: 'expired',
 }
+const LETTERS: Readonly<Record<string, string>> = Object.fromEntries(
+  Object.entries(EVENTS).flatMap(([letter, all]) => all.split(' ').map((event) => [event, letter])),
+)
 const GENERAL = 'g'
 const BAD_LETTER =
   "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
@@ -180,19 +176,21 @@ function endedBy(
 
 function ofString(view: ReadView, key: string): string | undefined {
   const value = readCellOf(view, key, key, view.wall)
+  if (typeof value?.number === 'string') return 'incrbyfloat'
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
   if (isThere(view, key)) return undefined
   // A deleted counter leaves a tombstone for a while, which is visible and shows nothing.
   return view.siblings(key).some((item) => !isVisible(item, view.wall)) ? 'expired' : 'del'
 }
 
-function ofCell(view: ReadView, name: string, { key, letter }: Cell): string | undefined {
+function ofCell(view: ReadView, name: string, { key, letter, field }: Cell): string | undefined {
   if (letter === 't' || letter === 'e') {
     if (!isThere(view, key)) return undefined
     return endOf(view, key) === 0 ? 'persist' : 'expire'
   }
   const isHere = readCellOf(view, key, name, view.wall) !== undefined
   if (!isHere && isLeftOver(view, key, name)) return undefined
+  if (isHere && letter === 'list' && pushedTo(field) === 'left') return 'lpush'
   const { add, remove } = BY_LETTER[letter]
   return isHere ? add : (remove ?? 'lrem')
 }

@@ -18,6 +18,10 @@ export const FIXTURES: Readonly<Record<string, Fixture>> = {
   set: { element: 'SADD set m#' },
   hash: { element: 'HSET hash f# 1' },
   counts: { element: 'HINCRBY counts f# 1' },
+  zset: { element: 'ZADD zset # m#' },
+  board: { element: 'ZINCRBY board # m#' },
+  names: { element: 'ZADD names 0 m#' },
+  list: { element: 'RPUSH list e#' },
   'ttl:#': { database: 1, element: 'SET ttl:# value EX 86400' },
   /** Deleted counters leave tombstones, which stay for days. */
   'gone:#': { database: 2, element: 'INCR gone:#', after: 'DEL gone:#' },
@@ -61,6 +65,7 @@ export const ROWS: readonly Row[] = [
   flat('GETDEL key:#; SET key:# value'),
   flat('APPEND key:# more; SETRANGE key:# 0 V'),
   flat('INCR n; DECR n; INCRBY n 2; DECRBY n 2', 'key:#'),
+  flat('INCRBYFLOAT f 0.1; HINCRBYFLOAT counts float# 0.1'),
   flat('HEARSAY.SIBLINGS key:#'),
 
   // Hashes.
@@ -89,6 +94,33 @@ export const ROWS: readonly Row[] = [
   linear('SMEMBERS set'),
   linear('SUNION set small'),
   bulk('SUNIONSTORE copy set small'),
+
+  // Sorted sets.
+  flat('ZADD zset GT #.5 m#; ZCARD zset; ZRANK zset m#; ZREVRANK zset m#'),
+  flat('ZINCRBY board 1.5 m#; ZSCORE board m#; ZMSCORE board m# m0'),
+  flat('ZREM board m#; ZINCRBY board # m#; ZCARD board'),
+  flat('ZRANGE zset 500 509 WITHSCORES; ZREVRANGE zset 0 9; ZCOUNT zset -inf +inf'),
+  flat('ZRANGEBYSCORE zset 0 +inf LIMIT 500 10; ZREVRANGEBYSCORE zset +inf 0 LIMIT 0 10'),
+  flat('ZRANGEBYLEX names [m5 + LIMIT 0 10; ZREVRANGEBYLEX names + - LIMIT 0 10'),
+  flat('ZREMRANGEBYLEX names [m# [m#; ZADD names 0 m#; ZLEXCOUNT names - +'),
+  flat(
+    'ZADD zset -1 low; ZREMRANGEBYSCORE zset -inf (0; ZADD zset -1 low; ZREMRANGEBYRANK zset 0 0',
+  ),
+  flat('ZPOPMIN zset; ZADD zset # min#; ZPOPMAX zset; ZADD zset # max#'),
+  flat('ZMPOP 1 board MIN; ZINCRBY board 1000000 popped#'),
+  flat('ZRANDMEMBER board 5 WITHSCORES; ZSCAN zset 0'),
+  flat('ZADD few 1 m0; ZINTER 2 names few; ZDIFF 2 few names; ZINTERCARD 2 names names LIMIT 5'),
+  flat('ZINTERSTORE top 2 names few; ZDIFFSTORE top 2 few names; ZRANGESTORE top zset 0 4'),
+  linear('ZRANGE zset 0 -1 WITHSCORES'),
+  linear('ZUNION 2 zset few'),
+
+  // Lists.
+  flat('LPUSH list new; RPOP list; RPUSH list new; LPOP list'),
+  flat('LPUSHX list new; LTRIM list 0 -2; RPUSHX list new; LMPOP 1 list RIGHT'),
+  flat('LRANGE list 500 509; LINDEX list 500; LLEN list'),
+  flat('LPUSH list first; LPOS list first; LREM list 1 first'),
+  linear('LRANGE list 0 -1'),
+  linear('LPOS list none; LREM list 0 none'),
 
   // Keys.
   flat('EXISTS set; TOUCH set; TYPE set; OBJECT ENCODING set'),
@@ -129,6 +161,11 @@ export const ROWS: readonly Row[] = [
   bulk('DEL set'),
   bulk('RENAME hash copy'),
   bulk('DEL counts'),
+  bulk('ZUNIONSTORE top 2 zset few'),
+  bulk('ZREMRANGEBYSCORE zset -inf +inf'),
+  bulk('ZPOPMIN board 1000000'),
+  bulk('COPY list feed'),
+  bulk('LTRIM list 0 0'),
   bulk('FLUSHDB', 'ttl:#'),
   bulk('FLUSHALL', 'key:#'),
 ]

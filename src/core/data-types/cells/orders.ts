@@ -16,7 +16,7 @@ export interface Ranked {
   readonly score: number
 }
 
-function compare(a: Ranked, b: Ranked): number {
+export function compareRanked(a: Ranked, b: Ranked): number {
   if (a.score !== b.score) return a.score < b.score ? -1 : 1
   return a.field === b.field ? 0 : a.field < b.field ? -1 : 1
 }
@@ -40,7 +40,7 @@ export class Order implements Ranks {
   alive: ReadonlyMap<string, boolean> = new Map()
   /** The logs of uncommitted changes that it includes, and how much of each. */
   included: { log: readonly string[]; length: number }[] = []
-  readonly #tree = new RangeIndex<Ranked>({ compare })
+  readonly #tree = new RangeIndex<Ranked>({ compare: compareRanked })
   readonly #byField = new Map<string, Ranked>()
 
   get size(): number {
@@ -57,7 +57,7 @@ export class Order implements Ranks {
 
   rankOf(field: string): number | undefined {
     const part = this.#byField.get(field)
-    return part && this.#tree.rank((one) => compare(one, part))
+    return part && this.#tree.rank((one) => compareRanked(one, part))
   }
 
   countWhile(isBefore: (part: Ranked) => boolean): number {
@@ -67,7 +67,7 @@ export class Order implements Ranks {
   slice(start: number, end: number): Ranked[] {
     const first = this.#tree.at(start)
     if (first === undefined) return []
-    const cursor = this.#tree.from((part) => compare(part, first))
+    const cursor = this.#tree.from((part) => compareRanked(part, first))
     return Array.from({ length: Math.min(end, this.size) - start }, () => cursor.take()!)
   }
 

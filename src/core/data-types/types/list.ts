@@ -39,8 +39,10 @@ export const LIST_OPERATIONS: Operations<'lpush' | 'rpush' | 'lpop' | 'rpop' | '
   rpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'right', [value]) }),
   lpop: (txn, key) => popped(popElement(txn, key, 'left')),
   rpop: (txn, key) => popped(popElement(txn, key, 'right')),
-  ltrim: (txn, key, { start, stop }, progress) => removed(trimList(txn, key, start, stop, progress)),
-  lrem: (txn, key, { value, count = 0 }, progress) => removed(removeElements(txn, key, value, count, progress)),
+  ltrim: (txn, key, { start, stop }, progress) =>
+    removed(trimList(txn, key, start, stop, progress)),
+  lrem: (txn, key, { value, count = 0 }, progress) =>
+    removed(removeElements(txn, key, value, count, progress)),
 }
 
 function popped(element: Uint8Array | undefined): Outcome {
@@ -52,13 +54,23 @@ function removed(count: number): Outcome {
 }
 
 /** The value of a part that `ranksOf` has given. Undefined if it was removed since. */
-export function elementAt(view: MapView, key: string, { field }: Ranked, wallMs: number): Uint8Array | undefined {
+export function elementAt(
+  view: MapView,
+  key: string,
+  { field }: Ranked,
+  wallMs: number,
+): Uint8Array | undefined {
   const cell = readCellOf(view, key, cellName(key, 'list', field), wallMs)
   return cell && bytesOf(cell)
 }
 
 /** LPUSH and RPUSH: each value goes to the end in its turn. Returns the length of the list. */
-export function pushElements(txn: WriteTransaction, key: string, end: End, values: readonly Uint8Array[]): number {
+export function pushElements(
+  txn: WriteTransaction,
+  key: string,
+  end: End,
+  values: readonly Uint8Array[],
+): number {
   const exists = needKind(txn, key, ['list'])
   txn.needFormat2('lists')
   for (const value of values) txn.checkValue(value)
@@ -86,7 +98,12 @@ function nextPosition(wallMs: number, end: End, last: Ranked | undefined): bigin
   return ZERO + sign * (afterLast > byTime ? afterLast : byTime)
 }
 
-function positionOf({ field }: Ranked): bigint {
+/** The end at which an element was added, by its name. */
+export function pushedTo(field: string): End {
+  return positionOf({ field }) < ZERO ? 'left' : 'right'
+}
+
+function positionOf({ field }: Pick<Ranked, 'field'>): bigint {
   let position = 0n
   for (let at = 0; at < 8; at++) position = (position << 8n) | BigInt(field.charCodeAt(at))
   return position
@@ -109,7 +126,13 @@ export function popElement(txn: WriteTransaction, key: string, end: End): Uint8A
 }
 
 /** LTRIM: keeps the ranks from `start` to `stop`. It stores no limit. Returns how many it has removed. */
-export function trimList(txn: WriteTransaction, key: string, start: number, stop: number, progress: Progress): number {
+export function trimList(
+  txn: WriteTransaction,
+  key: string,
+  start: number,
+  stop: number,
+  progress: Progress,
+): number {
   return removeRanked(txn, key, 'list', progress, (ranks) => {
     const [first, end] = rankRange(ranks.size, start, stop)
     return [...ranks.slice(0, first), ...ranks.slice(end, ranks.size)]
@@ -117,7 +140,13 @@ export function trimList(txn: WriteTransaction, key: string, start: number, stop
 }
 
 /** LREM: the first `count` elements with this value; the last ones if it is negative, all if it is 0. Returns how many. */
-export function removeElements(txn: WriteTransaction, key: string, value: Uint8Array, count: number, progress: Progress): number {
+export function removeElements(
+  txn: WriteTransaction,
+  key: string,
+  value: Uint8Array,
+  count: number,
+  progress: Progress,
+): number {
   return removeRanked(txn, key, 'list', progress, (ranks) => {
     const found: Ranked[] = []
     const wanted = Math.abs(count) || Infinity

@@ -1,0 +1,168 @@
+/** Unions, intersections and differences of sorted sets. A set counts as one whose scores are 1. */
+import { cellName, compareRanked, kindOf, readCellOf } from '../../../core/data-types/index.ts'
+import type { Ranked } from '../../../core/data-types/index.ts'
+import type { ReadView } from '../../db/read-view.ts'
+import { Failure } from '../../resp/reply.ts'
+import { SYNTAX } from '../arguments.ts'
+import type { Arguments } from '../arguments.ts'
+import { entriesAt, sizeAt } from '../collections.ts'
+import { NO_KEYS, read, withKeyCount, write } from '../command.ts'
+import type { Commands } from '../command.ts'
+import { PART_BYTES, ranksAt } from './ranks.ts'
+import { membersReply, scoreArgument, storingScores } from './scores.ts'
+
+/** A key that is read only as far as needed. */
+interface Input {
+  readonly size: number
+  weight: number
+  scoreOf(member: string): number | undefined
+  members(): Iterable<Ranked>
+}
+
+function inputAt(view: ReadView, key: string): Input {
+  if (kindOf(view, key, view.wall) === 'set') {
+    return {
+      size: sizeAt(view, key, 'm'),
+      weight: 1,
+      scoreOf: (member) => readCellOf(view, key, cellName(key, 'm', member), view.wall) && 1,
+      *members() {
+        for (const { field } of entriesAt(view, key, 'm', PART_BYTES)) yield { field, score: 1 }
+      },
+    }
+  }
+  const ranks = ranksAt(view, key, 'zset')
+  return {
+    size: ranks.size,
+    weight: 1,
+    scoreOf: (member) => ranks.get(member)?.score,
+    *members() {
+      for (let rank = 0; rank < ranks.size; rank++) {
+        view.reserve(PART_BYTES)
+        yield ranks.at(rank)!
+      }
+    },
+  }
+}
+
+type Aggregate = (total: number, score: number) => number
+
+/** Redis takes 0 for what is not a number: infinity times 0, or minus infinity. */
+const orZero = (score: number): number => score || 0
+const sum: Aggregate = (total, score) => orZero(total + score)
+const AGGREGATES = new Map<string, Aggregate>([
+  ['SUM', sum],
+  ['MIN', (total, score) => (score < total ? score : total)],
+  ['MAX', (total, score) => (score > total ? score : total)],
+])
+
+type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Iterable<Ranked>
+
+/** Redis adds in this order, too, and a sum of doubles depends on it. */
+const smallestFirst = (inputs: readonly Input[]): Input[] =>
+  inputs.toSorted((a, b) => a.size - b.size)
+
+function* union(inputs: readonly Input[], aggregate: Aggregate): Generator<Ranked> {
+  const totals = new Map<string, number>()
+  for (const input of smallestFirst(inputs)) {
+    for (const { field, score } of input.members()) {
+      const [total, weighted] = [totals.get(field), orZero(score * input.weight)]
+      totals.set(field, total === undefined ? weighted : aggregate(total, weighted))
+    }
+  }
+  for (const [field, score] of totals) yield { field, score }
+}
+
+function* intersection(inputs: readonly Input[], aggregate: Aggregate): Generator<Ranked> {
+  const [smallest, ...others] = smallestFirst(inputs) as [Input, ...Input[]]
+  for (const { field, score } of smallest.members()) {
+    let total = orZero(score * smallest.weight)
+    const isInAll = others.every((input) => {
+      const other = input.scoreOf(field)
+      if (other !== undefined) total = aggregate(total, other * input.weight)
+      return other !== undefined
+    })
+    if (isInAll) yield { field, score: total }
+  }
+}
+
+function* difference([first, ...others]: readonly Input[]): Generator<Ranked> {
+  for (const member of first!.members()) {
+    if (others.every((input) => input.scoreOf(member.field) === undefined)) yield member
+  }
+}
+
+type Option = 'WEIGHTS' | 'AGGREGATE' | 'WITHSCORES' | 'LIMIT'
+
+interface Form {
+  name: string
+  combine: Combine
+  /** The position of the number of keys. */
+  countAt: number
+  options: readonly Option[]
+}
+
+/** In any order. As in Redis, a key of a wrong type is reported before a wrong option. */
+function combined(
+  view: ReadView,
+  args: Arguments,
+  { name, combine, countAt, options }: Form,
+): { members: Ranked[]; withScores: boolean } {
+  const count = args.integer(countAt)
+  if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${name}' command`)
+  if (countAt + count >= args.length) throw new Failure(SYNTAX)
+  const inputs = Array.from({ length: count }, (_, at) => inputAt(view, args.key(countAt + 1 + at)))
+  let aggregate: Aggregate | undefined = sum
+  let withScores = false
+  let limit = 0
+  for (let at = countAt + count + 1; at < args.length; at++) {
+    const word = options.find((option) => option === args.word(at))
+    const left = args.length - at - 1
+    if (word === 'WEIGHTS' && left >= count) {
+      for (const input of inputs)
+        input.weight = scoreArgument(args, ++at, 'ERR weight value is not a float')
+    } else if (word === 'AGGREGATE' && left > 0) aggregate = AGGREGATES.get(args.word(++at))
+    else if (word === 'LIMIT' && left > 0)
+      limit = args.atLeast(++at, 0, "ERR LIMIT can't be negative")
+    else if (word === 'WITHSCORES') withScores = true
+    else throw new Failure(SYNTAX)
+    if (aggregate === undefined) throw new Failure(SYNTAX)
+  }
+  const members: Ranked[] = []
+  for (const member of combine(inputs, aggregate)) if (members.push(member) === limit) break
+  return { members, withScores }
+}
+
+/** The command that replies with the result, and the one that stores it. */
+function combining(name: string, combine: Combine, options: readonly Option[]): Commands {
+  const replied: Form = { name, combine, countAt: 1, options: [...options, 'WITHSCORES'] }
+  const stored: Form = { name: `${name}store`, combine, countAt: 2, options }
+  const replying = read(
+    -3,
+    (view, args) => {
+      const { members, withScores } = combined(view, args, replied)
+      return membersReply(members.sort(compareRanked), withScores)
+    },
+    NO_KEYS,
+  )
+  const storing = write(-4, (args, notify) =>
+    storingScores(
+      args.target(1),
+      (txn) => combined(txn, args, stored).members,
+      stored.name,
+      notify,
+    ),
+  )
+  return { [name]: withKeyCount(1, replying), [stored.name]: withKeyCount(2, storing) }
+}
+
+const COUNTED: Form = { name: 'zintercard', combine: intersection, countAt: 1, options: ['LIMIT'] }
+
+export const COMBINATIONS: Commands = {
+  ...combining('zunion', union, ['WEIGHTS', 'AGGREGATE']),
+  ...combining('zinter', intersection, ['WEIGHTS', 'AGGREGATE']),
+  ...combining('zdiff', difference, []),
+  zintercard: withKeyCount(
+    1,
+    read(-3, (view, args) => combined(view, args, COUNTED).members.length, NO_KEYS),
+  ),
+}

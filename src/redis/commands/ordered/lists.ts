@@ -1,0 +1,144 @@
+/** Lists, for feeds and logs. */
+import {
+  elementAt,
+  pushElements,
+  rankRange,
+  removeElements,
+  trimList,
+} from '../../../core/data-types/index.ts'
+import type { End, Ranked } from '../../../core/data-types/index.ts'
+import { sameBytes } from '../../../core/dots/bytes.ts'
+import type { ReadView } from '../../db/read-view.ts'
+import { isKind } from '../../db/values.ts'
+import { aggregate, Failure, OK } from '../../resp/reply.ts'
+import type { Reply } from '../../resp/reply.ts'
+import { SYNTAX, wrongNumber } from '../arguments.ts'
+import type { Arguments } from '../arguments.ts'
+import { read, write } from '../command.ts'
+import type { Commands, WriteCommand } from '../command.ts'
+import {
+  inSteps,
+  notifyRemoval,
+  popCount,
+  popping,
+  poppingFirst,
+  ranksAt,
+  sliceOf,
+} from './ranks.ts'
+import type { PopEnd } from './ranks.ts'
+
+const valueOf = (view: ReadView, key: string, part: Ranked): Uint8Array =>
+  elementAt(view, key, part, view.wall)!
+
+const HEAD: PopEnd<Uint8Array> = { kind: 'list', isLast: false, event: 'lpop', read: valueOf }
+const TAIL: PopEnd<Uint8Array> = { kind: 'list', isLast: true, event: 'rpop', read: valueOf }
+
+function push(end: End, { needsKey = false } = {}): WriteCommand {
+  return write(-3, (args, notify) => {
+    const key = args.target(1)
+    let length = 0
+    const pushAll = inSteps(args.all.slice(2), (txn, values) => {
+      length = pushElements(txn, key, end, values)
+    })
+    return (txn) => {
+      if (needsKey && length === 0 && !isKind(txn, key, 'list')) return 0
+      pushAll(txn)
+      notify(end === 'left' ? 'lpush' : 'rpush', key)
+      return length
+    }
+  })
+}
+
+function pop(end: PopEnd<Uint8Array>): WriteCommand {
+  return write(-2, (args, notify) => {
+    if (args.length > 3) throw wrongNumber(end.event)
+    const [key, count] = [args.target(1), popCount(args)]
+    const take = popping(end, key, count ?? 1, notify)
+    return (txn) => {
+      const values = take(txn)
+      if (count === undefined) return values[0] ?? null
+      return values.length > 0 || isKind(txn, key, 'list') ? values : aggregate('none', [])
+    }
+  })
+}
+
+const ZERO_RANK =
+  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
+
+function lposOptions(args: Arguments): { rank: number; count?: number; maxLength: number } {
+  const options: ReturnType<typeof lposOptions> = { rank: 1, maxLength: 0 }
+  for (let at = 3; at < args.length; at += 2) {
+    const word = at + 1 < args.length ? args.word(at) : ''
+    if (word === 'RANK') options.rank = args.integer(at + 1)
+    else if (word === 'COUNT')
+      options.count = args.atLeast(at + 1, 0, "ERR COUNT can't be negative")
+    else if (word === 'MAXLEN')
+      options.maxLength = args.atLeast(at + 1, 0, "ERR MAXLEN can't be negative")
+    else throw new Failure(SYNTAX)
+    if (options.rank === 0) throw new Failure(ZERO_RANK)
+  }
+  return options
+}
+
+function lpos(view: ReadView, args: Arguments): Reply {
+  const { rank, count, maxLength } = lposOptions(args)
+  const key = args.key(1)
+  const ranks = ranksAt(view, key, 'list')
+  const wanted = (count ?? 1) || Infinity
+  const searched = Math.min(ranks.size, maxLength || Infinity)
+  const found: number[] = []
+  for (let seen = 0, matches = 0; seen < searched && found.length < wanted; seen++) {
+    const index = rank < 0 ? ranks.size - 1 - seen : seen
+    const isMatch = sameBytes(valueOf(view, key, ranks.at(index)!), args.bytes(2))
+    if (isMatch && ++matches >= Math.abs(rank)) found.push(index)
+  }
+  return count === undefined ? (found[0] ?? null) : found
+}
+
+export const LISTS: Commands = {
+  lpush: push('left'),
+  rpush: push('right'),
+  lpushx: push('left', { needsKey: true }),
+  rpushx: push('right', { needsKey: true }),
+  lpop: pop(HEAD),
+  rpop: pop(TAIL),
+  lmpop: poppingFirst(new Map(Object.entries({ LEFT: HEAD, RIGHT: TAIL }))),
+  llen: read(2, (view, args) => ranksAt(view, args.key(1), 'list').size),
+  lpos: read(-3, lpos),
+  lrange: read(4, (view, args) => {
+    const [key, start, stop] = [args.key(1), args.integer(2), args.integer(3)]
+    const ranks = ranksAt(view, key, 'list')
+    return sliceOf(view, ranks, ...rankRange(ranks.size, start, stop)).map((part) =>
+      valueOf(view, key, part),
+    )
+  }),
+  lindex: read(3, (view, args) => {
+    const key = args.key(1)
+    const ranks = ranksAt(view, key, 'list')
+    // Redis looks at the number only if there is a list.
+    if (ranks.size === 0) return null
+    const index = args.integer(2)
+    const rank = index < 0 ? ranks.size + index : index
+    return rank >= 0 && rank < ranks.size ? valueOf(view, key, ranks.at(rank)!) : null
+  }),
+  ltrim: write(4, (args, notify) => {
+    const [key, start, stop] = [args.target(1), args.integer(2), args.integer(3)]
+    const progress = {}
+    let wasThere: boolean | undefined
+    return (txn) => {
+      wasThere ??= isKind(txn, key, 'list')
+      trimList(txn, key, start, stop, progress)
+      if (wasThere) notifyRemoval(txn, notify, 'ltrim', key)
+      return OK
+    }
+  }),
+  lrem: write(4, (args, notify) => {
+    const [key, count] = [args.target(1), args.integer(2)]
+    const progress = {}
+    return (txn) => {
+      const removed = removeElements(txn, key, args.bytes(3), count, progress)
+      if (removed > 0) notifyRemoval(txn, notify, 'lrem', key)
+      return removed
+    }
+  }),
+}

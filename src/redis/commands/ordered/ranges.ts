@@ -1,0 +1,153 @@
+/** Ranges of sorted sets: by rank, by score and by name. Each is found as two ranks, in O(log n). */
+import { rankRange, removeRanked } from '../../../core/data-types/index.ts'
+import type { Ranked, Ranks } from '../../../core/data-types/index.ts'
+import { scoreOfText } from '../../../core/data-types/table.ts'
+import type { ReadView } from '../../db/read-view.ts'
+import { Failure } from '../../resp/reply.ts'
+import { SYNTAX } from '../arguments.ts'
+import type { Arguments } from '../arguments.ts'
+import { read, write } from '../command.ts'
+import type { Commands, ReadCommand, WriteCommand } from '../command.ts'
+import { notifyRemoval, ranksAt, sliceOf } from './ranks.ts'
+import { membersReply, storingScores } from './scores.ts'
+
+type By = 'rank' | 'score' | 'lex'
+/** Its ranks, as `slice` takes them. */
+type Range = (ranks: Ranks) => [start: number, end: number]
+/** Whether a member comes before a bound. */
+type Bound = (member: Ranked) => boolean
+
+function scoreBound(text: string, isUpper: boolean): Bound {
+  const isOpen = text.startsWith('(')
+  // As `strtod` reads it.
+  const bound = scoreOfText(text.slice(isOpen ? 1 : 0).trimStart() || '0')
+  if (bound === undefined) throw new Failure('ERR min or max is not a float')
+  return isOpen === isUpper ? ({ score }) => score < bound : ({ score }) => score <= bound
+}
+
+/** As in Redis, the result is only defined if all members have the same score. */
+function lexBound(text: string, isUpper: boolean): Bound {
+  if (text === '-' || text === '+') return () => text === '+'
+  const isOpen = text.startsWith('(')
+  if (!isOpen && !text.startsWith('['))
+    throw new Failure('ERR min or max not valid string range item')
+  const bound = text.slice(1)
+  return isOpen === isUpper ? ({ field }) => field < bound : ({ field }) => field <= bound
+}
+
+/** The two words from `at` on. In reverse, ranks count from the greatest score, and the upper bound comes first. */
+function rangeAt(args: Arguments, at: number, by: By, isReverse = false): Range {
+  if (by === 'rank') {
+    const [start, stop] = [args.integer(at), args.integer(at + 1)]
+    return ({ size }) => {
+      const [first, end] = rankRange(size, start, stop)
+      return isReverse ? [size - end, size - first] : [first, end]
+    }
+  }
+  const boundOf = by === 'score' ? scoreBound : lexBound
+  const lower = boundOf(args.text(isReverse ? at + 1 : at), false)
+  const upper = boundOf(args.text(isReverse ? at : at + 1), true)
+  return (ranks) => {
+    const start = ranks.countWhile(lower)
+    return [start, Math.max(start, ranks.countWhile(upper))]
+  }
+}
+
+/** What the name of a command fixes. The rest is left to its options. */
+interface Form {
+  by?: By
+  isReverse?: boolean
+  stores?: boolean
+}
+
+interface Query {
+  withScores: boolean
+  members: (view: ReadView) => Ranked[]
+}
+
+function queryOf(args: Arguments, { by, isReverse, stores = false }: Form): Query {
+  const keyAt = stores ? 2 : 1
+  let withScores = false
+  let [offset, limit] = [0, -1]
+  for (let at = keyAt + 3; at < args.length; at++) {
+    const word = args.word(at)
+    if (word === 'WITHSCORES' && !stores) withScores = true
+    else if (word === 'LIMIT' && at + 2 < args.length) {
+      offset = args.integer(++at)
+      limit = args.integer(++at)
+    } else if (word === 'REV' && isReverse === undefined) isReverse = true
+    else if (word === 'BYSCORE' && by === undefined) by = 'score'
+    else if (word === 'BYLEX' && by === undefined) by = 'lex'
+    else throw new Failure(SYNTAX)
+  }
+  by ??= 'rank'
+  if (by === 'rank' && limit !== -1) {
+    throw new Failure(
+      `${SYNTAX}, LIMIT is only supported in combination with either BYSCORE or BYLEX`,
+    )
+  }
+  if (by === 'lex' && withScores) {
+    throw new Failure(`${SYNTAX}, WITHSCORES not supported in combination with BYLEX`)
+  }
+  const range = rangeAt(args, keyAt + 1, by, isReverse)
+  const skipped = by === 'rank' ? 0 : offset
+  const members = (view: ReadView): Ranked[] => {
+    const ranks = ranksAt(view, args.key(keyAt), 'zset')
+    const [start, end] = range(ranks)
+    const count = Math.min(end - start - skipped, limit < 0 ? Infinity : limit)
+    if (skipped < 0 || count <= 0) return []
+    const first = isReverse === true ? end - skipped - count : start + skipped
+    const found = sliceOf(view, ranks, first, first + count)
+    return isReverse === true ? found.reverse() : found
+  }
+  return { withScores, members }
+}
+
+function reading(form: Form): ReadCommand {
+  return read(-4, (view, args) => {
+    const { members, withScores } = queryOf(args, form)
+    return membersReply(members(view), withScores)
+  })
+}
+
+function counting(by: By): ReadCommand {
+  return read(4, (view, args) => {
+    const range = rangeAt(args, 2, by)
+    const [start, end] = range(ranksAt(view, args.key(1), 'zset'))
+    return end - start
+  })
+}
+
+function removing(by: By): WriteCommand {
+  return write(4, (args, notify) => {
+    const [key, range] = [args.target(1), rangeAt(args, 2, by)]
+    const progress = {}
+    return (txn) => {
+      const removed = removeRanked(txn, key, 'score', progress, (ranks) =>
+        ranks.slice(...range(ranks)),
+      )
+      if (removed > 0) notifyRemoval(txn, notify, `zremrangeby${by}`, key)
+      return removed
+    }
+  })
+}
+
+export const RANGES: Commands = {
+  zrange: reading({}),
+  zrevrange: reading({ by: 'rank', isReverse: true }),
+  zrangebyscore: reading({ by: 'score', isReverse: false }),
+  zrevrangebyscore: reading({ by: 'score', isReverse: true }),
+  zrangebylex: reading({ by: 'lex', isReverse: false }),
+  zrevrangebylex: reading({ by: 'lex', isReverse: true }),
+  zrangestore: write(
+    -5,
+    (args, notify) =>
+      storingScores(args.target(1), queryOf(args, { stores: true }).members, 'zrangestore', notify),
+    [1, 2, 1],
+  ),
+  zcount: counting('score'),
+  zlexcount: counting('lex'),
+  zremrangebyrank: removing('rank'),
+  zremrangebyscore: removing('score'),
+  zremrangebylex: removing('lex'),
+}

@@ -1,0 +1,133 @@
+/** What sorted sets and lists share: ranks, pops, and writes that take several commits. */
+import { kindOf, ranksOf, removeCell, Unfinished } from '../../../core/data-types/index.ts'
+import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
+import { COLLECTIONS } from '../../../core/data-types/table.ts'
+import type { ReadView } from '../../db/read-view.ts'
+import { isKind, isThere } from '../../db/values.ts'
+import type { Notify } from '../../pubsub/keyspace-events.ts'
+import { aggregate, Failure } from '../../resp/reply.ts'
+import type { Reply } from '../../resp/reply.ts'
+import { SYNTAX } from '../arguments.ts'
+import type { Arguments } from '../arguments.ts'
+import { NO_KEYS, withKeyCount, write } from '../command.ts'
+import type { WriteCommand } from '../command.ts'
+
+type Ordered = 'zset' | 'list'
+
+/** A command with no more parts than this is atomic, however full the commit is that it shares with others. */
+const STEP = 1_000
+
+/** Heap of a part in a result: a member with its score, or an element. */
+export const PART_BYTES = 250
+
+const EMPTY: Ranks = {
+  size: 0,
+  at: () => undefined,
+  get: () => undefined,
+  rankOf: () => undefined,
+  countWhile: () => 0,
+  slice: () => [],
+}
+
+/** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
+export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
+  return isKind(view, key, kind) ? ranksOf(view, key, COLLECTIONS[kind].letter, view.wall) : EMPTY
+}
+
+/** `ranks.slice`, if memory has room for the result. */
+export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number): Ranked[] {
+  view.reserve((end - start) * PART_BYTES)
+  return ranks.slice(start, end)
+}
+
+/** Writes all items, some at a time. Called again if it throws `Unfinished`. */
+export function inSteps<T>(
+  items: readonly T[],
+  step: (txn: WriteTransaction, some: readonly T[]) => void,
+): (txn: WriteTransaction) => void {
+  let at = 0
+  return (txn) => {
+    while (at < items.length) {
+      step(txn, items.slice(at, at + STEP))
+      at += STEP
+      if (at < items.length && txn.isFull) throw new Unfinished()
+    }
+  }
+}
+
+/** After a removal. A collection ends with its last part. */
+export function notifyRemoval(txn: ReadView, notify: Notify, event: string, key: string): void {
+  notify(event, key)
+  if (!isThere(txn, key)) notify('del', key)
+}
+
+/** One end of a sorted set or a list. */
+export interface PopEnd<T> {
+  kind: Ordered
+  isLast: boolean
+  event: string
+  /** What the client gets for a part. */
+  read: (view: ReadView, key: string, part: Ranked) => T
+}
+
+/** Each step takes what is at the end then. So two clients of one daemon never get the same part. */
+export function popping<T>(
+  { kind, isLast, event, read }: PopEnd<T>,
+  key: string,
+  count: number,
+  notify: Notify,
+): (txn: WriteTransaction) => T[] {
+  const popped: T[] = []
+  return (txn) => {
+    // An error in a later step would lose what was taken.
+    while (popped.length === 0 || kindOf(txn, key, txn.wall) === kind) {
+      const ranks = ranksAt(txn, key, kind)
+      const { size } = ranks
+      const some = Math.min(count - popped.length, size, STEP)
+      const first = isLast ? size - some : 0
+      const parts = sliceOf(txn, ranks, first, first + some)
+      for (const part of isLast ? parts.reverse() : parts) {
+        popped.push(read(txn, key, part))
+        removeCell(txn, key, COLLECTIONS[kind].letter, part.field)
+      }
+      if (popped.length === count || some === size) break
+      if (txn.isFull) throw new Unfinished()
+    }
+    if (popped.length > 0) notifyRemoval(txn, notify, event, key)
+    return popped
+  }
+}
+
+/** The optional count of a pop. */
+export function popCount(args: Arguments): number | undefined {
+  return args.length > 2
+    ? args.atLeast(2, 0, 'ERR value is out of range, must be positive')
+    : undefined
+}
+
+/** ZMPOP and LMPOP: from the first key that exists. `ends` has them by their words. */
+export function poppingFirst(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCommand {
+  const command = write(
+    -4,
+    (args, notify) => {
+      const endAt = 2 + args.atLeast(1, 1, 'ERR numkeys should be greater than 0')
+      const end = endAt < args.length ? ends.get(args.word(endAt)) : undefined
+      if (end === undefined) throw new Failure(SYNTAX)
+      const hasCount = endAt + 2 < args.length && args.word(endAt + 1) === 'COUNT'
+      const count = hasCount ? args.atLeast(endAt + 2, 1, 'ERR count should be greater than 0') : 1
+      if (args.length !== endAt + (hasCount ? 3 : 1)) throw new Failure(SYNTAX)
+      let at = 2
+      let pop: ((txn: WriteTransaction) => Reply) | undefined
+      return (txn) => {
+        if (pop === undefined) {
+          while (at < endAt && !isKind(txn, args.key(at), end.kind)) at++
+          if (at === endAt) return aggregate('none', [])
+          pop = popping(end, args.key(at), count, notify)
+        }
+        return [args.bytes(at), pop(txn)]
+      }
+    },
+    NO_KEYS,
+  )
+  return withKeyCount(1, command)
+}

@@ -1,0 +1,59 @@
+/** Scores in commands and replies, and sorted sets as the result of a command. */
+import { removeKey, setScore } from '../../../core/data-types/index.ts'
+import type { Ranked, WriteTransaction } from '../../../core/data-types/index.ts'
+import { scoreOfText, scoreText } from '../../../core/data-types/table.ts'
+import { isThere } from '../../db/values.ts'
+import type { Notify } from '../../pubsub/keyspace-events.ts'
+import { aggregate, Failure, Scalar } from '../../resp/reply.ts'
+import type { Reply } from '../../resp/reply.ts'
+import { NOT_A_FLOAT } from '../arguments.ts'
+import type { Arguments } from '../arguments.ts'
+import type { Write } from '../command.ts'
+import { inSteps } from './ranks.ts'
+
+export function scoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
+  const score = scoreOfText(args.text(at))
+  if (score === undefined) throw new Failure(message)
+  return score
+}
+
+export function scoreReply(score: number | undefined): Reply {
+  return score === undefined ? null : new Scalar(',', scoreText(score))
+}
+
+export function pairOf({ field, score }: Ranked): Reply[] {
+  return [field, scoreReply(score)]
+}
+
+export function membersReply(members: readonly Ranked[], withScores: boolean): Reply {
+  return withScores
+    ? aggregate('pairs', members.flatMap(pairOf))
+    : members.map(({ field }) => field)
+}
+
+/** Replaces a key by the members that `choose` gives at the start. Replies with their number. */
+export function storingScores(
+  key: string,
+  choose: (txn: WriteTransaction) => readonly Ranked[],
+  event: string,
+  notify: Notify,
+): Write {
+  let plan: { size: number; wasThere: boolean; put: (txn: WriteTransaction) => void } | undefined
+  let isEmpty = false
+  return (txn) => {
+    if (plan === undefined) {
+      const members = choose(txn)
+      // Before the key is deleted, which can take several commits.
+      if (members.length > 0) txn.needFormat2('sorted sets')
+      const put = inSteps(members, (now, some) => {
+        for (const { field, score } of some) setScore(now, key, field, score)
+      })
+      plan = { size: members.length, wasThere: isThere(txn, key), put }
+    }
+    if (!isEmpty) removeKey(txn, key)
+    isEmpty = true
+    plan.put(txn)
+    notify(plan.size > 0 ? event : plan.wasThere ? 'del' : undefined, key)
+    return plan.size
+  }
+}

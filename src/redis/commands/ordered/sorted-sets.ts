@@ -1,0 +1,195 @@
+/** Sorted sets: the commands for single members, and pops. */
+import {
+  incrementScore,
+  removeCell,
+  scoreAt,
+  scoreOf,
+  setScore,
+} from '../../../core/data-types/index.ts'
+import type { Ranked } from '../../../core/data-types/index.ts'
+import { scoreText } from '../../../core/data-types/table.ts'
+import type { ReadView } from '../../db/read-view.ts'
+import { isKind } from '../../db/values.ts'
+import type { Notify } from '../../pubsub/keyspace-events.ts'
+import { aggregate, Failure } from '../../resp/reply.ts'
+import type { Reply } from '../../resp/reply.ts'
+import { SYNTAX } from '../arguments.ts'
+import type { Arguments } from '../arguments.ts'
+import { COUNT_OUT_OF_RANGE, DRAWN_MAX, scanEntries } from '../collections.ts'
+import { read, scanCommand, write } from '../command.ts'
+import type { Commands, ReadCommand, Write, WriteCommand } from '../command.ts'
+import {
+  inSteps,
+  notifyRemoval,
+  PART_BYTES,
+  popCount,
+  popping,
+  poppingFirst,
+  ranksAt,
+} from './ranks.ts'
+import type { PopEnd } from './ranks.ts'
+import { membersReply, pairOf, scoreArgument, scoreReply } from './scores.ts'
+
+const FLAGS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'])
+
+interface Addition {
+  flags: ReadonlySet<string>
+  members: Ranked[]
+}
+
+function additionOf(args: Arguments, ...implied: string[]): Addition {
+  const flags = new Set(implied)
+  let at = 2
+  for (; at < args.length && FLAGS.has(args.word(at)); at++) flags.add(args.word(at))
+  const words = args.length - at
+  if (words === 0 || words % 2 !== 0) throw new Failure(SYNTAX)
+  if (flags.has('NX') && flags.has('XX')) {
+    throw new Failure('ERR XX and NX options at the same time are not compatible')
+  }
+  if (['GT', 'LT', 'NX'].filter((flag) => flags.has(flag)).length > 1) {
+    throw new Failure('ERR GT, LT, and/or NX options at the same time are not compatible')
+  }
+  if (flags.has('INCR') && words > 2) {
+    throw new Failure('ERR INCR option supports a single increment-element pair')
+  }
+  const members: Ranked[] = []
+  for (; at < args.length; at += 2)
+    members.push({ field: args.text(at + 1), score: scoreArgument(args, at) })
+  return { flags, members }
+}
+
+/** Throws WRONGTYPE for a key of another type. */
+function scoreIn(view: ReadView, key: string, member: string): number | undefined {
+  return isKind(view, key, 'zset') ? scoreAt(view, key, member, view.wall) : undefined
+}
+
+function adding(key: string, { flags, members }: Addition, notify: Notify): Write {
+  const keep = flags.has('GT') ? 'greater' : flags.has('LT') ? 'less' : undefined
+  const isConditional = flags.has('NX') || flags.has('XX')
+  let added = 0
+  let changed = 0
+  const addAll = inSteps(members, (txn, some) => {
+    for (const { field, score } of some) {
+      if (isConditional && (scoreIn(txn, key, field) === undefined) === flags.has('XX')) continue
+      const { before, after } = setScore(txn, key, field, score, keep)
+      if (before === undefined) added++
+      if (before !== after) changed++
+    }
+  })
+  return (txn) => {
+    addAll(txn)
+    notify(changed > 0 ? 'zadd' : undefined, key)
+    return flags.has('CH') ? changed : added
+  }
+}
+
+function incrementing(key: string, { flags, members }: Addition, notify: Notify): Write {
+  const { field, score: by } = members[0]!
+  return (txn) => {
+    const before = scoreIn(txn, key, field)
+    if (flags.has(before === undefined ? 'XX' : 'NX')) return null
+    if (before !== undefined) {
+      const sum = before + by
+      if (Number.isNaN(sum)) throw new Failure('ERR resulting score is not a number (NaN)')
+      if ((flags.has('GT') && sum <= before) || (flags.has('LT') && sum >= before)) return null
+    }
+    const after = incrementScore(txn, key, field, by)
+    notify(after === before ? undefined : 'zincr', key)
+    return scoreReply(after)
+  }
+}
+
+function zadd(arity: number, ...implied: string[]): WriteCommand {
+  return write(arity, (args, notify) => {
+    const [key, addition] = [args.target(1), additionOf(args, ...implied)]
+    return (addition.flags.has('INCR') ? incrementing : adding)(key, addition, notify)
+  })
+}
+
+function zrem(args: Arguments, notify: Notify): Write {
+  const key = args.target(1)
+  let removed = 0
+  const removeAll = inSteps(args.texts(2), (txn, members) => {
+    for (const member of members) if (removeCell(txn, key, 'score', member)) removed++
+  })
+  return (txn) => {
+    removeAll(txn)
+    if (removed > 0) notifyRemoval(txn, notify, 'zrem', key)
+    return removed
+  }
+}
+
+function rank({ isReverse }: { isReverse: boolean }): ReadCommand {
+  return read(3, (view, args) => {
+    const ranks = ranksAt(view, args.key(1), 'zset')
+    const found = ranks.rankOf(args.text(2))
+    if (found === undefined) return null
+    return isReverse ? ranks.size - 1 - found : found
+  })
+}
+
+const readPair = (_view: ReadView, _key: string, member: Ranked): Reply[] => pairOf(member)
+const MIN: PopEnd<Reply[]> = { kind: 'zset', isLast: false, event: 'zpopmin', read: readPair }
+const MAX: PopEnd<Reply[]> = { kind: 'zset', isLast: true, event: 'zpopmax', read: readPair }
+
+function pop(end: PopEnd<Reply[]>): WriteCommand {
+  return write(-2, (args, notify) => {
+    if (args.length > 3) throw new Failure(SYNTAX)
+    const [key, count] = [args.target(1), popCount(args)]
+    const take = popping(end, key, count ?? 1, notify)
+    return (txn) => (count === undefined ? take(txn).flat() : aggregate('pairs', take(txn).flat()))
+  })
+}
+
+const below = (count: number): number => Math.floor(Math.random() * count)
+
+/** Different members; with a negative count, ones that may repeat. */
+function randomMembers(view: ReadView, key: string, count: number): Ranked[] {
+  const ranks = ranksAt(view, key, 'zset')
+  const { size } = ranks
+  if (size === 0) return []
+  if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
+  view.reserve(PART_BYTES * (count < 0 ? -count : Math.min(count, size)))
+  if (count < 0) return Array.from({ length: -count }, () => ranks.at(below(size))!)
+  // A Fisher-Yates shuffle of the ranks that stores only those it has moved.
+  const moved = new Map<number, number>()
+  return Array.from({ length: Math.min(count, size) }, (_, at) => {
+    const other = at + below(size - at)
+    const chosen = moved.get(other) ?? other
+    moved.set(other, moved.get(at) ?? at)
+    return ranks.at(chosen)!
+  })
+}
+
+function zrandmember(view: ReadView, args: Arguments): Reply {
+  const count = args.length > 2 ? args.integer(2) : undefined
+  const withScores = args.length > 3
+  if (args.length > 4 || (withScores && args.word(3) !== 'WITHSCORES')) throw new Failure(SYNTAX)
+  const chosen = randomMembers(view, args.key(1), count ?? 1)
+  return count === undefined ? (chosen[0]?.field ?? null) : membersReply(chosen, withScores)
+}
+
+export const SORTED_SETS: Commands = {
+  zadd: zadd(-4),
+  zincrby: zadd(4, 'INCR'),
+  zrem: write(-3, zrem),
+  zcard: read(2, (view, args) => ranksAt(view, args.key(1), 'zset').size),
+  zscore: read(3, (view, args) => scoreReply(scoreIn(view, args.key(1), args.text(2)))),
+  zmscore: read(-3, (view, args) => {
+    const ranks = ranksAt(view, args.key(1), 'zset')
+    return args.texts(2).map((member) => scoreReply(ranks.get(member)?.score))
+  }),
+  zrank: rank({ isReverse: false }),
+  zrevrank: rank({ isReverse: true }),
+  zpopmin: pop(MIN),
+  zpopmax: pop(MAX),
+  zmpop: poppingFirst(new Map(Object.entries({ MIN, MAX }))),
+  zrandmember: read(-2, zrandmember),
+  // oxlint-disable-next-line require-yield -- one page is one step
+  zscan: scanCommand(-3, function* (view, args, cursors) {
+    return scanEntries(view, args, cursors, 'score', ({ field, value }) => [
+      field,
+      scoreText(scoreOf(value)),
+    ])
+  }),
+}
