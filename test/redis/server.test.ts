@@ -146,6 +146,7 @@ describe('commands of Redis clients', () => {
       ['DEL s', 's srem', 's del'],
       ['DEL a none', 'a del'],
       ['SET late 1 PXAT 1'],
+      ['SET lease 1 EX 1000', 'lease set'],
     ] as const) {
       await elsewhere.say(command)
       await here.say('SET last 1')
@@ -157,16 +158,25 @@ describe('commands of Redis clients', () => {
       }
       assert.deepEqual(told.slice(0, -1), events, `after ${command}`)
     }
-    await elsewhere.say('SET lease 1 PX 20')
-    const ends = (await listener.next(2)).map(({ items }) => items![3]!.text)
-    assert.deepEqual(ends, ['set', 'expired'])
+    // A TTL may be over before its write is on the disk. Then there is no `set`.
+    await elsewhere.say('SET short 1 PX 1')
+    await elsewhere.say('SET longer 1 PX 300')
+    const expired: string[] = []
+    while (expired.at(-1) !== '__keyspace@0__:longer') {
+      const [, , channel, name] = (await listener.next())[0]!.items!.map(({ text }) => text)
+      if (name === 'expired') expired.push(channel!)
+    }
+    assert.deepEqual(expired, ['__keyspace@0__:short', '__keyspace@0__:longer'])
   })
 
   it('does no transaction if a key that it watches has expired meanwhile', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
-    await client.say('SET k v PX 50')
-    await client.say('WATCH k')
+    // On a busy machine a short TTL is over before the WATCH.
+    let ttl = 25
+    do {
+      await client.all([['UNWATCH'], ['SET', 'k', 'v', 'PX', (ttl *= 2)], ['WATCH', 'k']])
+    } while ((await client.say('EXISTS k')) === ':0')
     while ((await client.say('EXISTS k')) === ':1');
     await client.say('MULTI')
     await client.say('SET done 1')

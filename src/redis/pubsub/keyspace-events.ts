@@ -171,16 +171,18 @@ function endedBy(
   ]
   const expired = all.filter(({ deadline }) => deadline <= view.wall)
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
-  return latest ?? (isOver(view, key, view.wall) ? keyTtlOf(view, key)!.item : undefined)
+  if (latest !== undefined) return latest
+  if (isOver(view, key, view.wall)) return keyTtlOf(view, key)!.item
+  // A string of format 1 has its own TTL.
+  const strings = cell === undefined ? values.filter((item) => !isVisible(item, view.wall)) : []
+  return strings.sort((a, b) => b.expiry - a.expiry)[0]
 }
 
 function ofString(view: ReadView, key: string): string | undefined {
   const value = readCellOf(view, key, key, view.wall)
   if (typeof value?.number === 'string') return 'incrbyfloat'
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
-  if (isThere(view, key)) return undefined
-  // A deleted counter leaves a tombstone for a while, which is visible and shows nothing.
-  return view.siblings(key).some((item) => !isVisible(item, view.wall)) ? 'expired' : 'del'
+  return isThere(view, key) ? undefined : 'del'
 }
 
 function ofCell(view: ReadView, name: string, { key, letter, field }: Cell): string | undefined {
