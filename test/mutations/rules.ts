@@ -87,6 +87,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     find: `if (applied.missing.length > 0 || state.key === '')`,
     replace: `if (state.key === '')`,
   },
+  // Few seeds notice this; `test/core/anti-entropy/answerer.test.ts` does.
   {
     name: 'R5 pull',
     what: 'a pull says that a dot is dead whose successor came after it began',
@@ -129,6 +130,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     replace: `applied.toAsk = false && `,
     from: 788_020,
   },
+  // Few seeds notice this; `test/core/peers/catch-up.test.ts` does.
   {
     name: 'R5 anew',
     what: 'who has just begun calls removed what it has only heard of',
