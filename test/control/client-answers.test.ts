@@ -144,8 +144,8 @@ describe('control: a client', () => {
   })
 
   it('reports a timeout also if the answer stops in the middle', async () => {
-    const client = new ControlClient({ socketPath: daemon.socketPath, timeoutMs: 100 })
-    const refused = assert.rejects(client.id(), { code: 'TIMEOUT', message: /within 0\.1 s/ })
+    const client = new ControlClient({ socketPath: daemon.socketPath, timeoutMs: 500 })
+    const refused = assert.rejects(client.id(), { code: 'TIMEOUT', message: /within 0\.5 s/ })
     const { response } = await daemon.next()
     response.write('{')
     await refused

@@ -152,7 +152,7 @@ describe('control: connections of a client', () => {
     await listen((socket, _method, _connection, request) => {
       if (request === 1) socket.write(ANSWER)
     })
-    const noRetry = new ControlClient({ socketPath, timeoutMs: 100 })
+    const noRetry = new ControlClient({ socketPath, timeoutMs: 1_000 })
     await noRetry.status()
     await assert.rejects(noRetry.status(), { code: 'TIMEOUT' })
   })

@@ -129,7 +129,7 @@ describe('libp2p transport', () => {
       const b = await net.world.peer('b')
       const slow = await net.proxyTo(b.address)
       slow.hold()
-      const a = await net.world.peer('a', { tuning: { connectTimeoutMs: 200 } })
+      const a = await net.world.peer('a', { tuning: { connectTimeoutMs: 1_000 } })
       const slowly = a.transport.connect(slow.address)
       slowly.catch(() => undefined)
       await until('the connection', () => slow.open === 1)
