@@ -11,6 +11,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { homedir, tmpdir } from 'node:os'
 import path from 'node:path'
 import { freePort, PROJECT_ROOT, until } from '../support/daemons.ts'
+import { WireClient } from '../support/redis.ts'
 
 const work = mkdtempSync(path.join(tmpdir(), 'hearsay-package-'))
 const prefix = path.join(work, 'prefix')
@@ -111,6 +112,7 @@ async function globally(tarball: string): Promise<void> {
   mkdirSync(prefix)
   run(work, 'npm', 'install', '--global', '--prefix', prefix, '--no-audit', '--no-fund', tarball)
   step(`npm install -g into an empty prefix: hearsay ${run(work, 'hearsay', '--version').trim()}`)
+  step(`it takes ${parseInt(run(work, 'du', '-sm', prefix))} MB on disk`)
   const settings = run(work, 'hearsay', 'help', 'config')
   for (const profile of settings.match(/\/\S+\.yaml/g)?.slice(0, 3) ?? []) {
     if (profile.startsWith(prefix)) assert.ok(existsSync(profile), `${profile} is not there`)
@@ -134,11 +136,23 @@ async function globally(tarball: string): Promise<void> {
   assert.match(hearsay('b', 'doctor'), /All is well/)
   assert.match(hearsay('b', 'top', '--once'), /\na +agrees/)
   step('two daemons from the package agree, and doctor has nothing to say')
+  await loadsOnDemand('a')
   await servesPage('a')
   for (const child of running.splice(0)) {
     child.kill('SIGTERM')
     await until('a clean end', () => child.exitCode === 0)
   }
+}
+
+/** These parts are separate files, a thread or WebAssembly, and a start does not need them. */
+async function loadsOnDemand(name: string): Promise<void> {
+  const redis = new WireClient(path.join(work, name, 'hearsay-redis.sock'))
+  const reply = await redis.ask('EVAL', "return redis.call('GET', KEYS[1])", 1, 'greeting')
+  redis.end()
+  assert.equal(reply.text, 'hello')
+  writeFileSync(path.join(work, 'template'), '{{ "greeting" | get | upcase }}')
+  assert.equal(hearsay(name, 'render', 'template', '-'), 'HELLO')
+  step('a Lua script runs, and a template is rendered')
 }
 
 async function servesPage(name: string): Promise<void> {
@@ -174,6 +188,7 @@ function asLibrary(tarball: string): void {
 import { createDaemon, defaultConfig } from 'hearsay'
 import type { Daemon } from 'hearsay'
 import { connect } from 'hearsay/client'
+import { Redis } from 'ioredis'
 import pino from 'pino'
 const daemon: Daemon = await createDaemon(defaultConfig(process.argv[2]), { log: pino({ level: 'silent' }) })
 await daemon.put(Buffer.from('greeting'), Buffer.from('hello'))
@@ -182,6 +197,9 @@ const map = await connect({ socket: \`\${process.argv[2]}/hearsay.sock\` })
 const greeting: string | undefined = await map.get('greeting')
 const bytes: Uint8Array | undefined = await map.get('greeting', { as: 'bytes' })
 console.log(greeting, bytes?.length)
+const redis = new Redis(\`\${process.argv[2]}/hearsay-redis.sock\`)
+console.log(await redis.eval('return 6 * 7', 0))
+await redis.quit()
 await daemon.stop()
 `
   writeFileSync(path.join(project, 'main.mts'), source)
@@ -198,7 +216,7 @@ await daemon.stop()
     'main.mts',
   )
   const said = run(project, process.execPath, 'main.mjs', path.join(work, 'library'))
-  assert.equal(said, 'hello\nhello 5\n')
+  assert.equal(said, 'hello\nhello 5\n42\n')
   step('as a library it compiles against its types, writes and reads; so does its client')
 }
 
