@@ -38,13 +38,13 @@ describe('import from redis-server', function () {
     const { client, dir } = await startRedis(fleet(), settings)
     await client.all(
       ['AUTH hunter2', 'ACL SETUSER ann on >read ~* +@read +@connection +info', 'SET a 1']
-        .concat('SELECT 1', 'RPUSH l 1')
+        .concat('SELECT 1', 'XADD l * f 1')
         .map((line) => line.split(' ')),
     )
     const file = path.join(dir, 'secret')
     writeFileSync(file, 'hunter2\r\n')
     const url = `redis://127.0.0.1:${port}`
-    assert.match(dryRun([url, '--password-file', file]), /^0 a\n.*left out: 1 list\n/)
+    assert.match(dryRun([url, '--password-file', file]), /^0 a\n.*left out: 1 stream\n/)
     assert.match(
       dryRun([`redis://ann@127.0.0.1:${port}/0`], { REDISCLI_AUTH: 'read' }),
       /^0 a\n.*left out: 1 key in other databases/,

@@ -105,6 +105,22 @@ export function randomCommands(seed: number, stream: string, count: number): Wor
     () => ['SADD', key, ...many(() => [integer()])],
     () => ['SADD', key, ...many(() => [member()])],
     () => ['SREM', key, field(), field()],
+    () => [random.pick(['LPUSH', 'RPUSH']), key, ...many(() => [value()])],
+    () =>
+      random.pick([
+        ['LPOP', key] as Words,
+        ['RPOP', key, 2],
+        ['LTRIM', key, 1, -2],
+        ['LMPOP', 1, key, 'LEFT'],
+      ]),
+    () => ['ZADD', key, ...many(() => [random.pick([random.float(), 7, '-inf']), member()])],
+    () => ['ZINCRBY', key, random.float(), field()],
+    () =>
+      random.pick([
+        ['ZPOPMIN', key] as Words,
+        ['ZREM', key, field()],
+        ['ZREMRANGEBYSCORE', key, 0, 0.5],
+      ]),
     () => ['SPOP', key, random.int(1, 3)],
     () => ['SMOVE', other(), key, field()],
     () => [random.pick(['SUNIONSTORE', 'SINTERSTORE', 'SDIFFSTORE']), key, other(), name('k')],
@@ -124,11 +140,9 @@ export function randomCommands(seed: number, stream: string, count: number): Wor
     ],
   ]
   const foreign = (key: string): (() => Words)[] => [
-    () => ['RPUSH', key, ...many(() => [value()])],
-    () => ['LPOP', key],
+    () => ['LINSERT', key, 'BEFORE', '7', value()],
     () => ['RPOPLPUSH', name('x'), key],
     () => ['SORT', name('k'), 'ALPHA', 'STORE', key],
-    () => ['ZADD', key, ...many(() => [random.float(), member()])],
     () => ['ZUNIONSTORE', key, 1, name('k')],
     () => ['XADD', key, '*', 'f', value()],
     () => ['XGROUP', 'CREATE', key, 'g', 0],
@@ -166,7 +180,7 @@ interface Held {
   expiresAt: number
 }
 
-/** The strings, hashes and sets of a server that begin with a prefix, by database and name without that prefix. */
+/** The strings and collections of a server that begin with a prefix, by database and name without that prefix. */
 async function contentsOf(client: WireClient, prefix = ''): Promise<Map<string, Held>> {
   const contents = new Map<string, Held>()
   const hasExpireTime = (await client.ask('PEXPIRETIME', 'k')).sign === ':'
@@ -174,20 +188,30 @@ async function contentsOf(client: WireClient, prefix = ''): Promise<Map<string, 
     await client.ask('SELECT', database)
     for (const { text: key = '' } of (await client.ask('KEYS', `${prefix}*`)).items ?? []) {
       const { text: type = '' } = await client.ask('TYPE', key)
-      const read = { string: 'GET', hash: 'HGETALL', set: 'SMEMBERS' }[type]
+      const read = {
+        string: 'GET',
+        hash: 'HGETALL',
+        set: 'SMEMBERS',
+        zset: 'ZRANGE',
+        list: 'LRANGE',
+      }[type]
       if (read === undefined) continue
       const [reply, time] = await client.all([
-        [read, key],
+        [read, key, ...({ zset: [0, -1, 'WITHSCORES'], list: [0, -1] }[type] ?? [])],
         [hasExpireTime ? 'PEXPIRETIME' : 'PTTL', key],
       ])
       const words = reply!.items?.map(({ text }) => text!) ?? [reply!.text!]
+      const pairs = (value: (text: string) => unknown): string[] =>
+        words.flatMap((one, at) => (at % 2 ? [] : [`${one}=${String(value(words[at + 1]!))}`]))
       const parts =
-        type === 'hash'
-          ? words.flatMap((one, at) => (at % 2 ? [] : [`${one}=${words[at + 1]}`]))
-          : words
+        type === 'zset'
+          ? pairs((score) => Number(score.replace('inf', 'Infinity')))
+          : type === 'list'
+            ? words
+            : (type === 'hash' ? pairs(String) : words).sort()
       const left = Number(time!.text)
       contents.set(`${database} ${key.slice(prefix.length)}`, {
-        value: [type, parts.sort()],
+        value: [type, parts],
         expiresAt: hasExpireTime || left === -1 ? left : left + Date.now(),
       })
     }

@@ -1,5 +1,6 @@
 import { Command, Option } from 'commander'
 
+import type { Status } from '../../api/daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey, parseKey } from '../options/bytes.ts'
@@ -127,10 +128,13 @@ function checkFlags({ key, format = 'csv', encoding = 'utf-8' }: Options): void 
   }
 }
 
-async function open(source: Source): Promise<void> {
+async function open(source: Source, isFormat1 = false): Promise<void> {
   let progress: Progress | undefined
   try {
-    await source.open((keys) => (progress ??= new Progress('checking', undefined)).at(keys, keys))
+    await source.open(
+      (keys) => (progress ??= new Progress('checking', undefined)).at(keys, keys),
+      isFormat1,
+    )
   } finally {
     progress?.stop()
   }
@@ -142,7 +146,9 @@ async function importTo(client: ControlClient, source: Source): Promise<number> 
   let progress: Progress | undefined
   const forget = whenInterrupted(() => say(`interrupted; ${run?.soFar ?? 'nothing was imported'}`))
   try {
-    await open(source)
+    // Releases before 0.3.0 do not say their format.
+    const { format } = (await client.status()) as Partial<Status>
+    await open(source, format?.active !== 2)
     run = new Import(client, source.name, { lines: source.hasLines })
     progress = new Progress('importing', source.progress.total)
     return await run.run(source.keys(), (keys) => progress?.at(source.progress.done, keys))

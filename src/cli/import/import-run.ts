@@ -111,9 +111,13 @@ export class Import {
   }
 
   async *#mutations(keys: AsyncIterable<FileKey> | Iterable<FileKey>): AsyncGenerator<Operation> {
+    let firstLine = 0
     for await (const { line, key } of this.#untilError(keys)) {
       if (this.#failure !== undefined) return
-      yield* this.#keyMutations(line, key)
+      if (key.continued !== true || firstLine === 0) firstLine = line
+      // A push that is repeated adds its element twice. So a list resumes at its first line, which empties it.
+      const isPush = key.operations?.at(-1)?.op === 'rpush'
+      yield* this.#keyMutations(isPush ? firstLine : line, key)
     }
   }
 

@@ -46,8 +46,8 @@ export class Source {
   }
 
   /** Recognises the format. Most formats are also checked as a whole. */
-  async open(onChecked: (keys: number) => void): Promise<void> {
-    const read = await this.#reader({ ...this.#options, onChecked })
+  async open(onChecked: (keys: number) => void, isFormat1 = false): Promise<void> {
+    const read = await this.#reader({ ...this.#options, onChecked, isFormat1 })
     try {
       this.#read = await read()
       this.#checkSizes()

@@ -35,7 +35,11 @@ export function partOfJson({ add }: CollectionType, object: JsonObject): Part {
   return argumentsOf(add, object)
 }
 
-function partOf(type: CollectionType, name: Uint8Array, value: Uint8Array | undefined): Part {
+export function partOf(
+  type: CollectionType,
+  name: Uint8Array,
+  value: Uint8Array | undefined,
+): Part {
   const held = type.value === 'score' ? scoreOfText(Buffer.from(value!).toString()) : value
   return { ...(type.name && { [type.name]: name }), ...(type.value && { [type.value]: held }) }
 }

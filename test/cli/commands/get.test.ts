@@ -21,9 +21,8 @@ describe('reading one key', () => {
   function hasParts(...cities: string[]): void {
     const city = { name: utf8('city'), siblings: cities.map((name) => sibling(name)) }
     replace(daemon.kinds, 'field', () => city)
-    replace(daemon.kinds, 'fields', (_key, { after }) => (after ? [] : [city]))
-    replace(daemon.kinds, 'members', (_key, { after }) =>
-      after ? [] : [{ name: utf8('anna'), siblings: [] }],
+    replace(daemon.kinds, 'parts', (_key, kind, { after }) =>
+      after ? [] : kind === 'hash' ? [city] : [{ name: utf8('anna'), siblings: [] }],
     )
   }
 
@@ -155,8 +154,9 @@ describe('reading one key', () => {
       const parts = names.map((name) => ({ name: utf8(name), siblings: [sibling('v')] }))
       const kinds = line.endsWith('--all') ? [HASH, SET] : [line === 'smembers k' ? SET : HASH]
       holds(...kinds)
-      replace(daemon.kinds, 'fields', (_key, { after }) => (after ? [] : parts))
-      replace(daemon.kinds, 'members', (_key, { after }) => (after ? [] : parts))
+      replace(daemon.kinds, 'parts', (_key, kind, { after }) =>
+        after ? [] : parts.map((part) => (kind === 'hash' ? part : { ...part, siblings: [] })),
+      )
       assert.deepEqual(
         (await type(line)).out.match(/part\w+/g),
         kinds.flatMap(() => names),

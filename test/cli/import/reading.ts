@@ -49,7 +49,7 @@ export async function refusal(
   throw new assert.AssertionError({ message: `taken: ${String(content)}` })
 }
 
-/** Strings as Latin-1, hashes and sets as sorted lists; with an expiry, the pair of value and expiry. */
+/** Strings as Latin-1, collections as sorted lists; with an expiry, the pair of value and expiry. */
 export async function readRedis({ form, keys, close }: FileKeys, leftOut: LeftOut) {
   const found: Record<string, unknown> = {}
   const lines: number[] = []
@@ -62,6 +62,8 @@ export async function readRedis({ form, keys, close }: FileKeys, leftOut: LeftOu
       for (const one of key.operations ?? []) {
         if (one.op === 'hset') parts.push(`${text(one.field)}=${text(one.value)}`)
         if (one.op === 'sadd') parts.push(text(one.member))
+        if (one.op === 'zadd') parts.push(`${text(one.member)}:${one.score}`)
+        if (one.op === 'rpush') parts.push(`${parts.length}:${text(one.value)}`)
       }
       const shown = key.operations === undefined ? text(value!.value) : parts.sort()
       found[text(key.key)] = value?.expiresAt === undefined ? shown : [shown, value.expiresAt]

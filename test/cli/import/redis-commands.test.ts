@@ -54,8 +54,8 @@ describe('import: Redis commands', () => {
         'SET s abc',
         'SETBIT s 1 1',
       ],
-      {},
-      ['2 list', '1 sorted set', '1 stream', '1 key written by SETBIT'],
+      { l: ['0:1', '1:2'], m: ['0:1'], z: ['a:1'] },
+      ['1 stream', '1 key written by SETBIT'],
     ],
     [['SET a abc', 'SETRANGE a 1 x', 'SETRANGE b 2 x'], { a: 'axc', b: '\0\0x' }],
     [
@@ -67,9 +67,29 @@ describe('import: Redis commands', () => {
       ['SET a 1', 'SET b 2', 'COPY a b', 'COPY a c DB 1', 'COPY b a REPLACE'],
       { a: '2', b: '2', '\0\xff\0d\x01c': '1' },
     ],
-    [['RPUSH l 1', 'RENAME l m', 'COPY m n'], {}, ['2 list']],
+    [['XADD l * f 1', 'RENAME l m', 'COPY m n'], {}, ['2 stream']],
+    [
+      ['RPUSH l a b c', 'LPUSH l z', 'RPOP l', 'LTRIM l 0 1', 'COPY l m', `PEXPIREAT m ${far}`],
+      { l: ['0:z', '1:a'], m: [['0:z', '1:a'], far] },
+    ],
+    [
+      ['RPUSH l a', 'RPOPLPUSH l m', 'RPUSH n a', 'LSET n 0 b'],
+      {},
+      ['2 key written by RPOPLPUSH', '1 key written by LSET'],
+    ],
+    // The sums of doubles, as Redis has them.
+    [
+      [
+        'ZINCRBY z 0.1 a',
+        'ZINCRBY z 0.2 a',
+        'ZADD z 0.1 b 5 c',
+        'ZADD z GT INCR 0.2 b',
+        'ZPOPMAX z',
+      ],
+      { z: ['a:0.30000000000000004', 'b:0.30000000000000004'] },
+    ],
     [['SET a 1', 'COPY a b DB 20'], { a: '1' }, ['1 key in a database above 15']],
-    [['RPUSH s x', 'SADD t a', 'SMOVE s t x'], {}, ['2 list']],
+    [['XADD s * f 1', 'SADD t a', 'SMOVE s t x'], {}, ['2 stream']],
     [['SADD s a', `EXPIREAT s ${far / 1000}`, 'SMOVE s s a'], { s: [['a'], far] }],
     [['RPUSH l 1', 'DEL l', 'ZADD z 1 a', 'SET z 1', 'FUNCTION LOAD x'], { z: '1' }, ['1 script']],
     [['SETBIT s 1 1', 'APPEND s x', 'INCRBYFLOAT s 1'], {}, ['1 key written by SETBIT']],
@@ -146,12 +166,16 @@ describe('import: Redis commands', () => {
       ['2 hash key with a TTL on a field'],
     ],
     [['SET a 1', 'SET a 2 IFDEQ 00'], {}, ['1 key written by SET']],
-    [['SADD s 1', 'SET l x', 'SORT s STORE l', 'SORT s'], { s: ['1'] }, ['1 list']],
-    [['SET a 1', 'GEORADIUS g 0 0 1 km STORE a'], {}, ['1 sorted set']],
+    [['SADD s 1', 'SET l x', 'SORT s STORE l', 'SORT s'], { s: ['1'] }, ['1 key written by SORT']],
+    [['SET a 1', 'GEORADIUS g 0 0 1 km STORE a'], {}, ['1 key written by GEORADIUS']],
     [['PFADD p x', 'PFCOUNT p', 'JSON.SET j $ 1'], {}, ['1 HyperLogLog', '1 module value']],
     [['MSET a 1 b 1', 'EVAL x 1 a b'], { b: '1' }, ['1 script', '1 key written by a script']],
     // Whether the list still exists is unknown, and so is what these commands did.
-    [['RPUSH l 1', 'LPOP l', 'MSETNX l 1 a 1', 'SET b 1', 'RENAMENX b l'], {}, ['3 list']],
+    [
+      ['RPUSH l 1', 'BLPOP l 0', 'MSETNX l 1 a 1', 'SET b 1', 'RENAMENX b l'],
+      {},
+      ['3 key written by BLPOP'],
+    ],
     [
       ['SETBIT a 1 1', 'SET a 1 KEEPTTL', 'COPY a b', 'SET a 2'],
       { a: '2' },

@@ -36,7 +36,7 @@ function length32(length: number): Buffer {
 }
 
 describe('import: Redis snapshots', () => {
-  const always = ['1 HyperLogLog', '1 list', '1 stream', '2 sorted set']
+  const always = ['1 HyperLogLog', '1 stream']
   const fieldTtl = '2 hash key with a TTL on a field'
   const leftOutOf = {
     'redis-6.2': always,
@@ -55,12 +55,24 @@ describe('import: Redis snapshots', () => {
     })
   }
 
+  it('leaves out sorted sets and lists for a fleet of format 1', async () => {
+    const leftOut = new LeftOut()
+    const keys = await readKeys(pieces(snapshot('redis-7.0'), 500), leftOut, { isFormat1: true })
+    const all = await readRedis(keys, leftOut)
+    const why = ', because the fleet still has format 1'
+    assert.deepEqual(all.leftOut.filter((one) => one.endsWith(why)).sort(), [
+      `1 list${why}`,
+      `2 sorted set${why}`,
+    ])
+    assert.equal(Object.keys(all.found).length, Object.keys(SAMPLE).length - 3)
+  })
+
   it('reads one that is compressed, has no checksum, or ends with the mark of a transfer', async () => {
     const bytes = snapshot('redis-7.0')
     const mark = Buffer.from('0123456789'.repeat(4))
     for (const parts of [[gzipSync(bytes)], [withoutChecksum(bytes)], [bytes, mark]]) {
       const { found, leftOut } = await read(...parts)
-      assert.deepEqual([found, leftOut.length], [SAMPLE, 5])
+      assert.deepEqual([found, leftOut.length], [SAMPLE, 3])
     }
     const { leftOut } = await read(bytes, Buffer.alloc(9))
     assert.ok(leftOut.includes('9 byte after the end of the snapshot'))

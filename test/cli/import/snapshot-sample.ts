@@ -26,6 +26,9 @@ export const SAMPLE = {
   'small integers': ['-2', '1'],
   'small set': ['1', 'a'],
   'large set': [COMPRESSIBLE, 'b'],
+  list: ['0:1', '1:a', `2:${COMPRESSIBLE}`],
+  'small zset': ['a:1.5'],
+  'large zset': [`${COMPRESSIBLE}:Infinity`],
   '\0\xff\0d\x0flast': '15',
 }
 

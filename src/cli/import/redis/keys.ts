@@ -1,10 +1,13 @@
 /** A key of Redis, whichever way it was read, and the part of it that hearsay can hold. */
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
+import { partOf } from '../../../control/format/parts.ts'
 import { restoreOperations } from '../../../control/format/restore-operations.ts'
 import { cellName, isCell } from '../../../core/data-types/cells/cells.ts'
 import { DATABASE_COUNT, prefixOf } from '../../../core/data-types/cells/databases.ts'
+import { COLLECTIONS } from '../../../core/data-types/table.ts'
+import type { Collection, CollectionType } from '../../../core/data-types/table.ts'
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
-import type { FileKey, LeftOut } from '../file-key.ts'
+import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
 
 /** Why a key is left out, in the words of `LeftOut`. */
 export interface Skipped {
@@ -21,8 +24,6 @@ const LONG_NAME = ` with a name of more than ${KEY_BYTES_MAX} bytes`
 const LONG_ENTRY = `${LONG_NAME}, counting the key`
 const LARGE_VALUE = ` with a value of more than ${VALUE_BYTES_MAX} bytes`
 
-export const LIST = skipped('list')
-export const SORTED_SET = skipped('sorted set')
 export const STREAM = skipped('stream')
 export const ARRAY = skipped('array')
 export const HYPERLOGLOG = skipped('HyperLogLog')
@@ -31,17 +32,19 @@ export const TOO_LARGE = skipped('key', LARGE_VALUE)
 /** Imported without their TTLs, its fields would never expire. */
 export const FIELD_TTL = skipped('hash key', ' with a TTL on a field')
 
-/** A member of a set has no value. */
+/** A member of a set has no value, and an element of a list has an empty name. The value in a sorted set is the score as text. */
 export interface Entry {
   name: Uint8Array
   value?: Uint8Array
 }
 
+export function elementEntry(value: Uint8Array): Entry {
+  return { name: NOTHING, value }
+}
+
 /** `entries` may read on in a file: take them before the next key, and only once. */
 export type RedisValue =
-  | { type: 'string'; bytes: Uint8Array }
-  | { type: 'hash' | 'set'; entries: Iterable<Entry> }
-  | Skipped
+  { type: 'string'; bytes: Uint8Array } | { type: Collection; entries: Iterable<Entry> } | Skipped
 
 export interface RedisKey {
   database: number
@@ -62,9 +65,12 @@ export function stringValue(bytes: Uint8Array): RedisValue {
 /** The latest expiry that the daemon keeps exactly. Redis takes 64 bits. */
 const EXPIRES_AT_MAX = 2 ** 52
 
-/** A large hash or set is streamed in parts, so that it is never in memory as a whole. */
+/** A large collection is streamed in parts, so that it is never in memory as a whole. */
 const PART_ENTRIES_MAX = 1000
 const PART_BYTES_MAX = 1024 * 1024
+
+/** Of the cell of a list's element. */
+const ELEMENT_NAME_BYTES = 32
 
 const NOTHING = new Uint8Array(0)
 
@@ -72,9 +78,11 @@ const NOTHING = new Uint8Array(0)
 export class Converter {
   readonly #leftOut: LeftOut
   readonly #prefix: string
+  readonly #isFormat1: boolean
 
   /** `prefix` is added to each key later. Here it only counts towards the length of names. */
-  constructor(leftOut: LeftOut, prefix: Uint8Array = NOTHING) {
+  constructor(leftOut: LeftOut, { prefix = NOTHING, isFormat1 = false }: ReadOptions) {
+    this.#isFormat1 = isFormat1
     this.#leftOut = leftOut
     this.#prefix = latin1Of(prefix)
   }
@@ -90,10 +98,9 @@ export class Converter {
     }
     const sibling = { value: NOTHING, ...expiry }
     let continued = false
-    for (const part of this.#parts(this.#fullName(redisKey), value.entries)) {
-      const parts = part.map(({ name, value: held }) =>
-        value.type === 'set' ? { member: name } : { field: name, value: held ?? NOTHING },
-      )
+    const type = COLLECTIONS[value.type]
+    for (const part of this.#parts(this.#fullName(redisKey), type, value.entries)) {
+      const parts = part.map((entry) => partOf(type, entry.name, entry.value))
       const operations = restoreOperations(key, { kind: value.type, ...sibling, parts, continued })!
       yield {
         line,
@@ -111,6 +118,9 @@ export class Converter {
   #obstacle(key: RedisKey): Skipped | undefined {
     const { database, name, value } = key
     if (value.type === 'skipped') return value
+    if (this.#isFormat1 && value.type !== 'string' && COLLECTIONS[value.type].format > 1) {
+      return skipped(COLLECTIONS[value.type].label, ', because the fleet still has format 1')
+    }
     if (database >= DATABASE_COUNT) {
       return skipped('key', ` in a database above ${DATABASE_COUNT - 1}`)
     }
@@ -120,13 +130,16 @@ export class Converter {
     return value.type === 'string' && value.bytes.length > VALUE_BYTES_MAX ? TOO_LARGE : undefined
   }
 
-  *#parts(key: string, entries: Iterable<Entry>): Generator<Entry[]> {
-    const nameBytesMax = KEY_BYTES_MAX - cellName(key, 'f').length
+  *#parts(key: string, type: CollectionType, entries: Iterable<Entry>): Generator<Entry[]> {
+    const nameBytesMax =
+      KEY_BYTES_MAX -
+      cellName(key, type.letter).length -
+      (type.name === undefined ? ELEMENT_NAME_BYTES : 0)
     let part: Entry[] = []
     let bytes = 0
     for (const entry of entries) {
       const { name, value } = entry
-      const one = value === undefined ? 'member' : 'field'
+      const one = type.part
       if (name.length > nameBytesMax) this.#leftOut.add(one, LONG_ENTRY)
       else if ((value?.length ?? 0) > VALUE_BYTES_MAX) this.#leftOut.add(one, LARGE_VALUE)
       else {

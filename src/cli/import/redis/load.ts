@@ -44,14 +44,14 @@ export async function loadCommands(
   chunks: Chunks,
   form: CommandForm,
   leftOut: LeftOut,
-  { prefix }: ReadOptions,
+  options: ReadOptions,
 ): Promise<FileKeys> {
   const replay = new Replay()
   countUnfinished(
     await readCommands(whileMemoryLasts(chunks), form, running(replay, leftOut)),
     leftOut,
   )
-  const converter = new Converter(leftOut, prefix)
+  const converter = new Converter(leftOut, options)
   function* keys(): Generator<FileKey> {
     for (const { key, line } of replay.keys()) yield* converter.convert(key, line)
   }
@@ -85,7 +85,7 @@ export async function loadFiles(
   }
   countUnfinished(await readLogs(logs, running(replay, leftOut)), leftOut)
 
-  const converter = new Converter(leftOut, options.prefix)
+  const converter = new Converter(leftOut, options)
   async function* keys(): AsyncGenerator<FileKey> {
     let position = 0
     for (const key of snapshot === undefined ? [] : keysOfSnapshot(snapshot)) {

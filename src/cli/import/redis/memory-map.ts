@@ -7,6 +7,10 @@
 import { VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
 import { attempt } from '../../../core/data-types/write/attempt.ts'
 import { bytesOf, kindOf } from '../../../core/data-types/read/reading.ts'
+import { COLLECTIONS, isCollection } from '../../../core/data-types/table.ts'
+import type { Collection } from '../../../core/data-types/table.ts'
+import { MODULES } from '../../../core/data-types/types/all.ts'
+import { scoreAt } from '../../../core/data-types/types/sorted-set.ts'
 import { Change } from '../../../core/map/change.ts'
 import type { Refusal } from '../../../core/map/refusal.ts'
 import { Replica } from '../../../core/map/replica.ts'
@@ -64,8 +68,12 @@ export class MemoryMap {
   }
 
   isCollection(key: string): boolean {
-    const type = kindOf(this.#view, key, 0)
-    return type === 'hash' || type === 'set'
+    return isCollection(kindOf(this.#view, key, 0))
+  }
+
+  /** 0 if the member is not there. */
+  score(key: string, member: string): number {
+    return scoreAt(this.#view, key, member, 0) ?? 0
   }
 
   get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
@@ -75,14 +83,15 @@ export class MemoryMap {
     if (type === 'string' || type === 'counter') {
       return { expiresAt, value: { type: 'string', bytes: bytesAt(this.#view, key)! } }
     }
-    if (type !== 'hash' && type !== 'set') return undefined
     return { expiresAt, value: { type, entries: this.#entries(key, type) } }
   }
 
-  *#entries(key: string, type: 'hash' | 'set'): Generator<Entry> {
-    for (const { field, value } of entriesAt(this.#view, key, type === 'hash' ? 'f' : 'm')) {
-      const name = bytesOfLatin1(field)
-      yield type === 'hash' ? { name, value: bytesOf(value) } : { name }
+  *#entries(key: string, kind: Collection): Generator<Entry> {
+    const type = COLLECTIONS[kind]
+    for (const { field, value: cell } of entriesAt(this.#view, key, type.letter)) {
+      const name = bytesOfLatin1(type.name === undefined ? '' : field)
+      const value = MODULES[kind].merged?.(cell) ?? bytesOf(cell)
+      yield type.value === undefined ? { name } : { name, value }
     }
   }
 }

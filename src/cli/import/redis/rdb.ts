@@ -2,8 +2,9 @@
  * A streaming parser of RDB snapshots, as Redis 6 to 8 and Valkey write them. A value has no length of its own. So the layout
  * of every type is here, also of those that import only skips.
  */
+import { scoreOfText, scoreText } from '../../../core/data-types/table.ts'
 import { badFile } from '../file-key.ts'
-import { ARRAY, FIELD_TTL, LIST, MODULE_VALUE, SORTED_SET, STREAM, stringValue } from './keys.ts'
+import { ARRAY, elementEntry, FIELD_TTL, MODULE_VALUE, STREAM, stringValue } from './keys.ts'
 import type { Entry, RedisKey, RedisValue, Skipped } from './keys.ts'
 import { decodeIntset, decodeListpack, decodeZiplist } from './rdb-encodings.ts'
 import { RdbReader } from './rdb-reader.ts'
@@ -111,21 +112,24 @@ type Types = Readonly<Record<number, ReadValue>>
 
 const SHARED_TYPES: Types = {
   0: (reader) => stringValue(reader.string()),
-  1: skipping(LIST, skipStrings),
+  1: (reader) => list(reader, () => [reader.string()]),
   2: (reader) => ({ type: 'set', entries: plainEntries(reader, 'set') }),
-  3: skipping(SORTED_SET, (reader) => skipPairs(reader, () => skipTextScore(reader))),
+  3: (reader) => ({ type: 'zset', entries: scoredEntries(reader, textScore) }),
   4: (reader) => ({ type: 'hash', entries: plainEntries(reader, 'hash') }),
-  5: skipping(SORTED_SET, (reader) => skipPairs(reader, () => reader.skip(8))),
+  5: (reader) => ({ type: 'zset', entries: scoredEntries(reader, binaryScore) }),
   7: skipping(MODULE_VALUE, skipModuleValue),
-  10: skipping(LIST, skipString),
+  10: (reader) => ({ type: 'list', entries: reader.packed(decodeZiplist).map(elementEntry) }),
   11: (reader) => packedSet(reader.packed(decodeIntset)),
-  12: skipping(SORTED_SET, skipString),
+  12: (reader) => packedScores(reader, reader.packed(decodeZiplist)),
   13: (reader) => packedHash(reader, reader.packed(decodeZiplist), 2),
-  14: skipping(LIST, skipStrings),
+  14: (reader) => list(reader, () => reader.packed(decodeZiplist)),
   15: skipping(STREAM, (reader) => skipStream(reader, 1)),
   16: (reader) => packedHash(reader, reader.packed(decodeListpack), 2),
-  17: skipping(SORTED_SET, skipString),
-  18: skipping(LIST, skipQuicklist),
+  17: (reader) => packedScores(reader, reader.packed(decodeListpack)),
+  18: (reader) =>
+    list(reader, () =>
+      reader.length() === PLAIN_NODE ? [reader.string()] : reader.packed(decodeListpack),
+    ),
   19: skipping(STREAM, (reader) => skipStream(reader, 2)),
   20: (reader) => packedSet(reader.packed(decodeListpack)),
   21: skipping(STREAM, (reader) => skipStream(reader, 3)),
@@ -183,6 +187,47 @@ function packedHash(reader: RdbReader, elements: Buffer[], step: number): RedisV
   return { type: 'hash', entries }
 }
 
+/** A node of a quicklist that is one large element, and no listpack. */
+const PLAIN_NODE = 1
+
+/** A count, then so many nodes with elements. */
+function list(reader: RdbReader, node: () => Buffer[]): RedisValue {
+  function* entries(): Generator<Entry> {
+    for (let left = reader.count(); left > 0; left--) yield* node().map(elementEntry)
+  }
+  return { type: 'list', entries: entries() }
+}
+
+function* scoredEntries(reader: RdbReader, score: (reader: RdbReader) => string): Generator<Entry> {
+  for (let left = reader.count(); left > 0; left--) {
+    yield scored(reader, reader.string(), score(reader))
+  }
+}
+
+function packedScores(reader: RdbReader, elements: Buffer[]): RedisValue {
+  const entries: Entry[] = []
+  for (let at = 0; at < elements.length; at += 2) {
+    entries.push(scored(reader, elements[at]!, String(elements[at + 1])))
+  }
+  return { type: 'zset', entries }
+}
+
+function scored(reader: RdbReader, name: Buffer, score: string): Entry {
+  if (scoreOfText(score) === undefined) throw reader.damaged('a score is no number')
+  return { name, value: Buffer.from(score) }
+}
+
+function binaryScore(reader: RdbReader): string {
+  const score = reader.bytes(8).readDoubleLE()
+  return Number.isNaN(score) ? 'nan' : scoreText(score)
+}
+
+/** The lengths from 253 on stand for NaN and the infinities. */
+function textScore(reader: RdbReader): string {
+  const length = reader.byte()
+  return ['nan', 'inf', '-inf'][length - 253] ?? String(reader.bytes(length))
+}
+
 function skipping(value: Skipped, skip: (reader: RdbReader) => void): ReadValue {
   return (reader) => {
     skip(reader)
@@ -199,32 +244,11 @@ function skipLengths(reader: RdbReader, count: number): void {
   for (let left = count; left > 0; left--) reader.length()
 }
 
-function skipString(reader: RdbReader): void {
-  reader.skipString()
-}
-
-function skipStrings(reader: RdbReader): void {
-  each(reader, () => reader.skipString())
-}
-
 /** A count, then for each element a string and something else. */
 function skipPairs(reader: RdbReader, skipRest: () => void): void {
   each(reader, () => {
     reader.skipString()
     skipRest()
-  })
-}
-
-/** The lengths from 253 on stand for NaN and the infinities. */
-function skipTextScore(reader: RdbReader): void {
-  const length = reader.byte()
-  if (length < 253) reader.skip(length)
-}
-
-function skipQuicklist(reader: RdbReader): void {
-  each(reader, () => {
-    reader.length()
-    reader.skipString()
   })
 }
 

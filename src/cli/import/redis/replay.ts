@@ -7,12 +7,13 @@
  * Invariant: a key in the map has the value that it has in Redis. Where that value is unknown, the key is marked as skipped,
  * and so is every key whose value depends on it. A mark stays until the key is deleted or overwritten.
  */
+import { COLLECTIONS, scoreOfText, scoreText } from '../../../core/data-types/table.ts'
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
 import type { ReadCommand, WriteCommand } from '../../../redis/commands/command.ts'
 import { failureOf } from '../../../redis/connection/failures.ts'
 import { Failure } from '../../../redis/resp/reply.ts'
 import { COMMANDS } from '../../../redis/commands/table.ts'
-import { TOO_LARGE } from './keys.ts'
+import { skipped, TOO_LARGE } from './keys.ts'
 import type { Entry, RedisKey, Skipped } from './keys.ts'
 import { MemoryMap } from './memory-map.ts'
 import { call, keyPositions } from './steps.ts'
@@ -23,7 +24,7 @@ interface Slot {
   /** Of the last command that wrote the key. */
   line: number
   skipped: Skipped | undefined
-  /** Only of a hash or a set. The map would write all its cells again for each new TTL, which takes quadratic time. */
+  /** Only of a collection. The map would write all its cells again for each new TTL, which takes quadratic time. */
   expiresAt: number | undefined
 }
 
@@ -62,10 +63,11 @@ export class Replay {
     if (value.type === 'string') this.#write(call('set', key, value.bytes))
     else {
       const words: Uint8Array[] = []
-      const flush = (): void =>
-        this.#write(call(value.type === 'hash' ? 'hset' : 'sadd', key, ...words.splice(0)))
+      const { add, name: nameField } = COLLECTIONS[value.type]
+      const flush = (): void => this.#write(call(add, key, ...words.splice(0)))
       for (const entry of value.entries) {
-        words.push(entry.name, ...(entry.value === undefined ? [] : [entry.value]))
+        const both = [...(nameField ? [entry.name] : []), ...(entry.value ? [entry.value] : [])]
+        words.push(...(add === 'zadd' ? both.reverse() : both))
         if (words.length >= RESTORE_WORDS_MAX) flush()
       }
       if (words.length > 0) flush()
@@ -205,13 +207,14 @@ export class Replay {
     const isStore = one.name.endsWith('store')
     const targets = isStore ? slots.slice(0, 1) : slots
     const unknown = overwrites(one) ? undefined : firstSkipped(isStore ? slots.slice(1) : slots)
-    const reason = unknown ?? this.#run(this.#aliased(one, slots))
+    const reason =
+      unknown ?? longMember(one) ?? this.#run(this.#inDoubles(this.#aliased(one, slots)))
     for (const slot of targets) {
       slot.line = this.#line
       if (reason === undefined) slot.skipped = undefined
       else this.#skip(slot, reason)
       if (slot.expiresAt === undefined || (!isStore && this.#map.isCollection(slot.alias))) continue
-      // The hash or set is gone.
+      // The collection is gone.
       if (hasOption(one, /^KEEPTTL$/i))
         this.#run(call('pexpireat', slot.alias, String(slot.expiresAt)))
       slot.expiresAt = undefined
@@ -221,7 +224,23 @@ export class Replay {
     for (const key of one.words.slice(1)) all.delete(latin1Of(key))
   }
 
-  /** Runs the command on a string that has the TTL of the hash or set. */
+  /** Redis adds scores as doubles, and hearsay exactly. So an increment becomes a ZADD of the sum that Redis has. */
+  #inDoubles(one: Call): Call {
+    const { name, words } = one
+    const options = words.slice(2, -2).map((word) => latin1Of(word).toUpperCase())
+    const isIncrement =
+      name === 'zadd' &&
+      options.includes('INCR') &&
+      options.every((word) => /^[A-Z]+$/.test(word) && word !== 'INF')
+    const by = name === 'zincrby' || isIncrement ? scoreOfText(latin1Of(words.at(-2)!)) : undefined
+    if (by === undefined) return one
+    const [key, member] = [words[1]!, words.at(-1)!]
+    const sum = this.#map.score(latin1Of(key), latin1Of(member)) + by
+    if (Number.isNaN(sum)) return one
+    return call('zadd', key, ...options.filter((word) => word !== 'INCR'), scoreText(sum), member)
+  }
+
+  /** Runs the command on a string that has the TTL of the collection. */
   #changeTtl({ name, words }: Call, slot: Slot): void {
     const ttl = slot.expiresAt === undefined ? [] : ['PXAT', String(slot.expiresAt)]
     this.#run(call('set', STAND_IN, '', ...ttl))
@@ -238,7 +257,7 @@ export class Replay {
     if (from === to || (from.skipped === undefined && !this.#map.has(from.alias))) return
     if (!replaces && this.#map.has(to.alias)) return
     if (!replaces && to.skipped !== undefined) {
-      // A skipped key may be gone, such as a list after its last pop.
+      // A skipped key may be gone, such as a list after its last LMOVE.
       if (!keepsSource) this.#skip(from, to.skipped)
       return
     }
@@ -295,6 +314,16 @@ export class Replay {
 
 function firstSkipped(slots: readonly Slot[]): Skipped | undefined {
   return slots.find((slot) => slot.skipped !== undefined)?.skipped
+}
+
+const LONG_MEMBER = skipped('sorted set', ` with a member of more than ${NAME_BYTES_MAX} bytes`)
+
+/** A member of a sorted set gets no alias, because its name decides its rank. */
+function longMember({ name, words }: Call): Skipped | undefined {
+  const isAdded = name === 'zadd' || name === 'zincrby'
+  return isAdded && words.slice(2).some(({ length }) => length > NAME_BYTES_MAX)
+    ? LONG_MEMBER
+    : undefined
 }
 
 const OVERWRITING = new Set(['del', 'unlink', 'getdel', 'getset', 'mset'])

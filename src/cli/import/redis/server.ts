@@ -9,8 +9,9 @@ import { VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
 import { HearsayError } from '../../../errors.ts'
 import { say } from '../../output/output.ts'
 import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
-import { ARRAY, Converter, FIELD_TTL, LIST, MODULE_VALUE, SORTED_SET } from './keys.ts'
+import { ARRAY, Converter, FIELD_TTL, MODULE_VALUE } from './keys.ts'
 import { STREAM, stringValue, TOO_LARGE } from './keys.ts'
+import { elementEntry } from './keys.ts'
 import type { Entry, RedisKey, RedisValue } from './keys.ts'
 import type { ServerAddress } from './server-address.ts'
 
@@ -21,9 +22,9 @@ const TIMEOUT_MS = 20_000
 const SCAN_KEYS = 100
 const SCAN_ENTRIES = 1000
 
+const SCANS = { hash: 'HSCAN', set: 'SSCAN', zset: 'ZSCAN' }
+
 const OTHER_TYPES = new Map([
-  ['list', LIST],
-  ['zset', SORTED_SET],
   ['stream', STREAM],
   ['array', ARRAY],
 ])
@@ -31,7 +32,7 @@ const OTHER_TYPES = new Map([
 export async function readServer(
   address: ServerAddress,
   leftOut: LeftOut,
-  { prefix }: ReadOptions,
+  options: ReadOptions,
 ): Promise<FileKeys> {
   const server = new Server(address)
   try {
@@ -41,7 +42,7 @@ export async function readServer(
       leftOut.add('key', ' in other databases than the URL names', size)
       sizes.delete(database)
     }
-    const converter = new Converter(leftOut, prefix)
+    const converter = new Converter(leftOut, options)
     async function* keys(): AsyncGenerator<FileKey> {
       let position = 0
       for (const database of sizes.keys()) {
@@ -129,7 +130,8 @@ class Server {
   async #value(key: Buffer): Promise<RedisValue | undefined> {
     const type = String(await this.#ask('TYPE', key))
     if (type === 'none') return undefined
-    if (type === 'hash' || type === 'set') return this.#collection(key, type)
+    if (type === 'list') return this.#list(key)
+    if (type === 'hash' || type === 'set' || type === 'zset') return this.#collection(key, type)
     if (type !== 'string') return OTHER_TYPES.get(type) ?? MODULE_VALUE
     if (Number(await this.#ask('STRLEN', key)) > VALUE_BYTES_MAX) return TOO_LARGE
     const bytes = (await this.#ask('GET', key)) as Buffer | null
@@ -137,9 +139,9 @@ class Server {
   }
 
   /** Read as a whole, because its last field may have a TTL. */
-  async #collection(key: Buffer, type: 'hash' | 'set'): Promise<RedisValue> {
+  async #collection(key: Buffer, type: keyof typeof SCANS): Promise<RedisValue> {
     const entries: Entry[] = []
-    for await (const words of this.#scan(SCAN_ENTRIES, type === 'set' ? 'SSCAN' : 'HSCAN', key)) {
+    for await (const words of this.#scan(SCAN_ENTRIES, SCANS[type], key)) {
       const names = type === 'set' ? words : words.filter((_, at) => at % 2 === 0)
       if (type === 'hash' && (await this.#haveTtl(key, names))) return FIELD_TTL
       for (const [at, name] of names.entries()) {
@@ -147,6 +149,12 @@ class Server {
       }
     }
     return { type, entries }
+  }
+
+  /** In one command: between two, a push would shift the indexes. */
+  async #list(key: Buffer): Promise<RedisValue> {
+    const elements = (await this.#ask('LRANGE', key, 0, -1)) as Buffer[]
+    return { type: 'list', entries: elements.map(elementEntry) }
   }
 
   async #haveTtl(key: Buffer, fields: readonly Buffer[]): Promise<boolean> {

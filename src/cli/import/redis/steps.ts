@@ -8,8 +8,8 @@ import { copyOptions } from '../../../redis/commands/copying.ts'
 import { Failure } from '../../../redis/resp/reply.ts'
 import type { Reply } from '../../../redis/resp/reply.ts'
 import { COMMANDS, commandOf } from '../../../redis/commands/table.ts'
-import { ARRAY, FIELD_TTL, HYPERLOGLOG, LIST, MODULE_VALUE } from './keys.ts'
-import { skipped, SORTED_SET, STREAM } from './keys.ts'
+import { ARRAY, FIELD_TTL, HYPERLOGLOG, MODULE_VALUE } from './keys.ts'
+import { skipped, STREAM } from './keys.ts'
 import type { Skipped } from './keys.ts'
 
 /** A command of the daemon, with its name in lower case. */
@@ -216,14 +216,17 @@ function copy(args: Arguments): Step {
 }
 
 /** The keys that follow STORE. */
-function stored(value: Skipped): Rule['step'] {
-  return (args) => {
-    const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.word(at - 1))
-    return skip(
-      value,
-      args.all.filter((_, at) => isTarget(at)),
-    )
-  }
+function stored(args: Arguments): Step {
+  const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.word(at - 1))
+  return skip(
+    writtenBy(args),
+    args.all.filter((_, at) => isTarget(at)),
+  )
+}
+
+/** The keys that follow their number, which is at this position. */
+function countedKeys(at: number): Rule['step'] {
+  return (args) => skip(writtenBy(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
 }
 
 /** The script is not run, so the keys that it declares are unknown afterwards. */
@@ -286,12 +289,17 @@ const RULES = new Map<string, Rule>([
   ...skipping('setbit bitfield incrbyfloat hincrbyfloat increx spop restore restore-asking'),
   ...skipping('bitop', undefined, 2),
   ...skipping('hexpire hexpireat hpexpire hpexpireat hgetex', FIELD_TTL),
-  ...skipping('lpush rpush', LIST),
-  ...skipping('lmove blmove rpoplpush brpoplpush', LIST, 2),
-  ...rules('sort', 2, stored(LIST)),
-  ...skipping('zadd zincrby zunionstore zinterstore zdiffstore zrangestore', SORTED_SET),
-  ...skipping('geoadd geosearchstore', SORTED_SET),
-  ...rules('georadius georadiusbymember', 2, stored(SORTED_SET)),
+  ...skipping('lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore'),
+  ...rules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
+    skip(writtenBy(args), args.all.slice(1, 3)),
+  ),
+  // Redis logs these as plain pops.
+  ...rules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
+    skip(writtenBy(args), args.all.slice(1, -1)),
+  ),
+  ...rules('lmpop zmpop', 4, countedKeys(1)),
+  ...rules('blmpop bzmpop', 5, countedKeys(2)),
+  ...rules('sort georadius georadiusbymember', 2, stored),
   ...skipping('xadd', STREAM),
   ...skipping('xgroup', STREAM, 2),
   ...skipping('pfadd pfmerge pfcount', HYPERLOGLOG),
@@ -301,9 +309,7 @@ const RULES = new Map<string, Rule>([
 
   // These change only keys that are left out already.
   ...rules(
-    `lpushx rpushx lpop rpop lmpop blpop brpop blmpop ltrim lset lrem linsert
-     zrem zremrangebylex zremrangebyrank zremrangebyscore zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop
-     xack xackdel xautoclaim xcfgset xclaim xdel xdelex xidmprecord xnack xreadgroup xsetid xtrim
+    `xack xackdel xautoclaim xcfgset xclaim xdel xdelex xidmprecord xnack xreadgroup xsetid xtrim
      ardel ardelrange arseek vrem vsetattr pfdebug hpersist`,
     2,
     () => NOTHING,
