@@ -233,7 +233,7 @@ export interface Daemon {
   put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written>
   delete(key: Uint8Array, options?: { token?: string }): Promise<Written>
   get(key: Uint8Array): EntryView | undefined
-  /** What is in hashes and sets. */
+  /** What is in collections. */
   readonly kinds: Kinds
   /** Visible keys in byte order, at most `limit` of them. */
   scan(options: ScanOptions): EntryView[]

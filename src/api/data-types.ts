@@ -1,5 +1,5 @@
-/** Counters, hashes and sets, as a running daemon offers them. docs/data-types.md says how they merge. */
-/** One change of a counter, a hash or a set, or of the TTL of any key. Each creates its key if it is absent, where that makes sense. */
+/** Counters and collections, as a running daemon offers them. docs/data-types.md says how they merge. */
+/** One change of a counter or a collection, or of the TTL of any key. Each creates its key if it is absent, where that makes sense. */
 export type KindMutation =
   /** Adds to a counter, or to a string or field that is an integer. `by`: 1 if absent. */
   | { op: 'incr'; key: Uint8Array; by?: bigint }

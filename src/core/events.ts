@@ -24,7 +24,7 @@ export type CoreEvent =
   | { type: 'tick' }
   | { type: 'write'; id: number; mutations: LocalMutation[] }
   /**
-   * A client's command for counters, hashes and sets, as one atomic step; answered by `commanded`. `isWhole`: these are several
+   * A client's command for counters and collections, as one atomic step; answered by `commanded`. `isWhole`: these are several
    * commands that are applied atomically.
    */
   | { type: 'command'; id: number; run: Command<unknown>; bytes: number; isWhole: boolean }

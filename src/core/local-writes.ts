@@ -1,7 +1,7 @@
 /**
  * Local writes: how many may wait, which dots they get, and what is sent when they are durable (R6).
  *
- * `map/writes.ts` writes plain strings, and nothing else. Everything with counters, hashes and sets is a command in a write
+ * `map/writes.ts` writes plain strings, and nothing else. Everything with counters and collections is a command in a write
  * transaction (`data-types/write/transaction.ts`). So are the put and the delete of a key that has such things.
  *
  * Rules: docs/internals/protocol.md#the-rules

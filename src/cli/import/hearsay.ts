@@ -11,9 +11,9 @@ export const hearsay: JsonForm = {
     if (missing > 0) leftOut.add('concurrent value', ', which "list" does not write', missing)
     if (operations !== undefined) {
       const beside = siblings.length - 1
-      if (beside > 0) leftOut.add('value', ' beside a counter, a hash or a set', beside)
+      if (beside > 0) leftOut.add('value', ' beside a counter or a collection', beside)
       if (operations.length > 0) return { ...imported, siblings: siblings.slice(0, 1) }
-      leftOut.add('hash or set', ', because only "export" writes what is in it')
+      leftOut.add('collection', ', because only "export" writes what is in it')
       return { key, siblings: [] }
     }
     const known = siblings.filter((sibling) => sibling.unknownKind !== true)

@@ -7,7 +7,7 @@ After 30 seconds the key is gone on every machine, also during a partition. A
 duration is a number with ms, s, m, h or d.
 
   Renew     "hearsay expire KEY 30s", before the TTL runs out. It works for
-            every key, also for a counter, a hash or a set.
+            every key, also for a counter or a collection.
   Lease     "hearsay register KEY VALUE -- COMMAND" renews the key while the
             command runs.
   Keep      "hearsay persist KEY": then it stays.

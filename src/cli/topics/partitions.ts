@@ -18,7 +18,7 @@ DURING A PARTITION
 AFTER IT HEALS
 
 The daemons reconnect, and anti-entropy exchanges what each side has missed.
-Counters, hashes and sets merge. If both sides wrote one string, both values
+Counters and collections merge. If both sides wrote one string, both values
 stay as siblings. Deleted keys stay deleted. To wait for all that:
 
   $ hearsay converged --fleet --wait 60

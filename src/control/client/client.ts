@@ -80,7 +80,7 @@ export interface PutOptions extends WriteOptions, ConfirmOptions {
 
 export class ControlClient extends DaemonClient {
   readonly #requests: Requests
-  /** The contents of hashes and sets, and the kind of a key. */
+  /** The contents of collections, and the kind of a key. */
   readonly kinds: KindsClient
 
   constructor(options: ClientOptions) {

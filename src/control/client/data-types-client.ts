@@ -24,7 +24,7 @@ export type About =
       found: true
       completeness: Completeness
       kind: SiblingView['kind']
-      /** Of a hash or a set: how many fields or members it has. */
+      /** Of a collection: how many fields or members it has. */
       size?: number
       expiresAt?: number
     }
@@ -46,7 +46,7 @@ export class KindsClient {
       return await this.#keys.get(key, {}, 'HEAD')
     } catch (error) {
       if (!(error instanceof HearsayError) || error.code !== 'DAEMON_FAILED') throw error
-      // The answer to HEAD has no body, so a refusal has no reason. With `all` a hash or a set is answered without its parts.
+      // The answer to HEAD has no body, so a refusal has no reason. With `all` a collection is answered without its parts.
       return this.#keys.get(key, { all: true })
     }
   }

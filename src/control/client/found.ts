@@ -9,7 +9,7 @@ export type Found =
       value: Uint8Array
       token: string
       siblingCount: number
-      /** For a hash or a set, `value` has its fields or members as lines of JSON. `kinds` reads them. */
+      /** For a collection, `value` has its fields or members as lines of JSON. `kinds` reads them. */
       kind: SiblingView['kind']
       size?: number
       /** Of a member of a sorted set. */

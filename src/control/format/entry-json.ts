@@ -3,7 +3,7 @@
  *
  *     entry     {"key":K,"token":T,"siblings":[S, …]}   the winner is first; an export has no token
  *     S         {"value":V,"kind":"register","time":{"ms":1,"tick":0},"dot":{"actor":A,"counter":1},"writer":W,
- *                "expiresAt":E}; a counter has its digits as value; a hash or a set has an empty value and "size":N
+ *                "expiresAt":E}; a counter has its digits as value; a collection has an empty value and "size":N
  *     change    an entry, and "cursor":C; "siblings":[] and no token if nothing of the key is visible any more
  *     notice    {"key":"","siblings":[],"notice":"caught-up","cursor":C}
  *     listed    {"key":K,"siblingCount":1,"token":T,"time":…,"dot":…,"writer":W,"expiresAt":E,"value":V}

@@ -94,7 +94,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         response: {
           200: {
             description:
-              'raw bytes of the winner, all siblings as JSON, or lines of a hash or a set',
+              'raw bytes of the winner, all siblings as JSON, or lines of a collection',
             headers: WINNER_HEADERS,
             content: {
               [header.BYTES]: { schema: binary },

@@ -118,7 +118,7 @@ export class Replica {
   /** Keys with cells that are held under their own name as well. */
   #doubled = 0
   #bytes = 0
-  /** Items of counters, hashes and sets. */
+  /** Items of counters and collections. */
   #ofKinds = 0
   #ofFormat2 = 0
   /** How many items those keys have that have more than one. */

@@ -38,7 +38,7 @@ function ranksOf(replica: Replica, prefix: string): Ranks {
 
 const below = (count: number): number => Math.floor(Math.random() * count)
 
-/** `count` visible entries of a hash or set, each as likely as any other. Undefined if it is better to read all. */
+/** `count` visible entries of a collection, each as likely as any other. Undefined if it is better to read all. */
 export function sampleEntries(
   view: ReadView,
   key: string,
@@ -89,7 +89,7 @@ function drawName(
   return undefined
 }
 
-/** A visible, committed key of a database. Among hashes and sets, a larger one is more likely. Undefined if none was drawn. */
+/** A visible, committed key of a database. Among collections, a larger one is more likely. Undefined if none was drawn. */
 export function sampleKey(view: ReadView, database: number): string | undefined {
   const { committed } = view
   const prefix = prefixOf(database)
