@@ -24,6 +24,8 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'TOO_MANY_SIBLINGS',
     'WRONG_KIND',
     'NOT_AN_INTEGER',
+    'NOT_A_NUMBER',
+    'NEEDS_UPGRADE',
     'OUT_OF_RANGE',
     'NOT_CONVERGED',
     'ALLOW_LIST_NOT_IN_FORCE',

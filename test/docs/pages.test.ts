@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
+import { program } from '../../src/cli/program.ts'
 import { PROJECT_ROOT } from '../support/daemons.ts'
 
 const read = (file: string): string => readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
@@ -88,8 +89,7 @@ describe('pages', () => {
   })
 
   it('name only commands and npm scripts that exist', () => {
-    const sources = filesOf('src/cli/commands', '.ts').map(read).join('\n')
-    const commands = [...sources.matchAll(/new Command\('([\w-]+)'\)/g)].map(([, name]) => name)
+    const commands = program().commands.map((command) => command.name())
     const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
     assert.ok(commands.length > 20, 'found too few commands to be right')
     for (const page of pages) {

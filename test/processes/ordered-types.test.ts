@@ -98,7 +98,7 @@ describe('sorted sets, lists and float counters', function () {
   })
 
   it('come back from an export, from a backup and after a kill, with their TTLs', async () => {
-    const [a, other] = await Promise.all([fleet().start(), fleet().start()])
+    const [a, other] = [await fleet().start(), await fleet().start()]
     const map = await connect({ socket: a.socket })
     const values = Array.from({ length: MANY }, (_, at) => String(at % 7).repeat(50))
     await map.rpush('l', 'x', ...values)

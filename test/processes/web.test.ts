@@ -211,6 +211,30 @@ describe('hearsay web', function () {
       await tab.close()
     })
 
+    it('creates a sorted set and a list, and shows them in their order', async () => {
+      const add = async (fields: Record<string, string>, button: string): Promise<void> => {
+        for (const [name, text] of Object.entries(fields)) {
+          await page.getByRole('textbox', { name, exact: true }).fill(text)
+        }
+        await page.getByRole('button', { name: button, exact: true }).click()
+      }
+      const rows = async (last: string): Promise<string[]> => {
+        await page.locator('.parts').getByRole('rowheader', { name: last }).waitFor()
+        return page.locator('.parts tbody .mono').allTextContents()
+      }
+      await page.getByRole('button', { name: 'New key' }).click()
+      await page.getByRole('radio', { name: 'Sorted set' }).check()
+      await add({ Key: 'ranks/z', 'First member': 'anna', 'First score': '2.5' }, 'Write')
+      await add({ 'New member': 'ben', 'New score': '-1' }, 'Add')
+      assert.deepEqual(await rows('ben'), ['ben', '-1', 'anna', '2.5'])
+      await page.getByRole('button', { name: 'New key' }).click()
+      await page.getByRole('radio', { name: 'List' }).check()
+      await add({ Key: 'ranks/l', 'First value': 'one' }, 'Write')
+      await add({ 'New value': 'another' }, 'Add')
+      assert.deepEqual(await rows('another'), ['one', 'another'])
+      await open('#map/')
+    })
+
     it('writes, and deletes after a question', async () => {
       const { client } = stage.daemons[0]!
       await page.getByRole('button', { name: 'New key' }).click()

@@ -50,7 +50,6 @@ const WINNER_HEADERS = {
   'Hearsay-Dot': text.describe('actor:counter'),
   'Hearsay-Kind': z.enum(VALUE_KINDS),
   'Hearsay-Writer': text,
-  'Hearsay-Rank': count.describe('of a member of a sorted set; 0 has the least score'),
 }
 
 export function keyReadRoute(app: App, context: ControlContext): void {
@@ -63,7 +62,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         summary: "The winner's value, or with all=true every sibling",
         description:
           'Of a collection its parts, one a line; Hearsay-Size has their number. A sorted set and a list come by rank. With `field` the value of one field. With `member` ' +
-          'an empty answer if the set has it, with `parts=scores` its score in a sorted set; 404 if it is not there.',
+          'an empty answer if the set has it, with `parts=scores` its score in a sorted set, and its rank in Hearsay-Rank; 404 if it is not there.',
         params: KeyPath,
         querystring: z.strictObject({
           all: flag.exactOptional(),

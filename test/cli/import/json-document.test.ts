@@ -24,7 +24,7 @@ describe('import: JSON', () => {
       { a: '5' },
       ['1 value'],
     ],
-    ['{"key":"a","kind":"hash","size":2}', { a: '' }, ['1 hash or set']],
+    ['{"key":"a","kind":"hash","size":2}', { a: '' }, ['1 collection']],
   ]
   for (const [text, keys, leftOut = []] of taken) {
     it(`reads ${text.replaceAll('\n', ' ')}`, async () => {
