@@ -31,6 +31,12 @@ export class Commits {
     else work.done(false)
   }
 
+  /** Before all that waits. */
+  submitFirst(works: readonly Work[]): void {
+    if (this.failure === undefined) this.#waiting.unshift(...works)
+    else for (const work of works) work.done(false)
+  }
+
   /** Puts as much as fits into an empty change, then what `last` adds to that. Returns whether a caller waits until it is on disk. */
   begin(change: Change, last: () => Work | undefined = () => undefined): boolean {
     const works = this.#take()

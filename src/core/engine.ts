@@ -99,10 +99,10 @@ export class Engine extends EngineView {
         return links.tick()
       case 'write':
         pulls.client(now.mono)
-        return writes.write(event.id, event.mutations)
+        return writes.write(event.id, event.mutations, event.stream)
       case 'command':
         pulls.client(now.mono)
-        return writes.command(event.id, event.run, event.bytes, event.isWhole)
+        return writes.command(event.id, event.run, event)
       case 'read':
         return pulls.client(now.mono)
       case 'committed':

@@ -22,12 +22,20 @@ import type { Delta } from './map/delta.ts'
 export type CoreEvent =
   /** A timer that the shell set for `Engine.deadline` has fired. */
   | { type: 'tick' }
-  | { type: 'write'; id: number; mutations: LocalMutation[] }
+  /** Writes and commands with the same `stream` apply in their order, even if one takes several commits. */
+  | { type: 'write'; id: number; mutations: LocalMutation[]; stream?: object | undefined }
   /**
    * A client's command for counters and collections, as one atomic step; answered by `commanded`. `isWhole`: these are several
    * commands that are applied atomically.
    */
-  | { type: 'command'; id: number; run: Command<unknown>; bytes: number; isWhole: boolean }
+  | {
+      type: 'command'
+      id: number
+      run: Command<unknown>
+      bytes: number
+      isWhole: boolean
+      stream?: object | undefined
+    }
   /** A client reads. It is enough to report this every 100 ms. It only changes who is served first. */
   | { type: 'read' }
   | { type: 'committed' }

@@ -43,6 +43,7 @@ interface LocalWritesHost {
   committedAt(): number
   storeFailed(): string | undefined
   submit(work: Work): void
+  submitFirst(works: readonly Work[]): void
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
   /** Whether this many more bytes should wait for memory, until `release`. */
@@ -58,6 +59,7 @@ interface Mutated {
 
 interface Step<T> {
   bytes: number
+  stream?: object | undefined
   run(change: Change): Attempt<T>
   finish(outcome: { refusal: Refused } | ({ value: T } & Mutated)): void
 }
@@ -74,6 +76,8 @@ export class LocalWrites {
   #isExclusive = false
   /** Steps that wait for a commit, or are in one. */
   #submitted = 0
+  /** The streams with a write that continues in the next commit, and their later writes, which wait for its end. */
+  readonly #behind = new Map<object, Step<unknown>[]>()
 
   constructor(host: LocalWritesHost) {
     this.#host = host
@@ -83,7 +87,7 @@ export class LocalWrites {
     return this.#writer
   }
 
-  write(id: number, mutations: LocalMutation[]): void {
+  write(id: number, mutations: LocalMutation[], stream?: object): void {
     const { limits } = this.#host.options.settings
     let bytes = 0
     let refusal: Refused | undefined
@@ -98,6 +102,7 @@ export class LocalWrites {
     let command: Command<LocalResult[]> | undefined
     this.#accept<LocalResult[]>({
       bytes,
+      stream,
       run: (change) => {
         // One that has started continues on the same path: it may have written its value already.
         if (command === undefined && !needsTransaction(change, mutations)) {
@@ -116,13 +121,18 @@ export class LocalWrites {
   }
 
   /** One command, or several that are applied atomically (`isWhole`). */
-  command(id: number, command: Command<unknown>, bytes: number, isWhole: boolean): void {
+  command(
+    id: number,
+    command: Command<unknown>,
+    { bytes, isWhole, stream }: Pick<Step<unknown>, 'bytes' | 'stream'> & { isWhole: boolean },
+  ): void {
     const commanded = (outcome: CommandOutcome): void =>
       this.#host.emit({ type: 'commanded', id, outcome })
     const refusal = this.#refuse(bytes)
     if (refusal !== undefined) return commanded({ ok: false, refusal })
     this.#accept({
       bytes: bytes + MUTATION_OVERHEAD_BYTES,
+      stream,
       run: (change) => this.#attempt(change, command, isWhole),
       finish: (done) => {
         if ('refusal' in done) return commanded({ ok: false, refusal: done.refusal })
@@ -215,17 +225,30 @@ export class LocalWrites {
   }
 
   #work<T>(step: Step<T>, before?: Mutated): Work {
-    let done: Attempt<T>
+    const { stream } = step
+    let done: Attempt<T> | undefined
+    let isBehind = false
     this.#bytes += step.bytes
     this.#submitted++
     return {
       bytes: step.bytes,
       durable: true,
-      run: (change) => (done = step.run(change)),
+      run: (change) => {
+        const behind =
+          before === undefined && stream !== undefined ? this.#behind.get(stream) : undefined
+        isBehind = behind !== undefined
+        if (behind !== undefined) return void behind.push(step)
+        done = step.run(change)
+        if (before === undefined && stream !== undefined && continues(done))
+          this.#behind.set(stream, [])
+      },
       done: (committed) => {
         this.#bytes -= step.bytes
         this.#submitted--
-        if (!committed) return step.finish({ refusal: this.#storeFailed() })
+        if (isBehind) return
+        const isInFront = before !== undefined || (done !== undefined && continues(done))
+        if (isInFront && !(committed && continues(done!))) this.#resume(stream)
+        if (!committed || done === undefined) return step.finish({ refusal: this.#storeFailed() })
         if ('refusal' in done) return step.finish(done)
         const mutated = mutatedBy(done, before)
         if (done.isDone) {
@@ -235,6 +258,14 @@ export class LocalWrites {
         this.#broadcast(done.deltas)
       },
     }
+  }
+
+  /** The writes that have waited behind one of their stream come next. */
+  #resume(stream: object | undefined): void {
+    const steps = stream && this.#behind.get(stream)
+    if (steps === undefined) return
+    this.#behind.delete(stream!)
+    this.#host.submitFirst(steps.map((step) => this.#work(step)))
   }
 
   #writePlain(change: Change, mutations: LocalMutation[]): Attempt<LocalResult[]> {
@@ -291,6 +322,10 @@ export class LocalWrites {
     invariant(committed, 'R6', 'a mutation leaves before it is durable')
     this.#host.broadcast(deltas)
   }
+}
+
+function continues(done: Attempt<unknown>): boolean {
+  return 'isDone' in done && !done.isDone
 }
 
 function mutatedBy(

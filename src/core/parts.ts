@@ -69,6 +69,7 @@ export function connectParts(
     clockInDoubt: () => clock.state(now()).doubt,
     committedAt: () => own.meta.clock,
     storeFailed: () => commits.failure,
+    submitFirst: (works) => commits.submitFirst(works),
     waitsForMemory: (bytes) => links.collector.holdsWrite(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })

@@ -40,6 +40,20 @@ describe('writes of clients', () => {
   const entry = () => views.get(driver.map, 'k', Date.now())
   const fieldValues = () => views.field(driver.map, 'k', 'f', NOW)?.siblings.length
 
+  it('of one stream apply in their order, also after one that takes several commits', async () => {
+    const stream = {}
+    const many = (name: string): Operation[] =>
+      Array.from({ length: 2_500 }, (_, at) => add(`${name}${at}`))
+    await batch(...many('old'))
+    const lines = [DELETE, ...many('new'), PUT, DELETE, add('a'), add('z')]
+    await Promise.all(lines.map((line) => writeAll(driver, [line], SETTINGS.limits, waits, stream)))
+    const members = views.parts(driver.map, { key: 'k', kind: 'set', limit: 9 }, NOW)
+    assert.deepEqual(
+      members.map(({ name }) => Buffer.from(name).toString()),
+      ['a', 'z'],
+    )
+  })
+
   /** The counters of the changes that peers must confirm, and of the values that they must have removed. */
   async function awaited(written: Written): Promise<{ dots: number[]; gone: number[] }> {
     const all = { dots: [] as number[], gone: [] as number[] }
@@ -137,8 +151,8 @@ describe('writes of clients', () => {
     assert.deepEqual(
       command.mock.calls.map((call) => call.arguments[1]),
       [
-        { bytes: 12, isWhole: true },
-        { bytes: 5, isWhole: false },
+        { bytes: 12, isWhole: true, stream: undefined },
+        { bytes: 5, isWhole: false, stream: undefined },
       ],
     )
   })

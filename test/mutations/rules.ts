@@ -159,12 +159,10 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R6',
     what: 'a mutation is broadcast before its batch is on disk',
     file: 'local-writes.js',
-    find: `run: (change) => (done = step.run(change)),`,
-    replace: `run: (change) => {
-                done = step.run(change);
+    find: `done = step.run(change);`,
+    replace: `done = step.run(change);
                 if ('deltas' in done)
-                    this.#host.broadcast(done.deltas);
-            },`,
+                    this.#host.broadcast(done.deltas);`,
     also: [
       {
         file: 'gossip/broadcasts.js',

@@ -126,7 +126,7 @@ describe('sorted sets, lists and float counters', function () {
     await ok(other, 'import', file)
     assert.deepEqual(await contents(other), expected)
     await ok(a, 'del l n z')
-    await ok(a, 'restore --revive', backup)
+    await ok(a, 'restore', backup, '--revive')
     await a.kill()
     assert.deepEqual(await contents(await a.restart()), expected)
   })

@@ -25,8 +25,8 @@ export async function writeAll(
   for (const mutation of mutations) checkTypes(mutation)
   const all = await waits.tokens.inTurn(mutations, stream, () =>
     mutations.every(isPlain)
-      ? writePlain(driver, mutations, waits)
-      : operate(driver, mutations, limits, waits),
+      ? writePlain(driver, mutations, waits, stream)
+      : operate(driver, mutations, limits, waits, stream),
   )
   const objection = driver.view.clockObjection(nowOfProcess())
   if (objection !== undefined) {
@@ -42,9 +42,11 @@ async function writePlain(
   driver: CoreDriver,
   mutations: readonly Mutation[],
   waits: Waits,
+  stream: object | undefined,
 ): Promise<Written[]> {
   const results: (LocalResult & Partial<TransactionResult>)[] = await driver.write(
     mutations.map(localMutation),
+    stream,
   )
   const all = results.map((result, index) => {
     const { dots, removed } = result
@@ -76,10 +78,11 @@ async function operate(
   mutations: readonly Operation[],
   limits: WriteLimits,
   waits: Waits,
+  stream: object | undefined,
 ): Promise<Written[]> {
   const bytes = mutations.reduce((sum, mutation) => sum + bytesOf(mutation), 0)
   const command = operating(mutations, limits, localMutation)
-  const done = await driver.command(command, { bytes, isWhole: mutations.length > 1 })
+  const done = await driver.command(command, { bytes, isWhole: mutations.length > 1, stream })
   const target = { dots: done.dots, gone: done.removed }
   return done.value.map((one, index) => {
     // One alone may have taken several commits.

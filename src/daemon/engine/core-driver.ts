@@ -22,7 +22,7 @@ import type { Loss } from './load-engine.ts'
 import { MemoryMonitor } from '../memory/memory-monitor.ts'
 import { nowOfProcess } from '../now.ts'
 import { Requests } from './requests.ts'
-import type { Commanded } from './requests.ts'
+import type { Commanded, CommandOptions } from './requests.ts'
 import { StoreWriter } from './store-writer.ts'
 import type { Log } from '../../log.ts'
 import type { Transport } from '../../net/transport.ts'
@@ -153,18 +153,15 @@ export class CoreDriver {
     return this.map
   }
 
-  write(mutations: LocalMutation[]): Promise<LocalResult[]> {
-    return this.#requests.write(mutations)
+  write(mutations: LocalMutation[], stream?: object): Promise<LocalResult[]> {
+    return this.#requests.write(mutations, stream)
   }
 
   /**
    * One step on the data types (`core/data-types/`), after all that was written before it; `isWhole`: several that are
    * done together or not at all. `bytes` is what its keys and values take while it waits.
    */
-  command<T>(
-    run: Command<T>,
-    options: { bytes?: number; isWhole?: boolean } = {},
-  ): Promise<Commanded<T>> {
+  command<T>(run: Command<T>, options: CommandOptions = {}): Promise<Commanded<T>> {
     return this.#requests.command(run, options)
   }
 

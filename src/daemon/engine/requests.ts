@@ -26,6 +26,12 @@ export interface RequestsHost {
   refused(refusal: Refusal): HearsayError
 }
 
+export interface CommandOptions {
+  bytes?: number
+  isWhole?: boolean
+  stream?: object | undefined
+}
+
 interface Waiting<R> {
   take(reply: R): void
   fail(error: unknown): void
@@ -49,7 +55,7 @@ export class Requests {
     this.#host = host
   }
 
-  write(mutations: LocalMutation[]): Promise<LocalResult[]> {
+  write(mutations: LocalMutation[], stream?: object): Promise<LocalResult[]> {
     return new Promise((resolve, reject) => {
       if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
       const take = ({ outcome }: Written): void => {
@@ -57,13 +63,13 @@ export class Requests {
         else reject(this.#host.refused(outcome.refusal))
       }
       const id = this.#waitForWrite({ take, fail: reject })
-      this.#host.write({ type: 'write', id, mutations })
+      this.#host.write({ type: 'write', id, mutations, stream })
     })
   }
 
   command<T>(
     run: Command<T>,
-    { bytes = 0, isWhole = false }: { bytes?: number; isWhole?: boolean },
+    { bytes = 0, isWhole = false, stream }: CommandOptions,
   ): Promise<Commanded<T>> {
     return new Promise((resolve, reject) => {
       if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
@@ -84,7 +90,7 @@ export class Requests {
         }
       }
       const id = this.#waitForWrite({ take, fail: reject })
-      this.#host.write({ type: 'command', id, run: refusing, bytes, isWhole })
+      this.#host.write({ type: 'command', id, run: refusing, bytes, isWhole, stream })
     })
   }
 
