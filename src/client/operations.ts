@@ -73,7 +73,7 @@ function translated(write: Write): Operation {
 
 function translatedArgument({ name, type }: Argument, value: unknown): unknown {
   if (type === 'integer') return wholeOf(value as number | bigint | undefined)
-  if (type === 'decimal' && value !== undefined) return String(value as number | string)
+  if (type === 'decimal' && typeof value === 'number') return String(value)
   const isNumber = type === 'score' || type === 'index'
   if (isNumber && value !== undefined && (typeof value !== 'number' || Number.isNaN(value))) {
     throw wrongType(name, 'a number', value)

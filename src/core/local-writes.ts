@@ -234,10 +234,8 @@ export class LocalWrites {
       bytes: step.bytes,
       durable: true,
       run: (change) => {
-        const behind =
-          before === undefined && stream !== undefined ? this.#behind.get(stream) : undefined
-        isBehind = behind !== undefined
-        if (behind !== undefined) return void behind.push(step)
+        isBehind = before === undefined && this.#waitsBehind(step)
+        if (isBehind) return
         done = step.run(change)
         if (before === undefined && stream !== undefined && continues(done))
           this.#behind.set(stream, [])
@@ -258,6 +256,12 @@ export class LocalWrites {
         this.#broadcast(done.deltas)
       },
     }
+  }
+
+  #waitsBehind(step: Step<unknown>): boolean {
+    const waiting = step.stream && this.#behind.get(step.stream)
+    waiting?.push(step)
+    return waiting !== undefined
   }
 
   /** The writes that have waited behind one of their stream come next. */

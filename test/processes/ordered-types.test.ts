@@ -103,7 +103,7 @@ describe('sorted sets, lists and float counters', function () {
     const values = Array.from({ length: MANY }, (_, at) => String(at % 7).repeat(50))
     await map.rpush('l', 'x', ...values)
     await map.lpush('l', Uint8Array.of(0, 255))
-    await map.zadd('z', { ...Object.fromEntries(values.map((_, at) => [at, 1 / (at - 9)])) })
+    await map.zadd('z', Object.fromEntries(values.map((_, at) => [at, 1 / (at - 9)])))
     await map.zincr('z', 'counted', 0.5)
     await map.incrFloat('n', '12345678901234567890.5')
     for (const key of ['l', 'n', 'z']) await map.expire(key, 3_600_000)

@@ -11,17 +11,13 @@ import { wrongType } from '../../errors.ts'
 /** Throws a TypeError that names what is wrong. */
 export function checkTypes(operation: Operation): void {
   bytes('key', operation.key)
-  switch (operation.op) {
-    case 'put':
-      // Without a value it writes an empty one.
-      if (operation.value !== undefined) bytes('value', operation.value)
-      moment(operation.expiresAt ?? 0)
-      return token(operation.token)
-    case 'delete':
-      return token(operation.token)
-    default:
-      return checkArguments(operation)
+  if (operation.op !== 'put' && operation.op !== 'delete') return checkArguments(operation)
+  if (operation.op === 'put') {
+    // Without a value it writes an empty one.
+    if (operation.value !== undefined) bytes('value', operation.value)
+    moment(operation.expiresAt ?? 0)
   }
+  return token(operation.token)
 }
 
 const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {

@@ -1,7 +1,7 @@
 /** What clients ask for, as one command of the core. */
 import { toBinary } from '../../core/dots/bytes.ts'
 import { operate, RefusedWrite, writesAsCommand } from '../../core/data-types/index.ts'
-import type { Command, Outcome, WriteTransaction } from '../../core/data-types/index.ts'
+import type { Command, Outcome } from '../../core/data-types/index.ts'
 import { refuseBySize } from '../../core/map/writes.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { LocalMutation, WriteLimits } from '../../core/map/writes.ts'

@@ -3,7 +3,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { collectionSummary, counterText } from '../../text/data-types.ts'
 import { isCollection } from '../../core/data-types/table.ts'
 import type { KeyRow, Row } from '../../api/web-ui.ts'
-import { bytesInWords, count, number } from '../../text/quantities.ts'
+import { bytesInWords } from '../../text/quantities.ts'
 import { RowPages } from './row-pages.ts'
 import { changes, rows, textOf } from '../server.ts'
 

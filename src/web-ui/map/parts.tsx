@@ -14,7 +14,10 @@ import type { Change } from '../server.ts'
 const STEP = 500
 
 /** A line of the daemon. */
-type Part = Partial<Record<Column | `${Column}Base64`, string>> & { siblings?: Sibling[] }
+type Part = Partial<Record<Exclude<Column, 'score'> | `${Column}Base64`, string>> & {
+  score?: number | string
+  siblings?: Sibling[]
+}
 
 interface Props {
   name: string

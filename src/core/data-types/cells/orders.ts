@@ -76,7 +76,8 @@ export class Order implements Ranks {
     const old = this.#byField.get(field)
     if (old?.score === score) return
     if (old !== undefined) this.#tree.delete(old)
-    if (score === undefined) return void this.#byField.delete(field)
+    this.#byField.delete(field)
+    if (score === undefined) return
     const part = { field, score }
     this.#byField.set(field, part)
     this.#tree.insert(part)

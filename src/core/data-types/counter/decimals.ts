@@ -2,7 +2,7 @@
  * Exact decimal numbers, as text. A sum of doubles depends on its order, and a reset would lose small increments after large
  * ones. Sums of these are the same on every daemon.
  */
-import Big from 'big.js'
+import { Big } from 'big.js'
 
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d{1,4})?$/i
 /** Enough for the smallest double. */

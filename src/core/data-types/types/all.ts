@@ -11,7 +11,12 @@ import type { CollectionModule, Operations, Outcome } from './module.ts'
 import { SET, SET_OPERATIONS } from './set.ts'
 import { SORTED_SET, SORTED_SET_OPERATIONS } from './sorted-set.ts'
 
-export const MODULES: Readonly<Record<Collection, CollectionModule>> = { hash: HASH, set: SET, zset: SORTED_SET, list: LIST }
+export const MODULES: Readonly<Record<Collection, CollectionModule>> = {
+  hash: HASH,
+  set: SET,
+  zset: SORTED_SET,
+  list: LIST,
+}
 
 const ALL: Operations<OperationName> = {
   ...COUNTER_OPERATIONS,
@@ -34,5 +39,5 @@ export function operate<Op extends OperationName>(
   write: KindMutation & { op: Op },
   progress: Progress,
 ): Outcome {
-  return ALL[write.op as Op](txn, key, write, progress)
+  return ALL[write.op](txn, key, write, progress)
 }
