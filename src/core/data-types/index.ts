@@ -1,7 +1,7 @@
 /** The one entrance to the data types for the daemon and the Redis commands. `table.ts` has their names. */
 export { cellName, cellPrefix, isCell, keyOfCell, parseCell } from './cells/cells.ts'
 export type { Cell } from './cells/cells.ts'
-export { DATABASE_COUNT, prefixOf } from './cells/databases.ts'
+export { DATABASE_COUNT, databaseOf, isOfDatabase, prefixOf } from './cells/databases.ts'
 export { CommittedView, viewOf } from './cells/map-view.ts'
 export type { MapView } from './cells/map-view.ts'
 export { compareRanked } from './cells/orders.ts'

@@ -154,10 +154,16 @@ describe('import: Redis snapshots', () => {
       snapshot('redis-6.2'),
       commands('INCR n12', 'DEL text', 'APPEND expiring y', 'RENAME list empty', 'SWAPDB 15 3'),
     )
-    const { text: _, empty: __, '\0\xff\0d\x0flast': last, ...rest } = SAMPLE
+    const { text: _, list, '\0\xff\0d\x0flast': last, ...rest } = SAMPLE
     const expiring = ['xy', SAMPLE.expiring[1]]
     assert.equal(form, 'a Redis append-only file')
-    assert.deepEqual(found, { ...rest, n12: '13', expiring, '\0\xff\0d\x03last': last })
+    assert.deepEqual(found, {
+      ...rest,
+      empty: list,
+      n12: '13',
+      expiring,
+      '\0\xff\0d\x03last': last,
+    })
     const flushed = await read(snapshot('redis-6.2'), commands('FLUSHDB', 'INCR n12'))
     assert.deepEqual(flushed.found, { n12: '1', '\0\xff\0d\x0flast': last })
     assert.deepEqual((await read(snapshot('redis-6.2'), commands('FLUSHALL'))).found, {})
