@@ -16,7 +16,7 @@ export const EXIT = {
   /** Other daemons did not confirm in time. A write is still durable on this daemon. */
   waited: 5,
   /** `hearsayd` has a bug; a supervisor should start it again. EX_SOFTWARE of sysexits.h. */
-  defect: 70,
+  bug: 70,
 } as const
 
 const EXIT_OF_CODE: Partial<Record<ErrorCode, number>> = {

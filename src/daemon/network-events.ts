@@ -40,7 +40,7 @@ export function networkEvents(host: NetworkEventsHost): TransportHandlers {
       driver.handle({ type: 'gossip', author, deltas, bytes: bytes.length })
       return forwarded(driver, author)
     },
-    post: (author, bytes, from) => {
+    pubsub: (author, bytes, from) => {
       if (!gossips || !driver.view.isGreeted(from)) return 'ignore'
       if (host.redis()?.receive(author, bytes) === false) return 'reject'
       return forwarded(driver, author)

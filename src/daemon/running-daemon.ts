@@ -187,7 +187,9 @@ export class RunningDaemon implements Daemon {
         isSyncing: () => this.completeness().state === 'syncing',
         memoryBytes: memoryLimit(config.limits.memory),
         config,
-        post: config.gossip.enabled ? (bytes) => transport.post(bytes) : undefined,
+        publishPubsub: config.gossip.enabled
+          ? (bytes) => transport.publishPubsub(bytes)
+          : undefined,
         about: { name: config.name, version: VERSION, peerId: this.peerId },
         log,
       })

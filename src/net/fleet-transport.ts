@@ -61,7 +61,7 @@ export interface Libp2pTransportOptions {
 /** A transport whose members and address book can be changed while it runs. */
 export interface FleetTransport extends Transport {
   /** Broadcasts pub/sub messages to all daemons. As `publish`: without a guarantee, and never above GOSSIP_BYTES_MAX. */
-  post(bytes: Uint8Array): void
+  publishPubsub(bytes: Uint8Array): void
   /** Accepts exactly these secrets from now on. Closes connections that were made with another one, and returns their peers. */
   admit(secrets: AdmissionSecret[]): PeerId[]
   /** The labels of the secrets in their order. */

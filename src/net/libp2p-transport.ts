@@ -118,8 +118,8 @@ class Libp2pTransport implements FleetTransport {
     else this.#running.payloads.publish(bytes)
   }
 
-  post(bytes: Uint8Array): void {
-    this.#running?.payloads.post(bytes)
+  publishPubsub(bytes: Uint8Array): void {
+    this.#running?.payloads.publishPubsub(bytes)
   }
 
   async connect(text: string): Promise<PeerId> {

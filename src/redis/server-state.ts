@@ -46,7 +46,7 @@ export interface ServerStateOptions {
   clientsMax?: number | undefined
   log: Pick<Log, 'warn'>
   /** Sends to all other daemons; absent where there is no gossip. */
-  post?: ((bytes: Uint8Array) => void) | undefined
+  publishPubsub?: ((bytes: Uint8Array) => void) | undefined
   fleet: Fleet
   /** Of the daemon. */
   about: { name: string; version: string; peerId: string }
@@ -79,7 +79,7 @@ export class ServerState implements Shared {
   readonly disconnects: ThrottledLog
   readonly scriptLog: ThrottledLog
   readonly refusals: RefusalLog
-  readonly subscriptions = new Subscriptions(() => this.messages.audienceChanged())
+  readonly subscriptions = new Subscriptions(() => this.messages.subscriptionsChanged())
   readonly messages: FleetMessages
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
   tcpPort = 0
@@ -92,7 +92,7 @@ export class ServerState implements Shared {
     this.allowFlush = options.allowFlush
     this.isLoading = options.isLoading ?? (() => false)
     this.driver = options.driver
-    const { valueBytesMax, post, memoryBytes, log } = options
+    const { valueBytesMax, publishPubsub, memoryBytes, log } = options
     this.memoryBytes = memoryBytes
     this.clientsMax = options.clientsMax ?? CLIENTS_MAX
     const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
@@ -101,7 +101,7 @@ export class ServerState implements Shared {
     this.scriptLog = new ThrottledLog(log)
     this.refusals = new RefusalLog(log)
     this.messages = new FleetMessages({
-      send: post,
+      send: publishPubsub,
       channels: () => this.subscriptions.channels,
       patterns: () => this.subscriptions.patterns,
       shards: () => this.subscriptions.shards,

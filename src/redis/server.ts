@@ -32,7 +32,7 @@ const TOO_MANY = '-ERR max number of clients reached\r\n'
 
 export interface RedisServerOptions extends Pick<
   ServerStateOptions,
-  'driver' | 'fleet' | 'about' | 'post' | 'memoryBytes' | 'clientsMax'
+  'driver' | 'fleet' | 'about' | 'publishPubsub' | 'memoryBytes' | 'clientsMax'
 > {
   config: Pick<DaemonConfig, 'redis' | 'socket' | 'extraSockets' | 'limits'>
   log: Pick<Log, 'info' | 'warn'>
@@ -71,7 +71,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     driver: options.driver,
     fleet: options.fleet,
     about: options.about,
-    post: options.post,
+    publishPubsub: options.publishPubsub,
     password,
     allowFlush: redis.allowFlush === true,
     isLoading: redis.loadingUntilReady === true ? options.isSyncing : undefined,
@@ -149,7 +149,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         serverState.claims.changed(names)
       },
       status: () => redisStatusOf(serverState),
-      met: () => serverState.messages.audienceChanged(GOSSIP_SETTLE_MS),
+      met: () => serverState.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
       reloadPassword: () => {
         if (password === undefined) return
         password.reload()

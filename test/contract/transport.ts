@@ -21,7 +21,7 @@ export interface TestPeer {
   messages: { peer: PeerId; bytes: Uint8Array }[]
   gossip: { author: PeerId; bytes: Uint8Array }[]
   /** What applications of other peers said. */
-  posts: { author: PeerId; bytes: Uint8Array }[]
+  pubsubPayloads: { author: PeerId; bytes: Uint8Array }[]
   verdict: (bytes: Uint8Array) => GossipVerdict
   onMessage: (peer: PeerId, bytes: Uint8Array) => void
 }
@@ -53,7 +53,7 @@ export async function startNoting(
     reasons: [],
     messages: [],
     gossip: [],
-    posts: [],
+    pubsubPayloads: [],
     verdict: () => 'forward',
     onMessage: () => {},
   }
@@ -75,8 +75,8 @@ export async function startNoting(
       peer.gossip.push({ author, bytes })
       return peer.verdict(bytes)
     },
-    post: (author, bytes) => {
-      peer.posts.push({ author, bytes })
+    pubsub: (author, bytes) => {
+      peer.pubsubPayloads.push({ author, bytes })
       return 'forward'
     },
   })

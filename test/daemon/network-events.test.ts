@@ -71,8 +71,8 @@ describe('what comes from the network', () => {
   })
 
   it('is passed on only if others need it, and refused if it cannot be read', () => {
-    const { gossip, post } = handlers()
-    for (const [name, take] of Object.entries({ gossip, post })) {
+    const { gossip, pubsub } = handlers()
+    for (const [name, take] of Object.entries({ gossip, pubsub })) {
       assert.equal(take('far', GOSSIP!, 'b'), 'forward', name)
       assert.equal(take('near', GOSSIP!, 'b'), 'ignore', name)
       assert.equal(take('far', NO_GOSSIP, 'b'), 'reject', name)
@@ -84,9 +84,9 @@ describe('what comes from the network', () => {
     const off = handlers(false)
     const verdicts = [
       on.gossip('far', GOSSIP!, 'stranger'),
-      on.post('far', GOSSIP!, 'stranger'),
+      on.pubsub('far', GOSSIP!, 'stranger'),
       off.gossip('far', GOSSIP!, 'b'),
-      off.post('far', GOSSIP!, 'b'),
+      off.pubsub('far', GOSSIP!, 'b'),
     ]
     assert.deepEqual(verdicts, ['ignore', 'ignore', 'ignore', 'ignore'])
     assert.deepEqual([events, told], [[], []])

@@ -41,12 +41,12 @@ describe('the parts of a running daemon', () => {
     ends.push(() => rmSync(directory, { recursive: true }))
     const config = { ...defaultConfig(directory), ...settings }
     const [log, data] = [new CollectedLog(), new MemoryData()]
-    const posts: string[] = []
+    const pubsubPayloads: string[] = []
     const network: { handlers?: TransportHandlers; isClosed?: true } = {}
     const additions: Partial<FleetTransport> = {
       start: (handlers) => Promise.resolve(void (network.handlers = handlers)),
       close: () => turns().then(() => void (network.isClosed = true)),
-      post: (bytes) => void posts.push(Buffer.from(bytes).toString()),
+      publishPubsub: (bytes) => void pubsubPayloads.push(Buffer.from(bytes).toString()),
       known: () => [],
       failures: () => [],
       reportedPeers: () => new Map(),
@@ -89,7 +89,7 @@ describe('the parts of a running daemon', () => {
       engine: loaded.engine,
       data,
       log,
-      posts,
+      pubsubPayloads,
       fatal,
       start: () => daemon.start(loaded),
       meetCopy: () => network.handlers?.duplicateIdentity?.('/memory/copy', true),
@@ -140,10 +140,12 @@ describe('the parts of a running daemon', () => {
 
   for (const enabled of [true, false]) {
     it(`${enabled ? 'sends' : 'without gossip does not send'} the messages of Redis clients to other daemons`, async () => {
-      const { redis, posts } = await started({ gossip: { ...defaultConfig('').gossip, enabled } })
+      const { redis, pubsubPayloads } = await started({
+        gossip: { ...defaultConfig('').gossip, enabled },
+      })
       await redis().say('PUBLISH channel hello')
-      await (enabled ? until('it is sent', () => posts.length > 0) : turns())
-      assert.equal(posts.join().includes('hello'), enabled)
+      await (enabled ? until('it is sent', () => pubsubPayloads.length > 0) : turns())
+      assert.equal(pubsubPayloads.join().includes('hello'), enabled)
     })
   }
 

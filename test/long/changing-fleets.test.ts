@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock } from 'node:test'
 import { setTimeout as rest } from 'node:timers/promises'
-import { lookAt } from '../../src/cli/health/checks.ts'
+import { evaluateChecks } from '../../src/cli/health/checks.ts'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
 import { defaultConfig } from '../../src/index.ts'
@@ -27,7 +27,7 @@ const sees = (at: Daemon, ...expected: string[]): Promise<unknown> =>
   until(expected.join(', '), () => states(at).join() === expected.join())
 const isReady = (one: Daemon): boolean => one.completeness().state !== 'syncing'
 const problems = async (at: Daemon): Promise<string> =>
-  lookAt(await at.status(), Date.now()).problems.join(' ')
+  evaluateChecks(await at.status(), Date.now()).problems.join(' ')
 
 const QUICK = { ...defaultConfig('').repair, interval: 100, pullDelay: 0 }
 

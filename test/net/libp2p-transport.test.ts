@@ -65,7 +65,7 @@ describe('a transport without sockets', () => {
   it('counts what it publishes, and what it must drop', async () => {
     const transport = await start()
     transport.publish(new Uint8Array(1))
-    transport.post(new Uint8Array(2))
+    transport.publishPubsub(new Uint8Array(2))
     assert.equal(transport.send(P, 'bulk', Buffer.allocUnsafe(MESSAGE_BYTES_MAX)), false)
     assert.throws(
       () => transport.send(P, 'bulk', Buffer.allocUnsafe(MESSAGE_BYTES_MAX + 1)),

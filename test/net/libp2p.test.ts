@@ -87,16 +87,18 @@ describe('libp2p transport', () => {
       const c = await net.fleetPeer('c', { bootstrap: [hub.address] })
       for (const peer of [a, b, c]) await linked(hub, peer)
       const hears = (peer: FleetPeer, from: FleetPeer): boolean =>
-        peer.posts.some(({ author, bytes }) => author === from.self && decode(bytes) === 'hello')
+        peer.pubsubPayloads.some(
+          ({ author, bytes }) => author === from.self && decode(bytes) === 'hello',
+        )
       await until('posts of b and c', () => {
-        for (const { transport } of [b, c]) transport.post(encode('hello'))
+        for (const { transport } of [b, c]) transport.publishPubsub(encode('hello'))
         return hears(a, b) && hears(b, c) && a.transport.counters().gossipTurnedAway > 0
       })
       assert.ok(!hears(a, c), 'it takes a post of a peer that is not allowed')
       assert.ok(!hears(b, b), 'an author hears its own post')
       assert.deepEqual([a.gossip, b.gossip], [[], []], 'a post is taken for a part of the map')
       const { messagesDropped: before } = b.transport.counters()
-      b.transport.post(new Uint8Array(GOSSIP_BYTES_MAX + 1))
+      b.transport.publishPubsub(new Uint8Array(GOSSIP_BYTES_MAX + 1))
       assert.equal(b.transport.counters().messagesDropped, before + 1)
     })
 

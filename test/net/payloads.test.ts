@@ -71,7 +71,7 @@ describe('a payload', () => {
       linkDown() {},
       message() {},
       gossip: handler('gossip'),
-      post: handler('post'),
+      pubsub: handler('pubsub'),
     })
   })
 
@@ -86,7 +86,7 @@ describe('a payload', () => {
 
   for (const [topic, handler, send] of [
     ['map', 'gossip', 'publish'],
-    ['map/posts', 'post', 'post'],
+    ['map/posts', 'pubsub', 'publishPubsub'],
   ] as const) {
     describe(`of the topic ${topic}`, () => {
       it('is counted, and travels on only if its handler says so', () => {

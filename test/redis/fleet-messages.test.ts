@@ -26,11 +26,11 @@ describe('messages between daemons', () => {
     const sizes: number[] = []
     const servers: Record<string, RedisServer> = {}
     const start = async (name: string, other: string): Promise<WireClient> => {
-      const post = (bytes: Uint8Array): void => {
+      const publishPubsub = (bytes: Uint8Array): void => {
         sizes.push(bytes.length)
         assert.equal(servers[other]?.receive(name, bytes), true, 'the other server takes no post')
       }
-      const { server, socket } = await world.start({}, { post })
+      const { server, socket } = await world.start({}, { publishPubsub })
       servers[name] = server
       return world.client(socket)
     }
@@ -86,7 +86,7 @@ describe('messages between daemons', () => {
 
   it('leave room on the connections for the map', () => {
     let bytes = 0
-    const messages = new FleetMessages({ ...nobody, send: (post) => (bytes += post.length) })
+    const messages = new FleetMessages({ ...nobody, send: (payload) => (bytes += payload.length) })
     // The limit is for each second, and another second may begin meanwhile.
     for (let count = 0; count < 500; count++) messages.say('news', 'x'.repeat(60_000))
     messages.stop()
@@ -119,11 +119,11 @@ describe('messages between daemons', () => {
     const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [], shards: [] }
     other.receive('a', Post.encode({ said: [], audience: before }))
     assert.equal(other.reached('news'), 2)
-    messages.audienceChanged(0)
+    messages.subscriptionsChanged(0)
     await until('it is told', () => sent.length === 1)
     other.receive('a', sent[0]!)
     assert.equal(other.reached('news'), 0)
-    messages.audienceChanged(0)
+    messages.subscriptionsChanged(0)
     await new Promise((resolve) => setTimeout(resolve, 10))
     assert.equal(sent.length, 1)
     messages.stop()
@@ -185,7 +185,7 @@ describe('the pub/sub messages of one daemon', () => {
   it('fit into gossip with very many short names', () => {
     const names = Array.from({ length: 8000 }, (_, at) => `channel${at}`)
     const { messages, sent } = daemon(new Map(names.map((name) => [name, 1])))
-    messages.audienceChanged()
+    messages.subscriptionsChanged()
     clock.tick(20)
     assert.match(sent.splice(0).join(), /^20 ms: listeners \[channel0 channel1 /)
     for (const name of names) messages.say(name, '')
@@ -209,13 +209,13 @@ describe('the pub/sub messages of one daemon', () => {
   it('name the listeners soon after a change, and every 5 seconds while there are some', () => {
     const channels = new Map([['a', 1]])
     const { messages, sent } = daemon(channels)
-    messages.audienceChanged(1000)
-    messages.audienceChanged()
+    messages.subscriptionsChanged(1000)
+    messages.subscriptionsChanged()
     clock.tick(10)
-    messages.audienceChanged()
+    messages.subscriptionsChanged()
     clock.tick(5990)
     channels.clear()
-    messages.audienceChanged()
+    messages.subscriptionsChanged()
     clock.tick(20)
     assert.equal(clock.countTimers(), 0, 'timers without a listener')
     messages.stop()
@@ -229,10 +229,10 @@ describe('the pub/sub messages of one daemon', () => {
   it('name new listeners after a time without any', () => {
     const names = new Map<string, number>()
     const { messages, sent } = daemon(names, names)
-    messages.audienceChanged()
+    messages.subscriptionsChanged()
     clock.tick(100)
     names.set('a', 1)
-    messages.audienceChanged()
+    messages.subscriptionsChanged()
     clock.tick(5020)
     assert.deepEqual(sent, [
       '20 ms: listeners []',
@@ -243,10 +243,10 @@ describe('the pub/sub messages of one daemon', () => {
 
   it('end with the waiting messages, and with the news that nobody listens', () => {
     const { messages, sent } = daemon(new Map([['a', 1]]))
-    messages.audienceChanged(1000)
+    messages.subscriptionsChanged(1000)
     messages.say('b', 'bye')
     messages.stop()
-    messages.audienceChanged()
+    messages.subscriptionsChanged()
     clock.tick(10_000)
     assert.deepEqual(sent, ['0 ms: messages [b]', '0 ms: listeners []'])
   })

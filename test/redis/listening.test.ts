@@ -103,7 +103,7 @@ describe('the server for Redis clients', () => {
 
   it('ends idle connections at once when it closes, and leaves no socket, port or timer', async () => {
     const timers = memory.clock.countTimers()
-    const open = await start(await world.withPassword('secret'), { post: () => undefined })
+    const open = await start(await world.withPassword('secret'), { publishPubsub: () => undefined })
     const clients = [world.client(open.socket!), world.client(open.port!)]
     for (const client of clients) await client.say('AUTH secret')
     open.met()

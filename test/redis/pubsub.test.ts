@@ -61,9 +61,11 @@ describe('Redis subscribers', () => {
 
   it('are counted at another daemon soon after each change, and get its messages', async () => {
     const here: ServerState = redis.anotherServer({
-      post: (bytes) => there.messages.receive('here', bytes),
+      publishPubsub: (bytes) => there.messages.receive('here', bytes),
     })
-    const there = redis.anotherServer({ post: (bytes) => here.messages.receive('there', bytes) })
+    const there = redis.anotherServer({
+      publishPubsub: (bytes) => here.messages.receive('there', bytes),
+    })
     const [client, listener] = [redis.client(here), redis.client(there)]
     await redis.client(here).say('SUBSCRIBE a')
     for (const [change, counts, messages] of [

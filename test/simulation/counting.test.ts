@@ -1,7 +1,7 @@
 /** Counters, sets and hashes under some random histories; `npm run simulate -- --counting` runs more of them. */
 import { countInFleet } from './counting-fleets.ts'
 import { runCounting } from './counting.ts'
-import { liveInFleet } from './lives.ts'
+import { liveInFleet } from './ttls.ts'
 
 const SEEDS = 40
 const FLEETS = 4

@@ -1,6 +1,6 @@
 /** One reading of parts of the map. It remembers what was read, so it can tell a change from the renewal of a TTL. */
 import type { ControlClient } from '../../control/client/client.ts'
-import type { Stream } from '../../control/client/stream.ts'
+import type { Stream } from '../../control/client/requests.ts'
 import type { JsonObject } from '../../control/format/json.ts'
 import { partOfJson } from '../../control/format/parts.ts'
 import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'

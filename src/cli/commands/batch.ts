@@ -8,7 +8,7 @@ import { HearsayError } from '../../errors.ts'
 import { withExamples } from '../command.ts'
 import { withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, say, tell, warnOfClock } from '../output/output.ts'
+import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
 
 export function batchCommand(): Command {
@@ -53,7 +53,7 @@ async function batch(file: string, options: OperationOptions): Promise<void> {
   )
   warnOfClock(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
   if (options.json === true) return printJson(all)
-  tell(`done: ${count(all.length, 'write')}`)
+  sayOnTerminal(`done: ${count(all.length, 'write')}`)
 }
 
 async function naming<T>(name: string, task: () => Promise<T>): Promise<T> {

@@ -8,7 +8,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { convergedFleetLines, convergedLines } from '../output/converged-text.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printLine, tell } from '../output/output.ts'
+import { printJson, printLine, sayOnTerminal } from '../output/output.ts'
 import { withSlowNotices } from '../output/slow-notice.ts'
 import { fleetNames } from '../options/peer-argument.ts'
 import { span } from '../../text/quantities.ts'
@@ -54,7 +54,7 @@ async function converged(options: Options): Promise<void> {
   const ask = options.fleet === true ? ofFleet : ofPeers
   const answer = withClient(options, (client) => ask(client, options, waitMs), null)
   const isYes = await withSlowNotices(answer, () => {
-    if (options.json !== true) tell('waiting for the other daemons')
+    if (options.json !== true) sayOnTerminal('waiting for the other daemons')
   })
   if (isYes) return
   const waited = waitMs === 0 ? 'not converged' : `not converged within ${span(waitMs)}`

@@ -9,7 +9,7 @@ import { formatKey, formOf, parseKey, withFormOptions } from '../options/bytes.t
 import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { LineWriter, printJson, say, tell, warnIfIncomplete } from '../output/output.ts'
+import { LineWriter, printJson, say, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
 import { namingFlag, parseToken } from '../options/tokens.ts'
 import { count } from '../../text/quantities.ts'
 
@@ -146,7 +146,7 @@ async function deleteAll(client: ControlClient, keys: Uint8Array[], options: Opt
   if (deleted > 0 && options.json !== true) {
     const what = keys.length === 1 ? formatKey(keys[0]!, form) : count(deleted, 'key')
     const values = options.versionToken === undefined ? '' : `${count(superseded, 'value')} of `
-    tell(`deleted ${values}${what}`)
+    sayOnTerminal(`deleted ${values}${what}`)
   }
   if (missing.length === 0) return
   // This delete has not seen a value that arrives later, so that value stays.

@@ -5,7 +5,7 @@ import { withExamples } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { needFound, withOperationOptions, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell, warnOfClock } from '../output/output.ts'
+import { printJson, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { span } from '../../text/quantities.ts'
 
 export function expireCommand(): Command {
@@ -31,5 +31,5 @@ async function expire(text: string, time: string, options: OperationOptions): Pr
   if (options.json === true) await printJson(written)
   const shown = formatKey(key, form)
   await needFound(options, [written], `the key is not there: ${shown}`)
-  if (options.json !== true) tell(`${shown} expires in ${span(ms)}`)
+  if (options.json !== true) sayOnTerminal(`${shown} expires in ${span(ms)}`)
 }

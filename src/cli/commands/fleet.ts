@@ -7,7 +7,7 @@ import { CONFIRM_MS, TICKET_TTL_MS } from '../../roster/limits.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printLine, say, styleFor, table, tell } from '../output/output.ts'
+import { printJson, printLine, say, styleFor, table, sayOnTerminal } from '../output/output.ts'
 import { memberState, namesOf, ticketState } from '../../text/roster.ts'
 import { quote, typed } from '../output/shell-words.ts'
 import { count, span } from '../../text/quantities.ts'
@@ -142,7 +142,7 @@ async function invite(
   )
   if (options.json === true) return printJson(made)
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
-  tell(
+  sayOnTerminal(
     `run this on the new machine; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)

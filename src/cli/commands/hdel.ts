@@ -4,7 +4,7 @@ import { formatKey, formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { needFound, withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output/output.ts'
+import { printJson, sayOnTerminal } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
 
 export function hdelCommand(): Command {
@@ -33,5 +33,5 @@ async function hdel(text: string, fields: string[], options: OperationOptions): 
   const shown = formatKey(key, form)
   await needFound(options, all, `nothing to delete in ${shown}: ${fields.join(', ')}`)
   const deleted = all.filter(({ dot }) => dot !== undefined).length
-  if (options.json !== true) tell(`deleted ${count(deleted, 'field')} of ${shown}`)
+  if (options.json !== true) sayOnTerminal(`deleted ${count(deleted, 'field')} of ${shown}`)
 }

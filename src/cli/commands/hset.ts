@@ -5,7 +5,7 @@ import { formatKey, formOf, parseBytes, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output/output.ts'
+import { printJson, sayOnTerminal } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
 
 export function hsetCommand(): Command {
@@ -39,5 +39,5 @@ async function hset(text: string, pairs: string[], options: OperationOptions): P
   const all = await write(options, mutations)
   if (options.json === true) return printJson(all)
   const added = all.filter((written) => written.added === true).length
-  tell(`wrote ${count(all.length, 'field')} of ${formatKey(key, form)}, ${added} new`)
+  sayOnTerminal(`wrote ${count(all.length, 'field')} of ${formatKey(key, form)}, ${added} new`)
 }

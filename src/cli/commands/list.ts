@@ -16,7 +16,7 @@ import {
 import type { Form, FormOptions } from '../options/bytes.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { LineWriter, styleFor, tell, warnIfIncomplete } from '../output/output.ts'
+import { LineWriter, styleFor, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
 import { valueText } from '../output/printed-value.ts'
 import { bytesInWords } from '../../text/quantities.ts'
 
@@ -77,7 +77,7 @@ async function list(prefix: string, options: Options): Promise<void> {
     if (isEmpty && options.json !== true) {
       const like = prefix === '' ? '' : ` with the prefix ${formatKey(begin, form)}`
       const star = prefix.endsWith('*') ? '; "list" takes a prefix, without a star' : ''
-      tell(`there is no key${like}${after === undefined ? '' : ' after that one'}${star}`)
+      sayOnTerminal(`there is no key${like}${after === undefined ? '' : ' after that one'}${star}`)
     }
   })
 }

@@ -13,7 +13,7 @@ import {
 } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
 import { formatKey, formOf, parseKey } from '../options/bytes.ts'
-import { printJson, tell } from '../output/output.ts'
+import { printJson, sayOnTerminal } from '../output/output.ts'
 import { printValue } from '../output/printed-value.ts'
 
 export const LIST_COMMANDS = [
@@ -40,7 +40,7 @@ function pushCommand(op: 'lpush' | 'rpush', end: string): Command {
         values.map((value) => ({ op, key, value: parseKey(value, form, 'VALUE') })),
       )
       if (options.json === true) return printJson(all)
-      return tell(`${formatKey(key, form)} has ${count(all.at(-1)!.size ?? 0, 'element')}`)
+      return sayOnTerminal(`${formatKey(key, form)} has ${count(all.at(-1)!.size ?? 0, 'element')}`)
     })
     .addHelpText('after', '\nConcurrent pushes all stay, in the same order on every daemon.')
   return withExamples(withOperationOptions(command), [`hearsay ${op} feed 'deploy started'`])
@@ -65,7 +65,7 @@ function ltrimCommand(): Command {
       const range = { start: parseIndex(start, 'START'), stop: parseIndex(stop, 'STOP') }
       const written = await writeOne(options, { op: 'ltrim', key, ...range })
       if (options.json === true) return printJson(written)
-      return tell(`removed ${count(written.count ?? 0, 'element')}`)
+      return sayOnTerminal(`removed ${count(written.count ?? 0, 'element')}`)
     })
     .addHelpText(
       'after',
@@ -93,7 +93,7 @@ function lremCommand(): Command {
       })
       if (options.json === true) await printJson(written)
       await needFound(options, [written], `${text} has no such element`)
-      if (options.json !== true) tell(`removed ${count(written.count ?? 0, 'element')}`)
+      if (options.json !== true) sayOnTerminal(`removed ${count(written.count ?? 0, 'element')}`)
     })
     .addHelpText('after', '\nExit code 3 when there was none.')
   return withExamples(withOperationOptions(command), ["hearsay lrem feed 'deploy started'"])

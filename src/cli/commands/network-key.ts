@@ -6,7 +6,7 @@ import type { HungUp, NetworkKeyView } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { isMissing } from '../output/member-lines.ts'
-import { print, printJson, printLine, say, tell } from '../output/output.ts'
+import { print, printJson, printLine, say, sayOnTerminal } from '../output/output.ts'
 import { fleetNames, namesOf } from '../options/peer-argument.ts'
 import type { NameOfPeer } from '../options/peer-argument.ts'
 import { count } from '../../text/quantities.ts'
@@ -69,7 +69,9 @@ async function newKey(): Promise<void> {
   // Loaded only here: the YAML parser would double the start time of all other commands.
   const { formatNetworkKey, newNetworkKey } = await import('../../config/key-file.ts')
   await print(formatNetworkKey(newNetworkKey()))
-  tell('this key is not saved anywhere; "hearsay network-key > fleet.key" makes one in a file')
+  sayOnTerminal(
+    'this key is not saved anywhere; "hearsay network-key > fleet.key" makes one in a file',
+  )
 }
 
 /**

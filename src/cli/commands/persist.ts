@@ -4,7 +4,7 @@ import { formatKey, formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { needFound, withOperationOptions, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output/output.ts'
+import { printJson, sayOnTerminal } from '../output/output.ts'
 
 export function persistCommand(): Command {
   const command = new Command('persist')
@@ -23,5 +23,5 @@ async function persist(text: string, options: OperationOptions): Promise<void> {
   if (options.json === true) await printJson(written)
   const shown = formatKey(key, form)
   await needFound(options, [written], `the key is not there: ${shown}`)
-  if (options.json !== true) tell(`${shown} does not expire`)
+  if (options.json !== true) sayOnTerminal(`${shown} does not expire`)
 }

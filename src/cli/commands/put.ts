@@ -9,7 +9,7 @@ import type { Form, FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, say, tell, warnOfClock } from '../output/output.ts'
+import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { namingFlag, parseToken } from '../options/tokens.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
 
@@ -56,7 +56,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
   const ttl = options.ttl === undefined ? undefined : parseDurationFlag('--ttl', options.ttl, TTL)
   const token = options.versionToken
   if (value.startsWith('@') && existsSync(value.slice(1))) {
-    tell(
+    sayOnTerminal(
       `the value is the text ${value}; to write the content of the file, type - < ${value.slice(1)}`,
     )
   }
@@ -82,7 +82,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
     ...(ttl === undefined ? [] : [`it expires in ${span(ttl)}`]),
     ...(durableOn.length === 0 ? [] : [`saved by ${count(durableOn.length, 'other daemon')}, too`]),
   ]
-  tell(parts.join('; '))
+  sayOnTerminal(parts.join('; '))
 }
 
 async function valueOf(text: string, form: Form): Promise<Uint8Array> {

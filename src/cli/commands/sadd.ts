@@ -4,7 +4,7 @@ import { formatKey, formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output/output.ts'
+import { printJson, sayOnTerminal } from '../output/output.ts'
 
 export function saddCommand(): Command {
   const command = new Command('sadd')
@@ -30,5 +30,5 @@ async function sadd(text: string, members: string[], options: OperationOptions):
   if (options.json === true) return printJson(all)
   const added = all.filter((written) => written.added === true).length
   const others = added < all.length ? '; the others were there' : ''
-  tell(`added ${added} of ${all.length} to ${formatKey(key, form)}${others}`)
+  sayOnTerminal(`added ${added} of ${all.length} to ${formatKey(key, form)}${others}`)
 }

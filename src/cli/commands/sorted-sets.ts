@@ -8,7 +8,7 @@ import { withClient, withExamples } from '../command.ts'
 import { needFound, rangeCommand, withOperationOptions, write, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
 import { formatKey, formOf, parseKey, withFormOptions } from '../options/bytes.ts'
-import { printJson, printLine, tell, warnIfIncomplete } from '../output/output.ts'
+import { printJson, printLine, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
 
 export const SORTED_SET_COMMANDS = [
   zaddCommand,
@@ -63,7 +63,7 @@ async function zadd(
   if (options.json === true) return printJson(all)
   const written = all.filter(({ dot }) => dot !== undefined).length
   const added = all.filter((one) => one.added === true).length
-  tell(`wrote ${count(written, 'score')} of ${formatKey(key, form)}, ${added} new`)
+  sayOnTerminal(`wrote ${count(written, 'score')} of ${formatKey(key, form)}, ${added} new`)
 }
 
 function zincrCommand(): Command {
@@ -115,7 +115,7 @@ async function zrem(text: string, members: string[], options: OperationOptions):
   const shown = formatKey(key, form)
   await needFound(options, all, `nothing to remove from ${shown}: ${members.join(', ')}`)
   const removed = all.filter(({ dot }) => dot !== undefined).length
-  if (options.json !== true) tell(`removed ${count(removed, 'member')} from ${shown}`)
+  if (options.json !== true) sayOnTerminal(`removed ${count(removed, 'member')} from ${shown}`)
 }
 
 function zscoreCommand(): Command {

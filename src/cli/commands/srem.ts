@@ -4,7 +4,7 @@ import { formatKey, formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
 import { needFound, withOperationOptions, write } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
-import { printJson, tell } from '../output/output.ts'
+import { printJson, sayOnTerminal } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
 
 export function sremCommand(): Command {
@@ -38,5 +38,5 @@ async function srem(text: string, members: string[], options: OperationOptions):
   const shown = formatKey(key, form)
   await needFound(options, all, `nothing to remove from ${shown}: ${members.join(', ')}`)
   const removed = all.filter(({ dot }) => dot !== undefined).length
-  if (options.json !== true) tell(`removed ${count(removed, 'member')} from ${shown}`)
+  if (options.json !== true) sayOnTerminal(`removed ${count(removed, 'member')} from ${shown}`)
 }

@@ -51,7 +51,10 @@ export function checksFor({ roster }: Status): readonly Check[] {
 }
 
 /** Problems and notes as whole sentences, the most important first. */
-export function lookAt(status: Status, now: number): { problems: string[]; notes: string[] } {
+export function evaluateChecks(
+  status: Status,
+  now: number,
+): { problems: string[]; notes: string[] } {
   const problems: string[] = []
   const notes: string[] = []
   for (const check of checksFor(status)) {

@@ -3,7 +3,7 @@
  * that every sentence can be tested.
  */
 import type { Completeness, PeerStatus, Status } from '../../api/daemon.ts'
-import { lookAt } from './checks.ts'
+import { evaluateChecks } from './checks.ts'
 import { formatWords, garbageWords } from './expiry-checks.ts'
 import { missingCount, namesIn } from '../output/names.ts'
 import { table } from '../output/output.ts'
@@ -31,7 +31,7 @@ export function statusText(status: Status, now: number, style: Style): string {
 }
 
 function verdict(status: Status, now: number, style: Style): string[] {
-  const { problems, notes } = lookAt(status, now)
+  const { problems, notes } = evaluateChecks(status, now)
   if (problems.length > 0) {
     const marked = problems.map((problem) => `${style(['bold', 'yellow'], '!')} ${problem}`)
     return [...marked, ...notes]

@@ -130,7 +130,7 @@ function exitOnUncaughtErrors(log: Logger): void {
   for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
     process.on(event, (error: unknown) => {
       log.fatal({ err: error, event }, 'a bug in hearsayd: it exits now, and should be restarted')
-      process.exit(EXIT.defect)
+      process.exit(EXIT.bug)
     })
   }
 }
@@ -164,6 +164,6 @@ export async function runDaemon(): Promise<number> {
     }
     return error instanceof HearsayError || error instanceof CommanderError
       ? exitCodeOf(error)
-      : EXIT.defect
+      : EXIT.bug
   }
 }

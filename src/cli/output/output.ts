@@ -45,7 +45,7 @@ export function say(text: string): void {
 }
 
 /** Only for people: programs do not see it, nor does anybody who redirects the output. */
-export function tell(text: string): void {
+export function sayOnTerminal(text: string): void {
   if (process.stdout.isTTY && process.stderr.isTTY) say(text)
 }
 

@@ -4,7 +4,7 @@
  * enough.
  */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
-import { lookAt } from '../health/checks.ts'
+import { evaluateChecks } from '../health/checks.ts'
 import { missingCount, namesIn } from '../output/names.ts'
 import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
@@ -111,7 +111,7 @@ function rates(sample: Sample, before: Sample | undefined) {
 
 /** Short: `hearsay doctor` has the rest. */
 function problems(status: Status, now: number): string[] {
-  const { problems: wrong, notes } = lookAt(status, now)
+  const { problems: wrong, notes } = evaluateChecks(status, now)
   const all = [...wrong, ...notes]
   const more = all.length - PROBLEMS_MAX
   const shown = all.slice(0, PROBLEMS_MAX).map((problem) => `! ${problem}`)

@@ -20,7 +20,7 @@ hearsayd
   ${EXIT.done}   stopped by a signal
   ${EXIT.failed}   could not start, or had to stop; the last line says why
   ${EXIT.usage}   wrong usage
-  ${EXIT.defect}  a bug in hearsayd: restart it
+  ${EXIT.bug}  a bug in hearsayd: restart it
   130 a second signal stopped it at once; no acknowledged write is lost
 
 EXAMPLES

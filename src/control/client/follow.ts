@@ -9,7 +9,7 @@ import { setTimeout } from 'node:timers/promises'
 import type { WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
-import type { Stream } from './stream.ts'
+import type { Stream } from './requests.ts'
 
 /** How often it tries to reach a daemon that has stopped, milliseconds. */
 const RETRY_MS = 200

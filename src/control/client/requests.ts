@@ -1,6 +1,6 @@
 /** How a client sends a request to the control socket, and reads the answer. */
 import { Agent } from 'node:http'
-import type { Completeness } from '../../api/daemon.ts'
+import type { Completeness, DotView, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { answerText, lines, openAnswer } from './http.ts'
 import type { Answer, Call as HttpCall } from './http.ts'
@@ -13,7 +13,6 @@ import {
   CLIENT_TIMEOUT_MS,
   WAIT_TIMEOUT_MS,
 } from '../format/limits.ts'
-import type { Stream } from './stream.ts'
 
 export interface ClientOptions {
   socketPath: string
@@ -104,4 +103,29 @@ export function completenessOf(answer: Answer): Completeness {
     'DAEMON_FAILED',
     `the daemon's answer does not say how complete it is (${header.COMPLETENESS_HEADER}: ${text}); are client and daemon of the same version?`,
   )
+}
+
+/** The winner of a key, or that there is none. `message` then says what this means if data may be missing. */
+export type Found =
+  | { found: false; completeness: Completeness; message: string }
+  | {
+      found: true
+      completeness: Completeness
+      value: Uint8Array
+      token: string
+      siblingCount: number
+      /** For a collection, `value` has its fields or members as lines of JSON. `kinds` reads them. */
+      kind: SiblingView['kind']
+      size?: number
+      /** Of a member of a sorted set. */
+      rank?: number
+      dot: DotView
+      time: { ms: number; tick: number }
+      writer: string
+      expiresAt?: number
+    }
+
+/** A stream of answers, and how far they can be trusted. Can be iterated once. */
+export interface Stream<T> extends AsyncIterable<T> {
+  completeness: Completeness
 }

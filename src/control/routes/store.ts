@@ -12,17 +12,17 @@ async function* snapshot(
   signal: AbortSignal,
   giveUp: () => void,
 ): AsyncGenerator<string> {
-  const patience = setTimeout(giveUp, snapshotReadTimeoutMs)
+  const timeout = setTimeout(giveUp, snapshotReadTimeoutMs)
   try {
     for await (const part of daemon.snapshot()) {
       signal.throwIfAborted()
-      patience.refresh()
+      timeout.refresh()
       yield* snapshotLines(part)
     }
   } catch (error) {
     yield failureLine(error)
   } finally {
-    clearTimeout(patience)
+    clearTimeout(timeout)
   }
 }
 

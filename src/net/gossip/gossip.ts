@@ -177,7 +177,7 @@ export class Gossip extends GossipStreams {
     await this.#gossipsub.publish(this.#topic, bytes)
   }
 
-  async post(bytes: Uint8Array): Promise<void> {
+  async publishPubsub(bytes: Uint8Array): Promise<void> {
     await this.#gossipsub.publish(pubsubTopicOf(this.#topic), bytes)
   }
 

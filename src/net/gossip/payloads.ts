@@ -28,9 +28,9 @@ export class Payloads {
     gossip.subscribe((author, bytes, from) =>
       this.#take(author, from, bytes, () => handlers.gossip(author, bytes, from)),
     )
-    if (handlers.post === undefined) return
+    if (handlers.pubsub === undefined) return
     gossip.subscribeToMessages((author, bytes, from) =>
-      this.#take(author, from, bytes, () => handlers.post?.(author, bytes, from) ?? 'ignore'),
+      this.#take(author, from, bytes, () => handlers.pubsub?.(author, bytes, from) ?? 'ignore'),
     )
   }
 
@@ -38,8 +38,8 @@ export class Payloads {
     this.#send(bytes, (gossip) => gossip.publish(bytes))
   }
 
-  post(bytes: Uint8Array): void {
-    this.#send(bytes, (gossip) => gossip.post(bytes))
+  publishPubsub(bytes: Uint8Array): void {
+    this.#send(bytes, (gossip) => gossip.publishPubsub(bytes))
   }
 
   #send({ byteLength }: Uint8Array, send: (gossip: Gossip) => Promise<void>): void {

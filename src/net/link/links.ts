@@ -375,8 +375,8 @@ export class Links {
     if (carrier !== undefined && carrier.status === 'open') {
       // A linked peer dials again only if both dialled at the same moment. If it dials much later, it has lost the old
       // connection, even if that still looks open here.
-      const anew = openedAt(newest) - openedAt(carrier) > SIMULTANEOUS_DIAL_MS
-      if (anew) state.link?.end('the peer reconnected')
+      const reconnected = openedAt(newest) - openedAt(carrier) > SIMULTANEOUS_DIAL_MS
+      if (reconnected) state.link?.end('the peer reconnected')
       else keep = carrier
     }
     for (const connection of connections) {

@@ -10,7 +10,7 @@ import { Failure } from '../resp/reply.ts'
 import { endOf, isThere } from '../db/values.ts'
 
 /** The largest time that the core keeps exactly: 140,000 years. */
-const END_MAX = 2n ** 52n
+const EXPIRES_AT_MAX = 2n ** 52n
 const INT64_MAX = 2n ** 63n - 1n
 
 interface Unit {
@@ -30,26 +30,26 @@ export const UNITS: Readonly<Record<string, Unit>> = {
 export type End = (wall: number) => number
 
 /** An option that sets the expiry of a key: its meaning, and the position of its number. */
-export interface EndOption {
+export interface ExpiryOption {
   unit: Unit
   at: number
 }
 
 /** For a key that is being set: it must not have expired already. */
-export function endOfNew(args: Arguments, { unit, at }: EndOption, command: string): End {
+export function expiryOfNew(args: Arguments, { unit, at }: ExpiryOption, command: string): End {
   const number = args.bigint(at)
   if (number <= 0n || number > INT64_MAX / unit.ms) throw invalidTime(command)
-  const end = endAfter(number, unit, command)
+  const end = expiryAfter(number, unit, command)
   // A time that is too late is refused, whatever else the command finds.
   end(Date.now())
   return end
 }
 
-function endAfter(number: bigint, { ms, isMoment }: Unit, command: string): End {
+function expiryAfter(number: bigint, { ms, isMoment }: Unit, command: string): End {
   return (wall) => {
     const end = number * ms + (isMoment ? 0n : BigInt(Math.floor(wall)))
     if (end > INT64_MAX) throw invalidTime(command)
-    return Number(end > END_MAX ? END_MAX : end)
+    return Number(end > EXPIRES_AT_MAX ? EXPIRES_AT_MAX : end)
   }
 }
 
@@ -94,9 +94,9 @@ export function readExpire(
   const conditions = conditionsOf(args)
   const number = args.bigint(2)
   if (number > INT64_MAX / unit.ms || number < -INT64_MAX / unit.ms) throw invalidTime(name)
-  const endOn = endAfter(number, unit, name)
+  const expiryOn = expiryAfter(number, unit, name)
   return (before, wall) => {
-    const end = endOn(wall)
+    const end = expiryOn(wall)
     return isMet(conditions, before, end) ? end : undefined
   }
 }
@@ -104,11 +104,11 @@ export function readExpire(
 function expire(name: string, unit: Unit): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.target(1)
-    const endFor = readExpire(args, name, unit)
+    const expiryFor = readExpire(args, name, unit)
     let goesOn: Write | undefined
     return (txn) => {
       if (goesOn !== undefined) return goesOn(txn)
-      const end = endFor(endOf(txn, key), txn.wall)
+      const end = expiryFor(endOf(txn, key), txn.wall)
       if (end === undefined) return 0
       if (!isThere(txn, key)) {
         // As DEL does: elsewhere, an expired key may have been extended.
@@ -139,7 +139,7 @@ function living(key: string, end: number, notify: Notify): Write {
 }
 
 /** EXPIRE, PERSIST as part of another command. */
-export function changeLife(key: string, end: End | undefined, notify: Notify): Write {
+export function changeExpiry(key: string, end: End | undefined, notify: Notify): Write {
   let goesOn: Write | undefined
   return (txn) => {
     if (goesOn === undefined) {
@@ -173,7 +173,7 @@ export const EXPIRY: Commands = {
   pexpiretime: left((end) => end),
   persist: write(2, (args, notify) => {
     const key = args.target(1)
-    const persist = changeLife(key, undefined, notify)
+    const persist = changeExpiry(key, undefined, notify)
     return (txn: WriteTransaction) => (isThere(txn, key) ? persist(txn) : 0)
   }),
 }

@@ -7,8 +7,8 @@ import { SYNTAX, wrongNumber } from './arguments.ts'
 import { ALL_KEYS, read, write } from './command.ts'
 import type { Commands, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import { changeLife, endOfNew, UNITS } from './expiry.ts'
-import type { End, EndOption } from './expiry.ts'
+import { changeExpiry, expiryOfNew, UNITS } from './expiry.ts'
+import type { End, ExpiryOption } from './expiry.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK } from '../resp/reply.ts'
@@ -20,7 +20,7 @@ const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
 
 export interface SetOptions {
   end?: End
-  keepsEnd?: boolean
+  keepsTtl?: boolean
   /** Sets only if the key exists, or only if it does not. */
   needs?: 'key' | 'no key'
   /** Answers with the old value. */
@@ -29,21 +29,21 @@ export interface SetOptions {
 
 export function setOptions(args: Arguments): SetOptions {
   const options: SetOptions = {}
-  let end: EndOption | undefined
+  let end: ExpiryOption | undefined
   for (let at = 3; at < args.length; at++) {
     const word = args.word(at)
     const unit = UNITS[word]
     // As in Redis, an option may be repeated, and the last one counts.
-    const hasOtherEnd = (end !== undefined && end.unit !== unit) || options.keepsEnd === true
+    const hasOtherExpiry = (end !== undefined && end.unit !== unit) || options.keepsTtl === true
     if (word === 'NX' && options.needs !== 'key') options.needs = 'no key'
     else if (word === 'XX' && options.needs !== 'no key') options.needs = 'key'
     else if (word === 'GET') options.gets = true
-    else if (word === 'KEEPTTL' && end === undefined) options.keepsEnd = true
-    else if (unit !== undefined && !hasOtherEnd && at + 1 < args.length) {
+    else if (word === 'KEEPTTL' && end === undefined) options.keepsTtl = true
+    else if (unit !== undefined && !hasOtherExpiry && at + 1 < args.length) {
       end = { unit, at: ++at }
     } else throw new Failure(SYNTAX)
   }
-  if (end !== undefined) options.end = endOfNew(args, end, 'set')
+  if (end !== undefined) options.end = expiryOfNew(args, end, 'set')
   return options
 }
 
@@ -51,7 +51,7 @@ export function setOptions(args: Arguments): SetOptions {
 function setting(
   key: string,
   value: Uint8Array,
-  { end, keepsEnd, needs, gets }: SetOptions,
+  { end, keepsTtl, needs, gets }: SetOptions,
   notify: Notify,
 ): Write {
   const progress = {}
@@ -61,7 +61,7 @@ function setting(
       const before = gets === true ? bytesAt(txn, key) : null
       const isMet = needs === undefined || isThere(txn, key) === (needs === 'key')
       if (!isMet) return before
-      const until = end?.(txn.wall) ?? (keepsEnd === true ? 'keep' : 0)
+      const until = end?.(txn.wall) ?? (keepsTtl === true ? 'keep' : 0)
       decided = { until, reply: gets === true ? before : OK }
     }
     const { until, reply } = decided
@@ -73,9 +73,9 @@ function setting(
   }
 }
 
-function setWithEnd(name: string, unit: 'EX' | 'PX'): WriteCommand {
+function setWithExpiry(name: string, unit: 'EX' | 'PX'): WriteCommand {
   return write(4, (args, notify) => {
-    const end = endOfNew(args, { unit: UNITS[unit]!, at: 2 }, name)
+    const end = expiryOfNew(args, { unit: UNITS[unit]!, at: 2 }, name)
     return setting(args.target(1), args.bytes(3), { end }, notify)
   })
 }
@@ -195,9 +195,9 @@ function getex(args: Arguments, notify: Notify): Write {
     value ??= bytesAt(txn, key)
     if (value === null || word === undefined) return value
     // Redis looks at the number only if there is a value.
-    change ??= changeLife(
+    change ??= changeExpiry(
       key,
-      unit && endOfNew(args, { unit, at: args.length - 1 }, 'getex'),
+      unit && expiryOfNew(args, { unit, at: args.length - 1 }, 'getex'),
       notify,
     )
     change(txn)
@@ -226,8 +226,8 @@ export const STRINGS: Commands = {
   set: write(-3, (args, notify) =>
     setting(args.target(1), args.bytes(2), setOptions(args), notify),
   ),
-  setex: setWithEnd('setex', 'EX'),
-  psetex: setWithEnd('psetex', 'PX'),
+  setex: setWithExpiry('setex', 'EX'),
+  psetex: setWithExpiry('psetex', 'PX'),
   setnx: write(3, (args, notify) => {
     const set = setting(args.target(1), args.bytes(2), { needs: 'no key' }, notify)
     return (txn) => (set(txn) === OK ? 1 : 0)

@@ -86,22 +86,22 @@ export class FleetMessages {
   }
 
   /** The subscriptions here have changed, or a new peer may need them. */
-  audienceChanged(waitMs = ANNOUNCE_DELAY_MS): void {
+  subscriptionsChanged(waitMs = ANNOUNCE_DELAY_MS): void {
     const at = performance.now() + waitMs
     if (this.#host.send === undefined || at >= this.#announceAt) return
     clearTimeout(this.#timer)
     this.#announceAt = at
-    this.#timer = setTimeout(() => this.#announceAudience(), waitMs)
+    this.#timer = setTimeout(() => this.#announceSubscriptions(), waitMs)
   }
 
-  #announceAudience(): void {
+  #announceSubscriptions(): void {
     this.#announceAt = Infinity
     const audience = audienceOf(this.#host)
     const isEmpty = isNobody(audience)
     if (isEmpty && !this.#isRemembered) return
     this.#isRemembered = !isEmpty
     this.#host.send?.(Post.encode({ said: [], audience }))
-    if (!isEmpty) this.audienceChanged(ANNOUNCE_INTERVAL_MS)
+    if (!isEmpty) this.subscriptionsChanged(ANNOUNCE_INTERVAL_MS)
   }
 
   /** A pub/sub payload of another daemon. False if it is malformed. */

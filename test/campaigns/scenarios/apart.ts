@@ -3,7 +3,7 @@
  * again, every value is compared with what clients were told.
  *
  * The ledger of the other campaigns knows each value by the write that made it. A counter is made by many writes, so these
- * clients have an account of their own (`kinds/account.ts`).
+ * clients have an account of their own (`data-types/account.ts`).
  */
 import assert from 'node:assert/strict'
 import { setTimeout as wait } from 'node:timers/promises'
@@ -12,9 +12,9 @@ import { converged, linked, until } from '../../support/daemons.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
 import { Ledger } from '../../support/ledger.ts'
 import { Seeded } from '../../support/seeded.ts'
-import { Account } from '../kinds/account.ts'
-import { checkValues, someOperations } from '../kinds/clients.ts'
-import { Lives } from '../kinds/lives.ts'
+import { Account } from '../data-types/account.ts'
+import { checkValues, someOperations } from '../data-types/clients.ts'
+import { Lives } from '../data-types/ttls.ts'
 import { Load } from '../load.ts'
 
 const WRITERS = 3

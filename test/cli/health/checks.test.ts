@@ -1,7 +1,7 @@
 /** The checks of `status` and `doctor`: where each begins to report a problem, and what it says otherwise. */
 import assert from 'node:assert/strict'
 
-import { CHECKS, lookAt } from '../../../src/cli/health/checks.ts'
+import { CHECKS, evaluateChecks } from '../../../src/cli/health/checks.ts'
 import type { Member, PeerStatus, Status } from '../../../src/api/daemon.ts'
 import { differingPeer, NOW, peer, status } from '../../support/status-fixture.ts'
 
@@ -174,7 +174,7 @@ describe('the checks explain', () => {
   ]
   for (const [what, changes, text] of cases) {
     it(what, () => {
-      const { problems, notes } = lookAt({ ...status, ...changes }, NOW)
+      const { problems, notes } = evaluateChecks({ ...status, ...changes }, NOW)
       assert.match([...problems.map((problem) => `! ${problem}`), ...notes].join('\n'), text)
     })
   }
