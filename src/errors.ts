@@ -2,7 +2,7 @@
  * The rules for errors.
  *
  * - A `HearsayError` is a refusal or failure that the reader can do something about. It has a stable upper-case `code` for
- *   programs, and a `message` for people that says what is wrong, where, and what to do. If another error caused it, that
+ *   programs, and a `message` for humans that says what is wrong, where, and what to do. If another error caused it, that
  *   is its `cause`.
  * - A `TypeError` is a mistake of the calling program, and has no code.
  * - If something does not exist, the result is `undefined`, not an error, except at the edges (HTTP 404, exit code 3).

@@ -16,7 +16,7 @@ export type Row = FolderRow | KeyRow
 export interface FolderRow {
   /** Percent-encoded bytes: the prefix of all its keys. */
   folder: string
-  /** As people see it, without the part that the whole list has in common. */
+  /** For display, without the part that the whole list has in common. */
   name: string
 }
 

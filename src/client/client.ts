@@ -53,7 +53,7 @@ export interface GetOptions {
 }
 
 export interface ConfirmOptions {
-  /** Resolve when this many other daemons have saved the change, too. Throws TOO_FEW_PEERS; the change is made all the same. */
+  /** Resolve when this many other daemons have the change on disk, too. Throws TOO_FEW_PEERS; the change is made anyway. */
   wait?: number
   /** How long to wait for other daemons. 10,000 if absent. */
   timeoutMs?: number
@@ -99,7 +99,7 @@ export interface WatchOptions {
   signal?: AbortSignal
 }
 
-/** A misspelt one would be passed over, and a value kept for ever that was meant to expire. */
+/** A misspelt one would be ignored, and a value kept forever that was meant to expire. */
 const PUT_FIELDS = new Set(['ttlMs', 'wait', 'timeoutMs'])
 const LEASE_FIELDS = new Set(['ttlMs', 'check', 'onStatus'])
 
@@ -123,7 +123,7 @@ export class Client {
 
   /**
    * Whether the daemon has copied the map. Until then a missing key may still arrive. It answers at once, unless `waitMs` says
-   * how long to wait for a yes (`Infinity` for ever).
+   * how long to wait for a yes (`Infinity` forever).
    */
   async ready({ waitMs = 0, signal }: ReadyOptions = {}): Promise<boolean> {
     const until = performance.now() + waitMs
@@ -144,7 +144,7 @@ export class Client {
 
   /**
    * Every value of a key. The first is the one that `get` returns. There are several if two machines wrote the key at the
-   * same time, without knowing of each other. The next `put` replaces all of them.
+   * same time. The next `put` replaces all of them.
    */
   getAll(key: string, options: GetOptions & AsBytes): Promise<Uint8Array[]>
   getAll(key: string, options?: GetOptions & { as?: 'text' }): Promise<string[]>
@@ -183,7 +183,7 @@ export class Client {
     return dot !== undefined
   }
 
-  /** The keys that begin with `prefix`, with their values, in the order of their bytes. */
+  /** The keys with `prefix`, with their values, in the order of their bytes. */
   list(prefix: string, options: ListOptions & AsBytes): AsyncGenerator<Entry<Uint8Array>, void>
   list(prefix?: string, options?: ListOptions & { as?: 'text' }): AsyncGenerator<Entry, void>
   async *list(
@@ -205,7 +205,7 @@ export class Client {
   }
 
   /**
-   * First the keys that begin with `prefix`, as `list` returns them, then every change, until the loop is left. It
+   * First the keys with `prefix`, as `list` returns them, then every change, until the loop is left. It
    * continues after a restart of the daemon, and misses nothing. If a key changes several times while the reader is busy,
    * it comes once, with its latest value. It may also come again unchanged.
    */
@@ -229,7 +229,7 @@ export class Client {
   }
 
   /**
-   * Several changes in one step: all of them, or none if one is refused. 10,000 at most; a thousand at a time is the fast way to write
+   * Applies several changes atomically: if one is refused, none is made. 10,000 at most; a thousand at a time is the fast way to write
    * much.
    */
   async batch(writes: readonly Write[], options: ConfirmOptions = {}): Promise<Written[]> {
@@ -246,12 +246,12 @@ export class Client {
     return Number((await this.#write({ op: 'incr', key, by })).value)
   }
 
-  /** Whether the key was there. It expires after this time, whatever it is. */
+  /** Sets the TTL of a key of any type. Returns whether the key exists. */
   async expire(key: string, ttlMs: number): Promise<boolean> {
     return (await this.#write({ op: 'expire', key, ttlMs })).dot !== undefined
   }
 
-  /** Ends the expiry of a key. */
+  /** Removes the TTL of a key. */
   async persist(key: string): Promise<void> {
     await this.#write({ op: 'persist', key })
   }

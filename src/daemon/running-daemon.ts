@@ -1,5 +1,5 @@
 /**
- * A running daemon: what clients ask of it, its start and its end.
+ * A running daemon: what clients ask of it, its start and its shutdown.
  *
  * Its parts start in this order: the network, the socket for Redis clients, the metrics port, the control socket. So if
  * that answers, everything runs. They stop in this order: the sockets (no new work), the drain (peers get the last writes),

@@ -47,12 +47,12 @@ export interface RedisServer {
   socket: string | undefined
   /** Port of the TCP address, if there is one. */
   port: number | undefined
-  /** Takes a post of another daemon. False where it is none. */
+  /** Takes a pub/sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean
   /** Names of the core whose visible state may have changed. */
   changed(names: Iterable<string>): void
   status(): RedisStatus
-  /** Other daemons may not know yet who listens here. */
+  /** Other daemons may not know the subscriptions here yet. */
   met(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
   reloadPassword(): void
@@ -209,7 +209,7 @@ function tcpOf(redis: NonNullable<DaemonConfig['redis']>): TcpAddress | undefine
   return tcp
 }
 
-/** A client on another machine may vanish without a word, and a stranger must not keep the place of a client. */
+/** A client on another machine may vanish silently, and an unauthenticated connection must not occupy a client slot. */
 function superviseRemote(socket: Socket, connection: Connection, authMs: number): void {
   socket.setKeepAlive(true, KEEP_ALIVE_MS)
   const deadline = setTimeout(() => connection.isAuthenticated || socket.destroy(), authMs)

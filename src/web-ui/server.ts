@@ -1,4 +1,4 @@
-/** Requests to the page's server, and the bytes of keys in them. Keys are percent-encoded wherever they are not shown. */
+/** Requests to the server of the web UI, and the bytes of keys in them. Keys are percent-encoded wherever they are not shown. */
 import type { Changes, Finding, Rows } from '../api/web-ui.ts'
 import type { Operation } from '../api/daemon.ts'
 import { authorization } from './access.ts'
@@ -13,7 +13,7 @@ export class Refused extends Error {
   }
 }
 
-/** The command has ended, or the machine cannot be reached. */
+/** The command has stopped, or the machine cannot be reached. */
 export const LOST = 'LOST'
 /** The page was opened without the link. */
 export const NO_ACCESS = 'NO_ACCESS'
@@ -110,7 +110,7 @@ export interface Change {
   token?: string
 }
 
-/** All of them, or none. */
+/** Atomic. */
 export async function write(...operations: Change[]): Promise<void> {
   const body = operations.map(({ key, ...rest }) =>
     JSON.stringify({ ...rest, keyBase64: base64(bytesOf(key)) }),
@@ -139,7 +139,7 @@ export function bytesOf(encoded: string): Uint8Array {
   )
 }
 
-/** For people. What is no text stays percent-encoded. */
+/** Human-readable. What is no text stays percent-encoded. */
 export function textOf(encoded: string): string {
   try {
     return decodeURIComponent(encoded)

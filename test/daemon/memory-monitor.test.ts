@@ -144,7 +144,7 @@ describe('the watch over the memory', () => {
     assert.ok(watch.room().nearlyFull)
   })
 
-  it('says "nearly full" after a refused write until a scrape has seen it, but not for ever', () => {
+  it('says "nearly full" after a refused write until a scrape has seen it, but not forever', () => {
     start()
     watch.full()
     time.tick(30_000)

@@ -133,7 +133,7 @@ describe('payloads straight from their author', function () {
 })
 
 describe('a stream with payloads of its author', () => {
-  it('loses nothing else, however it is cut', async () => {
+  it('loses nothing else, however it is chunked', async () => {
     const [key, other] = [await generateKeyPair('Ed25519'), await generateKeyPair('Ed25519')]
     const author = peerIdFromPrivateKey(key)
     for (let seed = 1; seed <= 300; seed++) {

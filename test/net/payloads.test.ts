@@ -184,7 +184,7 @@ describe('a payload', () => {
       assert.equal(take(numbered(1)), false)
     })
 
-    it('is left to gossipsub if it is a post, or has another kind of peer id or number', () => {
+    it('is left to gossipsub if it is a pub/sub message, or has another kind of peer id or number', () => {
       const changes = [
         { topic: 'map/posts' },
         { from: Uint8Array.of(0x12, 0x20) },

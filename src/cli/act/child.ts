@@ -20,7 +20,7 @@ export interface Outcome {
   code: number
   /** Which has killed the command. */
   signal?: NodeJS.Signals
-  /** For people; absent after exit code 0. */
+  /** A message; absent after exit code 0. */
   problem?: string
   started: boolean
   /** This process was asked to exit while the command ran. */

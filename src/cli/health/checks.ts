@@ -45,7 +45,7 @@ export const CHECKS: readonly Check[] = [
   format,
 ]
 
-/** A fleet without a roster is not told of one. */
+/** A fleet without a roster gets no check of one. */
 export function checksFor({ roster }: Status): readonly Check[] {
   return roster === undefined ? CHECKS : [...CHECKS, rosterCheck]
 }

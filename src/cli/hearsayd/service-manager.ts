@@ -30,7 +30,7 @@ const PINGS_PER_DEADLINE = 3
 const STATUS_INTERVAL_MS = 60_000
 
 export interface Condition {
-  /** One line for people. */
+  /** A one-line summary. */
   summary: string
   /** Why the daemon does not do its work; undefined while it does. */
   ailment: string | undefined

@@ -44,7 +44,7 @@ export function say(text: string): void {
   process.stderr.write(`hearsay: ${text}\n`)
 }
 
-/** Only for people: programs do not see it, nor does anybody who redirects the output. */
+/** Only on a terminal: programs do not see it, nor does anybody who redirects the output. */
 export function sayOnTerminal(text: string): void {
   if (process.stdout.isTTY && process.stderr.isTTY) say(text)
 }

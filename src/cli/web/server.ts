@@ -1,6 +1,6 @@
 /**
- * The server of `hearsay web`: the files of the page, and a way from it to the control socket. It listens on loopback only,
- * and `guard.ts` decides whom it answers. It passes on only what the page asks for.
+ * The server of `hearsay web`: the files of the web UI, and a proxy to the control socket. It listens on loopback only,
+ * and `guard.ts` decides whom it answers. It proxies only what the web UI needs.
  */
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
@@ -36,7 +36,7 @@ const FILES: Record<string, [file: string, type: string]> = {
   '/icon.svg': ['icon.svg', 'image/svg+xml'],
 }
 
-/** What the page may read from the daemon directly. */
+/** What the web UI may read from the daemon directly. */
 const PASSED = new Set([
   'GET /v1/status',
   'GET /v1/members',
@@ -46,7 +46,7 @@ const PASSED = new Set([
 /** The only request that changes anything. */
 const WRITE = 'POST /v1/batch'
 
-/** The page must say soon that a daemon does not answer. The question about the whole fleet takes up to four seconds. */
+/** The web UI must say soon that a daemon does not answer. The question about the whole fleet takes up to four seconds. */
 const READ_TIMEOUT_MS = 6_000
 
 const HEADERS = {

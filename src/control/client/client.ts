@@ -56,7 +56,7 @@ export interface ListOptions {
 }
 
 export interface ConfirmOptions {
-  /** Answer when this many peers have it on their disks. Throws TOO_FEW_PEERS; the write is done all the same. */
+  /** Answer when this many peers have it on their disks. Throws TOO_FEW_PEERS; the write is done anyway. */
   wait?: number
   /** How long to wait for other daemons. */
   timeoutMs?: number
@@ -78,7 +78,7 @@ export interface PutOptions extends WriteOptions, ConfirmOptions {
 
 export class ControlClient extends DaemonClient {
   readonly #requests: Requests
-  /** The contents of collections, and the kind of a key. */
+  /** The contents of collections, and the type of a key. */
   readonly kinds: KindsClient
 
   constructor(options: ClientOptions) {
@@ -165,7 +165,7 @@ export class ControlClient extends DaemonClient {
     })) as unknown as Written
   }
 
-  /** Several writes as one: all of them are done, or none. */
+  /** Several writes, applied atomically. */
   async batch(operations: readonly Operation[], options: ConfirmOptions = {}): Promise<Written[]> {
     const { wait, timeoutMs: timeout } = options
     const path = `/v1/batch${queryOf({ wait, timeout })}`

@@ -5,7 +5,7 @@
  *     delete   {"op":"delete","key":K,"token":T}
  *     others   {"op":"hset","key":K,"field":F,"value":V}, with the arguments that `OPERATIONS` lists
  *
- * A whole number that has too many digits for a JSON number is written as text.
+ * An integer that has too many digits for a JSON number is written as text.
  */
 import { argumentOf, OPERATIONS, scoreOfText, scoreText } from '../../core/data-types/table.ts'
 import type { ArgumentType, OperationName } from '../../core/data-types/table.ts'

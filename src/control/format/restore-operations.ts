@@ -12,7 +12,7 @@ export interface Restorable {
   continued: boolean
 }
 
-/** Replaces what the key has. Undefined for kinds that are created by writing their values. */
+/** Replaces what the key has. Undefined for types that are created by writing their values. */
 export function restoreOperations(key: Uint8Array, whole: Restorable): Operation[] | undefined {
   const { kind, value, expiresAt, parts = [], continued } = whole
   const expiry = expiresAt === undefined ? {} : { expiresAt }

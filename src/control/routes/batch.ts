@@ -1,5 +1,5 @@
 /**
- * Several writes as one: all of them are done, or none.
+ * Several writes, applied atomically.
  *
  * A single write may be a large one, such as deleting a key with a million members. That takes several commits.
  */

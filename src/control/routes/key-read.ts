@@ -61,7 +61,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       schema: {
         summary: "The winner's value, or with all=true every sibling",
         description:
-          'Of a collection its parts, one a line; Hearsay-Size has their number. A sorted set and a list come by rank. With `field` the value of one field. With `member` ' +
+          'Of a collection its parts, one per line; Hearsay-Size has their number. A sorted set and a list come by rank. With `field` the value of one field. With `member` ' +
           'an empty answer if the set has it, with `parts=scores` its score in a sorted set, and its rank in Hearsay-Rank; 404 if it is not there.',
         params: KeyPath,
         querystring: z.strictObject({
@@ -92,8 +92,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         }),
         response: {
           200: {
-            description:
-              'raw bytes of the winner, all siblings as JSON, or lines of a collection',
+            description: 'raw bytes of the winner, all siblings as JSON, or lines of a collection',
             headers: WINNER_HEADERS,
             content: {
               [header.BYTES]: { schema: binary },

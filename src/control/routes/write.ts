@@ -3,8 +3,8 @@
  *
  * - One mutation on each line (`mutation-json.ts`); blank lines are ignored. Answers have the number of the line, counted from 1.
  * - Each line is a separate write. A refused line gets {"line":N,"error":{code,message}}, and the next lines continue.
- * - With `wait`, each line is answered when so many peers have saved it. If too few have in time, its answer is TOO_FEW_PEERS, and it
- *   is saved here all the same.
+ * - With `wait`, each line is answered when so many peers have it on disk. If too few have in time, its answer is TOO_FEW_PEERS,
+ *   and it is still durable here.
  * - Many lines are in progress at once: the daemon commits them in groups, in the order of the lines.
  * - The answer begins before the request has ended. If a client does not read its answers, its lines are not read either:
  *   at most WRITE_LINES_IN_FLIGHT_MAX lines and WRITE_BYTES_IN_FLIGHT_MAX bytes wait for their answer.

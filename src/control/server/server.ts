@@ -150,7 +150,7 @@ function createApp(
     if (request.is404) return notFound(methodsByRoute, request, reply)
     const refusal = isReadOnly === true ? readOnlyRefusal(request) : undefined
     if (refusal !== undefined) return done(refusal)
-    // A program may keep its stream of writes open, and write now and then.
+    // A program may keep its stream of writes open, and write occasionally.
     if (request.routeOptions.url !== WRITE_ROUTE) abortWhenStalled(request, reply, bodyStallMs)
     done()
   })

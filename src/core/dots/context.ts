@@ -1,6 +1,6 @@
 /**
- * The context: every dot that this replica has seen, as intervals of counters for each actor. Nothing is ever removed from
- * it: a replica that forgot a dot would take a removed item for a new one.
+ * The causal context: every dot that this replica has seen. It is a version vector with gaps: intervals of counters for each
+ * actor. Nothing is ever removed from it: a replica that forgot a dot would take a removed item for a new one.
  *
  * It has two parts, to keep it small. `open` has the actors that changed recently or have gaps. An actor whose dots are
  * exactly 1..head waits there until there are enough of them. Then they move together to `packed`, an immutable table that

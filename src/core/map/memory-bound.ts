@@ -8,7 +8,7 @@
  * There are two limits. Above the first, local writes that make the map larger are refused. Deletes still work, and so do
  * writes that replace a value by one that is no larger. Changes of peers were acknowledged elsewhere, and are accepted up
  * to the second limit. Above that, an item of a peer that makes the map larger is skipped. Its dot stays unseen. So the
- * items that it replaces stay here (R5), nothing looks removed, and repair brings it when there is room. Removals are
+ * items that it replaces stay here (R5), nothing looks removed, and anti-entropy fetches it when there is room. Removals are
  * always accepted.
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -75,7 +75,7 @@ export class MemoryBound {
     return this.#fullAt !== undefined
   }
 
-  /** `growth`, the exact number, needs a look at every key. So it is calculated only near the limit. */
+  /** `growth`, the exact number, needs a lookup of every key. So it is calculated only near the limit. */
   refuse(change: Sized, growthAtMost: number, growth: () => number): Refusal | undefined {
     if (change.bytes + growthAtMost <= this.#bounds.writes) return undefined
     const bytes = growth()

@@ -32,7 +32,7 @@ const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {
     if (typeof value !== 'number' || Number.isNaN(value)) throw wrongType(name, 'a number', value)
   },
   index: (name, value) => {
-    if (!Number.isSafeInteger(value)) throw wrongType(name, 'a whole number', value)
+    if (!Number.isSafeInteger(value)) throw wrongType(name, 'an integer', value)
   },
   moment: (_, value) => moment(value),
   flag: () => undefined,

@@ -68,7 +68,7 @@ export class Members implements MemberView {
     }
   }
 
-  /** The drain begins. `leaves`: the fleet is told not to expect this daemon any more. */
+  /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
   stopping(leaves: boolean): void {
     this.#isStopping = true
     if (leaves) this.list.describe({ isGone: true })

@@ -81,7 +81,7 @@ export class FleetMembership implements Membership {
     await this.roster?.start({ transport, members })
   }
 
-  /** The drain begins. `leaves`: the fleet is told not to expect this daemon any more. */
+  /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
   stopping(leaves: boolean): void {
     this.#parts.members.stopping(leaves)
   }

@@ -1,14 +1,14 @@
 /**
  * Measures the memory in use, and tells the core how large the map may become (`core/map/memory-bound.ts`).
  *
- * Only what is left after a full garbage collection counts: garbage is no reason to refuse a write. So the old part of the
+ * Only what is left after a full garbage collection counts: garbage is no reason to refuse a write. So the old generation of the
  * heap is measured directly after each full collection; short-lived objects rarely get there. Between collections this part
  * can only look too large. So a measurement then may raise a limit, but never lowers it.
  *
- * V8 keeps the young part of the heap as large as it was at the busiest moment: up to 32 MB. It only makes it smaller in a full
- * collection while little is allocated, and that hardly ever happens by itself. So this class requests one when the daemon has rested.
+ * V8 keeps the young generation of the heap as large as it was at the busiest moment: up to 32 MB. It only makes it smaller in a full
+ * collection while little is allocated, and that hardly ever happens by itself. So this class requests one when the daemon is idle.
  *
- * Two things end the process: a full heap (V8 gives up when more than four fifths stay in use and collecting frees little),
+ * Two things kill the process: a full heap (V8 gives up when more than four fifths stay in use and collecting frees little),
  * and a machine or container without free memory. Keys are on the heap, values are outside of it.
  */
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'
@@ -44,9 +44,9 @@ const REFUSED_RECENTLY_MS = 60_000
 const COLLECT_INTERVAL_MS = 60_000
 /** If the map is smaller than this share of what it was at the last one, the next is worth it at once. */
 const SHRUNK_SHARE = 0.95
-/** The daemon rests when V8 has not collected young objects for this long. V8 counts the last seconds. */
+/** The daemon is idle when V8 has not collected young objects for this long. V8 counts the last seconds. */
 const REST_MS = 20_000
-/** A collection at rest is worth its time if the young part is at least this share of the old one: then it is short. */
+/** An idle collection is worth its time if the young generation is at least this share of the old one: then it is short. */
 const YOUNG_SHARE_MIN = 0.25
 
 /** How much memory the daemon may use. `setting`: `limits.memory`. */
@@ -81,7 +81,7 @@ export class MemoryMonitor {
   #collectedAt = -Infinity
   #mapAtCollection = 0
   #refusedAt = -Infinity
-  /** When young objects were last collected; Infinity if the daemon has had its collection at rest since. */
+  /** When young objects were last collected; Infinity if the daemon has had its idle collection since. */
   #busyAt = performance.now()
 
   constructor(host: MemoryMonitorHost, memory = processMemory) {
@@ -191,7 +191,7 @@ const LOAD_SHARE = 0.8
  */
 const LOAD_STEP = 0.03
 
-/** Called many times while a store is read. Throws MEMORY_FULL, because otherwise the process would end without a message. */
+/** Called many times while a store is read. Throws MEMORY_FULL, because otherwise the process would crash without a message. */
 export class LoadGuard {
   readonly #path: string
   readonly #memory: ProcessMemory

@@ -5,27 +5,27 @@
  * admission secret (32 random bytes) by HMAC-SHA-256:
  *
  * - a *label*. It is public, and part of the protocol id that the two sides negotiate: `/noise/hearsay/<16 hex digits>`.
- *   With it the sides find a secret that both have, so that secrets can be replaced (first add the new one everywhere, then
- *   put it first everywhere, then remove the old one). It also tells a dialler at once that it has another network key. The
+ *   With it the sides find a secret that both have, so that secrets can be rotated (first add the new one everywhere, then
+ *   put it first everywhere, then remove the old one). It also shows a dialler at once that it has another network key. The
  *   label is a name, not a proof.
  * - the *prologue*: 32 secret bytes that are never sent. Noise hashes it into `h`, which is the associated data of every
  *   encrypted handshake message. This is the proof.
  *
- * Why strangers are refused, in both directions:
+ * Why attackers are refused, in both directions:
  *
- * - A stranger that answers cannot make message 2, and a stranger that dials cannot make message 3: each has AEAD tags over
- *   `h`. The stranger knows the keys of the cipher, because the prologue is not mixed into them, but it does not know `h`.
- *   `h` is a SHA-256 chain that began with the unknown 256-bit prologue. A tag that the stranger sees gives it one 128-bit
+ * - An attacker that answers cannot make message 2, and an attacker that dials cannot make message 3: each has AEAD tags over
+ *   `h`. The attacker knows the keys of the cipher, because the prologue is not mixed into them, but it does not know `h`.
+ *   `h` is a SHA-256 chain that began with the unknown 256-bit prologue. A tag that the attacker sees gives it one 128-bit
  *   equation about one link of that chain. The next tag covers the following link, and hashing forward leaves 2^128
  *   candidates. So it can only guess, once per connection, with a chance of about 2^-128.
- * - A stranger in the middle must replace the ephemeral keys to learn anything. This changes `h` on both sides, and the
- *   stranger cannot make the tags that the sides then expect. If it does not replace the keys, it only passes bytes on.
+ * - A man in the middle must replace the ephemeral keys to learn anything. This changes `h` on both sides, and the
+ *   attacker cannot make the tags that the sides then expect. If it does not replace the keys, it only passes bytes on.
  * - The secret is safe: it is random, not a password, so nobody can find it by guessing from recorded messages. The keys of
  *   each session come from new Diffie-Hellman exchanges, so a secret that leaks later does not open recorded sessions.
  *
- * What a stranger can learn: that this port speaks hearsay; the labels, by asking for the protocols or by watching a
+ * What an attacker can learn: that this port speaks hearsay; the labels, by asking for the protocols or by watching a
  * connection being opened; and, if it uses such a label, the peer id of a daemon that it dials and the time when that
- * daemon was started. (Message 2 is encrypted for the dialler. The stranger cannot check its tag, but it can read the
+ * daemon was started. (Message 2 is encrypted for the dialler. The attacker cannot check its tag, but it can read the
  * text.) It learns nothing after that, and no stream is opened.
  *
  * The list of secrets can be changed while the node runs. New connections use the new list. The caller must close the

@@ -36,7 +36,7 @@ export function discovery(
   found: (peer: PeerId, addresses: string[]) => void,
   log: Log,
 ): Discovery {
-  // Outside of libp2p: inside, it would put every announced peer into its store, including any number of strangers.
+  // Outside of libp2p: inside, it would put every announced peer into its store, including any number of untrusted ones.
   const asked = { getAddresses: () => node.getMultiaddrs() }
   const components = { addressManager: asked, logger: node.logger } as MulticastDNSComponents
   const serviceTag = `_${service}._udp.local`

@@ -50,7 +50,7 @@ export class Multicast {
     const socket = createSocket('udp4')
     try {
       await new Promise<void>((resolve, reject) => {
-        // This listener stays: a later error must not end the process, and `send` reports it as well.
+        // This listener stays: a later error must not crash the process, and `send` reports it as well.
         socket.on('error', reject)
         socket.bind(0, address, resolve)
       })

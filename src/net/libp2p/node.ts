@@ -24,7 +24,7 @@ export interface NodeTuning extends GossipTuning {
   connectTimeoutMs: number
   /**
    * How long a dial may take in total, and for each address with its handshake, on both sides. A peer that has answered is
-   * there, but may be busy, as when a whole fleet starts on few processors. If its handshake was given up then, the work
+   * there, but may be busy, as when a whole fleet starts on few CPUs. If its handshake timed out then, the work
    * would be lost and begin again with the next dial, until nothing else is done.
    */
   dialTimeoutMs: number
@@ -127,7 +127,7 @@ export async function createNode(options: {
   return node
 }
 
-/** Removes peers that are gone. The store of libp2p would keep every peer for ever. */
+/** Removes peers that are gone. The store of libp2p would keep every peer forever. */
 export async function sweepPeerStore(node: Node): Promise<void> {
   for (const { id } of await node.peerStore.all()) {
     if (node.getConnections(id).length === 0) await node.peerStore.delete(id)

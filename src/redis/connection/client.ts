@@ -63,7 +63,7 @@ export class Client implements Caller {
   latest = ''
   readonly #answers: Answers
   readonly writes: Writes
-  /** What the client is told by a command of a transaction: it stands at the command's place in the answer to EXEC. */
+  /** The replies of a command in a transaction: it stands at the command's place in the answer to EXEC. */
   #replied: Reply[] | undefined
 
   constructor(serverState: ServerState, host: ClientHost) {
@@ -223,7 +223,7 @@ export class Client implements Caller {
     if (reply instanceof Refusal) this.shared.refusals.note(this, command, reply)
   }
 
-  /** A message, or the news of a subscription. CLIENT REPLY mutes neither. */
+  /** A message, or the confirmation of a subscription. CLIENT REPLY mutes neither. */
   push(words: readonly Reply[]): void {
     const message = aggregate('push', words)
     if (this.#replied === undefined) this.#answers.addMessage(message, this.protocol)
@@ -231,7 +231,7 @@ export class Client implements Caller {
     this.#host.wake()
   }
 
-  /** Everything that the client is told by `run`, which is kept from it. */
+  /** Captures the replies of `run` instead of sending them. */
   captureReplies(run: () => Reply | undefined): Reply[] {
     const replied: Reply[] = []
     this.#replied = replied

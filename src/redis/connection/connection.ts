@@ -121,7 +121,7 @@ export class Connection {
     })
   }
 
-  /** Has given the password, or needs none. */
+  /** Has authenticated, or needs no password. */
   get isAuthenticated(): boolean {
     return this.#execution.client.isAuthenticated
   }

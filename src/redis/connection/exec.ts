@@ -45,7 +45,7 @@ export function commit(client: Client): Reply | Promise<Reply> {
   })
 }
 
-/** Later commands of the client need not wait: the scripts of a pipeline are saved together. */
+/** Later commands of the client need not wait: the scripts of a pipeline share a commit. */
 export async function runScript(
   client: Client,
   command: ScriptCommand,
@@ -66,7 +66,7 @@ export async function runScript(
   return reply
 }
 
-/** Commands that do not concern the map run when the others are on the disk. So nobody hears of what did not happen. */
+/** Commands that do not concern the map run when the others are on the disk. So a failed write has no side effects. */
 function inside(write: AtomicWrite, { name, command, args: words }: Queued): Reply {
   const { client } = write
   const args = new Arguments(words, client.database)

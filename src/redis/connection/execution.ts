@@ -36,7 +36,7 @@ const QUEUED = new Status('QUEUED')
 const AT_ONCE = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
 /** These drop a transaction, so its size does not matter. */
 const DISCARDING = new Set(['discard', 'quit', 'reset'])
-/** What a client may send in RESP2 while it listens: its other answers could not be told from messages. */
+/** What a client may send in RESP2 while it is subscribed: its other answers could not be told from messages. */
 const FOR_SUBSCRIBERS = new Set([
   'subscribe',
   'psubscribe',

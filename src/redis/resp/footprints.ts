@@ -14,7 +14,7 @@ const HEAP_STRING_BYTES_MAX = 1_000_000
 const FRAME_BYTES = 12
 /** A value that is not copied is a piece of its own in the queue of the socket, and so is its head. */
 const PIECE_BYTES = 512
-/** An element of a reply on its way to a script. */
+/** An element of a reply in flight to a script. */
 const LUA_ELEMENT_BYTES = 256
 
 const onHeap = (length: number): number => (length > HEAP_STRING_BYTES_MAX ? 0 : length)

@@ -52,7 +52,7 @@ export function aggregate(shape: AggregateReply['shape'], items: readonly Reply[
   return { shape, items }
 }
 
-/** What one command of a transaction has told: one reply, or several that follow each other, in the protocol of that moment. */
+/** What one command of a transaction has replied: one reply, or several that follow each other, in the protocol of that moment. */
 export interface MultiReply {
   readonly protocol: Protocol
   readonly replied: readonly Reply[]
@@ -80,7 +80,7 @@ export function isPooled(piece: Uint8Array): boolean {
   return piece.buffer.byteLength === ROOM_BYTES && piece.length < ROOM_BYTES - 2 * COPIED_BYTES_MAX
 }
 
-/** Bytes that are on their way to a client. */
+/** Bytes that are in flight to a client. */
 export class Output {
   #done: Uint8Array[] = []
   #bytes = 0

@@ -1,5 +1,5 @@
 /**
- * What the daemon and its Lua thread say to each other. They take turns, and the one that waits is blocked.
+ * The messages between the daemon and its Lua thread. They take turns, and the one that waits is blocked.
  *
  * All strings have one character for each byte.
  */

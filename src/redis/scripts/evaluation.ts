@@ -1,4 +1,4 @@
-/** One run of a script. Its commands go into the draft of its client's write, like those of a transaction. */
+/** One run of a script. Its commands go into the write transaction of its client, like those of MULTI. */
 import { RefusedWrite } from '../../core/data-types/index.ts'
 import { readOnlyRefusal } from '../connection/access.ts'
 import { Arguments } from '../commands/arguments.ts'
@@ -55,7 +55,7 @@ class Evaluation implements LuaHost {
   /** SELECT in a script does not concern its client. */
   #database: number
   #writtenBytes = 0
-  /** A draft cannot undo half a command. So this refuses the whole write, even if the script catches its error. */
+  /** A write transaction cannot undo half a command. So this refuses the whole write, even if the script catches its error. */
   #refused: RefusedWrite | undefined
 
   constructor(write: AtomicWrite, database: number, isReadOnly: boolean) {

@@ -14,7 +14,7 @@ const MEMORY_MIB = 64
 const START_MS = 10_000
 const TOO_LARGE = noMemoryFor('its result, or for one of its commands', 'make them smaller')
 
-/** The script did not come to its end. */
+/** The script was aborted. */
 export class Stopped extends Error {}
 
 /** Time that scripts may still take. The start of the thread does not count. */

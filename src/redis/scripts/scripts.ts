@@ -96,7 +96,7 @@ export class Scripts {
 
   /** Throws `Stopped`. */
   run(script: Script, input: Omit<Job, 'source' | 'runs'>, budget: Budget, host: LuaHost): Tokens {
-    // A pipeline of one endless script would take the budget again and again, before anybody else is served.
+    // A pipeline of one endless script would take the budget repeatedly, before anybody else is served.
     if (this.#stopped.has(script.sha)) throw new Stopped('it was over its budget a moment ago')
     try {
       return this.#lua.run({ source: script.source, runs: true, ...input }, budget, host)

@@ -60,7 +60,7 @@ export function NewKey({ prefix, close, made }: Props) {
           />
         </label>
         <fieldset class="kinds">
-          <legend>Kind</legend>
+          <legend>Type</legend>
           {KINDS.map((one) => (
             <label key={one}>
               <input

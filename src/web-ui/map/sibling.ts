@@ -22,7 +22,7 @@ export interface Values {
 
 const HEX_BYTES = 256
 
-/** For people: text as it is, other bytes as hexadecimal digits. */
+/** For display: text as it is, other bytes as hexadecimal digits. */
 export function shownValue(sibling: Sibling): string {
   const { kind, size = 0, valueBase64, value } = sibling
   if (isCollection(kind)) return collectionSummary(kind, size)

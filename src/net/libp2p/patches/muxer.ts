@@ -2,7 +2,7 @@
  * yamux, which carries all streams to a peer over one connection, with two changes.
  *
  * It announces a new stream in its own microtask. If the connection has ended in the same turn, this throws, nothing can
- * catch it, and the process would end. So what is sent over an ended connection is dropped instead.
+ * catch it, and the process would crash. So what is sent over an ended connection is dropped instead.
  *
  * And it answers each message with a packet that says how much more may be sent. In a fleet that exchanges small messages
  * this would be half of all packets, each one encrypted, sent and read for nothing. So these answers are held back until
@@ -15,13 +15,13 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 /** Streams that a peer may have open on one connection. A few are in use. */
 const STREAMS_PER_CONNECTION_MAX = 64
 /**
- * How many bytes may be on their way on one stream: 10 MiB a second at 200 ms. With more, small messages would wait longer
- * behind a pull that fills a slow line. The buffer of the reader must have room for all of them, or a paused reader resets
+ * How many bytes may be in flight on one stream: 10 MiB a second at 200 ms. With more, small messages would wait longer
+ * behind a pull that fills a slow link. The buffer of the reader must have room for all of them, or a paused reader resets
  * the stream.
  */
 const STREAM_WINDOW_BYTES = 2 * 1024 * 1024
 const STREAM_READ_BUFFER_BYTES = 4 * STREAM_WINDOW_BYTES
-/** A stream begins with a window of 256 KiB. Its sender must not run out of it before it is told of more. */
+/** A stream begins with a window of 256 KiB. Its sender must not run out of it before it gets a window update. */
 const WINDOW_UPDATE_BYTES_MIN = 32 * 1024
 /** The round trip of a connection is measured when it opens, and then this often, with one small packet in each direction. */
 const ROUND_TRIP_INTERVAL_MS = 10 * 60_000
@@ -33,7 +33,7 @@ const WINDOW_UPDATE = 1
 
 type Frame = Uint8Array | Uint8ArrayList
 
-/** By stream, the bytes of window that its sender has not been told of. */
+/** By stream, the bytes of window that its sender has not been granted yet. */
 const heldBack = new WeakMap<object, number>()
 
 /** The frame to send in its place, if any. */
