@@ -86,6 +86,11 @@ export class Bench {
     return this.quick ? quick : full
   }
 
+  /** Those of the named systems that take part. */
+  rivalsAmong(...names: string[]): System[] {
+    return this.rivals.filter(({ name }) => names.includes(name))
+  }
+
   progress(text: string): void {
     this.#options.progress(text)
   }

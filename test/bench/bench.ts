@@ -34,6 +34,7 @@ import path from 'node:path'
 import { namesAmong, program, wholeNumber } from '../support/program.ts'
 import { Bench, summarise } from './bench-run.ts'
 import type { Workload } from './bench-run.ts'
+import { latencyPlot } from './latency-plot.ts'
 import { limitsOf, limitsText } from './limits.ts'
 import type { Limits } from './limits.ts'
 import { describeMachine, enterNamespace } from './machine.ts'
@@ -62,6 +63,8 @@ import { w14 } from './workloads/w14-age.ts'
 import { w15 } from './workloads/w15-growth.ts'
 import { w16 } from './workloads/w16-idle-traffic.ts'
 import { w17 } from './workloads/w17-expiry.ts'
+import { w18 } from './workloads/w18-load.ts'
+import { w19 } from './workloads/w19-start.ts'
 
 const WORKLOADS: readonly Workload[] = [
   w1,
@@ -81,6 +84,8 @@ const WORKLOADS: readonly Workload[] = [
   w15,
   w16,
   w17,
+  w18,
+  w19,
 ]
 const REPETITIONS = 3
 
@@ -90,6 +95,7 @@ interface Options {
   json?: string
   markdown?: string
   picture?: string
+  plot?: string
   profile?: string[]
   profileDir?: string
   repetitions: number
@@ -115,6 +121,7 @@ function optionsOf(): Options {
     .option('--json <file>', 'write JSON lines; - is standard output, instead of the tables')
     .option('--markdown <file>', 'write the tables to a file as well')
     .option('--picture <file>', 'draw some of them (SVG)')
+    .option('--plot <file>', 'draw the latency of W18 against offered load (SVG)')
     .option(
       '--profile <ids>',
       'instead, profile these workloads of hearsay alone, once, in the last daemon of each fleet',
@@ -236,11 +243,11 @@ async function main(): Promise<void> {
     print(`profiles in ${profiles}\n\n${profileText(profiles)}`)
   }
   if (flags.markdown !== undefined) writeFileSync(flags.markdown, `${markdown.join('\n\n')}\n`)
-  if (flags.picture !== undefined) {
-    const { cpu, cores, node, loadBefore } = machine
-    const title = `${cpu}, ${cores} cores; Node ${node}; load before: ${loadBefore}`
-    writeFileSync(flags.picture, pictureOf(title, summarise(bench.measurements)))
-  }
+  const { cpu, cores, node, loadBefore } = machine
+  const title = `${cpu}, ${cores} cores; Node ${node}; load before: ${loadBefore}`
+  const all = summarise(bench.measurements)
+  if (flags.picture !== undefined) writeFileSync(flags.picture, pictureOf(title, all))
+  if (flags.plot !== undefined) writeFileSync(flags.plot, latencyPlot(title, all))
   // A failed turn may leave connections behind, which would keep this process alive.
   process.exit(bench.failures.length === 0 ? 0 : 1)
 }

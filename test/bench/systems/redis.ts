@@ -78,6 +78,8 @@ class RedisNode implements Node {
       this.#asking ??= await connect(this.#socket).connect()
       return await this.#asking.dbSize()
     } catch {
+      // It also refuses while it loads its data.
+      if (this.#asking?.isOpen === true) this.#asking.destroy()
       this.#asking = undefined
       return undefined
     }

@@ -3,7 +3,7 @@
  * all keys. "Memory above the value" is the resident memory of a daemon with the full map, minus that of a daemon with an empty
  * map, minus the values.
  */
-import type { Workload } from '../bench-run.ts'
+import type { Bench, Workload } from '../bench-run.ts'
 import { diskBytes, residentMiB } from '../machine.ts'
 import { metered } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'
@@ -13,6 +13,7 @@ import type { Cluster, System } from '../systems/system.ts'
 const MiB = 1024 * 1024
 /** After its start a process still returns some memory to the system. */
 const REST_MS = 1_000
+const FILL_IN_FLIGHT = 512
 
 const rest = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, REST_MS))
 
@@ -34,7 +35,7 @@ class Filled {
       await rest()
       const node = cluster.nodes[0]!
       this.#empty.set(system, residentMiB(node.pid))
-      await fill(node, newPuts('s', this.#keys))
+      await fill(node, newPuts('s', this.#keys), FILL_IN_FLIGHT)
     }
     return { cluster, emptyMiB: this.#empty.get(system)! }
   }
@@ -44,44 +45,47 @@ class Filled {
   }
 }
 
+export async function measureSize(
+  bench: Bench,
+  systems: readonly System[],
+  keys: number,
+): Promise<void> {
+  const startGoal = keys === 100_000 ? '≤ 0.7' : keys === 1_000_000 ? '≤ 4' : undefined
+  const filled = new Filled(keys)
+  try {
+    await bench.alternate(`${keys} keys`, systems, async ({ system, note }) => {
+      const { cluster, emptyMiB } = await filled.of(system)
+      const node = cluster.nodes[0]!
+      note('memory before the restart', 'MiB', residentMiB(node.pid))
+      note('disk before the restart', 'of raw data', diskBytes(node.data) / keys / PAIR_BYTES)
+      await node.stop()
+      const { window } = await metered(
+        [],
+        async () => {
+          node.launch()
+          await waitFor('all keys', async () => (await node.keys()) === keys)
+        },
+        () => [node],
+      )
+      note('cold start', 's', window.seconds, startGoal)
+      note('cold start, CPU', 's', window.cpuSeconds)
+      note('cold start, peak memory', 'MiB', window.peakMiB)
+      await rest()
+      const resident = residentMiB(node.pid)
+      const perKey = ((resident - emptyMiB) * MiB) / keys - VALUE_BYTES
+      note('memory of the empty daemon', 'MiB', emptyMiB)
+      note('memory', 'MiB', resident)
+      note('memory per key above the value', 'B', perKey, '≤ 500')
+      const disk = diskBytes(node.data) / keys / PAIR_BYTES
+      note('disk after the restart', 'of raw data', disk, '≤ 1.5')
+    })
+  } finally {
+    await filled.close()
+  }
+}
+
 export const w6: Workload = {
   id: 'W6',
   title: 'memory, disk and cold start',
-  async run(bench) {
-    for (const keys of bench.size([20_000], [100_000, 1_000_000])) {
-      const systems: System[] = keys > 100_000 ? [hearsay] : [hearsay, ...bench.rivals]
-      const startGoal = keys === 100_000 ? '≤ 0.7' : keys === 1_000_000 ? '≤ 4' : undefined
-      const filled = new Filled(keys)
-      try {
-        await bench.alternate(`${keys} keys`, systems, async ({ system, note }) => {
-          const { cluster, emptyMiB } = await filled.of(system)
-          const node = cluster.nodes[0]!
-          note('memory before the restart', 'MiB', residentMiB(node.pid))
-          note('disk before the restart', 'of raw data', diskBytes(node.data) / keys / PAIR_BYTES)
-          await node.stop()
-          const { window } = await metered(
-            [],
-            async () => {
-              node.launch()
-              await waitFor('all keys', async () => (await node.keys()) === keys)
-            },
-            () => [node],
-          )
-          note('cold start', 's', window.seconds, startGoal)
-          note('cold start, CPU', 's', window.cpuSeconds)
-          note('cold start, peak memory', 'MiB', window.peakMiB)
-          await rest()
-          const resident = residentMiB(node.pid)
-          const perKey = ((resident - emptyMiB) * MiB) / keys - VALUE_BYTES
-          note('memory of the empty daemon', 'MiB', emptyMiB)
-          note('memory', 'MiB', resident)
-          note('memory per key above the value', 'B', perKey, '≤ 500')
-          const disk = diskBytes(node.data) / keys / PAIR_BYTES
-          note('disk after the restart', 'of raw data', disk, '≤ 1.5')
-        })
-      } finally {
-        await filled.close()
-      }
-    }
-  },
+  run: (bench) => measureSize(bench, [hearsay, ...bench.rivals], bench.size(20_000, 100_000)),
 }
