@@ -11,6 +11,8 @@ export class Commits {
   #underWay: { change: Change; works: Work[] } | undefined
   /** Why the store has failed. Nobody knows then what is on the disk, so nothing more is accepted. */
   failure: string | undefined
+  /** How long the latest commit took, from its beginning until the engine heard of its end. */
+  latestMs = 0
 
   /** Nothing waits for the store. */
   get idle(): boolean {

@@ -37,6 +37,7 @@ export class Engine extends EngineView {
   readonly #parts: EngineParts
   /** The deadline that the shell was last given. */
   #dueAt = Infinity
+  #commitBeganAt = 0
 
   constructor(options: EngineOptions, replica: Replica, meta: Meta, now: Now) {
     const host = new EngineHost(now)
@@ -182,12 +183,14 @@ export class Engine extends EngineView {
       return keeping && writes.workOf(keeping)
     })
     if (change.empty) return this.#finish(true)
+    this.#commitBeganAt = now.mono
     this.#host.emit({ type: 'commit', batch: own.batchOf(change), sync, format: change.format })
   }
 
   #onCommitted(now: Now): void {
     const { change } = this.#host.commits
     if (change === undefined) return
+    this.#host.commits.latestMs = now.mono - this.#commitBeganAt
     const { replica, trust, links, compactor, keyEnds, completeness, format } = this.#parts
     const keys = change.keysChanged(keyEnds.notifiedUntil)
     const before = replica.format

@@ -57,6 +57,8 @@ export function connectParts(
     ...shared,
     settings,
     hasPeers: () => links.peers.size > 0 && !format.isProvisional,
+    commitMs: () => commits.latestMs,
+    otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
     untold: (mutations) => trust.untold(mutations),
   })
   const wasComplete = (): boolean => completeness.ever

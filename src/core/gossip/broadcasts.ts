@@ -12,9 +12,10 @@ import type { CoreSettings } from '../settings.ts'
 import type { Work } from '../work.ts'
 import type { Delta } from '../map/delta.ts'
 import { Outbox } from './outbox.ts'
+import type { Load } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
 
-export interface BroadcastsHost {
+export interface BroadcastsHost extends Load {
   settings: CoreSettings
   now(): Now
   /** Whether any peer is linked. */
@@ -36,7 +37,7 @@ export class Broadcasts {
 
   constructor(host: BroadcastsHost) {
     this.#host = host
-    this.#outbox = new Outbox(host.settings.gossip.inlineBytes)
+    this.#outbox = new Outbox(host.settings.gossip.inlineBytes, host)
     this.recent = new RecentDots(host.settings.repair.pullDelay)
   }
 

@@ -1,9 +1,13 @@
 /**
  * Deltas of local writes that wait to be broadcast.
  *
- * Each payload costs its author a signature, and every receiver a commit. So a single delta is sent at once, but many
- * deltas are sent together: after a payload, the next one waits a little for each delta that was in it, unless it is nearly
- * full earlier. A writer of a few puts per second never waits. A writer of thousands sends some twenty payloads per second.
+ * Each payload costs its author a signature, and every receiver a commit. So the first delta is sent at once, and after a
+ * payload the next one waits a little, unless it is nearly full earlier. That pause follows the load:
+ *
+ * - It lasts for two commits. A commit takes longer when the disk, the CPU or the event loop is busy. So an idle daemon hardly
+ *   waits, and a busy one sends fewer and larger payloads.
+ * - It lasts for a millisecond per other member. So a daemon receives about 1,000 payloads a second if all members write.
+ * - It is short after a payload with few deltas, because little would be saved.
  *
  * What one write changed is in one payload if it fits, so that each receiver sees it at one moment.
  */
@@ -14,12 +18,21 @@ import type { Delta } from '../map/delta.ts'
 const PAYLOAD_BYTES_MAX = 60 * 1024
 /** Above this size a payload does not wait for more, because the next commit may add as much again. */
 const FLUSH_BYTES = PAYLOAD_BYTES_MAX / 2
-const PAUSE_PER_DELTA_MS = 5
+const PAUSE_COMMITS = 2
+const PAUSE_PER_MEMBER_MS = 1
+const PAUSE_PER_DELTA_MS_MAX = 5
 /** Short, compared to the second for which pulls leave a new dot to gossip. */
 const PAUSE_MAX_MS = 50
 
+export interface Load {
+  /** How long the latest commit took. */
+  commitMs(): number
+  otherMembers(): number
+}
+
 export class Outbox {
   readonly #inlineBytes: number
+  readonly #load: Load
   #deltas: Delta[] = []
   #bytes = 0
   /** Where a payload must begin, so that a write is not divided. */
@@ -30,8 +43,9 @@ export class Outbox {
   #pauseUntil = -Infinity
 
   /** `inlineBytes`: larger items are only announced. */
-  constructor(inlineBytes: number) {
+  constructor(inlineBytes: number, load: Load) {
     this.#inlineBytes = inlineBytes
+    this.#load = load
   }
 
   /** The deltas of one write. */
@@ -72,9 +86,17 @@ export class Outbox {
     this.#bytes = 0
     this.#starts = []
     this.#payloadBytes = 0
-    this.#pauseUntil = mono + Math.min(deltas.length * PAUSE_PER_DELTA_MS, PAUSE_MAX_MS)
+    this.#pauseUntil = mono + this.#pauseAfter(deltas.length)
     return starts.slice(1).flatMap((end, i) => {
       return encodeGossip(deltas.slice(starts[i], end), this.#inlineBytes, PAYLOAD_BYTES_MAX)
     })
+  }
+
+  #pauseAfter(deltas: number): number {
+    const ms = Math.max(
+      PAUSE_COMMITS * this.#load.commitMs(),
+      PAUSE_PER_MEMBER_MS * this.#load.otherMembers(),
+    )
+    return Math.min(ms, deltas * PAUSE_PER_DELTA_MS_MAX, PAUSE_MAX_MS)
   }
 }

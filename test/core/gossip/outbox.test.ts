@@ -9,6 +9,7 @@ import { Fleet, hash } from '../../support/fleet.ts'
 const ACTOR = 'a'.repeat(16)
 const INLINE_BYTES = 16 * 1024
 const GOSSIP_BYTES_MAX = 64 * 1024
+const BUSY = { commitMs: () => 100, otherMembers: () => 2 }
 
 function delta(counter: number, valueBytes = 100): Delta {
   const value = new Uint8Array(valueBytes)
@@ -26,7 +27,7 @@ function counters(payloads: readonly Uint8Array[]): number[] {
 
 describe('outbox', () => {
   it('sends a first delta at once, and also one that comes a moment later', () => {
-    const outbox = new Outbox(INLINE_BYTES)
+    const outbox = new Outbox(INLINE_BYTES, BUSY)
     for (let i = 1; i <= 10; i++) {
       outbox.add([delta(i)])
       assert.deepEqual(counters(outbox.due(i * 10)), [i])
@@ -36,7 +37,7 @@ describe('outbox', () => {
 
   it('keeps what one write changed in one payload, whatever waits before and after it', () => {
     const sizes = [1, 1, 100, 250, 1, 30, 200, 300, 1, 90, 250]
-    const outbox = new Outbox(INLINE_BYTES)
+    const outbox = new Outbox(INLINE_BYTES, BUSY)
     const writes: number[][] = []
     let counter = 0
     for (const size of sizes) {
@@ -54,7 +55,7 @@ describe('outbox', () => {
   })
 
   it('collects many deltas in order, for a limited time', () => {
-    const outbox = new Outbox(INLINE_BYTES)
+    const outbox = new Outbox(INLINE_BYTES, BUSY)
     let mono = 0
     let next = 1
     const payloads: Uint8Array[] = []
@@ -77,8 +78,33 @@ describe('outbox', () => {
     )
   })
 
+  /** The longest wait of a delta, and the number of payloads, in a second with a write every 2 ms. */
+  function steady(commitMs: number, otherMembers: number): { waitMs: number; payloads: number } {
+    const load = { commitMs: () => commitMs, otherMembers: () => otherMembers }
+    const outbox = new Outbox(INLINE_BYTES, load)
+    const seen = { waitMs: 0, payloads: 0 }
+    for (let mono = 2; mono <= 1_000; mono += 2) {
+      outbox.add([delta(mono)])
+      const sent = counters(outbox.due(mono))
+      if (sent.length === 0) continue
+      seen.payloads++
+      seen.waitMs = Math.max(seen.waitMs, mono - sent[0]!)
+    }
+    return seen
+  }
+
+  it('holds nothing back in a small fleet with time to spare', () => {
+    assert.deepEqual(steady(0.8, 2), { waitMs: 0, payloads: 500 })
+  })
+
+  it('sends fewer payloads when commits are slow, and in a large fleet', () => {
+    for (const { waitMs, payloads } of [steady(10, 2), steady(0.8, 24)]) {
+      assert.ok(payloads <= 55 && waitMs <= 25, `${payloads} payloads, ${waitMs} ms`)
+    }
+  })
+
   it('does not wait for more when there is much', () => {
-    const outbox = new Outbox(INLINE_BYTES)
+    const outbox = new Outbox(INLINE_BYTES, BUSY)
     outbox.add(Array.from({ length: 50 }, (_, i) => delta(i + 1)))
     assert.equal(counters(outbox.due(0)).length, 50)
     outbox.add([delta(51, 10_000)])
@@ -88,7 +114,7 @@ describe('outbox', () => {
   })
 
   it('is emptied on request, without waiting', () => {
-    const outbox = new Outbox(INLINE_BYTES)
+    const outbox = new Outbox(INLINE_BYTES, BUSY)
     outbox.add([delta(1), delta(2)])
     outbox.take(0)
     outbox.add([delta(3)])
@@ -126,7 +152,7 @@ describe('broadcasts', () => {
     put(fleet, 500)
     fleet.pass(200)
     assert.equal(fleet.nodes[1]!.live.replica.keys, 500)
-    assert.ok(seen.count > 5 && seen.count < 30, `${seen.count} payloads`)
+    assert.ok(seen.count > 5 && seen.count < 150, `${seen.count} payloads`)
   })
 
   it('are not made without a peer; a peer that connects later gets everything', () => {
