@@ -1,5 +1,6 @@
 /** The chunks of listings, exports and watches: what is in them, and how much is made at once. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { stopping } from '../../src/control/server/context.ts'
 import { exportedLines, isLong } from '../../src/control/format/export-lines.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../src/control/format/limits.ts'
@@ -187,7 +188,7 @@ describe('control: the lines of a watch', () => {
     const sent: string[] = []
     const reading = (async () => {
       for await (const piece of watched(daemon, { ...options, signal: stop.signal })) {
-        assert.ok(sent.push(piece) < 10, 'it sends without a pause')
+        assert.ok(sent.push(String(piece)) < 10, 'it sends without a pause')
       }
     })()
     const sentIn = async (ms: number): Promise<string> => {
@@ -203,6 +204,41 @@ describe('control: the lines of a watch', () => {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
+  it('share a chunk if their changes come together', async () => {
+    const daemon = new MapDaemon()
+    daemon.watch = async function* () {
+      await turns(1)
+      for (const name of names(3)) yield { key: utf8(name) }
+    }
+    const chunks: string[] = []
+    await once(
+      watched(daemon, options).on('data', (chunk) => chunks.push(String(chunk))),
+      'end',
+    )
+    const lines = names(3).map((name) => `{"key":"${name}","siblings":[]}\n`)
+    assert.deepEqual(chunks, ['\n', lines.join('')])
+  })
+
+  it('wait for a reader that is behind, without a heartbeat in the middle of a line', async () => {
+    const daemon = new MapDaemon()
+    const value = Buffer.alloc(CHUNK_BYTES, 'v')
+    let taken = 0
+    daemon.watch = async function* () {
+      for (; taken < 10; taken++) {
+        const siblings = [sibling(value), sibling(value)]
+        yield { key: utf8('k'), entry: { key: utf8('k'), token: 't', siblings } }
+      }
+    }
+    const body = watched(daemon, options)
+    await time.pass(5000)
+    assert.equal(taken, 0)
+    const lines = (await body.toArray()).join('').trim().split('\n')
+    assert.deepEqual(
+      lines.map((line) => (JSON.parse(line) as EntryView).siblings.length),
+      Array(10).fill(2),
+    )
+  })
+
   it('end the watch of the daemon when their reader leaves', async () => {
     const daemon = new MapDaemon()
     let isOpen = true
@@ -214,9 +250,8 @@ describe('control: the lines of a watch', () => {
         isOpen = false
       }
     }
-    const lines = watched(daemon, options)
-    await lines.next()
-    await lines.return(undefined)
+    watched(daemon, options).destroy()
+    await turns()
     assert.ok(!isOpen, 'the watch is still open')
   })
 })

@@ -115,7 +115,8 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const prefix = queryBytes(request.originalUrl, 'prefix') ?? new Uint8Array()
       const signal = context.streamSignal(reply)
       const heartbeatMs = context.watchHeartbeatMs
-      sendNdjson(reply, watched(daemon, { ...request.query, prefix, signal, heartbeatMs }))
+      const body = watched(daemon, { ...request.query, prefix, signal, heartbeatMs })
+      void reply.type(NDJSON).send(body)
     },
   )
 }

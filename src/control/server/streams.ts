@@ -1,8 +1,9 @@
 /**
- * The bodies of listings, exports and watches, as generators that continue only while the reader reads. A reader that stops
+ * The bodies of listings, exports and watches, which continue only while the reader reads. A reader that stops
  * costs one chunk of text and at most the values of one key: between two chunks nothing of the map is kept in memory, and a
  * listing continues after the last key. So a listing is not a snapshot: it shows each key as it is at that moment.
  */
+import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import type { Daemon, EntryView, ScanOptions, WatchEvent } from '../../api/daemon.ts'
 import { failureLine } from '../format/http-errors.ts'
@@ -83,65 +84,70 @@ function valueBytes(entry: EntryView): number {
 }
 
 /** Sends a blank line first, when every later change is certain to be sent, and then another after each silence. */
-export async function* watched(
+export function watched(
   daemon: Daemon,
   options: { prefix: Uint8Array; after?: string; signal: AbortSignal; heartbeatMs: number },
-): AsyncGenerator<string> {
-  const { signal, heartbeatMs } = options
-  const events = daemon.watch(options.prefix, signal, options.after)[Symbol.asyncIterator]()
-  try {
-    let next = new Awaited(events.next())
-    yield '\n'
-    for (;;) {
-      const result = await next.within(heartbeatMs)
-      if (result === undefined) {
-        yield '\n'
-        continue
-      }
-      if (result.done === true) break
-      yield* changeJsonPieces(result.value)
-      yield '\n'
-      next = new Awaited(events.next())
-    }
-    signal.throwIfAborted()
-  } catch (error) {
-    yield failureLine(error)
-  } finally {
-    await events.return?.()
-  }
+): Readable {
+  const { prefix, signal, after, heartbeatMs } = options
+  return new WatchBody(daemon.watch(prefix, signal, after), signal, heartbeatMs)
 }
 
-/** A promise that can be awaited many times without a growing list of listeners. */
-class Awaited {
-  #settled: (() => IteratorResult<WatchEvent>) | undefined
-  #wake: () => void = () => {}
+/** The changes of one commit share a chunk: each chunk costs a system call here, and one in the reader. */
+class WatchBody extends Readable {
+  readonly #heartbeat: NodeJS.Timeout
+  #text = ''
+  #isReaderBehind = false
+  #wake: (() => void) | undefined
 
-  constructor(promise: Promise<IteratorResult<WatchEvent>>) {
-    promise.then(
-      (result) => this.#settle(() => result),
-      (error: unknown) =>
-        this.#settle(() => {
-          throw error
-        }),
-    )
+  constructor(events: AsyncIterable<WatchEvent>, signal: AbortSignal, heartbeatMs: number) {
+    super({ highWaterMark: CHUNK_BYTES })
+    // Only a reader that is behind can be in the middle of a line.
+    this.#heartbeat = setInterval(() => this.#isReaderBehind || this.push('\n'), heartbeatMs)
+    this.push('\n')
+    void this.#send(events, signal)
   }
 
-  /** Undefined if it has not settled in time. */
-  async within(ms: number): Promise<IteratorResult<WatchEvent> | undefined> {
-    if (this.#settled === undefined) {
-      await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, ms)
-        this.#wake = () => {
-          clearTimeout(timer)
-          resolve()
+  override _read(): void {
+    this.#isReaderBehind = false
+    this.#wake?.()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    clearInterval(this.#heartbeat)
+    this._read()
+    done(error)
+  }
+
+  async #send(events: AsyncIterable<WatchEvent>, signal: AbortSignal): Promise<void> {
+    try {
+      for await (const event of events) {
+        for (const piece of changeJsonPieces(event)) {
+          this.#add(piece)
+          if (this.#isReaderBehind) await new Promise<void>((wake) => (this.#wake = wake))
         }
-      })
+        if (this.destroyed) return
+        this.#add('\n')
+      }
+      signal.throwIfAborted()
+    } catch (error) {
+      this.#text += failureLine(error)
     }
-    return this.#settled?.()
+    this.#flush()
+    clearInterval(this.#heartbeat)
+    this.push(null)
   }
 
-  #settle(settled: () => IteratorResult<WatchEvent>): void {
-    this.#settled = settled
-    this.#wake()
+  #add(text: string): void {
+    if (this.#text === '') process.nextTick(() => this.#flush())
+    this.#text += text
+    if (this.#text.length >= CHUNK_BYTES) this.#flush()
+  }
+
+  #flush(): void {
+    const text = this.#text
+    this.#text = ''
+    if (text === '' || this.destroyed) return
+    this.#heartbeat.refresh()
+    this.#isReaderBehind = !this.push(text)
   }
 }
