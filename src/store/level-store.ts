@@ -71,7 +71,7 @@ import {
 import { damageOf, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
 import { readRawFiles } from './plain-read.ts'
-import type { Store, StoreBatch, StoreRecord } from './store.ts'
+import type { LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
 
 type Batch = ChainedBatch<Level, Uint8Array, Uint8Array>
 
@@ -85,6 +85,8 @@ const LOAD_SLICE_BYTES_MAX = 256 * KiB
 
 /** Opening a store again takes some milliseconds. It is not worth it for less memory than this. */
 const RELEASE_BYTES_MIN = 8 * MiB
+/** An exclusive load releases memory after about 64 MiB. Otherwise all tables would be mapped beside the whole map. */
+const RELEASE_SLICES = 256
 
 /**
  * The clock of a file system may advance in steps of up to 10 ms. If there are two changes within one step, the time does
@@ -155,19 +157,30 @@ class LevelStore implements Store {
     if (damage.length > 0) this.#failure = damaged(directory, damage.join('; '))
   }
 
-  async *load(onDamage: (what: string) => void): AsyncIterable<StoreRecord[]> {
+  async *load(
+    onDamage: (what: string) => void,
+    { isExclusive = false }: LoadOptions = {},
+  ): AsyncIterable<StoreRecord[]> {
     this.#refuseClosed()
     for (const what of this.#damage) onDamage(what)
+    // Opening a damaged store again may begin a compaction that ends the process.
+    const slicesMax = isExclusive && this.#failure === undefined ? RELEASE_SLICES : Infinity
     let last: Uint8Array | undefined
-    try {
-      for await (const entries of this.#read(LOAD_SLICE_RECORDS_MAX)) {
-        last = entries.at(-1)?.[0]
-        yield this.#wholeOf(entries, onDamage)
+    for (;;) {
+      let slices = 0
+      try {
+        for await (const entries of this.#read(LOAD_SLICE_RECORDS_MAX, last)) {
+          last = entries.at(-1)?.[0]
+          yield this.#wholeOf(entries, onDamage)
+          if (++slices === slicesMax) break
+        }
+      } catch (error) {
+        this.#refuseClosed()
+        onDamage(reasonText(error))
+        return yield* this.#loadRest(last, onDamage)
       }
-    } catch (error) {
-      this.#refuseClosed()
-      onDamage(reasonText(error))
-      yield* this.#loadRest(last, onDamage)
+      if (slices < slicesMax) return
+      await this.releaseMemory()
     }
   }
 

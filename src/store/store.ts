@@ -32,12 +32,18 @@ export interface StoreBatch {
   deletes: Uint8Array[]
 }
 
+export interface LoadOptions {
+  isExclusive?: boolean
+}
+
 export interface Store {
   /**
    * Every intact record, in ascending byte order of the keys, in slices of limited size. `damaged` is called for each
    * damaged place, with words for people. The caller must notice records that are missing without a trace.
+   *
+   * `isExclusive`: nothing else uses the store until the end, so it may release memory on the way.
    */
-  load(damaged: (what: string) => void): AsyncIterable<StoreRecord[]>
+  load(damaged: (what: string) => void, options?: LoadOptions): AsyncIterable<StoreRecord[]>
   /**
    * To check the disk while the store is in use; called before `load`. It moves to the disk what `load` would otherwise
    * read from memory, and reads the files as plain bytes. It yields the number of bytes read. If it calls `damaged`, do not

@@ -167,6 +167,22 @@ describe('an open level store', () => {
       await commit('b')
     })
 
+    it('is opened again in the middle of an exclusive load, which returns every record once', async () => {
+      const value = 'v'.repeat(256 * 1024)
+      const keys = Array.from({ length: 300 }, (_, n) => String(1000 + n))
+      await store.commit(put(...keys.map((key): [string, string] => [key, value])), { sync: true })
+      await growTo(20 * LARGE)
+      for (const isExclusive of [false, true]) {
+        disk.steps(/./)
+        const found: string[] = []
+        for await (const slice of store.load(undamaged, { isExclusive })) {
+          found.push(...slice.map(({ key }) => Buffer.from(key).toString()))
+        }
+        assert.deepEqual(found, keys)
+        assert.equal(disk.steps(/^level open/).length, isExclusive ? 1 : 0)
+      }
+    })
+
     it('says why it cannot be opened again', async () => {
       await growTo(LARGE)
       disk.fail(/^level open/, 'ENOSPC')

@@ -48,7 +48,9 @@ export async function loadEngine(
 ): Promise<{ engine: Engine; loss: Loss | undefined }> {
   const loader = new Loader(options.hash)
   const guard = new LoadGuard(data.path)
-  for await (const records of data.store.load((what) => loader.damaged(what))) {
+  // Later, a backup or a check may be reading the store, too.
+  const isExclusive = memory === undefined
+  for await (const records of data.store.load((what) => loader.damaged(what), { isExclusive })) {
     loader.add(records)
     guard.check()
   }

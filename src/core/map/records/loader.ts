@@ -229,6 +229,8 @@ export class Loader {
       this.#unreadable++
       return false
     }
+    // Shared at once: a million copies would survive the garbage collector until the end of the load.
+    if (item.actor === this.#last?.actor) item.actor = this.#last.actor
     this.#last = item
     this.#intact++
     addItem(this.#sum, item, 1)
