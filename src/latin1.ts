@@ -9,6 +9,10 @@ export function latin1Of(bytes: Uint8Array): string {
   return view.toString('latin1')
 }
 
+export function hexOfLatin1(text: string): string {
+  return Buffer.from(text, 'latin1').toString('hex')
+}
+
 const POOL_BYTES = 8192
 
 let pool = Buffer.allocUnsafeSlow(POOL_BYTES)

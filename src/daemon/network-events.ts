@@ -37,7 +37,7 @@ export function networkEvents(host: NetworkEventsHost): TransportHandlers {
       const deltas = decodeGossip(bytes, host.hash)
       if (deltas === undefined) return 'reject'
       if (!driver.view.isGreeted(from)) return 'ignore'
-      driver.handle({ type: 'gossip', author, deltas, bytes: bytes.length })
+      driver.queue({ type: 'gossip', author, deltas, bytes: bytes.length })
       return forwarded(driver, author)
     },
     pubsub: (author, bytes, from) => {

@@ -29,6 +29,7 @@ describe('what comes from the network', () => {
       gossips,
       driver: {
         handle: (event: CoreEvent) => void events.push(event),
+        queue: (event: CoreEvent) => void events.push(event),
         view: {
           isGreeted: (peer: string) => peer !== 'stranger',
           needsForwarding: (author: string) => author === 'far',

@@ -5,8 +5,7 @@
  * it in byte order. Keys, fields and actors are kept in this form.
  */
 import { fromString } from 'uint8arrays/from-string'
-import { toString } from 'uint8arrays/to-string'
-import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
+import { bytesOfLatin1, hexOfLatin1, latin1Of } from '../../latin1.ts'
 
 /** The identity of one run of a daemon: a binary string of 16 bytes. */
 export type ActorId = string
@@ -32,7 +31,7 @@ export function fromBinary(text: string): Uint8Array<ArrayBuffer> {
 }
 
 export function toHex(binary: string): string {
-  return toString(fromBinary(binary), 'base16')
+  return hexOfLatin1(binary)
 }
 
 /** `undefined` if the text is not pairs of hexadecimal digits. Upper and lower case are accepted. */

@@ -65,6 +65,7 @@ export class KeyDeadlines {
   over({ wall }: Now): ReadonlySet<string> {
     const now = Math.floor(wall)
     // This runs with every event, and many happen in one millisecond.
+    if (this.#ends.size === 0 && !this.#replica.generations.expires) this.#notifiedUntil = now
     if (now === this.#notifiedUntil) return NONE
     const { keys, until } = this.between(this.#notifiedUntil, now)
     this.#notifiedUntil = until

@@ -55,6 +55,7 @@ export class Purge {
   /** Monotonic time when the next item expires or the next purge is due. */
   deadline(now: Now): number {
     if (this.#clockWentBack(now)) return now.mono
+    if (!this.#replica.expires) return this.#nextPurgeAt
     const [next] = this.#replica.fromBound(this.#notifiedBefore)
     const expiresIn = next === undefined ? Infinity : Math.max(next.expiry - now.wall, 0)
     return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
@@ -68,7 +69,8 @@ export class Purge {
   run(now: Now, clockInDoubt: boolean, host: PurgeHost): void {
     const until = afterExpiry(now.wall)
     // This runs with every event, and many happen in one millisecond.
-    if (compareBounds(this.#notifiedBefore, until) !== 0) {
+    if (!this.#replica.expires) this.#notifiedBefore = until
+    else if (compareBounds(this.#notifiedBefore, until) !== 0) {
       const { keys, before } = expirySince(this.#replica, this.#notifiedBefore, until)
       this.#notifiedBefore = before
       if (keys.size > 0) host.changed(keys)

@@ -121,6 +121,7 @@ export class Replica {
   /** Items of counters and collections. */
   #ofKinds = 0
   #ofFormat2 = 0
+  #expiring = 0
   /** How many items those keys have that have more than one. */
   readonly #crowded = new Map<string, number>()
 
@@ -136,6 +137,11 @@ export class Replica {
   /** Memory that the held items take, about. */
   get bytes(): number {
     return this.#bytes + this.generations.bytes + this.orders.bytes
+  }
+
+  /** Whether it holds an item with an expiry of its own. */
+  get expires(): boolean {
+    return this.#expiring > 0
   }
 
   /** Whether it holds an item that format 1 does not have. */
@@ -301,6 +307,7 @@ export class Replica {
 
   #countGeneration(item: Item, by: 1 | -1): void {
     if (item.generation !== undefined) this.#ofFormat2 += by
+    if (item.expiry !== 0) this.#expiring += by
     this.generations.count(item, by)
     this.orders.count(item, by)
   }

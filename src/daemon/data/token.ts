@@ -10,10 +10,10 @@
  * another daemon what must have arrived before the delete can be seen there.
  */
 import { hash } from 'node:crypto'
-import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { toBinary } from '../../core/dots/bytes.ts'
 import { ACTOR_BYTES, isCounter } from '../../core/dots/dot.ts'
 import type { Dot } from '../../core/map/item.ts'
-import { packNumbers, unpackNumbers } from '../../core/wire/numbers.ts'
+import { unpackNumbers } from '../../core/wire/numbers.ts'
 import { HearsayError } from '../../errors.ts'
 
 const FORMAT = 1
@@ -39,8 +39,8 @@ export function encodeToken(
   const dots = observed.slice(0, DOTS_MAX)
   if (deleted === undefined) return seal(FORMAT, key, encodeDots(dots))
   const gone = deleted.gone.slice(0, DOTS_MAX)
-  const head = [encodeDots([deleted.made]), packNumbers([gone.length])]
-  return seal(FORMAT_OF_DELETE, key, Buffer.concat([...head, encodeDots([...gone, ...dots])]))
+  const head = encodeDots([deleted.made]) + varint(gone.length)
+  return seal(FORMAT_OF_DELETE, key, head + encodeDots([...gone, ...dots]))
 }
 
 /** What the reader had seen. Throws BAD_TOKEN. */
@@ -54,7 +54,7 @@ export function readToken(key: string, token: string): TokenParts {
   const payload = bytes.subarray(1 + CHECKSUM_BYTES)
   const isWhole =
     bytes.length >= 1 + CHECKSUM_BYTES &&
-    checksum(key, payload).equals(bytes.subarray(1, 1 + CHECKSUM_BYTES))
+    checksum(key, toBinary(payload)) === bytes.toString('latin1', 1, 1 + CHECKSUM_BYTES)
   const parts = isWhole ? decodeParts(bytes[0]!, payload) : undefined
   if (parts === undefined) {
     const message =
@@ -64,13 +64,22 @@ export function readToken(key: string, token: string): TokenParts {
   return parts
 }
 
-function seal(format: number, key: string, payload: Buffer): string {
-  const sealed = Buffer.concat([Uint8Array.of(format), checksum(key, payload), payload])
-  return sealed.toString('base64url')
+/** The parts are binary strings: every write and every read makes a token, and a small array costs more than its hash. */
+function seal(format: number, key: string, payload: string): string {
+  const sealed = String.fromCharCode(format) + checksum(key, payload) + payload
+  return Buffer.from(sealed, 'latin1').toString('base64url')
 }
 
-function encodeDots(dots: readonly Dot[]): Buffer {
-  return Buffer.concat(dots.flatMap((dot) => [fromBinary(dot.actor), packNumbers([dot.counter])]))
+function encodeDots(dots: readonly Dot[]): string {
+  let text = ''
+  for (const { actor, counter } of dots) text += actor + varint(counter)
+  return text
+}
+
+function varint(number: number): string {
+  return number < 0x80
+    ? String.fromCharCode(number)
+    : String.fromCharCode(0x80 + (number % 0x80)) + varint(Math.floor(number / 0x80))
 }
 
 function decodeParts(format: number, payload: Uint8Array): TokenParts | undefined {
@@ -127,7 +136,7 @@ class PayloadReader {
   }
 }
 
-function checksum(key: string, payload: Uint8Array): Buffer {
-  const input = Buffer.concat([Buffer.from(`${key}\0`, 'latin1'), payload])
-  return hash('sha256', input, 'buffer').subarray(0, CHECKSUM_BYTES)
+function checksum(key: string, payload: string): string {
+  const input = Buffer.from(`${key}\0${payload}`, 'latin1')
+  return hash('sha256', input, 'binary').slice(0, CHECKSUM_BYTES)
 }

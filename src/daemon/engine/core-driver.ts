@@ -59,8 +59,8 @@ export class CoreDriver {
   readonly #requests: Requests
   readonly #writer: StoreWriter
   readonly #idle: (() => void)[] = []
-  /** Writes of clients in this turn of the event loop. The core gets them together, so they share a commit. */
-  #writes: CoreEvent[] = []
+  /** Writes of clients and peers in this turn of the event loop. The core gets them together, so they share a commit. */
+  #queued: CoreEvent[] = []
   /** For gossip, in the order of the changes. */
   #payloads: Uint8Array[] = []
   #engine: Engine
@@ -82,10 +82,7 @@ export class CoreDriver {
     this.#loss = loaded.loss
     this.#requests = new Requests({
       handle: (event) => this.handle(event),
-      write: (event) => {
-        if (this.#stopped) return
-        if (this.#writes.push(event) === 1) setImmediate(() => this.#handleWrites())
-      },
+      write: (event) => this.queue(event),
       refused: (refusal) => this.#refused(refusal),
     })
     this.#writer = new StoreWriter({
@@ -176,21 +173,19 @@ export class CoreDriver {
 
   handle(event: CoreEvent): void {
     if (this.#stopped && event.type !== 'committed' && event.type !== 'commitFailed') return
-    this.#handleAll([...this.#takeWrites(), event])
+    this.#queued.push(event)
+    this.#handleQueued()
   }
 
-  #takeWrites(): CoreEvent[] {
-    const writes = this.#writes
-    if (writes.length > 0) this.#writes = []
-    return writes
+  /** The same at the end of this turn of the event loop, or before the next event that does not wait. */
+  queue(event: CoreEvent): void {
+    if (!this.#stopped && this.#queued.push(event) === 1) setImmediate(() => this.#handleQueued())
   }
 
-  #handleWrites(): void {
-    const writes = this.#takeWrites()
-    if (writes.length > 0) this.#handleAll(writes)
-  }
-
-  #handleAll(events: readonly CoreEvent[]): void {
+  #handleQueued(): void {
+    const events = this.#queued
+    if (events.length === 0) return
+    this.#queued = []
     const effects = this.#engine.handleAll(events, nowOfProcess())
     for (const effect of effects) this.#carryOut(effect)
     this.#arm()
@@ -199,7 +194,7 @@ export class CoreDriver {
 
   /** Accepts no more events. Resolves when everything in progress is committed and given to the network. */
   async stop(): Promise<void> {
-    this.#handleWrites()
+    this.#handleQueued()
     this.#stopped = true
     clearTimeout(this.#timer)
     this.#memory.stop()
@@ -325,7 +320,8 @@ export class CoreDriver {
   #arm(): void {
     if (this.#stopped) return
     const at = this.#engine.deadline()
-    if (at === this.#timerAt) return
+    // A tick that comes early is harmless, and cheaper than a new timer for every event.
+    if (at >= this.#timerAt) return
     clearTimeout(this.#timer)
     this.#timerAt = at
     const wait = Math.min(Math.max(Math.ceil(at - performance.now()), 0), TIMER_MAX_MS)

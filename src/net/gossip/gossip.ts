@@ -14,6 +14,7 @@ import { DirectPayloads } from '../libp2p/patches/direct-payloads.ts'
 import { GossipStreams } from '../libp2p/patches/gossip-streams.ts'
 import type { StreamsWatched } from '../libp2p/patches/gossip-streams.ts'
 import { OUTBOUND_BYTES_MAX, PatchedGossipsub } from '../libp2p/patches/gossipsub.ts'
+import { withKeyObject } from './signing.ts'
 import type { GossipVerdict, TransportCounters } from '../transport.ts'
 
 /** A payload as it arrives, before it is checked. */
@@ -100,7 +101,13 @@ export function gossipService(
     const handle: Registrar['handle'] = (protocol, handler, options) =>
       registrar.handle(protocol, directPayloads.before(handler), options)
     const watched = Object.assign(Object.create(registrar) as Registrar, { handle })
-    const own = { privateKey, peerId, peerStore, connectionManager, logger }
+    const own = {
+      privateKey: withKeyObject(privateKey),
+      peerId,
+      peerStore,
+      connectionManager,
+      logger,
+    }
     return Object.assign(create({ ...own, registrar: watched }), { directPayloads })
   }
 }
