@@ -1,11 +1,7 @@
 /** The index of ranks says what the cells say, in every view: committed, inside a write, and after a write that was refused. */
-import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { viewOf } from '../../../src/core/data-types/cells/map-view.ts'
 import type { MapView } from '../../../src/core/data-types/cells/map-view.ts'
-import { ranksOf } from '../../../src/core/data-types/read/ordered.ts'
-import { entriesOf } from '../../../src/core/data-types/read/reading.ts'
-import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
 import { popElement, pushElements, trimList } from '../../../src/core/data-types/types/list.ts'
 import { incrementScore, setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import { attempt } from '../../../src/core/data-types/write/attempt.ts'
@@ -14,22 +10,13 @@ import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
 import type { Command } from '../../../src/core/data-types/write/transaction.ts'
 import { Change } from '../../../src/core/map/change.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
+import { checkRanks } from '../../support/checks/ranks.ts'
 import { hash } from '../../support/fleet.ts'
 
 const KEYS = { z: 'score', l: 'list' } as const
 
 function check(view: MapView, wall: number): void {
-  for (const [key, letter] of Object.entries(KEYS)) {
-    const expected = Array.from(entriesOf(view, key, letter, wall), ({ field, value }) => {
-      return { field, score: letter === 'score' ? scoreOf(value) : 0 }
-    }).sort((a, b) => a.score - b.score || (a.field < b.field ? -1 : 1))
-    const ranks = ranksOf(view, key, letter, wall)
-    assert.deepEqual(ranks.slice(0, Infinity), expected)
-    assert.deepEqual(
-      expected.map(({ field }) => ranks.rankOf(field)),
-      [...expected.keys()],
-    )
-  }
+  for (const [key, letter] of Object.entries(KEYS)) checkRanks(view, key, letter, wall)
 }
 
 const member = fc.integer({ min: 0, max: 30 }).map(String)

@@ -42,6 +42,9 @@ export class Order implements Ranks {
   included: { log: readonly string[]; length: number }[] = []
   readonly #tree = new RangeIndex<Ranked>({ compare: compareRanked })
   readonly #byField = new Map<string, Ranked>()
+  /** The wall clocks at which the cells that were read have these scores. */
+  #from = -Infinity
+  #until = Infinity
 
   get size(): number {
     return this.#tree.size
@@ -69,6 +72,16 @@ export class Order implements Ranks {
     if (first === undefined) return []
     const cursor = this.#tree.from((part) => compareRanked(part, first))
     return Array.from({ length: Math.min(end, this.size) - start }, () => cursor.take()!)
+  }
+
+  holdsAt(wallMs: number): boolean {
+    return this.#from <= wallMs && wallMs < this.#until
+  }
+
+  /** A cell that was read at `wallMs` has another score on the other side of `moment`. */
+  changesAt(moment: number, wallMs: number): void {
+    if (moment > wallMs) this.#until = Math.min(this.#until, moment)
+    else this.#from = Math.max(this.#from, moment)
   }
 
   /** Without a score, the part is not visible. */

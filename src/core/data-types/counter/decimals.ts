@@ -1,6 +1,6 @@
 /**
  * Exact decimal numbers, as text. A sum of doubles depends on its order, and a reset would lose small increments after large
- * ones. Sums of these are the same on every daemon.
+ * ones. Sums of these are the same on every daemon (K11).
  */
 import { Big } from 'big.js'
 

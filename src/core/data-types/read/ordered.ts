@@ -3,18 +3,20 @@
  *
  * A key has one index (`cells/orders.ts`). It shows the view that asked last, with its uncommitted changes. For another view,
  * only those cells are read again that either of the two has changed.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
  */
-import { cellGenerations } from '../../expiry/expiring.ts'
+import { cellGenerations, unexpired } from '../../expiry/expiring.ts'
+import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix } from '../cells/cells.ts'
-import { viewOf } from '../cells/map-view.ts'
+import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { Order } from '../cells/orders.ts'
 import type { Ranks } from '../cells/orders.ts'
 import { BY_LETTER } from '../table.ts'
 import type { PartLetter } from '../table.ts'
-import { entriesOf, readCellOf } from './reading.ts'
-import type { CellValue } from './reading.ts'
+import { readCell } from './reading.ts'
 import { scoreOf } from './scores.ts'
 
 /** A key with no more items than this keeps no index: it would take more memory than the items. */
@@ -28,12 +30,17 @@ export function ranksOf(view: MapView, key: string, letter: PartLetter, wallMs: 
   const prefix = cellPrefix(key, letter)
   const logs = view.logs(key, letter)
   const alive = new Map(cellGenerations(view, key).map((one) => [one.id, one.deadline > wallMs]))
-  const scoreIn = (cell: CellValue): number => (BY_LETTER[letter].order === 'score' ? scoreOf(cell) : 0)
+  const isUnexpired = unexpired(view, key, wallMs)
+  const read = (into: Order, name: string): void => {
+    const items = view.siblings(name).filter(isUnexpired)
+    into.set(name.slice(prefix.length), scoreIn(items, letter, wallMs))
+    for (const moment of scoreChanges(items, letter)) into.changesAt(moment, wallMs)
+  }
   let order = orders.kept.get(prefix)
-  if (order === undefined || differ(order.alive, alive)) {
+  if (order === undefined || differ(order.alive, alive) || !order.holdsAt(wallMs)) {
     order = new Order()
     if ([...alive.values()].includes(true)) {
-      for (const { field, value } of entriesOf(view, key, letter, wallMs)) order.set(field, scoreIn(value))
+      for (const name of cellsWith(view, { key, letter }, isUnexpired)) read(order, name)
     }
     const items = logs.reduce((sum, { length }) => sum + length, heldItems(view.committed, prefix))
     if (items > UNINDEXED_MAX) orders.kept.set(prefix, order)
@@ -42,15 +49,26 @@ export function ranksOf(view: MapView, key: string, letter: PartLetter, wallMs: 
     if (logs.length > 0) orders.touched.set(prefix, { key, letter })
   } else {
     markChanged(order, logs)
-    for (const name of order.stale) {
-      const cell = readCellOf(view, key, name, wallMs)
-      order.set(name.slice(prefix.length), cell && scoreIn(cell))
-    }
+    for (const name of order.stale) read(order, name)
     order.stale.clear()
   }
   order.alive = alive
   order.included = logs.map((log) => ({ log, length: log.length }))
   return order
+}
+
+/** Undefined if the cell shows nothing. */
+function scoreIn(items: readonly Item[], letter: PartLetter, wallMs: number): number | undefined {
+  const cell = readCell(items, wallMs)
+  return cell && (BY_LETTER[letter].order === 'score' ? scoreOf(cell) : 0)
+}
+
+/** When a score changes without a commit: a tombstone expires before compaction has repeated it (K3, K14). */
+function scoreChanges(items: readonly Item[], letter: PartLetter): number[] {
+  if (items.length < 2) return []
+  return items
+    .map(({ expiry }) => expiry)
+    .filter((at) => at !== 0 && scoreIn(items, letter, at - 1) !== scoreIn(items, letter, at))
 }
 
 /** Whether a generation has expired, or has come back. */

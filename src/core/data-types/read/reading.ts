@@ -13,7 +13,12 @@ import { keyTtlOf, stateOf } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import { cellsInOrder, cellsWith } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { DECIMAL_CHARS_MAX, parseDecimal, shownDecimal, sumOfDecimals } from '../counter/decimals.ts'
+import {
+  DECIMAL_CHARS_MAX,
+  parseDecimal,
+  shownDecimal,
+  sumOfDecimals,
+} from '../counter/decimals.ts'
 import { clamp, decimalOf, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
@@ -59,17 +64,25 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   const counts = together(visible.map(countsOf))
   const isCounter = isCounted(counts)
   if (register === undefined && !isCounter) return undefined
-  const number = isCounter ? numberOf(register?.value(), counts) : undefined
+  const isFormat1 = visible.every(
+    ({ kind, generation }) => kind !== KIND_PART || generation === undefined,
+  )
+  const number = isCounter ? numberOf(register?.value(), counts, isFormat1) : undefined
   const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
   return { register, registers, counts, number }
 }
 
-/** The counts on top of a string. Whole increments alone count only on a whole number, as in format 1. */
-export function numberOf(string: Uint8Array | undefined, counts: Counts): bigint | string | undefined {
+/** The counts on top of a string. Increments of format 1 count only on a whole number, as its releases show them (K12). */
+export function numberOf(
+  string: Uint8Array | undefined,
+  counts: Counts,
+  isFormat1 = false,
+): bigint | string | undefined {
   const decimal = decimalOf(counts)
   if (decimal === undefined) {
-    const base = string === undefined ? 0n : integerOf(string)
-    return base === undefined ? undefined : base + valueOf(counts)
+    const whole = string === undefined ? 0n : integerOf(string)
+    if (whole !== undefined) return whole + valueOf(counts)
+    if (isFormat1) return undefined
   }
   const base = string === undefined ? '0' : decimalIn(string)
   if (base === undefined) return undefined

@@ -17,12 +17,13 @@ export function encodeScore(score: number, keep?: Keep): Uint8Array {
   return fromBinary(`${keep === undefined ? '' : MARKS[keep]}${scoreText(score)}`)
 }
 
-/** Concurrent registers apply in the order of their timestamps, as if one machine had taken them. Increments come on top. */
+/** Concurrent registers apply in the order of their timestamps, as if one machine had taken them. Increments come on top (K13). */
 export function scoreOf({ registers, counts }: CellValue): number {
   let base: number | undefined
   for (const register of registers.toReversed()) {
     const text = toBinary(register.value())
-    const pick = text[0] === MARKS.greater ? Math.max : text[0] === MARKS.less ? Math.min : undefined
+    const pick =
+      text[0] === MARKS.greater ? Math.max : text[0] === MARKS.less ? Math.min : undefined
     const score = scoreOfText(pick === undefined ? text : text.slice(1)) ?? 0
     base = base === undefined || pick === undefined ? score : pick(base, score)
   }

@@ -4,8 +4,8 @@
  *     position (8 bytes), actor (16), counter (8)
  *
  * A push to the right takes the time as its position, or one more than the last element has. A push to the left mirrors that below
- * zero. So concurrent pushes all stay, ordered by time, and the elements of one push stay together. A pop or a trim removes what it
- * sees: two daemons can pop the same element.
+ * zero. So concurrent pushes all stay, ordered by time, and the elements of one push stay together (K15). A pop or a trim removes what it
+ * sees: two daemons can pop the same element (K16).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */

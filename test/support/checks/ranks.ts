@@ -1,0 +1,32 @@
+/** The ranks of a sorted set or a list say what its cells say. */
+import type { MapView } from '../../../src/core/data-types/cells/map-view.ts'
+import { ranksOf } from '../../../src/core/data-types/read/ordered.ts'
+import { entriesOf } from '../../../src/core/data-types/read/reading.ts'
+import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
+import { check } from './check-failure.ts'
+
+export function checkRanks(
+  view: MapView,
+  key: string,
+  letter: 'score' | 'list',
+  wall: number,
+): void {
+  const expected = Array.from(entriesOf(view, key, letter, wall), ({ field, value }) => {
+    return { field, score: letter === 'score' ? scoreOf(value) : 0 }
+  }).sort((a, b) => a.score - b.score || (a.field < b.field ? -1 : 1))
+  const ranks = ranksOf(view, key, letter, wall)
+  const found = ranks.slice(0, Infinity)
+  const isRight =
+    found.length === expected.length &&
+    expected.every(
+      ({ field, score }, rank) =>
+        found[rank]!.field === field &&
+        found[rank]!.score === score &&
+        ranks.rankOf(field) === rank,
+    )
+  check(
+    isRight,
+    'ranks',
+    () => `${key} is ranked ${JSON.stringify(found)}, not ${JSON.stringify(expected)}`,
+  )
+}
