@@ -1,4 +1,4 @@
-/** The same for the rules of counters, sets and hashes (docs/internals/data-types.md), which the world of `simulation/counting.ts` has to notice. */
+/** The same for the rules of the data types (docs/internals/data-types.md), which `simulation/counting.ts` or `simulation/expiry` has to notice. */
 import type { Mutation } from './rules.ts'
 
 const world = 'counting'
@@ -171,5 +171,95 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     file: 'data-types/format1/writing.js',
     find: `(held) => until !== 0 && isRight(held)`,
     replace: `(held) => (until === 0 ? held === 0 : isRight(held))`,
+  },
+  {
+    name: 'K11',
+    what: 'floats are added as doubles',
+    world,
+    file: 'data-types/counter/decimals.js',
+    find: `return sum?.toString();`,
+    replace: `return sum && String(Number(sum));`,
+  },
+  {
+    name: 'K11 past',
+    what: 'the past forgets the floats of its shards',
+    world,
+    file: 'data-types/counter/shards.js',
+    find: `sumOfDecimals(old.map((shard) => shard.decimal))`,
+    replace: `undefined`,
+  },
+  {
+    name: 'K12',
+    what: 'a string with a fraction hides whole increments',
+    world: 'expiry',
+    file: 'data-types/read/reading.js',
+    find: `if (isFormat1)`,
+    replace: `if (string !== undefined)`,
+  },
+  {
+    name: 'K13',
+    what: 'the latest ZADD wins, also with GT or LT',
+    world: 'expiry',
+    file: 'data-types/types/sorted-set.js',
+    find: `encodeScore(score, keep)`,
+    replace: `encodeScore(score)`,
+  },
+  {
+    name: 'K13 order',
+    what: 'the earliest ZADD wins',
+    world: 'expiry',
+    file: 'data-types/read/scores.js',
+    find: `registers.toReversed()`,
+    replace: `registers`,
+  },
+  {
+    name: 'K14',
+    what: 'the index keeps the members of a generation that has expired',
+    world: 'expiry',
+    file: 'data-types/read/ordered.js',
+    find: `differ(order.alive, alive) ||`,
+    replace: ``,
+  },
+  {
+    name: 'K14 tombstone',
+    what: 'the index ignores that a tombstone expires',
+    world,
+    file: 'data-types/read/ordered.js',
+    find: `|| !order.holdsAt(wallMs)`,
+    replace: ``,
+  },
+  {
+    name: 'K14 freed',
+    what: 'the index of a deleted key stays',
+    world: 'expiry',
+    file: 'data-types/read/ordered.js',
+    find: `if (heldItems(replica, prefix) <= UNINDEXED_MAX)`,
+    replace: `if (heldItems(replica, prefix) === 0)
+            continue;
+        if (heldItems(replica, prefix) <= UNINDEXED_MAX)`,
+  },
+  {
+    name: 'K15',
+    what: 'a push takes its position from the clock alone',
+    world: 'expiry',
+    file: 'data-types/types/list.js',
+    find: `afterLast > byTime ? afterLast : byTime`,
+    replace: `byTime`,
+  },
+  {
+    name: 'K15 time',
+    what: 'a push takes its position from the last element alone',
+    world: 'expiry',
+    file: 'data-types/types/list.js',
+    find: `afterLast > byTime ? afterLast : byTime`,
+    replace: `afterLast > 0n ? afterLast : 1n`,
+  },
+  {
+    name: 'K15 together',
+    what: 'the elements of concurrent pushes interleave',
+    world: 'expiry',
+    file: 'data-types/types/list.js',
+    find: `start + uint64(counter)`,
+    replace: `start.slice(0, 8) + uint64(end === 'right' ? BigInt(at) : UINT64_MAX - BigInt(at)) + txn.actor + uint64(counter)`,
   },
 ]

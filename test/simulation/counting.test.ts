@@ -7,7 +7,7 @@ const SEEDS = 40
 const FLEETS = 4
 const LIVES = 12
 
-describe('counters, sets and hashes', function () {
+describe('counters, floats, scores, sets and hashes', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(120_000)
 

@@ -1,5 +1,5 @@
 /**
- * Counters, sets and hashes under random histories: several replicas with the real map and the real commands, and a checker
+ * Counters, floats, scores, sets and hashes under random histories: several replicas with the real map and the real commands, and a checker
  * that knows what clients did, but not how it is stored.
  *
  * Deltas are lost, repeated and reordered. Pulls stop in the middle. Daemons lose unsynced data, restart, and continue from
@@ -7,18 +7,26 @@
  * tombstone of a reset has expired. The rest of the protocol has its own simulator (`run.ts`). Here a world is so small that
  * thousands run in a minute.
  */
+import type { Format } from '../../src/core/map/item.ts'
 import type { Failure } from './batch.ts'
 import { World } from './counting/world.ts'
 import { failureOf } from './shrink.ts'
 
+/** Its worlds take longer. */
+const FORMAT_2_EVERY = 5
+
 /** Throws a `CheckFailure`. With `isVerbose`, its message ends with the history. */
 export function runCounting(seed: number, isVerbose = false): void {
-  const world = new World(seed)
-  try {
-    world.run()
-  } catch (error) {
-    if (isVerbose && error instanceof Error) error.message += `\n${world.log.join('\n')}`
-    throw error
+  const formats: Format[] = seed % FORMAT_2_EVERY === 0 ? [1, 2] : [1]
+  for (const format of formats) {
+    const world = new World(seed, format)
+    try {
+      world.run()
+    } catch (error) {
+      if (isVerbose && error instanceof Error)
+        error.message += `\nformat ${format}\n${world.log.join('\n')}`
+      throw error
+    }
   }
 }
 

@@ -1,4 +1,5 @@
 /** What clients did, and so what every daemon has to show once all have learned everything. It does not know how that is stored. */
+import { Big } from 'big.js'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { countsOf, isVisible, readCell, viewOf } from '../../../src/core/data-types/read/reading.ts'
@@ -16,6 +17,7 @@ import {
   MORTAL_SET,
   MORTALS,
   nameOf,
+  SCORE,
 } from './places.ts'
 import type { Place } from './places.ts'
 import { GRACE } from './site.ts'
@@ -30,7 +32,7 @@ interface Mortal {
 }
 
 interface Increment extends Mortal {
-  by: bigint
+  by: string
   /** Its lane, counter and time, which show who has seen it. */
   actor: string
   counter: number
@@ -51,7 +53,7 @@ export class Account {
   readonly #mustBeOver = new Map<string, boolean>()
 
   /** The daemon has just written the increment. */
-  counted(site: Site, place: Place, by: bigint): void {
+  counted(site: Site, place: Place, by: string): void {
     const { actor, head: counter } = site.writer
     const end = endOf(site, place)
     const part = countsOf(site.replica.held(actor, counter)!)
@@ -161,11 +163,11 @@ export class Account {
     }
     const site = sites[0]!
     if (new Set(sites.map((one) => one.state())).size !== 1) fail('convergence', 'replicas differ')
-    for (const place of [...COUNTERS, ...MEMBERS, ...MORTALS, MORTAL_COUNTER]) {
+    for (const place of [...COUNTERS, SCORE, ...MEMBERS, ...MORTALS, MORTAL_COUNTER]) {
       const values = new Set(sites.map((one) => one.value(place)))
       if (values.size !== 1) fail('convergence', `${nameOf(place)} is read in several ways`)
     }
-    for (const place of COUNTERS) this.#checkCounter(site, place, fail)
+    for (const place of [...COUNTERS, SCORE]) this.#checkCounter(site, place, fail)
     for (const place of MEMBERS) {
       const isThere = site.value(place) !== undefined
       const shouldBe = this.#adds.some((add) => add.place === place && !add.isOver)
@@ -182,10 +184,12 @@ export class Account {
   #checkCounter(site: Site, place: Place, fail: Fail): void {
     const items = site.replica.siblings(nameOf(place))
     const register = readCell(items, site.now)?.register
-    const base = BigInt(Buffer.from(register?.value() ?? []).toString() || '0')
+    const base = new Big(Buffer.from(register?.value() ?? []).toString() || '0')
     const left = this.#increments.filter((one) => one.place === place && !this.#reset.has(one))
-    const wanted = left.reduce((sum, { by }) => sum + by, base)
-    const has = BigInt(site.value(place) ?? '0')
+    const exact = left.reduce((sum, { by }) => sum.plus(by), base).toFixed()
+    // A score is the double that is nearest to the exact sum.
+    const wanted = place === SCORE ? String(Number(exact)) : exact
+    const has = site.value(place) ?? '0'
     if (has !== wanted) fail('count', `${nameOf(place)} is ${has}, and should be ${wanted}`)
   }
 

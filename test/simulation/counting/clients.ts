@@ -10,7 +10,10 @@ import {
   setField,
   setString,
 } from '../../../src/core/data-types/index.ts'
+import { incrementFloat } from '../../../src/core/data-types/types/counter.ts'
+import { incrementScore, setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
+import { check } from '../../support/checks/check-failure.ts'
 import type { Seeded } from '../../support/seeded.ts'
 import type { Account } from './account.ts'
 import {
@@ -21,10 +24,15 @@ import {
   MORTAL_HASH,
   MORTAL_SET,
   MORTALS,
+  SCORE,
 } from './places.ts'
 import type { Place } from './places.ts'
 import { UNIT } from './site.ts'
 import type { Site } from './site.ts'
+
+/** Their sums are often whole. With doubles they would be wrong, and the large ones would swallow the small ones. */
+const FLOATS = ['0.5', '0.5', '-0.5', '1.5', '2', '0.1', '0.9', '-0.1']
+const EXTREMES = ['1e21', '-1e21', '1e-17']
 
 interface Surroundings {
   random: Seeded
@@ -50,19 +58,40 @@ export class Clients {
 
   operate(site: Site): void {
     const random = this.#random
-    if (random.chance(0.25)) return this.#operateSet(site)
-    const place = random.pick(COUNTERS)
+    const hasFloats = site.replica.format > 1
+    if (!hasFloats && random.chance(0.25)) return this.#operateSet(site)
+    const place = random.pick(hasFloats ? [...COUNTERS, SCORE] : COUNTERS)
     if (random.chance(this.#resetRate)) return this.#resetCounter(site, place)
     if (place.field === undefined && random.chance(0.1)) return this.#writeObserved(site)
+    if (place === SCORE || (hasFloats && random.chance(0.5)))
+      return this.#incrementFloat(site, place)
     const by = random.chance(0.2) ? -2n : BigInt(random.int(1, 3))
     this.#increment(site, place, by)
   }
 
   #increment(site: Site, place: Place, by: bigint): void {
     this.#account.begins(site, place.key)
-    const value = site.write((txn) => increment(txn, place.key, by, place.field))
-    this.#account.counted(site, place, by)
+    const was = site.value(place) ?? '0'
+    const value = unlessRefused(() =>
+      site.write((txn) => increment(txn, place.key, by, place.field)),
+    )
+    const isWhole = /^-?\d{1,18}$/.test(was)
+    check(isWhole === (value !== undefined), 'whole', () => `INCR of ${was} gives ${value}`)
+    if (value === undefined) return
+    this.#account.counted(site, place, String(by))
     this.#say(site, `incr ${place.key} ${place.field} by ${by} is ${value}`)
+  }
+
+  #incrementFloat(site: Site, place: Place): void {
+    const { key, field } = place
+    const by = this.#random.pick(this.#random.chance(0.05) ? EXTREMES : FLOATS)
+    site.write((txn) =>
+      place === SCORE
+        ? incrementScore(txn, key, field!, Number(by))
+        : incrementFloat(txn, key, by, field),
+    )
+    this.#account.counted(site, place, by)
+    this.#say(site, `incrfloat ${key} ${field} by ${by} is ${site.value(place)}`)
   }
 
   #resetCounter(site: Site, place: Place): void {
@@ -70,12 +99,17 @@ export class Clients {
     this.#account.reset(site, place)
     const isSet = random.chance(0.4)
     const was = site.value(place)
-    const value = Buffer.from(String(100 * random.int(0, 2)))
+    const fraction = site.replica.format > 1 ? random.pick([0, 0.5]) : 0
+    const number = 100 * random.int(0, 2) + fraction
+    const value = Buffer.from(String(number))
     const { key, field } = place
     site.write((txn) => {
       if (field === undefined) {
         if (isSet) setString(txn, key, value, 0, {})
         else removeKey(txn, key)
+      } else if (place === SCORE) {
+        if (isSet) setScore(txn, key, field, number)
+        else removeCell(txn, key, 'score', field)
       } else if (isSet) setField(txn, key, field, value)
       else removeCell(txn, key, 'f', field)
     })
@@ -90,11 +124,8 @@ export class Clients {
     const mutation = random.chance(0.7)
       ? { op: 'put' as const, ...target, value }
       : { op: 'delete' as const, ...target }
-    try {
-      site.write(writesAsCommand([mutation]))
+    if (unlessRefused(() => site.write(writesAsCommand([mutation]))) !== undefined) {
       this.#say(site, `${mutation.op} ${value.toString()} with a token`)
-    } catch (error) {
-      if (!(error instanceof RefusedWrite)) throw error
     }
     const held = site.replica.siblings(COUNTER)
     this.#token = held.map(({ actor, counter }) => ({ actor, counter }))
@@ -127,5 +158,14 @@ export class Clients {
     if (!site.write((txn) => setExpiry(txn, key, until, {}))) return
     this.#say(site, `expire ${key} ${until === 0 ? 'never' : `in ${(until - site.now) / UNIT}`}`)
     for (const one of alive) Object.assign(one, { until: until || Infinity, isUnaware: false })
+  }
+}
+
+function unlessRefused<T>(write: () => T): T | undefined {
+  try {
+    return write()
+  } catch (error) {
+    if (error instanceof RefusedWrite) return undefined
+    throw error
   }
 }

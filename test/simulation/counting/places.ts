@@ -22,11 +22,14 @@ export const APART = { key: 'w', fields: ['here', 'away'] }
 export const PURGED = { key: 'x', field: 'member' }
 
 export const COUNTERS: Place[] = [{ key: COUNTER }, { key: HASH, field: 'n' }]
+/** A member of a sorted set, which exists only in format 2. */
+export const SCORE: Place = { key: 'z', field: 'n' }
 export const MEMBERS: Place[] = ['x', 'y'].map((field) => ({ key: SET, field }))
 export const MORTALS: Place[] = ['x', 'y'].map((field) => ({ key: MORTAL_SET, field }))
 export const MORTAL_COUNTER: Place = { key: MORTAL_HASH, field: 'n' }
 
 export function nameOf({ key, field }: Place): string {
   if (field === undefined) return key
+  if (key === SCORE.key) return cellName(key, 'score', field)
   return cellName(key, key === SET || key === MORTAL_SET ? 'm' : 'f', field)
 }

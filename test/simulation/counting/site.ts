@@ -4,17 +4,18 @@ import type { Delta } from '../../../src/core/map/delta.ts'
 import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { readCellOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
+import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
 import { isOver, keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { compactCell } from '../../../src/core/data-types/compaction/compaction.ts'
 import { sweep } from '../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotText } from '../../../src/core/map/item.ts'
-import type { Item } from '../../../src/core/map/item.ts'
+import type { Format, Item } from '../../../src/core/map/item.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import type { Writer } from '../../../src/core/map/writes.ts'
 import { quickHash } from '../../support/quick-hash.ts'
-import { nameOf } from './places.ts'
+import { nameOf, SCORE } from './places.ts'
 import type { Place } from './places.ts'
 
 /** A thousandth of the time for which a reset is remembered: one step of the world. */
@@ -25,6 +26,7 @@ const LIMITS = { valueBytes: 100, siblings: 64 }
 /** The world, as a daemon knows it. */
 export interface Surroundings {
   readonly now: number
+  readonly format: Format
   /** A number that no run of a daemon had. */
   nextRun(): number
   /** What a daemon is about to remove without a replacement, including the rest of an expired key. */
@@ -53,6 +55,7 @@ export class Site {
 
   constructor(slot: number, world: Surroundings) {
     this.#world = world
+    this.replica.format = world.format
     this.peer = `peer ${slot}..`
     this.writer = this.#begin()
     this.synced = this.image()
@@ -84,6 +87,7 @@ export class Site {
   /** Continues from an image with a new actor. */
   load({ items, context }: Image): void {
     this.replica = new Replica(quickHash)
+    this.replica.format = this.#world.format
     for (const [actor, seen] of context) this.replica.context.add(actor, seen)
     this.replica.load(items.map(copyOf).toSorted(compareDots))
     this.save()
@@ -92,7 +96,7 @@ export class Site {
 
   /** One commit: first durable, then sent (R6), all in one message. */
   write<T>(run: (txn: WriteTransaction) => T, isWhole = true): T {
-    const change = new Change(this.replica)
+    const change = new Change(this.replica, this.wall)
     const txn = new WriteTransaction({
       change,
       writer: this.writer,
@@ -122,7 +126,7 @@ export class Site {
   }
 
   change(run: (change: Change) => void): void {
-    const change = new Change(this.replica)
+    const change = new Change(this.replica, this.wall)
     run(change)
     change.apply()
   }
@@ -166,6 +170,7 @@ export class Site {
   value(place: Place): string | undefined {
     const cell = readCellOf(viewOf(this.replica), place.key, nameOf(place), this.wall)
     if (cell === undefined) return undefined
+    if (place === SCORE) return String(scoreOf(cell))
     if (cell.number !== undefined) return String(cell.number)
     return Buffer.from(cell.register?.value() ?? []).toString()
   }

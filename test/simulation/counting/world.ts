@@ -3,13 +3,15 @@ import type { Delta } from '../../../src/core/map/delta.ts'
 import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import { addMember, increment, removeCell, setExpiry } from '../../../src/core/data-types/index.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
-import type { Item } from '../../../src/core/map/item.ts'
+import { setScore } from '../../../src/core/data-types/types/sorted-set.ts'
+import type { Format, Item } from '../../../src/core/map/item.ts'
 import { applyDelta } from '../../../src/core/map/delta.ts'
 import { CheckFailure } from '../../support/checks/check-failure.ts'
+import { checkRanks } from '../../support/checks/ranks.ts'
 import { Seeded } from '../../support/seeded.ts'
 import { Account } from './account.ts'
 import { Clients } from './clients.ts'
-import { APART, COUNTERS, nameOf, PURGED, REBORN } from './places.ts'
+import { APART, COUNTERS, nameOf, PURGED, REBORN, SCORE } from './places.ts'
 import { pull } from './pull.ts'
 import { copyOf, GRACE, Site, UNIT } from './site.ts'
 import type { Surroundings } from './site.ts'
@@ -18,6 +20,7 @@ const BEGIN = 1_700_000_000_000
 
 export class World implements Surroundings {
   now = BEGIN
+  readonly format: Format
   readonly log: string[] = []
   readonly #random: Seeded
   readonly #account = new Account()
@@ -32,7 +35,9 @@ export class World implements Surroundings {
   #net: { to: Site; deltas: Delta[] }[] = []
   #pulls: { a: Site; b: Site; steps: Generator<void> }[] = []
 
-  constructor(seed: number) {
+  /** Format 1 has sets and TTLs here. Format 2 has floats and a sorted set; `expiry/` has its TTLs. */
+  constructor(seed: number, format: Format) {
+    this.format = format
     const random = new Seeded(seed, 'counting')
     this.#random = random
     const count = random.int(2, 4)
@@ -63,13 +68,18 @@ export class World implements Surroundings {
   }
 
   run(): void {
-    this.#countInTwoLives()
-    this.#liveApart()
-    this.#purgeApart()
+    if (this.format === 1) {
+      this.#countInTwoLives()
+      this.#liveApart()
+      this.#purgeApart()
+    } else this.#addRivals()
     const epochs = this.#random.int(1, 4)
     for (let epoch = 1; epoch <= epochs; epoch++) {
       const steps = this.#random.int(50, 300)
-      for (let i = 0; i < steps; i++) this.#step()
+      for (let i = 0; i < steps; i++) {
+        this.#step()
+        if (i % 10 === 0) this.#checkRanks()
+      }
       this.#heal()
       this.#check(`epoch ${epoch}`)
       // Daemons compact, the tombstones of resets expire, and earlier runs ended long ago.
@@ -82,7 +92,7 @@ export class World implements Surroundings {
       this.#check('at last')
     }
     const site = this.#sites[0]!
-    for (const place of COUNTERS) {
+    for (const place of [...COUNTERS, SCORE]) {
       const isLeft = site.replica.siblings(nameOf(place)).length > 0
       if (isLeft && site.value(place) === undefined) {
         throw new CheckFailure('leftovers', 'something stays of a counter that is gone')
@@ -92,6 +102,23 @@ export class World implements Surroundings {
 
   #check(when: string): void {
     this.#account.check(this.#sites, when)
+    this.#checkRanks()
+  }
+
+  /** Enough members for an index of ranks. */
+  #addRivals(): void {
+    this.#sites[0]!.write((txn) => {
+      for (let score = -3; score < 6; score++) setScore(txn, SCORE.key, `rival ${score}`, score)
+    })
+    this.#heal()
+  }
+
+  /** A clock can also jump while the daemon runs, and then tombstones seem to have expired. */
+  #checkRanks(): void {
+    if (this.format === 1) return
+    const { replica, wall } = this.#random.pick(this.#sites)
+    const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * MEMORY_MS]) : 0
+    checkRanks(viewOf(replica), SCORE.key, 'score', wall + jump)
   }
 
   #say(site: Site, text: string): void {

@@ -1,22 +1,30 @@
 /** `npm run expiry`: many histories of keys with TTLs, judged by `oracle.ts`. */
+import { Option } from 'commander'
 import { program, wholeNumber } from '../../support/program.ts'
 import { drawHistory } from './draw.ts'
+import type { Family } from './draw.ts'
 import { failureIn, reportOf, shrunk } from './seeds.ts'
 
-const { seeds, from, reports, trace } = program(
+const { seeds, from, types, reports, trace } = program(
   'npm run expiry --',
-  'Runs session stores, limiters, leases and caches on simulated fleets with faults, and checks what clients were told.',
+  'Runs session stores, limiters, leases, caches, leaderboards and feeds on simulated fleets with faults, and checks what clients were told.',
 )
   .option('--seeds <n>', 'how many histories', wholeNumber(1), 1_000)
   .option('--from <s>', 'the first seed', wholeNumber(0), 1)
+  .addOption(
+    new Option(
+      '--types <format>',
+      '1: strings, counters, hashes, sets; 2: sorted sets, lists, floats; by default in turn',
+    ).choices(['1', '2']),
+  )
   .option('--reports <n>', 'failing histories to print for each property', wholeNumber(0), 1)
   .option('--trace', 'print them with every event of the fleet', false)
   .parse()
-  .opts<{ seeds: number; from: number; reports: number; trace: boolean }>()
+  .opts<{ seeds: number; from: number; types?: string; reports: number; trace: boolean }>()
 
 const failures = new Map<string, number[]>()
 for (let seed = from; seed < from + seeds; seed++) {
-  const history = drawHistory(seed)
+  const history = drawHistory(seed, Number(types ?? 1 + (seed % 2)) as Family)
   const failure = failureIn(history)?.failure
   if (failure === undefined) continue
   const failed = [...(failures.get(failure) ?? []), seed]

@@ -4,8 +4,10 @@ import { DAY_MS } from './history.ts'
 import type { History } from './history.ts'
 import { SKEW_MS } from './redis-fleet.ts'
 
-/** Requests of an application. `K` is its key, `T` a TTL, `F` a field or member; after `, ` comes a command of its own. */
-const APPLICATIONS: Record<string, readonly string[]> = {
+/** Requests of each application. `K` is its key, `T` a TTL, `F` a field or member; after `, ` comes a command of its own. */
+type Applications = Record<string, readonly string[]>
+
+const OF_FORMAT_1: Applications = {
   session: ['SET K * PX T', 'PEXPIRE K T', 'PEXPIRE K T', 'GETEX K PX T', 'DEL K'],
   lease: ['SET K * NX PX T', 'SET K * NX PX T', 'PEXPIRE K T', 'SET K * XX PX T', 'GETDEL K'],
   cache: ['SET K * PX T', 'SET K *', 'SET K * KEEPTTL', 'PERSIST K', 'PEXPIRE K T', 'PEXPIRE K 0'],
@@ -40,6 +42,104 @@ const APPLICATIONS: Record<string, readonly string[]> = {
   presence: ['SADD K F; PEXPIRE K T', 'SADD K F', 'SREM K F', 'PEXPIRE K T', 'PERSIST K', 'DEL K'],
 }
 
+/** These make a key large enough for an index of ranks. */
+const MANY_SCORES = Array.from('defghijkl', (member) => `ZADD K * ${member}`).join('; ')
+const MANY_ELEMENTS = '# # # # # # # # #'
+
+const OF_FORMAT_2: Applications = {
+  leaderboard: [
+    MANY_SCORES,
+    'ZINCRBY K *.1 F',
+    'ZINCRBY K *.25 F',
+    'ZINCRBY K * F; PEXPIRE K T NX',
+    'ZADD K *.7 F',
+    'ZREM K F',
+    'ZREMRANGEBYRANK K 0 -11',
+    'ZPOPMAX K',
+    'PEXPIRE K T',
+    'PERSIST K',
+    'DEL K',
+  ],
+  record: [
+    'ZADD K GT * a',
+    'ZADD K GT *.3 F',
+    'ZADD K LT * b',
+    'ZADD K LT *.3 F',
+    'ZADD K * F',
+    'ZREM K F',
+  ],
+  window: [
+    `${MANY_SCORES}; PEXPIRE K T`,
+    'ZREMRANGEBYSCORE K 0 5000; ZADD K * F; PEXPIRE K T',
+    'ZADD K GT * F',
+    'ZINCRBY K * F',
+    'ZPOPMIN K',
+    'PEXPIRE K T',
+  ],
+  feed: [
+    `LPUSH K ${MANY_ELEMENTS}`,
+    'LPUSH K #; LTRIM K 0 11',
+    'LPUSH K # # #, LTRIM K 0 3',
+    'LPUSH K # #; PEXPIRE K T',
+    'RPOP K',
+    'PEXPIRE K T',
+    'PERSIST K',
+    'DEL K',
+  ],
+  log: [
+    `RPUSH K ${MANY_ELEMENTS}`,
+    'RPUSH K # #',
+    'RPUSH K # #; LTRIM K -12 -1',
+    'LPUSH K # #',
+    'LPOP K',
+    'RPOP K; RPUSH K #',
+    'LREM K 0 e5',
+    'PEXPIRE K T',
+  ],
+  balance: [
+    'INCRBYFLOAT K *.5',
+    'INCRBYFLOAT K *.5',
+    'INCRBYFLOAT K *.1; PEXPIRE K T NX',
+    'INCRBY K *',
+    'INCRBY K *',
+    'SET K *.5 PX T',
+    'SET K *.9 KEEPTTL',
+    'PEXPIRE K T',
+    'DEL K',
+  ],
+  totals: [
+    'HINCRBYFLOAT K F *.5',
+    'HINCRBYFLOAT K F *.01, PEXPIRE K T',
+    'HINCRBY K F *',
+    'HSET K F *.5',
+    'HDEL K F',
+    'PERSIST K',
+    'DEL K',
+  ],
+  // Programs that disagree about the type of a key.
+  clash: [
+    MANY_SCORES,
+    'ZINCRBY K *.1 a',
+    'ZREMRANGEBYRANK K 0 -1',
+    `RPUSH K ${MANY_ELEMENTS}; PEXPIRE K T`,
+    'LPUSH K #',
+    'LTRIM K 1 0',
+    'HINCRBYFLOAT K a *.5',
+    'HDEL K a',
+    'SADD K a',
+    'SREM K a',
+    'INCRBYFLOAT K *.5',
+    'SET K * PX T',
+    'PEXPIRE K T',
+    'DEL K',
+    'DEL K',
+  ],
+}
+
+/** By the first format that has their data types. */
+const FAMILIES = { 1: OF_FORMAT_1, 2: OF_FORMAT_2 } as const
+export type Family = keyof typeof FAMILIES
+
 const FAULTS = [
   'partition',
   'gossip',
@@ -69,13 +169,13 @@ const SLEEPS_MAX = 2
 const CLOCK_ERRORS = [SKEW_MS / 3, 4 * SKEW_MS, 3_600_000, DAY_MS]
 const SHORT_HOLD_MS = 15_000
 
-export function drawHistory(seed: number): History {
+export function drawHistory(seed: number, family: Family): History {
   const random = new Seeded(seed, 'expiry history')
   const nodes = random.pick([1, 2, 2, 2, 3, 3, 3, 3, 3, 5])
   const isStar = nodes > 2 && random.chance(0.3)
   const isOld = random.chance(0.2)
   const hold = random.pick([SHORT_HOLD_MS, DAY_MS])
-  const steps = new Drawing(random, nodes, isStar, isOld).steps()
+  const steps = new Drawing(random, FAMILIES[family], nodes, isStar, isOld).steps()
   return { seed, nodes, isStar, hold, isOld, steps }
 }
 
@@ -84,6 +184,7 @@ class Drawing {
   readonly #nodes: number[]
   readonly #isStar: boolean
   readonly #isOld: boolean
+  readonly #requests: Applications
   readonly #applications: string[]
   readonly #faults: Fault[]
   /** The steps before each request. */
@@ -91,13 +192,20 @@ class Drawing {
   readonly #tempo: (typeof TEMPOS)[number]
   #sleeps = 0
 
-  constructor(random: Seeded, nodes: number, isStar: boolean, isOld: boolean) {
+  constructor(
+    random: Seeded,
+    requests: Applications,
+    nodes: number,
+    isStar: boolean,
+    isOld: boolean,
+  ) {
     this.#random = random
     this.#nodes = Array.from({ length: nodes }, (_, index) => index)
     this.#isStar = isStar
     this.#isOld = isOld
     this.#tempo = random.pick(TEMPOS)
-    this.#applications = random.some(Object.keys(APPLICATIONS), random.pick([1, 1, 2]))
+    this.#requests = requests
+    this.#applications = random.some(Object.keys(requests), random.pick([1, 1, 2]))
     this.#faults = random.some([...FAULTS, 'partition', 'extension'], random.int(0, 4))
     this.#slots = Array.from({ length: random.int(8, 30) }, () => [])
   }
@@ -128,7 +236,7 @@ class Drawing {
     const random = this.#random
     const node = random.pick(this.#nodes)
     const request = random
-      .pick(APPLICATIONS[application]!)
+      .pick(this.#requests[application]!)
       .replaceAll(/\bK\b/g, key)
       .replaceAll(/\bF\b/g, random.pick(['a', 'b', 'c']))
       .replaceAll(/\bT\b/g, String(random.int(1, random.pick(this.#tempo.ttls)) * 1_000))

@@ -1,18 +1,23 @@
-/** Keys with TTLs under some random histories; `npm run expiry` runs more of them. */
+/** Some random histories; `npm run expiry` runs more of them. */
 import assert from 'node:assert/strict'
 import { drawHistory } from './draw.ts'
 import { reportOf } from './seeds.ts'
 
-const SEEDS = 60
+const RUNS = [
+  { what: 'keys with a TTL', family: 1, seeds: 60 },
+  { what: 'sorted sets, lists and float counters', family: 2, seeds: 30 },
+] as const
 
-describe('keys with a TTL', function () {
-  // Bounds what hangs; a slow machine must not fail.
-  this.timeout(120_000)
+for (const { what, family, seeds } of RUNS) {
+  describe(what, function () {
+    // Bounds what hangs; a slow machine must not fail.
+    this.timeout(120_000)
 
-  it(`keep their promises after partitions, crashes, wrong clocks and upgrades (${SEEDS} seeds)`, () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const report = reportOf(drawHistory(seed))
-      if (report !== undefined) assert.fail(`seed ${seed}: ${report}`)
-    }
+    it(`keep their promises after partitions, crashes, wrong clocks and upgrades (${seeds} seeds)`, () => {
+      for (let seed = 1; seed <= seeds; seed++) {
+        const report = reportOf(drawHistory(seed, family))
+        if (report !== undefined) assert.fail(`seed ${seed}: ${report}`)
+      }
+    })
   })
-})
+}

@@ -14,6 +14,8 @@
  * | `memory BYTES`                      | the size of the map at which the running nodes refuse writes                    |
  * | `expect KEY VALUE`                  | when the running nodes agree, they show this                                    |
  *
+ * A number can have a fraction, as in `*.25`. `#` is an element that the list has not had: `e1`, `e2` and so on.
+ *
  * A step that is not possible is skipped, so any part of a history is a history. At the end all faults stop, the nodes must agree,
  * and what has expired must be freed.
  */
@@ -26,7 +28,7 @@ import { KeyOracle, viewText } from './oracle.ts'
 import type { Reader } from './oracle.ts'
 import { PURGE_INTERVAL_MS, RedisFleet } from './redis-fleet.ts'
 import type { Exchange, FleetShape } from './redis-fleet.ts'
-import { cellsText } from './redis-model.ts'
+import { cellsText, typeFor } from './redis-model.ts'
 import type { Words } from './redis-model.ts'
 import { Watchers } from './watchers.ts'
 
@@ -37,6 +39,8 @@ export interface History extends FleetShape {
 export const DAY_MS = 24 * 3_600_000
 /** Powers of four in a counter. */
 const VALUES_MAX = 31
+/** Those in a score, which has 15 exact digits. */
+const SCORES_MAX = 21
 /** A lone node that has restarted trusts its clock after ten minutes. */
 const FREED_MS = 11 * 60_000
 /** The tombstone of a counter's reset lasts seven days, by a clock that may have been a day fast. */
@@ -45,7 +49,9 @@ const SLEEP_MS_MIN = 60_000
 
 interface Key {
   oracle: KeyOracle
-  values: number
+  /** How many numbers it has had; for each member of a sorted set. */
+  values: Map<string, number>
+  elements: number
   stamps: Stamp[]
   /** It was touched before the last node switched to format 2. */
   isOld: boolean
@@ -126,10 +132,9 @@ export class HistoryRun {
   #send(node: SimNode, line: string): void {
     if (!node.isOn || this.#busy.has(node)) return
     const commands = line.split('; ').map((command) => command.split(' '))
-    const numbered = commands.filter((words) => words.includes('*'))
-    if (numbered.some(([, key]) => this.#key(key!).values + numbered.length > VALUES_MAX)) return
-    this.#busy.set(node, undefined)
     const filled = commands.map((words) => this.#filled(words))
+    if (filled.flat().some((word) => word.startsWith('*'))) return
+    this.#busy.set(node, undefined)
     this.fleet.send(node, filled, (exchanges) => {
       const actor = node.live.actor!
       const counter = (node.live.replica.context.get(actor).at(-1) ?? 0) + 1
@@ -137,9 +142,21 @@ export class HistoryRun {
     })
   }
 
+  /** A `*` stays if the numbers are used up. */
   #filled(words: Words): Words {
     const key = this.#key(words[1]!)
-    return words.map((word) => (word === '*' ? String(4n ** BigInt(key.values++)) : word))
+    const member = typeFor(words) === 'zset' ? words.at(-1)! : ''
+    return words.map((word) => {
+      if (word === '#') return `e${++key.elements}`
+      const used = key.values.get(member) ?? 0
+      if (!word.startsWith('*') || used === (member === '' ? VALUES_MAX : SCORES_MAX)) return word
+      key.values.set(member, used + 1)
+      // Scores go up and down, or the greatest would always be the latest.
+      const power = member === '' ? used : (8 * used + member.charCodeAt(0)) % SCORES_MAX
+      // In format 1, a string with a fraction hides concurrent increments (K12).
+      const fraction = key.isOld && words[0]!.endsWith('SET') ? '' : word.slice(1)
+      return `${4n ** BigInt(power)}${fraction}`
+    })
   }
 
   #key(name: string): Key {
@@ -148,7 +165,15 @@ export class HistoryRun {
       this.#hasSwitched ||= this.fleet.hasSwitched
       const isOld = this.#history.isOld === true && !this.#hasSwitched
       const oracle = new KeyOracle(name)
-      key = { oracle, values: 0, stamps: [], isOld, hasTtl: false, isSerial: true }
+      key = {
+        oracle,
+        values: new Map(),
+        elements: 0,
+        stamps: [],
+        isOld,
+        hasTtl: false,
+        isSerial: true,
+      }
       this.#keys.set(name, key)
     }
     return key
@@ -348,6 +373,8 @@ export class HistoryRun {
     this.#agree()
     if (fleet.running.some(({ live }) => live.replica.size > 0)) this.#wait(TRACES_MS)
     this.#freed('items of deleted keys', ({ live }) => live.replica.size)
+    this.#freed('indexes of deleted keys', ({ live }) => live.replica.orders.kept.size)
+    this.#freed('bytes of deleted keys', ({ live }) => live.replica.bytes)
   }
 
   #agree(): void {

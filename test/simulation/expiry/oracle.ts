@@ -1,7 +1,8 @@
 /**
  * What clients may see of one key, given what they were told. It knows the promises of docs/expiry.md, and nothing of items.
  *
- * Every value and every increment is another power of four, so a number that is read names the writes in it. Where it is not
+ * Every value and every increment is another power of four, perhaps with a fraction, so a number that is read names the writes in it.
+ * Where it is not
  * known whether one command saw another (`knowledge.ts`), both outcomes are allowed. Without concurrency the bounds meet, and
  * only the behaviour of Redis is left.
  *
@@ -11,9 +12,11 @@ import { check } from '../../support/checks/check-failure.ts'
 import { START_WALL_MS } from '../../support/fleet.ts'
 import { mayKnow, surelyKnows } from './knowledge.ts'
 import type { Known, Stamp } from './knowledge.ts'
+import { ListOrder } from './list-order.ts'
+import type { Timed } from './list-order.ts'
 import type { Exchange } from './redis-fleet.ts'
-import { cellsText, redisDoes, viewAfter } from './redis-model.ts'
-import type { Effect, View } from './redis-model.ts'
+import { cellsText, hundredths, redisDoes, typeFor, TYPES, viewAfter } from './redis-model.ts'
+import type { Effect, Keeps, Type, View } from './redis-model.ts'
 
 /** A node at one moment. */
 export interface Reader {
@@ -31,12 +34,14 @@ interface Generation {
   isPastHold: boolean
 }
 
-interface Write {
+interface Write extends Timed {
   stamp: Stamp
   label: string
+  type: Type
   cell: string
-  /** Zero for a member of a set. */
+  /** In hundredths. Zero for a member of a set, and for an element of a list. */
   value: bigint
+  keeps: Keeps
   isIncrement: boolean
   /** It is in one of these. */
   generations: Generation[]
@@ -73,6 +78,7 @@ export class KeyOracle {
   readonly #writes: Write[] = []
   readonly #ttls: Ttl[] = []
   readonly #generations: Generation[] = []
+  readonly #order = new ListOrder()
 
   constructor(key: string) {
     this.#key = key
@@ -83,12 +89,17 @@ export class KeyOracle {
     const { before, wall } = exchange
     const verdicts = this.#verdicts({ name, known: stamp.knew, wall })
     const shown = this.#check(`${name} before ${label}`, wall, before, verdicts)
-    const effect = checkAsRedis(label, exchange, this.#generations.length > 1)
+    const type = typeFor(exchange.words) ?? 'string'
+    const mayUncover = verdicts.some(
+      ({ write, ban }) => ban === undefined && hides(type, write.type),
+    )
+    const effect = checkAsRedis(label, exchange, this.#generations.length > 1, mayUncover)
     const live = verdicts.filter((one) => one.mustBeLive || shown.has(one.write))
     const possible = verdicts.filter(({ ban }) => ban === undefined)
     if (effect.does === 'nothing') return
     if (effect.does === 'expire') return this.#expire(stamp, effect.deadline, live, possible)
-    if (effect.does !== 'add') this.#remove(stamp, label, effect, live)
+    if (effect.does !== 'add' && effect.does !== 'push')
+      this.#remove(stamp, label, type, effect, live)
     if (effect.does === 'remove') return
     const joined = possible
       .filter(({ earliest, latest }) => earliest <= before.deadline && before.deadline <= latest)
@@ -97,20 +108,29 @@ export class KeyOracle {
     const generations = isNew
       ? [this.#begin(effect.does === 'replace' ? effect.deadline : Infinity)]
       : [...new Set(joined)]
-    const write: Write = {
-      stamp,
-      label,
-      cell: effect.does === 'replace' ? '' : effect.cell,
-      value: BigInt(effect.value),
-      isIncrement: effect.does === 'add',
-      generations,
-      removedBy: [],
-      mayBeRemovedBy: [],
-      ttls: [],
-      mayBeCollected: false,
+    const heard = this.#writes.filter((write) => mayKnow(stamp.knew, write.stamp))
+    const time = { atLeast: wall, atMost: Math.max(wall, ...heard.map(({ atMost }) => atMost)) }
+    if (effect.does === 'push')
+      this.#order.pushed(effect.cells, { ...time, label, isLeft: effect.isLeft })
+    for (const cell of cellsOf(effect) ?? ['']) {
+      const write: Write = {
+        ...time,
+        stamp,
+        label,
+        type,
+        cell,
+        value: effect.does === 'push' ? 0n : hundredths(effect.value),
+        keeps: effect.does === 'put' ? effect.keeps : undefined,
+        isIncrement: effect.does === 'add',
+        generations,
+        removedBy: [],
+        mayBeRemovedBy: [],
+        ttls: [],
+        mayBeCollected: false,
+      }
+      for (const ttl of this.#ttls) attach(write, ttl)
+      this.#writes.push(write)
     }
-    for (const ttl of this.#ttls) attach(write, ttl)
-    this.#writes.push(write)
   }
 
   /** Checks a read. */
@@ -182,11 +202,12 @@ export class KeyOracle {
     }
   }
 
-  /** SET, DEL, HDEL and SREM also remove what has expired on their node: elsewhere it may have been extended. */
-  #remove(stamp: Stamp, label: string, effect: Effect, live: Verdict[]): void {
-    const cell = 'cell' in effect ? effect.cell : undefined
+  /** SET, DEL and the removal of a part also remove what has expired on their node: elsewhere it may have been extended. */
+  #remove(stamp: Stamp, label: string, type: Type, effect: Effect, live: Verdict[]): void {
+    const cells = cellsOf(effect)
     for (const write of this.#writes) {
-      if ((cell !== undefined && write.cell !== cell) || !mayKnow(stamp.knew, write.stamp)) continue
+      const isMeant = cells === undefined || (write.type === type && cells.includes(write.cell))
+      if (!isMeant || !mayKnow(stamp.knew, write.stamp)) continue
       write.mayBeRemovedBy.push(stamp)
       const isHeld = surelyKnows(stamp.knew, write.stamp) && !write.mayBeCollected
       const isSeen = live.some((one) => one.write === write)
@@ -218,21 +239,27 @@ export class KeyOracle {
     const at = (): string => `${who} at ${timeText(wall)} has ${this.#key} = ${viewText(view)}`
     const shown: Verdict[] = []
     for (const [cell, text] of view.cells) {
-      const ofCell = verdicts.filter(({ write }) => write.cell === cell)
-      shown.push(...(text === '' ? addsOf(ofCell, at) : partsOf(BigInt(text), ofCell, at)))
+      const ofCell = verdicts.filter(({ write }) => write.type === view.type && write.cell === cell)
+      shown.push(...(text === '' ? addsOf(ofCell, at) : partsOf(text, ofCell, at)))
     }
     for (const { write, ban } of shown) {
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
     }
     const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
     for (const one of live) {
-      const { cell, isIncrement, value, label } = one.write
+      const { type, cell, isIncrement, value, label } = one.write
+      if (view.type !== undefined && hides(view.type, type)) continue
       // Of concurrent strings one is shown, and one add of a member is as good as another.
       const isThere = isIncrement
         ? shown.includes(one)
         : (value === 0n && view.cells.has(cell)) ||
           shown.some(({ write }) => write.cell === cell && !write.isIncrement)
-      check(isThere, 'lost', () => `${at()}, without ${label}`)
+      check(isThere && type === view.type, 'lost', () => `${at()}, without ${label}`)
+    }
+    if (view.type === 'list') this.#order.read([...view.cells.keys()], at)
+    for (const { write } of view.type === 'zset' ? shown : []) {
+      const isRight = write.isIncrement || mayWin(write, verdicts)
+      check(isRight, 'wrong winner', () => `${at()}, with ${write.label}`)
     }
     if (view.cells.size > 0) {
       const least = Math.max(wall + 1, ...[...live, ...shown].map(({ earliest }) => earliest))
@@ -244,16 +271,68 @@ export class KeyOracle {
   }
 }
 
-/** With several generations, a key whose field is removed can be left with those that expire earlier. */
-function checkAsRedis(label: string, exchange: Exchange, hasSeveral: boolean): Effect {
-  const { words, wall, before, answer, after } = exchange
-  const [effect, expected] = redisDoes(words, before, wall)
-  const view = viewAfter(before, effect)
+function hides(shown: Type, other: Type): boolean {
+  return TYPES.indexOf(shown) < TYPES.indexOf(other)
+}
+
+/** The cells that a command writes or removes. Undefined for the whole key. */
+function cellsOf(effect: Effect): readonly string[] | undefined {
+  if ('cell' in effect) return [effect.cell]
+  return 'cells' in effect ? effect.cells : undefined
+}
+
+/** Concurrent ZADDs of a member give the score that one machine would have after taking them in the order of their times. */
+function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
+  const rivals = verdicts
+    .filter(
+      ({ write: { type, cell, isIncrement }, ban }) =>
+        type === 'zset' && cell === winner.cell && !isIncrement && ban === undefined,
+    )
+    .sort((a, b) => a.write.atLeast - b.write.atLeast)
+  const commute = rivals.every(
+    ({ write }) => write.keeps !== undefined && write.keeps === winner.keeps,
+  )
+  const isOrdered = rivals
+    .slice(1)
+    .every(({ write }, at) => rivals[at]!.write.atMost < write.atLeast)
+  if (!commute && !isOrdered) return true
+  let scores: (bigint | undefined)[] = [undefined]
+  for (const {
+    write: { value, keeps },
+    mustBeLive,
+  } of rivals) {
+    const after = scores.map((old) =>
+      old !== undefined && keeps === (old > value ? 'GT' : 'LT') ? old : value,
+    )
+    scores = [...new Set(mustBeLive ? after : [...scores, ...after])]
+  }
+  return scores.includes(winner.value)
+}
+
+/**
+ * With several generations, a key whose field is removed can be left with those that expire earlier. With several types, the
+ * removal of the last part shows the next type; the next read judges that.
+ */
+function checkAsRedis(
+  label: string,
+  exchange: Exchange,
+  hasSeveral: boolean,
+  mayUncover: boolean,
+): Effect {
+  const { words, wall, format, before, answer, after } = exchange
+  const [effect, expected] = redisDoes(words, before, wall, format)
+  const view = viewAfter(before, effect, typeFor(words) ?? 'string')
   const mayShorten = hasSeveral && effect.does === 'remove'
-  const isRight =
-    answer === expected &&
+  const isUncovered =
+    mayUncover &&
+    cellsOf(effect) !== undefined &&
+    view.cells.size === 0 &&
+    after.type !== before.type
+  const isSame =
+    after.type === view.type &&
     cellsText(after) === cellsText(view) &&
     (after.deadline === view.deadline || (mayShorten && after.deadline < view.deadline))
+  const isRight = answer === expected && (isSame || isUncovered)
   check(isRight, 'as Redis', () => {
     const did = `answers ${answer} and leaves ${viewText(after)}`
     return `${label} on ${viewText(before)} ${did}; Redis: ${expected} and ${viewText(view)}`
@@ -305,12 +384,17 @@ function latestOf({ generations, ttls }: Write, known: Known): number {
 }
 
 /** The writes whose sum a number is: increments, and at most one string. */
-function partsOf(number: bigint, ofCell: Verdict[], at: () => string): Verdict[] {
-  const parts = ofCell.filter(({ write }) => (number & write.value) !== 0n)
-  const isSum =
-    number > 0n &&
-    parts.reduce((sum, { write }) => sum + write.value, 0n) === number &&
-    parts.filter(({ write }) => !write.isIncrement).length <= 1
+function partsOf(text: string, ofCell: Verdict[], at: () => string): Verdict[] {
+  check(/^[1-9]\d*(?:\.\d?[1-9])?$/.test(text), 'digits', at)
+  let rest = hundredths(text)
+  const parts: Verdict[] = []
+  // Each value is greater than all smaller ones together.
+  for (const one of ofCell.toSorted((a, b) => Number(b.write.value - a.write.value))) {
+    if (one.write.value > rest) continue
+    rest -= one.write.value
+    parts.push(one)
+  }
+  const isSum = rest === 0n && parts.filter(({ write }) => !write.isIncrement).length <= 1
   check(isSum, 'invented', () => `${at()}, which is no sum of what was written`)
   return parts
 }
@@ -332,5 +416,7 @@ function untilText(deadline: number): string {
 }
 
 export function viewText(view: View): string {
-  return view.cells.size === 0 ? 'nil' : `${cellsText(view)} ${untilText(view.deadline)}`
+  return view.cells.size === 0
+    ? 'nil'
+    : `${view.type} ${cellsText(view)} ${untilText(view.deadline)}`
 }

@@ -1,19 +1,22 @@
 /** A simulated fleet whose clients speak Redis: commands go through the daemon's own command table. */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
 import { Arguments } from '../../../src/redis/commands/arguments.ts'
 import { committedView, transactionView } from '../../../src/redis/db/read-view.ts'
 import type { IndexedView } from '../../../src/redis/db/read-view.ts'
-import { Status } from '../../../src/redis/resp/reply.ts'
+import { failureInside } from '../../../src/redis/connection/failures.ts'
+import { Scalar, Status } from '../../../src/redis/resp/reply.ts'
 import type { Reply, AggregateReply } from '../../../src/redis/resp/reply.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
 import { check } from '../../support/checks/check-failure.ts'
+import { checkRanks } from '../../support/checks/ranks.ts'
 import { Fleet, SETTINGS } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { MemberLists } from '../../support/member-lists.ts'
-import { NO_KEY } from './redis-model.ts'
-import type { Answer, View, Words } from './redis-model.ts'
+import { NO_KEY, REFUSED } from './redis-model.ts'
+import type { Answer, Type, View, Words } from './redis-model.ts'
 
 export interface FleetShape {
   seed: number
@@ -30,6 +33,7 @@ export interface FleetShape {
 export interface Exchange {
   words: Words
   wall: number
+  format: number
   before: View
   answer: Answer
   after: View
@@ -122,30 +126,54 @@ function exchange(txn: WriteTransaction, words: Words): Exchange {
   const command = COMMANDS[name.toLowerCase()]
   if (command?.does !== 'write') throw new TypeError(`${name} is not a write`)
   const before = viewOf(transactionView(txn), key)
-  const answer = answerOf(command.prepare(argumentsOf(words), () => undefined)(txn))
-  return { words, wall: txn.wall, before, answer, after: viewOf(transactionView(txn), key) }
+  const write = command.prepare(argumentsOf(words), () => undefined)
+  let answer: Answer = REFUSED
+  try {
+    answer = answerOf(write(txn))
+  } catch (error) {
+    // As in EXEC, the other commands go on.
+    const isEarly = error instanceof RefusedWrite && error.refusal.code === 'NEEDS_UPGRADE'
+    if (!isEarly && failureInside(error) === undefined) throw error
+  }
+  return {
+    words,
+    wall: txn.wall,
+    format: txn.format,
+    before,
+    answer,
+    after: viewOf(transactionView(txn), key),
+  }
 }
 
 function viewOf(look: IndexedView, key: string): View {
-  const read = (name: string): Reply => {
+  const read = (name: string, ...rest: Words): Reply => {
     const command = COMMANDS[name]
     if (command?.does !== 'read') throw new TypeError(`${name} is not a read`)
-    return command.run(look, argumentsOf([name, key]))
+    return command.run(look, argumentsOf([name, key, ...rest]))
   }
-  const list = (name: string): string[] =>
-    (read(name) as AggregateReply).items.map((one) => answerOf(one)!)
-  const type = answerOf(read('type'))
+  const list = (name: string, ...rest: Words): string[] =>
+    itemsOf(read(name, ...rest)).map((one) => answerOf(one)!)
+  const type = answerOf(read('type')) as Type | 'none'
   if (type === 'none') return NO_KEY
   const cells = new Map<string, string>()
   if (type === 'string') cells.set('', answerOf(read('get'))!)
   else if (type === 'set') for (const member of list('smembers')) cells.set(member, '')
-  else {
+  else if (type === 'list') {
+    const elements = list('lrange', '0', '-1')
+    for (const element of elements) cells.set(element, '')
+    check(cells.size === elements.length, 'twice', () => `${key} is ${elements.join(' ')}`)
+  } else if (type === 'zset') {
+    for (const member of list('zrange', '0', '-1'))
+      cells.set(member, answerOf(read('zscore', member))!)
+  } else {
     const flat = list('hgetall')
     for (let at = 0; at < flat.length; at += 2) cells.set(flat[at]!, flat[at + 1]!)
   }
   check(cells.size > 0, 'as Redis', () => `${key} is an empty ${type}`)
+  if (type === 'zset' || type === 'list')
+    checkRanks(look, key, type === 'zset' ? 'score' : 'list', look.wall)
   const deadline = Number(read('pexpiretime'))
-  return { cells, deadline: deadline === -1 ? Infinity : deadline }
+  return { type, cells, deadline: deadline === -1 ? Infinity : deadline }
 }
 
 function argumentsOf(words: Words): Arguments {
@@ -160,5 +188,10 @@ function answerOf(reply: Reply): Answer {
   if (typeof reply === 'number' || typeof reply === 'bigint') return String(reply)
   if (reply instanceof Status) return reply.text
   if (reply instanceof Uint8Array) return toBinary(reply)
-  throw new TypeError(`an unexpected reply: ${JSON.stringify(reply)}`)
+  if (reply instanceof Scalar) return reply.text
+  return itemsOf(reply).map(answerOf).join(' ')
+}
+
+function itemsOf(reply: Reply): readonly Reply[] {
+  return Array.isArray(reply) ? (reply as readonly Reply[]) : (reply as AggregateReply).items
 }

@@ -1,11 +1,20 @@
 /** What a client sees of one key, and what Redis does to it. Nothing here knows of replicas. */
 
 export type Words = readonly string[]
-/** A reply: integers, statuses and bulk strings are all text. */
+/** A reply: integers, statuses and bulk strings are all text. An array has spaces between its items, and an error is `-`. */
 export type Answer = string | null
 
+/** As TYPE names them. Of several in one key, the first is shown. */
+export const TYPES = ['string', 'hash', 'set', 'zset', 'list'] as const
+export type Type = (typeof TYPES)[number]
+
 export interface View {
-  /** A string or counter has the cell `''`, a hash its fields, and a set its members with the value `''`. */
+  /** Absent if the key does not exist. */
+  type?: Type
+  /**
+   * A string or counter has the cell `''`, a hash its fields, a sorted set its members. The members of a set and the elements of
+   * a list, which are all different, have the value `''`. Sorted sets and lists are in their order.
+   */
   cells: ReadonlyMap<string, string>
   /** Wall clock; `Infinity` without a TTL, and for a key that does not exist. */
   deadline: number
@@ -16,23 +25,58 @@ export type Effect =
   | { does: 'nothing' }
   /** SET without KEEPTTL. */
   | { does: 'replace'; value: string; deadline: number }
-  /** HSET, SADD, SET with KEEPTTL. */
-  | { does: 'put'; cell: string; value: string }
+  /** HSET, SADD, ZADD, SET with KEEPTTL. */
+  | { does: 'put'; cell: string; value: string; keeps?: Keeps }
   | { does: 'add'; cell: string; value: string }
-  /** Without a cell: the whole key. */
-  | { does: 'remove'; cell?: string }
+  | { does: 'push'; cells: Words; isLeft: boolean }
+  /** Without cells: the whole key. */
+  | { does: 'remove'; cells?: Words }
   | { does: 'expire'; deadline: number }
 
-export const NO_KEY: View = { cells: new Map(), deadline: Infinity }
-const NOTHING: Effect = { does: 'nothing' }
+export type Keeps = 'GT' | 'LT' | undefined
 
-export function redisDoes(words: Words, view: View, wall: number): [Effect, Answer] {
-  const [name, , first = '', second = ''] = words
+export const NO_KEY: View = { cells: new Map(), deadline: Infinity }
+export const REFUSED = '-'
+const NOTHING: Effect = { does: 'nothing' }
+const NEEDS_FORMAT_2 = /^(?:ZADD|ZINCRBY|[LR]PUSH|H?INCRBYFLOAT)$/
+
+/** Undefined for a command that takes every type. */
+export function typeFor([name = '']: Words): Type | undefined {
+  if (/^(?:INCR|GET)/.test(name)) return 'string'
+  if (/^S(?:ADD|REM)$/.test(name)) return 'set'
+  return ({ H: 'hash', Z: 'zset', L: 'list', R: 'list' } as const)[name.charAt(0)]
+}
+
+/** No number here has more than two decimal places. */
+export function hundredths(text: string): bigint {
+  const [whole = '', fraction = ''] = text.split('.')
+  return BigInt(whole + fraction.padEnd(2, '0'))
+}
+
+function sumOf(view: View, cell: string, by: string): string {
+  const digits = String(hundredths(view.cells.get(cell) ?? '0') + hundredths(by))
+  return `${digits.slice(0, -2)}.${digits.slice(-2)}`.replace(/\.?0*$/, '')
+}
+
+export function redisDoes(
+  words: Words,
+  view: View,
+  wall: number,
+  format: number,
+): [Effect, Answer] {
+  const [name = '', , first = '', second = ''] = words
+  const type = typeFor(words)
   const exists = view.cells.size > 0
+  if (exists && type !== undefined && type !== view.type) return [NOTHING, REFUSED]
+  if (format < 2 && NEEDS_FORMAT_2.test(name)) return [NOTHING, REFUSED]
+  if (type === 'zset') return sortedSetDoes(words, view)
+  if (type === 'list') return listDoes(words, [...view.cells.keys()])
   const string = view.cells.get('') ?? null
   const has = view.cells.has(first)
-  const sum = (cell: string, by: string): string =>
-    String(BigInt(view.cells.get(cell) ?? 0) + BigInt(by))
+  const adding = (cell: string, value: string): [Effect, Answer] =>
+    !name.endsWith('FLOAT') && view.cells.get(cell)?.includes('.') === true
+      ? [NOTHING, REFUSED]
+      : [{ does: 'add', cell, value }, sumOf(view, cell, value)]
   const expiring = (ms: string): Effect =>
     Number(ms) > 0 ? { does: 'expire', deadline: wall + Number(ms) } : { does: 'remove' }
   switch (name) {
@@ -60,19 +104,86 @@ export function redisDoes(words: Words, view: View, wall: number): [Effect, Answ
         ? [NOTHING, '0']
         : [{ does: 'expire', deadline: Infinity }, '1']
     case 'INCRBY':
-      return [{ does: 'add', cell: '', value: first }, sum('', first)]
+    case 'INCRBYFLOAT':
+      return adding('', first)
     case 'HINCRBY':
-      return [{ does: 'add', cell: first, value: second }, sum(first, second)]
+    case 'HINCRBYFLOAT':
+      return adding(first, second)
     case 'HSET':
     case 'SADD':
       return [{ does: 'put', cell: first, value: second }, flag(!has)]
     case 'HDEL':
     case 'SREM':
-      return [{ does: 'remove', cell: first }, flag(has)]
-    case undefined:
+      return [{ does: 'remove', cells: [first] }, flag(has)]
     default:
       throw new TypeError(`the model has no command ${name}`)
   }
+}
+
+function sortedSetDoes(words: Words, view: View): [Effect, Answer] {
+  const [name = '', , first = '', second = ''] = words
+  const members = [...view.cells.keys()]
+  switch (name) {
+    case 'ZADD': {
+      const [value = '', cell = ''] = words.slice(-2)
+      const keeps = first === 'GT' || first === 'LT' ? first : undefined
+      const old = view.cells.get(cell)
+      const stays = old !== undefined && !isConditionMet(keeps ?? '', Number(old), Number(value))
+      return [stays ? NOTHING : { does: 'put', cell, value, keeps }, flag(old === undefined)]
+    }
+    case 'ZINCRBY':
+      return [{ does: 'add', cell: second, value: first }, sumOf(view, second, first)]
+    case 'ZREM':
+      return [{ does: 'remove', cells: [first] }, flag(view.cells.has(first))]
+    case 'ZPOPMIN':
+    case 'ZPOPMAX': {
+      const cells = name === 'ZPOPMIN' ? members.slice(0, 1) : members.slice(-1)
+      return [{ does: 'remove', cells }, cells.map((one) => `${one} ${view.cells.get(one)}`).join()]
+    }
+    case 'ZREMRANGEBYRANK':
+      return removing(between(members, first, second))
+    case 'ZREMRANGEBYSCORE': {
+      const isIn = (score: number): boolean => Number(first) <= score && score <= Number(second)
+      return removing(members.filter((one) => isIn(Number(view.cells.get(one)))))
+    }
+    default:
+      throw new TypeError(`the model has no command ${name}`)
+  }
+}
+
+function listDoes([name = '', , ...rest]: Words, elements: Words): [Effect, Answer] {
+  const [first = '', second = ''] = rest
+  switch (name) {
+    case 'LPUSH':
+    case 'RPUSH':
+      return [
+        { does: 'push', cells: rest, isLeft: name === 'LPUSH' },
+        String(elements.length + rest.length),
+      ]
+    case 'LPOP':
+    case 'RPOP': {
+      const cells = name === 'LPOP' ? elements.slice(0, 1) : elements.slice(-1)
+      return [{ does: 'remove', cells }, cells[0] ?? null]
+    }
+    case 'LTRIM': {
+      const kept = between(elements, first, second)
+      return [{ does: 'remove', cells: elements.filter((one) => !kept.includes(one)) }, 'OK']
+    }
+    case 'LREM':
+      return removing(elements.filter((one) => one === second))
+    default:
+      throw new TypeError(`the model has no command ${name}`)
+  }
+}
+
+function removing(cells: Words): [Effect, Answer] {
+  return [{ does: 'remove', cells }, String(cells.length)]
+}
+
+/** Both ranks are included, and negative ones count from the end. */
+function between(all: Words, start: string, stop: string): Words {
+  const rank = (text: string): number => Number(text) + (text.startsWith('-') ? all.length : 0)
+  return all.filter((_, at) => rank(start) <= at && at <= rank(stop))
 }
 
 function isConditionMet(condition: string, before: number, after: number): boolean {
@@ -86,30 +197,39 @@ function flag(is: boolean): string {
   return is ? '1' : '0'
 }
 
-export function viewAfter(view: View, effect: Effect): View {
+/** `type`: that of the command. */
+export function viewAfter(view: View, effect: Effect, type: Type): View {
   const cells = new Map(view.cells)
   switch (effect.does) {
     case 'nothing':
       return view
     case 'replace':
-      return { cells: new Map([['', effect.value]]), deadline: effect.deadline }
+      return { type, cells: new Map([['', effect.value]]), deadline: effect.deadline }
     case 'expire':
-      return { cells, deadline: effect.deadline }
-    case 'put':
-      return { ...view, cells: cells.set(effect.cell, effect.value) }
-    case 'add': {
-      const sum = BigInt(cells.get(effect.cell) ?? 0) + BigInt(effect.value)
-      return { ...view, cells: cells.set(effect.cell, String(sum)) }
+      return { ...view, deadline: effect.deadline }
+    case 'push': {
+      const added = effect.cells.map((one) => [one, ''] as const)
+      const all = effect.isLeft ? [...added.toReversed(), ...cells] : [...cells, ...added]
+      return { ...view, type, cells: new Map(all) }
     }
+    case 'put':
+      cells.set(effect.cell, effect.value)
+      break
+    case 'add':
+      cells.set(effect.cell, sumOf(view, effect.cell, effect.value))
+      break
     case 'remove':
-      if (effect.cell === undefined) return NO_KEY
-      cells.delete(effect.cell)
+      if (effect.cells === undefined) return NO_KEY
+      for (const cell of effect.cells) cells.delete(cell)
   }
-  return cells.size === 0 ? NO_KEY : { ...view, cells }
+  if (cells.size === 0) return NO_KEY
+  if (type !== 'zset') return { ...view, type, cells }
+  const sorted = [...cells].sort(([a, x], [b, y]) => Number(x) - Number(y) || (a < b ? -1 : 1))
+  return { ...view, type, cells: new Map(sorted) }
 }
 
 /** `5`, `a=1 b=2`, `x y` or `nil`. */
-export function cellsText({ cells }: View): string {
+export function cellsText({ type, cells }: View): string {
   const parts = Array.from(cells, (pair) => pair.filter((part) => part !== '').join('='))
-  return parts.sort().join(' ') || 'nil'
+  return (type === 'zset' || type === 'list' ? parts : parts.sort()).join(' ') || 'nil'
 }

@@ -29,7 +29,10 @@ export function failureIn(history: History, trace = false): Failed | undefined {
 /** For `npm run mutations`, as `batch.ts` has it for fleets. The first seeds also run one story each. */
 export function runSeed(seed: number): Failure | { seed: number } {
   const story = STORIES[seed - 1]
-  const failed = (story && failureIn(historyOf(story))) ?? failureIn(drawHistory(seed))
+  const failed =
+    (story && failureIn(historyOf(story))) ??
+    failureIn(drawHistory(seed, 1)) ??
+    failureIn(drawHistory(seed, 2))
   return failed === undefined
     ? { seed }
     : { seed, failure: failed.failure, message: failed.message }

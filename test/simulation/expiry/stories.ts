@@ -190,4 +190,32 @@ export const STORIES: readonly Story[] = [
     steps:
       '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
   },
+  {
+    name: 'ZREM beside ZINCRBY leaves only that increment, and a concurrent ZADD stays',
+    nodes: 2,
+    steps:
+      '0: ZINCRBY k 1.1 a; ZADD k 1 b | pass 500 | split 0 | 0: ZREM k a; ZREM k b | 1: ZINCRBY k 4.2 a; ZADD k 16 b | pass 500 | heal | expect k a=4.2 b=16',
+  },
+  {
+    name: 'of concurrent ZADDs the latest wins, with GT the greatest, with LT the least',
+    nodes: 2,
+    steps:
+      'split 0 | 0: ZADD k 4 a; ZADD k GT 64 b; ZADD k LT 4 c | pass 500 | 1: ZADD k 1 a; ZADD k GT 16 b; ZADD k LT 16 c | pass 500 | heal | expect k a=1 c=4 b=64',
+  },
+  {
+    name: 'a whole increment counts on a concurrent string with a fraction',
+    nodes: 2,
+    steps: '0: SET k 1.5 | 1: INCRBY k 4 | pass 500 | expect k 5.5',
+  },
+  {
+    name: 'two pushes of the same millisecond do not interleave',
+    nodes: 2,
+    steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',
+  },
+  {
+    name: 'a trim leaves a concurrent push, and a hash hides a list until its last field goes',
+    nodes: 3,
+    steps:
+      'split 2 | 2: HSET k a 1 | 0: RPUSH k # # | pass 500 | split 0 | 0: LTRIM k 1 0 | 1: RPUSH k # | pass 500 | heal | expect k a=1 | 0: HDEL k a | pass 500 | expect k e3',
+  },
 ]
