@@ -1,5 +1,6 @@
 /** `watch --exec`, `render` and `register` as processes, with real commands. */
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
   chmodSync,
@@ -12,11 +13,12 @@ import {
 } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import path from 'node:path'
 
 import { connect } from 'hearsay/client'
 import type { Client } from 'hearsay/client'
 import { Home, parseLines } from '../support/cli.ts'
-import { until } from '../support/daemons.ts'
+import { PROJECT_ROOT, until } from '../support/daemons.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 
 describe('acting on changes', function () {
@@ -86,6 +88,16 @@ describe('acting on changes', function () {
       const states = [[], keys.map((key) => ({ key, value })), kinds('1'), kinds('two')]
       assert.deepEqual(parseLines(watch.seen.out), states)
       assert.equal(existsSync(home.path('x')), false)
+    })
+
+    it('exits when the reader of its pipe has gone', async () => {
+      const program = path.join(PROJECT_ROOT, 'bin/hearsay')
+      const line = '"$0" --socket "$1" watch --debounce 0s --exec -- cat | head -1'
+      const shell = spawn('sh', ['-c', line, program, home.path('s')], { stdio: 'ignore' })
+      await until('the pipeline has ended', async () => {
+        await map.incr('changes')
+        return shell.exitCode === 0
+      })
     })
 
     it('never runs twice at a time, goes on after a failure, and passes a signal on', async () => {

@@ -1,5 +1,6 @@
 /** `hearsay watch --exec`: runs a command with the keys of a prefix as JSON, and again when they differ. */
 import { createHash } from 'node:crypto'
+import { fstatSync } from 'node:fs'
 
 import { partJson } from '../../control/format/parts.ts'
 import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
@@ -27,6 +28,8 @@ export function execOnChange(
       const digest = hash.digest('hex')
       if (digest === latest) return 'done'
       const outcome = await runStep(command, stateJson(items))
+      // The command shares the output of this process, whose reader has gone: `watch --exec -- cat | head -1`.
+      if (outcome.signal === 'SIGPIPE' && isPiped()) exitLike(outcome)
       if (outcome.problem !== undefined) say(outcome.problem)
       if (!outcome.started && latest === undefined) exitLike(outcome)
       // A program that is being replaced, or a full process table, must not cost a change.
@@ -35,6 +38,10 @@ export function execOnChange(
       return 'done'
     },
   })
+}
+
+function isPiped(): boolean {
+  return fstatSync(process.stdout.fd).isFIFO()
 }
 
 /** One array, in pieces. It has no timestamps or TTLs, so a renewal leaves it the same. */
