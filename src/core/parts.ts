@@ -5,6 +5,7 @@ import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
 import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
+import { updateKeyEnds } from './data-types/read/key-ends.ts'
 import { updateOrders } from './data-types/read/ordered.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
@@ -49,6 +50,7 @@ export function connectParts(
   const { settings, random, hasPeers } = options
   const { now, emit, submit, count, commits } = host
   updateOrders(replica, now().wall)
+  updateKeyEnds(replica, now().wall)
   const shared = { now, emit, submit, count }
   const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0

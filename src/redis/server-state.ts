@@ -7,7 +7,6 @@ import type { Caller, Fleet, Shared } from './commands/command.ts'
 import { Cursors } from './db/cursors.ts'
 import type { Budget, RequestLimits } from './resp/parser.ts'
 import { KeyspaceEvents } from './pubsub/keyspace-events.ts'
-import { KeyCounts } from './db/key-counts.ts'
 import { committedView } from './db/read-view.ts'
 import type { Password } from './connection/password.ts'
 import type { MapPort } from './db/port.ts'
@@ -67,7 +66,6 @@ export class ServerState implements Shared {
   )
   readonly claims = new Claims(() => committedView(this.driver.map, Date.now()))
   readonly scripts = new Scripts()
-  readonly keyCounts = new KeyCounts(() => committedView(this.driver.map, Date.now()))
   readonly commands = COMMANDS
   readonly cursors = new Cursors()
   readonly clients = new Map<number, Caller>()

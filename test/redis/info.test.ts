@@ -60,15 +60,6 @@ describe('INFO', () => {
     assert.equal(later['db0'], 'keys=2,expires=1,avg_ttl=2000')
   })
 
-  it('counts a large map in steps, for which a transaction does not wait', async () => {
-    const client = redis.client()
-    await client.say(
-      `SET a 1; INFO; MSET ${Array.from({ length: 2000 }, (_, at) => `k${at} 1`).join(' ')}`,
-    )
-    assert.match((await info(client, 'MULTI; INFO; EXEC'))['db0']!, /^keys=1,/)
-    assert.match((await info(client, 'INFO keyspace'))['db0']!, /^keys=2001,/)
-  })
-
   it('counts a client in WAIT as blocked', async () => {
     const [waiting, client] = [redis.client(), redis.client()]
     await waiting.say('SET a 1; WAIT 1 100')

@@ -110,7 +110,10 @@ export class GenerationIndex {
   /** Changed since `settle`, and in neither of the two until then. */
   readonly #changed = new Set<Generation>()
 
-  constructor(held: HeldItems) {
+  readonly #onChange: (key: string) => void
+
+  constructor(held: HeldItems, onChange: (key: string) => void) {
+    this.#onChange = onChange
     this.#held = held
   }
 
@@ -220,6 +223,7 @@ export class GenerationIndex {
     for (const generation of this.#changed) {
       if (generation.cells?.isEmpty === true) this.#dropCells(generation)
       this.#measure(generation)
+      this.#onChange(generation.key)
       const { name, values, records, deadline, cells } = generation
       if (values > 0) {
         if (deadline !== NEVER) this.#byDeadline.insert(generation)

@@ -20,6 +20,7 @@ import {
 } from '../data-types/cells/cells.ts'
 import type { Letter } from '../data-types/cells/cells.ts'
 import { CountChanges } from '../expiry/generation.ts'
+import { updateKeyEnds } from '../data-types/read/key-ends.ts'
 import { updateOrders } from '../data-types/read/ordered.ts'
 import { renewedIn } from '../data-types/write/renewed.ts'
 import type { Intervals } from '../dots/intervals.ts'
@@ -247,6 +248,7 @@ export class Change {
     for (const item of this.added) if (!placed.has(item)) this.replica.insert(item)
     this.replica.settle()
     updateOrders(this.replica, this.wall)
+    updateKeyEnds(this.replica, this.wall)
     for (const [actor, after] of this.seenAfter) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)

@@ -15,8 +15,9 @@ import { ChangeLog } from './change-log/change-log.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
-import { isOfKinds, isRecordName } from '../data-types/cells/cells.ts'
+import { isCell, isOfKinds, isRecordName } from '../data-types/cells/cells.ts'
 import { CellCounter } from '../data-types/cells/cell-counts.ts'
+import { KeyCounts } from '../data-types/cells/key-counts.ts'
 import { Orders } from '../data-types/cells/orders.ts'
 import { GenerationIndex } from '../expiry/generation-index.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
@@ -96,7 +97,8 @@ export class Replica {
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
   readonly cellCounts = new CellCounter()
   readonly orders = new Orders()
-  readonly generations = new GenerationIndex(this)
+  readonly keyCounts = new KeyCounts(() => this.keys)
+  readonly generations = new GenerationIndex(this, (key) => this.keyCounts.touched.add(key))
   /** The format in which this replica writes (`self/format.ts`). It reads both. */
   format: Format = 1
   /** Why it is not 2 yet, for people. */
@@ -168,6 +170,11 @@ export class Replica {
   /** Whether a held item is the only one of its key. Fast, because it is asked for every item of a pull. */
   isAlone({ key }: Pick<Item, 'key'>): boolean {
     return !this.#crowded.has(key)
+  }
+
+  /** Whether a name has held items, and all of them are tombstones. */
+  hasOnlyTombstones(name: string): boolean {
+    return this.#tombstones.get(name) === (this.#crowded.get(name) ?? 1)
   }
 
   /** Every held item of a key, the winner first. Readers often ask for the same keys again, so a single item is remembered. */
@@ -296,6 +303,7 @@ export class Replica {
     this.#recent.replace(old, item)
     this.#countGeneration(old, -1)
     this.#countGeneration(item, 1)
+    this.keyCounts.count(item, 0)
     this.#leave(old)
   }
 
@@ -325,6 +333,25 @@ export class Replica {
   }
 
   #count(item: Item, isOneMore: boolean): void {
+    const { keys } = this
+    this.#countName(item, isOneMore)
+    this.#counted(item, keys)
+  }
+
+  #uncount(item: Item): void {
+    const { keys } = this
+    this.#uncountName(item)
+    this.#counted(item, keys)
+  }
+
+  #counted(item: Item, keysBefore: number): void {
+    const { key: name } = item
+    this.keyCounts.count(item, this.keys - keysBefore)
+    if (!isCell(name) || !(isTombstone(item) || this.#tombstones.has(name))) return
+    this.cellCounts.doubt(name, this.#tombstones.has(name) && !this.hasOnlyTombstones(name))
+  }
+
+  #countName(item: Item, isOneMore: boolean): void {
     const { key } = item
     const before = isOneMore ? (this.#crowded.get(key) ?? 1) : 0
     if (isOneMore) this.#crowded.set(key, before + 1)
@@ -333,17 +360,15 @@ export class Replica {
     const tombstones = this.#tombstones.get(key) ?? 0
     if (isTombstone(item)) {
       this.#tombstones.set(key, tombstones + 1)
-      if (tombstones === 0 && before > 0) this.cellCounts.countTombstone(key, 1)
       return
     }
     const isFirst = before === tombstones
     if (isFirst) this.#names++
     const owner = this.cellCounts.add(item, isFirst)
-    if (isFirst && tombstones > 0) this.cellCounts.countTombstone(key, 1)
     if (owner !== undefined ? this.#holds(owner) : isFirst && this.#hasCells(key)) this.#doubled++
   }
 
-  #uncount(item: Item): void {
+  #uncountName(item: Item): void {
     const { key } = item
     const before = this.#crowded.get(key) ?? 1
     if (before === 2) this.#crowded.delete(key)
@@ -354,12 +379,10 @@ export class Replica {
     if (isTombstone(item)) {
       if (tombstones === 1) this.#tombstones.delete(key)
       else this.#tombstones.set(key, tombstones - 1)
-      if (tombstones === 1 && before > 1) this.cellCounts.countTombstone(key, -1)
       return
     }
     const isLast = before - 1 === tombstones
     if (isLast) this.#names--
-    if (isLast && tombstones > 0) this.cellCounts.countTombstone(key, -1)
     const owner = this.cellCounts.remove(item, isLast)
     if (owner !== undefined ? this.#holds(owner) : isLast && this.#hasCells(key)) this.#doubled--
   }

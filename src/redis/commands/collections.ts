@@ -19,7 +19,7 @@ import { isKind, isThere } from '../db/values.ts'
 export type { Entry }
 
 /** Heap of an entry in a reply: of its name alone, and with a value. */
-const NAME_BYTES = 64
+export const NAME_BYTES = 64
 const PAIR_BYTES = 250
 
 const replyBytesOf = (letter: PartLetter): number => (letter === 'm' ? NAME_BYTES : PAIR_BYTES)

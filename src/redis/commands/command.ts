@@ -5,7 +5,6 @@ import type { AccessEvents } from '../pubsub/access-events.ts'
 import type { Arguments } from './arguments.ts'
 import type { Cursors } from '../db/cursors.ts'
 import type { KeyspaceEvents, Notify } from '../pubsub/keyspace-events.ts'
-import type { KeyCounts } from '../db/key-counts.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { Budget } from '../resp/parser.ts'
 import type { Password } from '../connection/password.ts'
@@ -39,7 +38,6 @@ export interface Shared {
   readonly driver: Pick<MapPort, 'map'>
   readonly stats: Stats
   readonly scripts: Scripts
-  readonly keyCounts: KeyCounts
   readonly backlogs: Readonly<Record<'replies' | 'commands', Budget>>
   readonly memoryBytes: number
   readonly clientsMax: number

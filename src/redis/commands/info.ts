@@ -1,6 +1,6 @@
 /** INFO: lines of `name:value` in sections, for monitors and libraries. A field that has no true value here is left out. */
 import { arch, release, type } from 'node:os'
-import { settlesWithin } from '../../settles-within.ts'
+import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import type { Caller, Shared } from './command.ts'
 import { aggregate } from '../resp/reply.ts'
@@ -10,8 +10,6 @@ import type { Reply } from '../resp/reply.ts'
 export const REDIS_VERSION = '7.0.15'
 export const EVICTION_POLICY = 'noeviction'
 
-/** Libraries send a plain INFO when they connect, so it waits no longer for the count of a large map. */
-const COUNT_WAIT_MS = 100
 const DAY_MS = 86_400_000
 
 type Fields = Record<string, string | number>
@@ -79,13 +77,19 @@ const SECTIONS: Readonly<Record<string, Section>> = {
       ]),
     ),
   Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace: ({ keyCounts }) =>
-    Object.fromEntries(
-      keyCounts.latest.map(({ database, keys, expires, ttlMs }) => [
-        `db${database}`,
-        `keys=${keys},expires=${expires},avg_ttl=${Math.round(ttlMs / Math.max(1, expires))}`,
-      ]),
-    ),
+  Keyspace: ({ driver }) => {
+    const { keyCounts } = driver.map
+    const now = Date.now()
+    const fields: Fields = {}
+    for (let database = 0; database < DATABASE_COUNT; database++) {
+      const keys = keyCounts.visible(database, now)
+      if (keys === 0) continue
+      const expires = keyCounts.expiring(database, now)
+      const ttl = Math.round(keyCounts.averageTtl(database, now))
+      fields[`db${database}`] = `keys=${keys},expires=${expires},avg_ttl=${ttl}`
+    }
+    return fields
+  },
 }
 
 const UNITS = ['B', 'K', 'M', 'G', 'T']
@@ -99,22 +103,16 @@ function sized(name: string, bytes: number): Fields {
   }
 }
 
-export function info({ shared, mayWait }: Caller, args: Arguments): Reply | Promise<Reply> {
+export function info({ shared }: Caller, args: Arguments): Reply {
   const names = new Set(args.texts(1).map((name) => name.toLowerCase()))
   const isPlain = names.size === 0 || names.has('') || names.has('default')
   const isAll = names.has('all') || names.has('everything')
-  const reply = (): Reply => {
-    const sections = Object.entries(SECTIONS)
-      .filter(
-        ([name]) => (isPlain && name !== 'Commandstats') || isAll || names.has(name.toLowerCase()),
-      )
-      .map(([name, section]) => textOf(name, section(shared)))
-    return aggregate('text', [sections.join('\r\n')])
-  }
-  const wantsKeys = isAll || names.has('keyspace')
-  const counting = isPlain || wantsKeys ? shared.keyCounts.refresh() : undefined
-  if (counting === undefined || !mayWait) return reply()
-  return (wantsKeys ? counting : settlesWithin(counting, COUNT_WAIT_MS)).then(reply)
+  const sections = Object.entries(SECTIONS)
+    .filter(
+      ([name]) => (isPlain && name !== 'Commandstats') || isAll || names.has(name.toLowerCase()),
+    )
+    .map(([name, section]) => textOf(name, section(shared)))
+  return aggregate('text', [sections.join('\r\n')])
 }
 
 function textOf(name: string, fields: Fields): string {

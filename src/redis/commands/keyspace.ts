@@ -2,6 +2,7 @@
 import { isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
 import {
   bytesOf,
+  cellName,
   DATABASE_COUNT,
   integerOf,
   kindOf,
@@ -10,6 +11,7 @@ import {
 } from '../../core/data-types/index.ts'
 import type { KeyKind } from '../../core/data-types/index.ts'
 import { sizeOf } from '../../core/map/item.ts'
+import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { cursorAt, scanOptions } from './collections.ts'
@@ -19,7 +21,7 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView, IndexedView } from '../db/read-view.ts'
 import { prefixOf, userKey } from '../db/databases.ts'
 import { globOf, literalStart } from '../resp/glob.ts'
-import { transactionView } from '../db/read-view.ts'
+import { sizeIn, transactionView } from '../db/read-view.ts'
 import { Failure, OK, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { sampleKey } from '../db/sampling.ts'
@@ -28,6 +30,8 @@ import { isThere, stringAt } from '../db/values.ts'
 
 /** Heap of a key in a reply. It shares its bytes with the map. */
 const KEY_REPLY_BYTES = 48
+/** Parts that MEMORY USAGE reads. */
+const SAMPLES_MAX = 100
 
 function typeAt(view: ReadView, key: string): string {
   const kind = kindOf(view, key, view.wall)
@@ -72,20 +76,34 @@ function* keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
   return found
 }
 
-function* count(view: IndexedView, args: Arguments): Generator<void, Reply> {
-  let size = 0
-  for (const name of shownKeys(view, args.database)) {
-    if (name === undefined) yield
-    else size++
-  }
-  return size
-}
-
 function randomKey(view: IndexedView, { database }: Arguments): string | null {
+  if (view.keyCount(database) === 0) return null
   const drawn = sampleKey(view, database)
   if (drawn !== undefined) return userKey(database, drawn)
-  for (const key of view.keysFrom(database)) if (isThere(view, key)) return userKey(database, key)
+  for (const key of view.keysAdded(database)) if (isThere(view, key)) return userKey(database, key)
+  const { committed, wall } = view
+  for (const key of view.keysFrom(database)) {
+    if (isDeleted(committed, key) || committed.keyCounts.hasEnded(key, wall)) continue
+    if (isThere(view, key)) return userKey(database, key)
+  }
   return null
+}
+
+/** Whether only tombstones are left of a key. It needs no search. */
+function isDeleted(replica: Replica, key: string): boolean {
+  return replica.hasOnlyTombstones(key) && replica.cellCounts.of(key) === undefined
+}
+
+/** Also those that have expired (E4). The last one comes first. */
+function keysToFlush(view: IndexedView, databases: readonly number[]): string[] {
+  const found: string[] = []
+  for (const database of databases) {
+    const added = new Set(view.keysAdded(database))
+    for (const key of view.keysFrom(database)) {
+      if (!isDeleted(view.committed, key) || added.has(key)) found.push(key)
+    }
+  }
+  return found.reverse()
 }
 
 const DATABASES = Array.from({ length: DATABASE_COUNT }, (_, database) => database)
@@ -95,7 +113,7 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
   if (args.length > 2 || (mode !== 'SYNC' && mode !== 'ASYNC')) throw new Failure(SYNTAX)
   let left: string[] | undefined
   return (txn) => {
-    left ??= databases.flatMap((database) => [...transactionView(txn).keysFrom(database)]).reverse()
+    left ??= keysToFlush(transactionView(txn), databases)
     for (let key = left.at(-1); key !== undefined; key = left.at(-1)) {
       if (txn.isFull) throw new Unfinished()
       removeKey(txn, key)
@@ -118,17 +136,20 @@ function encodingAt(view: ReadView, key: string): string | null {
   return bytes.length <= 44 ? 'embstr' : 'raw'
 }
 
-/** Approximate memory of the key's items in the core. */
+/** Approximate memory of the key's items in the core. As in Redis, that of a large collection is estimated from some of its parts. */
 function memoryAt(view: ReadView, key: string): number | null {
   if (!isThere(view, key)) return null
-  let bytes = 0
-  const add = (name: string): void => {
-    for (const item of view.siblings(name)) bytes += sizeOf(item)
+  const bytesIn = (name: string): number =>
+    view.siblings(name).reduce((sum, item) => sum + sizeOf(item), 0)
+  let bytes = bytesIn(key) + bytesIn(cellName(key, 't'))
+  for (const letter of PART_LETTERS) {
+    const sample: number[] = []
+    for (const name of view.cells(key, letter))
+      if (sample.push(bytesIn(name)) === SAMPLES_MAX) break
+    const sum = sample.reduce((all, one) => all + one, 0)
+    bytes += sample.length < SAMPLES_MAX ? sum : (sum / SAMPLES_MAX) * sizeIn(view, key, letter)
   }
-  add(key)
-  for (const letter of [...PART_LETTERS, 't'] as const)
-    for (const name of view.cells(key, letter)) add(name)
-  return bytes
+  return Math.round(bytes)
 }
 
 export const KEYSPACE: Commands = {
@@ -139,7 +160,7 @@ export const KEYSPACE: Commands = {
   type: read(2, (view, args) => new Status(typeAt(view, args.key(1)))),
   randomkey: read(1, randomKey, [0, 0, 0]),
   keys: scanCommand(2, keys),
-  dbsize: scanCommand(1, count),
+  dbsize: read(1, (view, { database }) => view.keyCount(database), [0, 0, 0]),
   // oxlint-disable-next-line require-yield -- one page is one step
   scan: scanCommand(-2, function* (view, args, cursors) {
     const cursor = cursorAt(args, 1)

@@ -1,9 +1,23 @@
 /** Sets. */
-import { addMember, cellName, readCellOf, removeCell } from '../../core/data-types/index.ts'
+import {
+  addMember,
+  cellName,
+  entriesInOrder,
+  readCellOf,
+  removeCell,
+} from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { choosing, entriesAt, randomEntries, removing, scanEntries, sizeAt } from './collections.ts'
+import {
+  choosing,
+  entriesAt,
+  NAME_BYTES,
+  randomEntries,
+  removing,
+  scanEntries,
+  sizeAt,
+} from './collections.ts'
 import { ALL_KEYS, NO_KEYS, read, scanCommand, withKeyCount, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import { storing as storingSet } from './copying.ts'
@@ -30,16 +44,24 @@ interface Members extends Iterable<string> {
   has(member: string): boolean
 }
 
-function combined(combine: Combine, view: ReadView, keys: readonly string[]): string[] {
-  const sets = keys.map((key): Members => {
+function setsAt(view: ReadView, keys: readonly string[]): Members[] {
+  return keys.map((key) => {
     const size = sizeAt(view, key, 'm')
     return {
       size,
       has: (member) => size > 0 && hasMember(view, key, member) === 1,
-      [Symbol.iterator]: () => membersAt(view, key).values(),
+      *[Symbol.iterator]() {
+        for (const { field } of entriesInOrder(view, key, 'm', view.wall)) yield field
+      },
     }
   })
-  return Array.from(combine(sets))
+}
+
+function combined(combine: Combine, view: ReadView, keys: readonly string[]): string[] {
+  return Array.from(combine(setsAt(view, keys)), (member) => {
+    view.reserve(NAME_BYTES)
+    return member
+  })
 }
 
 function combining(combine: Combine): ReadCommand {
@@ -69,13 +91,21 @@ function storing(combine: Combine, event: string): WriteCommand {
   )
 }
 
-const inAll: Combine = (sets) => {
+const inAll: Combine = function* (sets) {
   const [smallest = [], ...others] = sets.toSorted((a, b) => a.size - b.size)
-  return [...smallest].filter((member) => others.every((set) => set.has(member)))
+  for (const member of smallest) if (others.every((set) => set.has(member))) yield member
 }
-const inFirstAlone: Combine = ([first = [], ...others]) =>
-  [...first].filter((member) => !others.some((set) => set.has(member)))
-const inAny: Combine = (sets) => new Set(sets.flatMap((set) => [...set]))
+
+const inFirstAlone: Combine = function* ([first = [], ...others]) {
+  for (const member of first) if (!others.some((set) => set.has(member))) yield member
+}
+
+const inAny: Combine = function* (sets) {
+  const seen = new Set<string>()
+  for (const set of sets) {
+    for (const member of set) if (seen.size < seen.add(member).size) yield member
+  }
+}
 
 /** SINTERCARD. */
 function countCommon(view: ReadView, args: Arguments): Reply {
@@ -90,8 +120,9 @@ function countCommon(view: ReadView, args: Arguments): Reply {
     limit = args.integer(at + 1, "ERR LIMIT can't be negative")
     if (limit < 0) throw new Failure("ERR LIMIT can't be negative")
   }
-  const { length } = combined(inAll, view, args.keys(2).slice(0, count))
-  return limit === 0 ? length : Math.min(limit, length)
+  let common = 0
+  for (const _ of inAll(setsAt(view, args.keys(2).slice(0, count)))) if (++common === limit) break
+  return common
 }
 
 function smove(args: Arguments, notify: Notify): Write {

@@ -2,12 +2,10 @@
 import {
   CommittedView,
   entriesOf,
-  keyOfCell,
   keysFrom,
+  mergedNames,
   ranksOf,
-  readCellOf,
   sizeOfKey,
-  viewOf,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { isOrdered } from '../../core/data-types/table.ts'
@@ -18,6 +16,7 @@ import { noMemoryFor } from '../../core/map/request-memory.ts'
 import type { Footprint } from '../../core/map/request-memory.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
+import { growthOf, UncommittedKeys } from './uncommitted.ts'
 
 /** The map at one moment: what is committed, or a write in the making. */
 export interface ReadView extends MapView {
@@ -30,6 +29,10 @@ export interface ReadView extends MapView {
 export interface IndexedView extends ReadView {
   /** Those of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
   keysFrom(database: number, from?: string): Iterable<string>
+  /** Those of them that only the write has. */
+  keysAdded(database: number): Iterable<string>
+  /** How many are visible. */
+  keyCount(database: number): number
 }
 
 export function committedView(replica: Replica, wall: number): CommittedReadView {
@@ -50,6 +53,14 @@ export class CommittedReadView extends CommittedView implements IndexedView {
     return keysOf(this.committed, database, from)
   }
 
+  keysAdded(): Iterable<string> {
+    return []
+  }
+
+  keyCount(database: number): number {
+    return this.committed.keyCounts.visible(database, this.wall)
+  }
+
   reserve(heap: number, external = 0): void {
     this.footprint.heap += heap
     this.footprint.external += external
@@ -64,42 +75,50 @@ export class CommittedReadView extends CommittedView implements IndexedView {
   }
 }
 
+const VIEWS = new WeakMap<WriteTransaction, IndexedView>()
+
+/** One for each write, because it remembers what it has counted. */
 export function transactionView(txn: WriteTransaction): IndexedView {
+  let view = VIEWS.get(txn)
+  if (view === undefined) VIEWS.set(txn, (view = newTransactionView(txn)))
+  return view
+}
+
+function newTransactionView(txn: WriteTransaction): IndexedView {
+  const { committed, wall } = txn
+  const databases: UncommittedKeys[] = []
+  const uncommitted = (database: number): UncommittedKeys =>
+    (databases[database] ??= new UncommittedKeys(txn, database))
   return {
-    wall: txn.wall,
+    wall,
     format: txn.format,
     get hasKinds() {
       return txn.hasKinds
     },
     siblings: (name) => txn.siblings(name),
     cells: (key, letter, after) => txn.cells(key, letter, after),
-    committed: txn.committed,
+    committed,
     reserve: (heap, external) => txn.reserve(heap, external),
     changed: (key, letter) => txn.changed(key, letter),
     logs: (key, letter) => txn.logs(key, letter),
     countChanges: (key) => txn.countChanges(key),
-    keysFrom: (database, from = '') => {
-      const names = new Set(keysOf(txn.committed, database, from))
-      for (const name of txn.namesChanged()) {
-        const key = keyOfCell(name)
-        if (isOfDatabase(database, key) && key >= from) names.add(key)
-      }
-      return [...names].sort()
-    },
+    keysFrom: (database, from = '') =>
+      mergedNames(keysOf(committed, database, from), uncommitted(database).addedFrom(from)),
+    keysAdded: (database) => uncommitted(database).addedFrom(''),
+    keyCount: (database) =>
+      committed.keyCounts.visible(database, wall) + uncommitted(database).growth,
   }
 }
 
-/** The fields of a hash or the members of a set. Inside a write, it reads only the cells that differ from the committed ones. */
+/** The parts of a collection. Inside a write, it reads only the cells that differ from the committed ones. */
 export function sizeIn(view: ReadView, key: string, letter: PartLetter): number {
   const { committed, wall } = view
   if (isOrdered(letter)) return ranksOf(view, key, letter, wall).size
-  if (changesTtl(view, key)) return [...entriesOf(view, key, letter, wall)].length
-  const before = viewOf(committed)
-  let size = sizeOfKey(committed, key, letter, wall)
-  for (const name of new Set(view.changed(key, letter).flatMap((names) => [...names]))) {
-    if (readCellOf(view, key, name, wall) !== undefined) size++
-    if (readCellOf(before, key, name, wall) !== undefined) size--
+  if (!changesTtl(view, key)) {
+    return sizeOfKey(committed, key, letter, wall) + growthOf(view, key, letter, wall)
   }
+  let size = 0
+  for (const _ of entriesOf(view, key, letter, wall)) size++
   return size
 }
 
@@ -114,10 +133,11 @@ function changesTtl(view: ReadView, key: string): boolean {
     )
 }
 
-function* keysOf(replica: Replica, database: number, from = ''): Generator<string> {
+function* keysOf(replica: Replica, database: number, from = ''): Generator<string, undefined> {
   const prefix = prefixOf(database)
   for (const key of keysFrom(replica, from > prefix ? from : prefix)) {
-    if (!key.startsWith(prefix)) return
+    if (!key.startsWith(prefix)) break
     if (isOfDatabase(database, key)) yield key
   }
+  return undefined
 }

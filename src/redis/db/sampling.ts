@@ -112,5 +112,9 @@ export function sampleKey(view: ReadView, database: number): string | undefined 
     const key = keyOfCell(committed.nameAtRank(rank)!)
     if (isOfDatabase(database, key) && isThere(view, key)) return key
   }
-  return undefined
+  // Nearly all have expired, as in a cache at rest.
+  const { keyCounts } = committed
+  const rank = below(keyCounts.expiring(database, view.wall))
+  const key = keyCounts.expiringAt(database, view.wall, rank)?.key
+  return key !== undefined && isThere(view, key) ? key : undefined
 }

@@ -22,6 +22,7 @@
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { check, CheckFailure } from '../../support/checks/check-failure.ts'
 import type { SimNode } from '../../support/fleet.ts'
+import { checkCounts } from './counts.ts'
 import { Knowledge, surelyKnows } from './knowledge.ts'
 import type { FirstDot, Stamp } from './knowledge.ts'
 import { KeyOracle, viewText } from './oracle.ts'
@@ -188,6 +189,9 @@ export class HistoryRun {
       this.#told(node)
     }
     if (event.type === 'committed') this.#judge([node])
+    if (effects.some(({ type }) => type === 'changed') && !this.#busy.has(node)) {
+      checkCounts(node.live.replica, this.#keys.keys(), this.fleet.now(node).wall)
+    }
     if (event.type === 'committed' || effects.some(({ type }) => type === 'changed')) {
       const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
       this.#watchers.check(node, keys, effects, event.type === 'committed')

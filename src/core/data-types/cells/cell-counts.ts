@@ -11,12 +11,14 @@ import type { ByLetter } from './cells.ts'
 /** Cells with a held item, by letter. */
 export interface CellCounts extends ByLetter {
   t: number
-  /** Cells that have a tombstone beside other items, and may therefore be hidden. */
-  withTombstones: number
+  /** Cells in which a tombstone may cancel the items beside it. Readers drop those where it does not. */
+  doubtful?: Set<string>
   /** No field or member expires before this moment, wall-clock milliseconds. */
   endsFrom: number
   /** A cell that readers have seen last, while others are hidden. It may be gone. */
   shown?: string
+  /** The cell at which a delete has stopped. Those before it have probably only tombstones. */
+  cleared?: string
 }
 
 export class CellCounter {
@@ -59,7 +61,7 @@ export class CellCounter {
     }
     if (cell.letter === 'e') return undefined
     const known = this.#keys.get(cell.key)
-    const counts = known ?? { ...zeroByLetter(), t: 0, withTombstones: 0, endsFrom: Infinity }
+    const counts = known ?? { ...zeroByLetter(), t: 0, endsFrom: Infinity }
     if (isFirst) {
       counts[cell.letter]++
       this.#cells++
@@ -92,10 +94,17 @@ export class CellCounter {
     return cell.key
   }
 
-  /** A cell has a tombstone beside other items from now on (1), or not any more (-1). */
-  countTombstone(name: string, by: 1 | -1): void {
-    const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
-    if (counts !== undefined) counts.withTombstones += by
+  /** A cell with a tombstone has changed. `isDoubtful`: it has one now, beside other items. */
+  doubt(name: string, isDoubtful: boolean): void {
+    const counts = this.#keys.get(keyOfCell(name))
+    if (counts === undefined) return
+    if (isDoubtful) (counts.doubtful ??= new Set()).add(name)
+    else counts.doubtful?.delete(name)
+  }
+
+  stoppedClearing(key: string, name: string): void {
+    const counts = this.#keys.get(key)
+    if (counts !== undefined) counts.cleared = name
   }
 
   /** So the next look at the key can begin with this cell. */

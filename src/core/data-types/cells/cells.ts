@@ -16,14 +16,16 @@
  */
 import { GENERATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isOrdered, PART_LETTERS } from '../table.ts'
+import { PART_LETTERS } from '../table.ts'
 import type { PartLetter } from '../table.ts'
 
 const MARK = '\0\xff'
 
 export type Letter = 'e' | PartLetter | 't'
 
-const BY_FIRST_CHARACTER = new Map((['e', ...PART_LETTERS, 't'] as const).map((letter) => [letter.charAt(0), letter]))
+const BY_FIRST_CHARACTER = new Map(
+  (['e', ...PART_LETTERS, 't'] as const).map((letter) => [letter.charAt(0), letter]),
+)
 
 export interface Cell {
   key: string
@@ -126,14 +128,13 @@ export class CellNames {
     const names = this.#names.get(prefix)
     if (names === undefined) this.#names.set(prefix, new Set([name]))
     else names.add(name)
-    if (!isOrdered(cell.letter)) return
     this.#logs ??= new Map()
     const log = this.#logs.get(prefix)
     if (log === undefined) this.#logs.set(prefix, [name])
     else log.push(name)
   }
 
-  /** Of a collection with ranks: the name of each change, in their order. It only grows. */
+  /** The name of each change, in their order. It only grows. */
   log(prefix: string): readonly string[] | undefined {
     return this.#logs?.get(prefix)
   }

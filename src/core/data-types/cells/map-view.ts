@@ -19,7 +19,7 @@ export interface MapView {
   readonly committed: Replica
   /** Names of the key's cells with one letter that may be different from those. */
   changed(key: string, letter: Letter): readonly ReadonlySet<string>[]
-  /** Of a collection with ranks: the same as logs (`CellNames.log`). */
+  /** The same as logs (`CellNames.log`). */
   logs(key: string, letter: Letter): readonly (readonly string[])[]
   /** How the counts of the key's generations differ from the committed ones. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]

@@ -6,7 +6,7 @@ import { isOrdered } from '../table.ts'
 import type { PartLetter } from '../table.ts'
 import type { Cell } from './cells.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
-import { entriesOf, hasShown, hidesNoCell, isTombstone, viewOf } from '../read/reading.ts'
+import { entriesOf, hasShown, hidesNoCell, isTombstone, readCell, viewOf } from '../read/reading.ts'
 
 const CELLS = cellPrefix('').slice(0, 2)
 /** Sorts after every cell. */
@@ -19,19 +19,25 @@ const AFTER_DATABASES = `${CELLS}\0e`
  * Keys with held items in the order of their bytes, from the first one at or after `from`. Keys of other databases only if
  * `from` is one of them.
  */
-export function* keysFrom(replica: Replica, from: string): Generator<string, undefined> {
-  const plain = plainNames(replica, from)
-  const withCells = keysWithCells(replica, from)
-  let name = plain.next().value
-  let key = withCells.next().value
+export function keysFrom(replica: Replica, from: string): Generator<string, undefined> {
+  return mergedNames(plainNames(replica, from), keysWithCells(replica, from))
+}
+
+/** Of two sorted sequences, each name once. */
+export function* mergedNames(
+  some: Iterator<string, undefined>,
+  others: Iterator<string, undefined>,
+): Generator<string, undefined> {
+  let name = some.next().value
+  let key = others.next().value
   while (name !== undefined || key !== undefined) {
     if (key === undefined || (name !== undefined && name < key)) {
       yield name!
-      name = plain.next().value
+      name = some.next().value
     } else {
       yield key
-      if (name === key) name = plain.next().value
-      key = withCells.next().value
+      if (name === key) name = some.next().value
+      key = others.next().value
     }
   }
   return undefined
@@ -62,7 +68,10 @@ function* plainNames(replica: Replica, from: string): Generator<string, undefine
 
 function afterCell(replica: Replica, { key, letter }: Cell): string {
   if (!replica.cellCounts.hasLookalikes) return AFTER_CELLS
-  return cellPrefix(key, letter.slice(0, -1) + String.fromCharCode(letter.charCodeAt(letter.length - 1) + 1))
+  return cellPrefix(
+    key,
+    letter.slice(0, -1) + String.fromCharCode(letter.charCodeAt(letter.length - 1) + 1),
+  )
 }
 
 /** Goes from key to key. */
@@ -116,10 +125,29 @@ export function sizeOfKey(
   if (wallMs >= counts.endsFrom) replica.cellCounts.endsFrom(key, firstEnd(replica, key))
   const view = viewOf(replica)
   if (!hasShown(view, { key, letter, generations: cellGenerations(view, key) }, wallMs)) return 0
-  if (counts.withTombstones === 0 && hidesNoCell(view, key, wallMs)) return counts[letter]
+  if (hidesNoCell(view, key, wallMs)) {
+    return counts[letter] - cancelled(replica, counts.doubtful, cellPrefix(key, letter), wallMs)
+  }
   let size = 0
   for (const _ of entriesOf(view, key, letter, wallMs)) size++
   return size
+}
+
+/** How many cells with this prefix show nothing, because a tombstone cancels their counts. */
+function cancelled(
+  replica: Replica,
+  doubtful: Set<string> | undefined,
+  prefix: string,
+  wallMs: number,
+): number {
+  let count = 0
+  for (const name of doubtful ?? []) {
+    const items = replica.findSiblings(name)
+    // No tombstone has expired at 0. So the cell is visible whatever the clock says.
+    if (readCell(items, 0) !== undefined) doubtful!.delete(name)
+    else if (name.startsWith(prefix) && readCell(items, wallMs) === undefined) count++
+  }
+  return count
 }
 
 /** When the first field or member expires; Infinity if none does. */

@@ -236,7 +236,7 @@ function searchShown(
   const held = counts?.[letter] ?? 0
   if (counts !== undefined && hidesNoCell(view, key, wallMs, generations)) {
     const most = changed.reduce((sum, { size }) => sum + size, 0)
-    if (held > most + counts.withTombstones) return true
+    if (held > most + (counts.doubtful?.size ?? 0)) return true
   }
   const isUnexpired = unexpired(view, key, wallMs)
   const isShown = (name: string): boolean =>
@@ -276,9 +276,21 @@ function entriesBy(cells: typeof cellsWith) {
     const last = after === undefined ? undefined : cellName(key, letter, after)
     const start = cellPrefix(key, letter).length
     const isUnexpired = unexpired(view, key, wallMs)
-    const mayShow = (item: Item): boolean => isVisible(item, wallMs) && isUnexpired(item)
+    const changed = view.changed(key, letter)
+    /** The committed item that has led to the next name. Most cells have no other one, so they need no search. */
+    let found: Item | undefined
+    const mayShow = (item: Item): boolean => {
+      found = isVisible(item, wallMs) && isUnexpired(item) && !isTombstone(item) ? item : undefined
+      return found !== undefined
+    }
+    const itemsOf = (name: string): readonly Item[] =>
+      found?.key === name &&
+      view.committed.isAlone(found) &&
+      !changed.some((names) => names.has(name))
+        ? [found]
+        : view.siblings(name).filter(isUnexpired)
     for (const name of cells(view, { key, letter, after: last }, mayShow)) {
-      const value = readCell(view.siblings(name).filter(isUnexpired), wallMs)
+      const value = readCell(itemsOf(name), wallMs)
       if (value !== undefined) yield { field: name.slice(start), value }
     }
     return undefined

@@ -6,11 +6,12 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import { unexpired } from '../../expiry/expiring.ts'
+import { cellGenerations, unexpired } from '../../expiry/expiring.ts'
 import { recordName } from '../../expiry/generation.ts'
 import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
-import { cellName } from '../cells/cells.ts'
+import { cellName, cellPrefix } from '../cells/cells.ts'
+import { cellsWith } from '../cells/map-view.ts'
 import type { Ranked, Ranks } from '../cells/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { leaveTombstones } from '../counter/resets.ts'
@@ -107,15 +108,37 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 }
 
 export function clearCells(txn: WriteTransaction, key: string): void {
-  for (const letter of PART_LETTERS) {
-    for (const name of txn.cells(key, letter)) {
-      // The tombstones that an earlier commit of this command has left stay as they are.
-      if (txn.siblings(name).every(isTombstone)) continue
-      if (txn.isFull) throw new Unfinished()
-      clearCell(txn, key, name)
-    }
+  const hasCells = cellGenerations(txn, key).length > 0
+  for (const letter of hasCells ? PART_LETTERS : []) {
+    // Tombstones stay, and a delete in steps must not pass all of them again in each commit.
+    const cleared = txn.committed.cellCounts.of(key)?.cleared
+    if (cleared?.startsWith(cellPrefix(key, letter))) clearAfter(txn, key, letter, cleared)
+    clearAfter(txn, key, letter, undefined)
   }
   removeKeyTtl(txn, key)
+}
+
+function clearAfter(
+  txn: WriteTransaction,
+  key: string,
+  letter: PartLetter,
+  after: string | undefined,
+): void {
+  const hasValues = cellGenerations(txn, key).some(
+    ({ counts }) => counts.byLetter[letter] > 0 || counts.old > 0,
+  )
+  if (!hasValues) return
+  let last: string | undefined
+  for (const name of cellsWith(txn, { key, letter, after }, (item) => !isTombstone(item))) {
+    const items = txn.siblings(name)
+    if (items.every(isTombstone)) continue
+    if (txn.isFull) {
+      if (last !== undefined) txn.committed.cellCounts.stoppedClearing(key, last)
+      throw new Unfinished()
+    }
+    clearCell(txn, key, name, items)
+    last = name
+  }
 }
 
 /** Removes the items of a cell, or some of them. */

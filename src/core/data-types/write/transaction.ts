@@ -349,6 +349,11 @@ export class WriteTransaction implements MapView {
     return this.#steps.length
   }
 
+  /** The cells that were changed since a mark. */
+  namesSince(mark: number): string[] {
+    return this.#steps.slice(mark).map(({ item, gone }) => (item ?? gone[0]!).key)
+  }
+
   /** Mutations that were made since a mark, and what they removed. */
   since(mark: number): { dots: Dot[]; removed: Dot[] } {
     const steps = this.#steps.slice(mark)

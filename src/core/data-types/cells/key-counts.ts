@@ -1,0 +1,105 @@
+/**
+ * How many keys each database shows at any moment, in O(log n): those with held items, without those that have ended.
+ * `read/key-ends.ts` keeps the ends up to date.
+ *
+ * Invariant: after a commit, a key has an entry if it has held items and is not visible for ever. So a plain string costs nothing.
+ */
+import { KIND_REGISTER, NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { RangeIndex } from '../../map/range-index.ts'
+import { isCell, isOfKinds, keyOfCell } from './cells.ts'
+import { DATABASE_COUNT, databaseOf } from './databases.ts'
+
+/** The average TTL is exact up to this many keys. Above, it is that of so many, evenly spread. */
+const SAMPLES_MAX = 100
+/** In the place of a database: keys that begin like a cell, which no Redis client sees. */
+const RESERVED = DATABASE_COUNT
+
+interface End {
+  readonly key: string
+  /** Wall-clock milliseconds. */
+  readonly until: number
+}
+
+function compare(a: End, b: End): number {
+  return a.until - b.until || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1)
+}
+
+function placeOf(key: string): number {
+  if (!isCell(key)) return 0
+  const database = databaseOf(key)
+  return database > 0 && database < DATABASE_COUNT ? database : RESERVED
+}
+
+export class KeyCounts {
+  /** Keys whose end may have changed in this commit. */
+  readonly touched = new Set<string>()
+  readonly #heldInAll: () => number
+  /** By database, without database 0. */
+  readonly #held = Array.from({ length: RESERVED + 1 }, () => 0)
+  readonly #byKey = new Map<string, End>()
+  /** By database. */
+  readonly #ends: (RangeIndex<End> | undefined)[] = []
+
+  constructor(heldInAll: () => number) {
+    this.#heldInAll = heldInAll
+  }
+
+  /** An item has come or gone. `keys`: by how much that has changed the number of keys with held items. */
+  count(item: Item, keys: number): void {
+    const key = keyOfCell(item.key)
+    const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isOfKinds(item)
+    if (!isPlain || (this.#byKey.size > 0 && this.#byKey.has(key))) this.touched.add(key)
+    if (keys !== 0 && isCell(key)) this.#held[placeOf(key)]! += keys
+  }
+
+  /** `NEVER` also for a key without held items. */
+  setEnd(key: string, until: number): void {
+    const old = this.#byKey.get(key)
+    if ((old?.until ?? NEVER) === until) return
+    const ends = (this.#ends[placeOf(key)] ??= new RangeIndex({ compare }))
+    if (old !== undefined) ends.delete(old)
+    if (until === NEVER) return void this.#byKey.delete(key)
+    const end = { key, until }
+    this.#byKey.set(key, end)
+    ends.insert(end)
+  }
+
+  hasEnded(key: string, wallMs: number): boolean {
+    return (this.#byKey.get(key)?.until ?? NEVER) <= wallMs
+  }
+
+  visible(database: number, wallMs: number): number {
+    const held =
+      database === 0
+        ? this.#held.reduce((rest, keys) => rest - keys, this.#heldInAll())
+        : this.#held[database]!
+    return held - this.#ended(database, wallMs)
+  }
+
+  /** Visible keys with a TTL. */
+  expiring(database: number, wallMs: number): number {
+    return (this.#ends[database]?.size ?? 0) - this.#ended(database, wallMs)
+  }
+
+  /** One of those, by the rank of its deadline. */
+  expiringAt(database: number, wallMs: number, rank: number): End | undefined {
+    return this.#ends[database]?.at(this.#ended(database, wallMs) + rank)
+  }
+
+  /** Milliseconds; 0 if no key has a TTL. */
+  averageTtl(database: number, wallMs: number): number {
+    const keys = this.expiring(database, wallMs)
+    const samples = Math.min(keys, SAMPLES_MAX)
+    let average = 0
+    for (let at = 0; at < samples; at++) {
+      const rank = Math.floor(((at + 0.5) * keys) / samples)
+      average += (this.expiringAt(database, wallMs, rank)!.until - wallMs) / samples
+    }
+    return average
+  }
+
+  #ended(database: number, wallMs: number): number {
+    return this.#ends[database]?.rank(({ until }) => (until <= wallMs ? -1 : 1)) ?? 0
+  }
+}

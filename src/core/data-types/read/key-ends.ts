@@ -1,0 +1,42 @@
+/** When keys stop being visible, for `cells/key-counts.ts`. */
+import { KIND_REGISTER, NEVER } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { viewOf } from '../cells/map-view.ts'
+import type { MapView } from '../cells/map-view.ts'
+import { expiryOf, kindOf } from './reading.ts'
+
+/** After a commit and after loading. */
+export function updateKeyEnds(replica: Replica, wallMs: number): void {
+  const { keyCounts } = replica
+  if (keyCounts.touched.size === 0) return
+  for (const key of keyCounts.touched) keyCounts.setEnd(key, endOf(replica, key, wallMs))
+  keyCounts.touched.clear()
+}
+
+function endOf(replica: Replica, key: string, wallMs: number): number {
+  if (replica.cellCounts.of(key) === undefined) {
+    const [only, other] = replica.findSiblings(key)
+    if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
+    // Nearly every key with a TTL is a single string.
+    if (other === undefined && only.kind === KIND_REGISTER && !only.hasCounts) {
+      return only.expiry || (replica.generations.of(only)?.deadline ?? NEVER)
+    }
+  }
+  const view = viewOf(replica)
+  const until = visibleUntil(view, key, wallMs)
+  if (until > wallMs) return until
+  // If the clock is set back, the key is visible again.
+  const ended = visibleUntil(view, key, 0)
+  return ended <= wallMs ? ended : 0
+}
+
+/** `from` itself if the key is hidden then. When the value that is shown expires, a concurrent one may follow it. */
+function visibleUntil(view: MapView, key: string, from: number): number {
+  let moment = from
+  while (kindOf(view, key, moment) !== undefined) {
+    const expiry = expiryOf(view, key, moment)
+    if (expiry <= moment) return NEVER
+    moment = expiry
+  }
+  return moment
+}

@@ -1,0 +1,94 @@
+/**
+ * How a write in the making differs from the committed map: in its keys, and in the sizes of its collections. Each change is read
+ * once, so a transaction that counts after each of its writes takes linear time.
+ */
+import { kindOf, keyOfCell, readCellOf, viewOf } from '../../core/data-types/index.ts'
+import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
+import type { PartLetter } from '../../core/data-types/table.ts'
+import { RangeIndex } from '../../core/map/range-index.ts'
+import { isOfDatabase } from './databases.ts'
+
+/** Names that are visible only in the write (1) or only in the committed map (-1). */
+class Differences {
+  sum = 0
+  readonly #byName = new Map<string, number>()
+
+  set(name: string, isNow: boolean, wasBefore: boolean): void {
+    const difference = Number(isNow) - Number(wasBefore)
+    this.sum += difference - (this.#byName.get(name) ?? 0)
+    this.#byName.set(name, difference)
+  }
+}
+
+/** Of one database. */
+export class UncommittedKeys {
+  readonly #txn: WriteTransaction
+  readonly #database: number
+  readonly #differences = new Differences()
+  /** Keys that the committed map does not show. */
+  readonly #added = new RangeIndex<{ key: string }>({
+    compare: (a, b) => (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
+  })
+  readonly #isAdded = new Set<string>()
+  #mark: number | undefined
+
+  constructor(txn: WriteTransaction, database: number) {
+    this.#txn = txn
+    this.#database = database
+  }
+
+  /** How many more keys are visible. */
+  get growth(): number {
+    this.#catchUp()
+    return this.#differences.sum
+  }
+
+  /** In their order. Some may have been deleted again. */
+  *addedFrom(from: string): Generator<string, undefined> {
+    this.#catchUp()
+    for (const { key } of this.#added.from((one) => (one.key < from ? -1 : 1))) yield key
+    return undefined
+  }
+
+  #catchUp(): void {
+    const txn = this.#txn
+    const names = this.#mark === undefined ? txn.namesChanged() : txn.namesSince(this.#mark)
+    const before = viewOf(txn.committed)
+    for (const key of new Set(Array.from(names, keyOfCell))) {
+      if (!isOfDatabase(this.#database, key)) continue
+      const wasThere = kindOf(before, key, txn.wall) !== undefined
+      this.#differences.set(key, kindOf(txn, key, txn.wall) !== undefined, wasThere)
+      if (wasThere || this.#isAdded.has(key)) continue
+      this.#isAdded.add(key)
+      this.#added.insert({ key })
+    }
+    this.#mark = txn.mark()
+  }
+}
+
+interface Parts {
+  differences: Differences
+  /** How much of each log is in them. */
+  read: Map<readonly string[], number>
+}
+
+/** By view, then by letter and key. */
+const PARTS = new WeakMap<MapView, Map<string, Parts>>()
+
+/** How many more parts a collection shows than the committed one, if no TTL hides or shows any. */
+export function growthOf(view: MapView, key: string, letter: PartLetter, wall: number): number {
+  const logs = view.logs(key, letter)
+  if (logs.length === 0) return 0
+  const all = PARTS.get(view) ?? new Map<string, Parts>()
+  const parts = all.get(letter + key) ?? { differences: new Differences(), read: new Map() }
+  PARTS.set(view, all.set(letter + key, parts))
+  const before = viewOf(view.committed)
+  for (const log of logs) {
+    for (const name of log.slice(parts.read.get(log))) {
+      const shows = (one: MapView): boolean => readCellOf(one, key, name, wall) !== undefined
+      parts.differences.set(name, shows(view), shows(before))
+    }
+    parts.read.set(log, log.length)
+  }
+  return parts.differences.sum
+}

@@ -1,0 +1,21 @@
+/** What a replica counts without reading must be what a reader finds. */
+import { entriesOf, kindOf, sizeOfKey, viewOf } from '../../../src/core/data-types/index.ts'
+import { PART_LETTERS } from '../../../src/core/data-types/table.ts'
+import type { Replica } from '../../../src/core/map/replica.ts'
+import { CheckFailure } from '../../support/checks/check-failure.ts'
+
+/** `keys`: all that were ever written. */
+export function checkCounts(replica: Replica, keys: Iterable<string>, wall: number): void {
+  const view = viewOf(replica)
+  const same = (what: string, counted: number, found: number): void => {
+    if (counted !== found) throw new CheckFailure('counts', `${what}: ${counted}, not ${found}`)
+  }
+  const visible = [...keys].filter((key) => kindOf(view, key, wall) !== undefined)
+  same('DBSIZE', replica.keyCounts.visible(0, wall), visible.length)
+  for (const key of visible) {
+    for (const letter of PART_LETTERS) {
+      const { length } = [...entriesOf(view, key, letter, wall)]
+      same(`the size of ${key}`, sizeOfKey(replica, key, letter, wall), length)
+    }
+  }
+}
