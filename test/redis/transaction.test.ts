@@ -62,8 +62,8 @@ describe('a transaction of a Redis client', () => {
     'leaves no write, event, message or database behind if the map refuses it': `
       other: SUBSCRIBE news                     *["subscribe" "news" :1]
       MULTI; SET a 1; SELECT 1; PUBLISH news x  +OK; +QUEUED; +QUEUED; +QUEUED
-      SET ${'k'.repeat(1020)} 1                 +QUEUED
-      EXEC                                      -ERR the key and the field or member together have 1025 bytes, at most 1024 are possible
+      SET ${'k'.repeat(1025)} 1                 +QUEUED
+      EXEC                                      -ERR the key has 1025 bytes, at most 1024 are possible
       other:                                    (nothing)
       INCR a                                    :1  incrby a`,
     'has its own messages inside its answer': `

@@ -2,6 +2,7 @@
 import type { ImportedKey } from '../../control/format/import-json.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../control/format/limits.ts'
 import { cellName } from '../../core/data-types/cells/cells.ts'
+import { countedLength } from '../../core/map/key-length.ts'
 import { latin1Of } from '../../latin1.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
@@ -23,9 +24,9 @@ function excessOf({ key, siblings, operations }: ImportedKey): string | undefine
     field = Math.max(field ?? 0, one.field.length)
     value = Math.max(value, one.value.length)
   }
-  const cell = field === undefined ? 0 : cellName(latin1Of(key), 'f').length + field
+  const cell = field === undefined ? 0 : countedLength(cellName(latin1Of(key), 'f')) + field
   return (
-    over('the key has', key.length, KEY_BYTES_MAX) ??
+    over('the key has', countedLength(latin1Of(key)), KEY_BYTES_MAX) ??
     over('the key and the field or member together have', cell, KEY_BYTES_MAX) ??
     over('the value has', value, VALUE_BYTES_MAX)
   )

@@ -6,7 +6,9 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyRequest } from 'fastify'
+import { countedLength } from '../../core/map/key-length.ts'
 import { HearsayError } from '../../errors.ts'
+import { latin1Of } from '../../latin1.ts'
 import { KEY_BYTES_MAX } from '../format/limits.ts'
 import { percentDecode } from '../format/percent.ts'
 
@@ -49,9 +51,10 @@ export function keyOf(request: FastifyRequest): Uint8Array {
   if (key.length === 0) {
     throw new HearsayError('EMPTY_KEY', 'the key is empty; a key has at least one byte')
   }
-  if (key.length <= KEY_BYTES_MAX) return key
+  const length = key.length <= KEY_BYTES_MAX ? key.length : countedLength(latin1Of(key))
+  if (length <= KEY_BYTES_MAX) return key
   throw new HearsayError(
     'KEY_TOO_LARGE',
-    `the key is ${key.length} bytes long; at most ${KEY_BYTES_MAX} are allowed`,
+    `the key is ${length} bytes long; at most ${KEY_BYTES_MAX} are allowed`,
   )
 }

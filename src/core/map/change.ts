@@ -24,7 +24,7 @@ import { updateKeyEnds } from '../data-types/read/key-ends.ts'
 import { updateOrders } from '../data-types/read/ordered.ts'
 import { renewedIn } from '../data-types/write/renewed.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import { KIND_REGISTER, sizeOf, winnerFirst } from './item.ts'
+import { isOfFormat2, KIND_REGISTER, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
@@ -170,7 +170,7 @@ export class Change {
   #insert(item: Item): void {
     this.added.add(item)
     this.#hasKinds ||= isOfKinds(item)
-    this.#hasFormat2 ||= item.generation !== undefined
+    this.#hasFormat2 ||= isOfFormat2(item)
     this.#growth += sizeOf(item)
     this.counts.count(item, 1)
     const byKey = this.#addedByKey.get(item.key)

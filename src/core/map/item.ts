@@ -11,6 +11,7 @@ import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES, isCounter } from '../dots/dot.ts'
 import type { Dot } from '../dots/dot.ts'
+import { countedLength, isLongName, KEY_BYTES_MAX } from './key-length.ts'
 import { Slab } from './slabs.ts'
 import type { Place, Slabs } from './slabs.ts'
 import { Envelope } from '../wire/messages.ts'
@@ -21,7 +22,7 @@ export type { Dot } from '../dots/dot.ts'
  * Limits of the protocol. They are the same on every daemon of every version. A configured limit applies only to local
  * writes.
  */
-export const KEY_BYTES_MAX = 1024
+export { KEY_BYTES_MAX }
 /** Of the name of a cell. Format 1 has none above `KEY_BYTES_MAX`. */
 export const NAME_BYTES_MAX = 4096
 export const FIELD_BYTES_MAX = 1024
@@ -190,6 +191,11 @@ export class Item implements Dot, Stamp {
   }
 }
 
+/** Whether daemons of format 1 could not read it. */
+export function isOfFormat2({ generation, key }: Item): boolean {
+  return generation !== undefined || isLongName(key)
+}
+
 export interface NewItem extends Dot, Stamp {
   key: string
   value: Uint8Array
@@ -248,7 +254,10 @@ function withinBounds(fields: Envelope): fields is WholeEnvelope {
     isCounter(fields.counter) &&
     key !== undefined &&
     key.length > 0 &&
-    key.length <= (generation === undefined ? KEY_BYTES_MAX : NAME_BYTES_MAX) &&
+    key.length <= NAME_BYTES_MAX &&
+    (key.length <= KEY_BYTES_MAX ||
+      generation !== undefined ||
+      countedLength(toBinary(key)) <= KEY_BYTES_MAX) &&
     (generation === undefined ||
       generation.length === 0 ||
       generation.length === GENERATION_BYTES) &&

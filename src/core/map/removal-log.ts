@@ -47,6 +47,10 @@ export class RemovalLog {
     while (this.#byMutation.size > REMOVALS_MAX || this.#bytes > bytesMax) this.#forgetOldest()
   }
 
+  clear(): void {
+    while (this.#byMutation.size > 0) this.#forgetOldest()
+  }
+
   #forgetOldest(): void {
     const oldest = this.#oldestFirst[this.#first]!
     this.#oldestFirst[this.#first++] = undefined

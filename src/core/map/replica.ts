@@ -21,7 +21,7 @@ import { KeyCounts } from '../data-types/cells/key-counts.ts'
 import { Orders } from '../data-types/cells/orders.ts'
 import { GenerationIndex } from '../expiry/generation-index.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
-import { compareDots, compareStamps, sizeOf, winnerFirst } from './item.ts'
+import { compareDots, compareStamps, isOfFormat2, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { MemoryBound } from './memory-bound.ts'
 import { RangeIndex } from './range-index.ts'
@@ -314,7 +314,7 @@ export class Replica {
   }
 
   #countGeneration(item: Item, by: 1 | -1): void {
-    if (item.generation !== undefined) this.#ofFormat2 += by
+    if (isOfFormat2(item)) this.#ofFormat2 += by
     if (item.expiry !== 0) this.#expiring += by
     this.generations.count(item, by)
     this.orders.count(item, by)

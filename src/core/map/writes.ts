@@ -24,6 +24,7 @@ import {
   sizeOf,
 } from './item.ts'
 import type { Dot, Format, Hash, Item, Stamp } from './item.ts'
+import { countedLength, isLongName, longNameMessage } from './key-length.ts'
 import { SUPERSEDES_MAX } from './delta.ts'
 import type { Delta } from './delta.ts'
 
@@ -71,8 +72,8 @@ export function refuseBySize(mutation: LocalMutation, limits: WriteLimits): Refu
   const { key, value } = mutation
   if (key.length === 0)
     return { code: 'EMPTY_KEY', message: 'the key is empty: give at least one byte' }
-  if (key.length > KEY_BYTES_MAX) {
-    const message = `the key has ${key.length} bytes, at most ${KEY_BYTES_MAX} are possible`
+  if (isLongName(key) && countedLength(key) > KEY_BYTES_MAX) {
+    const message = `the key has ${countedLength(key)} bytes, at most ${KEY_BYTES_MAX} are possible`
     return { code: 'KEY_TOO_LARGE', message }
   }
   if (parseCell(key) !== undefined) {
@@ -97,7 +98,9 @@ export function applyWrite(
   limits: WriteLimits,
 ): { results: LocalResult[]; deltas: Delta[] } | Refusal {
   const refusal =
-    refuseByState(change, mutations, writer, limits) ?? refuseByMemory(change, mutations)
+    refuseByFormat(change, mutations) ??
+    refuseByState(change, mutations, writer, limits) ??
+    refuseByMemory(change, mutations)
   if (refusal !== undefined) return refusal
   const results: LocalResult[] = []
   const deltas: Delta[] = []
@@ -107,6 +110,11 @@ export function applyWrite(
     results.push(result)
   }
   return { results, deltas }
+}
+
+function refuseByFormat(change: Change, mutations: readonly LocalMutation[]): Refusal | undefined {
+  if (change.format > 1 || !mutations.some(({ key }) => isLongName(key))) return undefined
+  return { code: 'KEY_TOO_LARGE', message: longNameMessage(change.replica.whyFormat1()) }
 }
 
 function refuseByState(

@@ -201,6 +201,8 @@ export class FormatSwitch {
       this.#isReverting = false
       this.#isShared = true
       replica.format = 1
+      // It may have names that format 1 refuses, and no peer has what was deleted.
+      replica.removals.clear()
       this.#host.store()
       const message = 'went back to format 1, which no peer had left'
       this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
@@ -220,7 +222,7 @@ export class FormatSwitch {
     if (key === this.#obstacle) return
     this.#obstacle = key
     const message =
-      'this daemon cannot join a fleet of format 1, which cannot hold one of its keys: upgrade the fleet, or delete its sorted sets, lists and float counters'
+      'this daemon cannot join a fleet of format 1, which cannot hold one of its keys: upgrade the fleet, or delete its sorted sets, lists, float counters and keys of nearly 1,024 bytes'
     this.#host.emit({ type: 'log', level: 'warn', message, fields: { code: 'NEEDS_UPGRADE', key } })
   }
 }

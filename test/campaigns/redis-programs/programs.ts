@@ -25,12 +25,7 @@ const ROWS: [name: string, from: string, trial: Program['trial'], remark?: strin
   ['unstorage', 'unstorage', 'mjs unstorage'],
   ['cache-manager', 'cache-manager', 'mjs cache-manager', 'keys have at most 1 KiB'],
   ['django-redis', 'python3-django-redis', 'py django_redis', `${FLUSH}; ${LOCKS}`],
-  [
-    'Rails cache',
-    'ruby-activesupport',
-    'rb rails_cache',
-    `${FLUSH}; keys near 1 KiB fail outside database 0`,
-  ],
+  ['Rails cache', 'ruby-activesupport', 'rb rails_cache', FLUSH],
   ['Symfony cache', 'php-symfony-cache', 'php symfony', FLUSH],
   ['Symfony cache with tags', 'php-symfony-cache', 'php symfony_tags'],
   ['Laravel cache and limiter', 'php-illuminate-cache', 'php laravel', `${FLUSH}; ${LOCKS}`],

@@ -1,6 +1,9 @@
 /** The switch of a fleet to format 2 (E13), in simulated fleets. */
 import assert from 'node:assert/strict'
-import { incrementFloat } from '../../../src/core/data-types/types/counter.ts'
+import { prefixOf } from '../../../src/core/data-types/cells/databases.ts'
+import { removeKey } from '../../../src/core/data-types/write/key-writes.ts'
+import { setString } from '../../../src/core/data-types/types/string.ts'
+import { increment, incrementFloat } from '../../../src/core/data-types/types/counter.ts'
 import { pushElements } from '../../../src/core/data-types/types/list.ts'
 import { setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import type { Command } from '../../../src/core/data-types/write/transaction.ts'
@@ -10,10 +13,14 @@ import type { SimNode } from '../../support/fleet.ts'
 const SETTLE_MS = 5 * 60_000
 const KEYS = ['string', 'lease', 'counter', 'hash', 'set', 'kept']
 
+const LONG_KEY = prefixOf(1) + 'k'.repeat(1024)
+
 const NEW_TYPES: Record<string, Command<unknown>> = {
   'sorted sets': (txn) => setScore(txn, 'new', 'a', 1),
   lists: (txn) => pushElements(txn, 'new', 'left', [Uint8Array.of(1)]),
   'float counters': (txn) => incrementFloat(txn, 'new', '0.5'),
+  'outside of database 0, keys of nearly 1024 bytes': (txn) =>
+    setString(txn, LONG_KEY, Uint8Array.of(1), 0, {}),
 }
 
 function oldFleet(nodes: number, isStar = false): RedisFleet {
@@ -109,6 +116,9 @@ describe('the switch to format 2', () => {
     for (const node of fleet.nodes) fleet.start(node)
     fill(fleet, seed)
     run(fleet, seed, 'SADD gone a', 'PEXPIRE gone 1')
+    fleet.command(seed, (txn) => increment(txn, LONG_KEY, 1n))
+    fleet.command(seed, (txn) => removeKey(txn, LONG_KEY))
+    fleet.pass(500)
     assert.equal(seed.live.replica.format, 2)
     const before = views(fleet, seed)
     fleet.connect(seed, old)

@@ -6,6 +6,7 @@ import { cellName, isCell } from '../../../core/data-types/cells/cells.ts'
 import { DATABASE_COUNT, prefixOf } from '../../../core/data-types/cells/databases.ts'
 import { COLLECTIONS } from '../../../core/data-types/table.ts'
 import type { Collection, CollectionType } from '../../../core/data-types/table.ts'
+import { countedLength } from '../../../core/map/key-length.ts'
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
 import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
 
@@ -126,14 +127,14 @@ export class Converter {
     }
     if (name === '') return skipped('key', ' without a name')
     if (database === 0 && isCell(name)) return skipped('key', ' beginning with the bytes 00 ff')
-    if (this.#fullName(key).length > KEY_BYTES_MAX) return skipped('key', LONG_NAME)
+    if (countedLength(this.#fullName(key)) > KEY_BYTES_MAX) return skipped('key', LONG_NAME)
     return value.type === 'string' && value.bytes.length > VALUE_BYTES_MAX ? TOO_LARGE : undefined
   }
 
   *#parts(key: string, type: CollectionType, entries: Iterable<Entry>): Generator<Entry[]> {
     const nameBytesMax =
       KEY_BYTES_MAX -
-      cellName(key, type.letter).length -
+      countedLength(cellName(key, type.letter)) -
       (type.name === undefined ? ELEMENT_NAME_BYTES : 0)
     let part: Entry[] = []
     let bytes = 0

@@ -5,8 +5,9 @@
  */
 import { NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { isLongName } from '../../map/key-length.ts'
 import type { Replica } from '../../map/replica.ts'
-import { keyOfCell, parseCell } from '../cells/cells.ts'
+import { cellName, isRecordName, keyOfCell, parseCell } from '../cells/cells.ts'
 import { BY_LETTER, isPartLetter } from '../table.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
 import { Unfinished } from '../write/transaction.ts'
@@ -69,12 +70,20 @@ export function convertTimed(
  */
 export function revertingToFormat1(blocked: (key: string) => void): Command<void> {
   let generations: Generation[] | undefined
+  let tombstones: Item[] | undefined
   let at = 0
   let last: string | undefined
   return (txn) => {
     const obstacle = generations === undefined ? keyOfFormat2(txn.committed, txn.wall) : undefined
     if (obstacle !== undefined) return blocked(obstacle)
     generations ??= [...txn.committed.generations.all()]
+    // Format 1 cannot hold these, and no peer has seen what they cancel.
+    tombstones ??= longTombstones(txn.committed)
+    for (; tombstones.length > 0; tombstones.pop()) {
+      if (txn.isFull) throw new Unfinished()
+      const item = tombstones.at(-1)!
+      if (txn.siblings(item.key).includes(item)) txn.mutate(item.key, [item])
+    }
     for (; at < generations.length; at++) {
       const generation = generations[at]!
       const { key, deadline, name: records } = generation
@@ -111,10 +120,26 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
   }
 }
 
+function longTombstones(replica: Replica): Item[] {
+  const found: Item[] = []
+  for (const item of replica.fromKey(''))
+    if (isLongName(item.key) && isTombstone(item)) found.push(item)
+  return found
+}
+
+/** Also the cell that format 1 would need for the TTL of a counter. */
+function hasLongName(replica: Replica, item: Item): boolean {
+  if (isRecordName(item.key) || isTombstone(item)) return false
+  if (isLongName(item.key)) return true
+  if (!item.hasCounts || !isLongName(cellName(keyOfCell(item.key), 't'))) return false
+  return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
+}
+
 /** One that has not expired. */
 function keyOfFormat2(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
-    if (item.generation === undefined || !needsFormat2(item)) continue
+    const isNewType = item.generation !== undefined && needsFormat2(item)
+    if (!isNewType && !hasLongName(replica, item)) continue
     if ((replica.generations.of(item)?.deadline ?? NEVER) > wall) return keyOfCell(item.key)
   }
   return undefined
@@ -123,7 +148,9 @@ function keyOfFormat2(replica: Replica, wall: number): string | undefined {
 function needsFormat2(item: Item): boolean {
   const letter = parseCell(item.key)?.letter
   if (isPartLetter(letter) && BY_LETTER[letter].format > 1) return true
-  return item.hasCounts && [...countsOf(item).plus.values()].some(({ decimal }) => decimal !== undefined)
+  return (
+    item.hasCounts && [...countsOf(item).plus.values()].some(({ decimal }) => decimal !== undefined)
+  )
 }
 
 function isCounting({ hasCounts }: Item): boolean {

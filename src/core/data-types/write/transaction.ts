@@ -18,12 +18,13 @@ import {
   winnerFirst,
 } from '../../map/item.ts'
 import type { Dot, Format, Hash, Item, Lifetime, Stamp } from '../../map/item.ts'
+import { countedLength, isLongName, longNameMessage } from '../../map/key-length.ts'
 import { noMemoryFor, SMALL_BYTES } from '../../map/request-memory.ts'
 import type { Footprint } from '../../map/request-memory.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { WriteLimits, Writer } from '../../map/writes.ts'
 import type { Refusal } from '../../map/refusal.ts'
-import { CellNames, cellPrefix, isCell, isRecordName } from '../cells/cells.ts'
+import { CellNames, cellPrefix, isCell, isRecordName, parseCell } from '../cells/cells.ts'
 import type { Letter } from '../cells/cells.ts'
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
@@ -264,10 +265,7 @@ export class WriteTransaction implements MapView {
   }
 
   #mutate(name: string, gone: readonly Item[], kept: readonly Item[], cell?: NewCell): void {
-    if (name.length > KEY_BYTES_MAX && !isRecordName(name)) {
-      const message = `the key and the field or member together have ${name.length} bytes, at most ${KEY_BYTES_MAX} are possible`
-      throw new RefusedWrite('KEY_TOO_LARGE', message)
-    }
+    if (isLongName(name) && !isRecordName(name)) this.#checkLongName(name)
     this.#mayShow(name)
     const item = cell && this.#make(name, gone, cell)
     if (item !== undefined) this.#add({ dot: item, item, gone: gone.slice(0, SUPERSEDES_MAX) })
@@ -280,6 +278,17 @@ export class WriteTransaction implements MapView {
     this.#names.add(name)
     const all = item === undefined ? kept : [...kept, item]
     this.#cells.set(name, all.length > 1 ? all.toSorted(winnerFirst) : all)
+  }
+
+  #checkLongName(name: string): void {
+    const length = countedLength(name)
+    if (length > KEY_BYTES_MAX) {
+      const what = parseCell(name) ? 'the key and the field or member together have' : 'the key has'
+      const message = `${what} ${length} bytes, at most ${KEY_BYTES_MAX} are possible`
+      throw new RefusedWrite('KEY_TOO_LARGE', message)
+    }
+    if (this.format > 1) return
+    throw new RefusedWrite('KEY_TOO_LARGE', longNameMessage(this.committed.whyFormat1()))
   }
 
   /** A new TTL can show what was hidden, too. */
