@@ -56,9 +56,15 @@ export function creatorOf(generation: string): Dot {
   return { actor: generation.slice(0, ACTOR_BYTES), counter }
 }
 
+/** The latest one. A large write asks for it with every cell, and the same string is hashed only once. */
+let record = { key: '', generation: '', name: cellName('', 'e') }
+
 /** The cell with the expiry records of a generation. */
 export function recordName(key: string, generation: string): string {
-  return cellName(key, 'e', generation)
+  if (record.key !== key || record.generation !== generation) {
+    record = { key, generation, name: cellName(key, 'e', generation) }
+  }
+  return record.name
 }
 
 /** The latest deadline of some items (E3). */

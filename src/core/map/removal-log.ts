@@ -8,7 +8,7 @@
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { RangeIndex } from './range-index.ts'
-import { compareDots, dotText } from './item.ts'
+import { compareDots } from './item.ts'
 import type { Dot } from './item.ts'
 
 /** About 300 bytes each: at most some 20 MiB. Above that the oldest are forgotten. */
@@ -26,7 +26,8 @@ export class RemovalLog {
   readonly #byMutation = new RangeIndex<Removal>({
     compare: (a, b) => compareDots(a, b) || compareDots(a.removed, b.removed),
   })
-  readonly #byRemoved = new Map<string, Removal>()
+  /** By the actor and the counter of what was removed. */
+  readonly #byRemoved = new Map<ActorId, Map<number, Removal>>()
   /** A queue that begins at `#first`. A Set would search past all its deleted entries for each new one. */
   #oldestFirst: (Removal | undefined)[] = []
   #first = 0
@@ -41,7 +42,10 @@ export class RemovalLog {
   add(removal: Removal): void {
     if (!this.#byMutation.insert(removal)) return
     this.#oldestFirst.push(removal)
-    this.#byRemoved.set(dotText(removal.removed), removal)
+    const { actor, counter } = removal.removed
+    const ofActor = this.#byRemoved.get(actor) ?? new Map<number, Removal>()
+    if (ofActor.size === 0) this.#byRemoved.set(actor, ofActor)
+    ofActor.set(counter, removal)
     this.#bytes += sizeOf(removal)
     const bytesMax = Math.max(0, this.#bytesMax())
     while (this.#byMutation.size > REMOVALS_MAX || this.#bytes > bytesMax) this.#forgetOldest()
@@ -56,8 +60,10 @@ export class RemovalLog {
     this.#oldestFirst[this.#first++] = undefined
     this.#bytes -= sizeOf(oldest)
     this.#byMutation.delete(oldest)
-    const text = dotText(oldest.removed)
-    if (this.#byRemoved.get(text) === oldest) this.#byRemoved.delete(text)
+    const { actor, counter } = oldest.removed
+    const ofActor = this.#byRemoved.get(actor)
+    if (ofActor?.get(counter) === oldest) ofActor.delete(counter)
+    if (ofActor?.size === 0) this.#byRemoved.delete(actor)
     if (this.#first < REMOVALS_MAX) return
     this.#oldestFirst = this.#oldestFirst.slice(this.#first)
     this.#first = 0
@@ -65,7 +71,7 @@ export class RemovalLog {
 
   /** The delete that removed an item, if it is remembered. */
   of(removed: Dot): Dot | undefined {
-    return this.#byRemoved.get(dotText(removed))
+    return this.#byRemoved.get(removed.actor)?.get(removed.counter)
   }
 
   /** Removals by mutations of `actor` with counters in [from, to], ascending. */

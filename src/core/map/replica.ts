@@ -310,6 +310,7 @@ export class Replica {
   /** Only for `Change`, after its last step. */
   settle(): void {
     this.generations.settle()
+    this.#slabs.compact()
     if (this.hasFormat2) this.format = 2
   }
 

@@ -63,6 +63,9 @@ export interface Place {
 export class Slabs {
   readonly #move: (place: Place) => void
   #newest = new Slab(this, SLAB_BYTES_MIN)
+  /** Sparse slabs that have lost envelopes since the latest `compact`, and before it. */
+  #released = new Set<Slab>()
+  #releasedBefore = new Set<Slab>()
 
   /** @param move calls `add` again for the owner of the envelope at this place; a released one has no owner */
   constructor(move: (place: Place) => void) {
@@ -84,7 +87,17 @@ export class Slabs {
   /** Releases the envelope at a place. */
   release({ slab, at }: Place): void {
     slab.live -= LENGTH_BYTES + slab.lengthAt(at)
-    if (slab !== this.#newest) this.#evacuateIfSparse(slab)
+    if (slab.live * 2 < slab.bytes.length) this.#released.add(slab)
+  }
+
+  /** After each commit. A slab waits for one more, because a large delete would remove what was just moved. */
+  compact(): void {
+    if (this.#released.size + this.#releasedBefore.size === 0) return
+    const due = this.#releasedBefore
+    this.#releasedBefore = this.#released
+    this.#released = new Set()
+    for (const slab of due) if (slab !== this.#newest) this.#evacuateIfSparse(slab)
+    for (const slab of this.#releasedBefore) if (slab.live === 0) this.#releasedBefore.delete(slab)
   }
 
   #evacuateIfSparse(slab: Slab): void {

@@ -27,6 +27,8 @@ class Tenants {
   }
 
   check(): void {
+    this.slabs.compact()
+    this.slabs.compact()
     const used = new Set<Slab>()
     let bytes = 0
     for (const { envelope, place } of this.all) {

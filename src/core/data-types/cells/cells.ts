@@ -43,10 +43,22 @@ export function isOfKinds({ key, hasCounts }: Item): boolean {
   return hasCounts || isCell(key)
 }
 
+/**
+ * The latest key that was named, and the latest that was parsed. Each cell of a large write passes here many times, and the same
+ * string is hashed only once for all the maps that it is looked up in.
+ */
+let prefixes = { key: '', byLetter: new Map<string, string>() }
+let parsed: { prefix: string; key: string; letter: PartLetter } | undefined
+
 /** The beginning of the names of all cells of a key, or of those with one letter. */
 export function cellPrefix(key: string, letter = ''): string {
-  const escaped = key.includes('\0') ? key.replaceAll('\0', MARK) : key
-  return `${MARK}${escaped}\0${letter}`
+  if (key !== prefixes.key) prefixes = { key, byLetter: new Map() }
+  let prefix = prefixes.byLetter.get(letter)
+  if (prefix === undefined) {
+    const escaped = key.includes('\0') ? key.replaceAll('\0', MARK) : key
+    prefixes.byLetter.set(letter, (prefix = `${MARK}${escaped}\0${letter}`))
+  }
+  return prefix
 }
 
 export function cellName(key: string, letter: Letter, field = ''): string {
@@ -56,6 +68,9 @@ export function cellName(key: string, letter: Letter, field = ''): string {
 /** `undefined` for the plain name of a key. */
 export function parseCell(name: string): Cell | undefined {
   if (!isCell(name)) return undefined
+  if (parsed !== undefined && name.startsWith(parsed.prefix)) {
+    return { key: parsed.key, letter: parsed.letter, field: name.slice(parsed.prefix.length) }
+  }
   let end = name.indexOf('\0', MARK.length)
   while (end !== -1 && name[end + 1] === '\xff') end = name.indexOf('\0', end + 2)
   const letter = end === -1 ? undefined : BY_FIRST_CHARACTER.get(name.charAt(end + 1))
@@ -63,11 +78,16 @@ export function parseCell(name: string): Cell | undefined {
   const field = name.slice(end + 1 + letter.length)
   if (letter === 't' && field !== '') return undefined
   if (letter === 'e' && field.length !== GENERATION_BYTES) return undefined
-  return { key: name.slice(MARK.length, end).replaceAll(MARK, '\0'), letter, field }
+  const key = name.slice(MARK.length, end).replaceAll(MARK, '\0')
+  if (letter !== 'e' && letter !== 't') {
+    parsed = { prefix: name.slice(0, name.length - field.length), key, letter }
+  }
+  return { key, letter, field }
 }
 
 /** `cellPrefix` of a name that was parsed. */
-export function prefixOfCell(name: string, { field }: Cell): string {
+export function prefixOfCell(name: string, { key, letter, field }: Cell): string {
+  if (parsed?.key === key && parsed.letter === letter) return parsed.prefix
   return name.slice(0, name.length - field.length)
 }
 
