@@ -4,7 +4,7 @@ import { Fleet } from '../support/daemons.ts'
 import { Pair } from './costs/pair.ts'
 import type { Cost, Mode } from './costs/pair.ts'
 import type { Usage } from './costs/probe.ts'
-import { ROWS } from './costs/rows.ts'
+import { isBulk, ROWS } from './costs/rows.ts'
 import type { Row } from './costs/rows.ts'
 
 const USAGE = `npm run costs -- [--only PATTERN] [--small N] [--large N]
@@ -42,9 +42,10 @@ const CPU_MS_MIN = 0.1
 const TRIES = 3
 
 function cliffOf({ cost }: Row, small: Usage, large: Usage): string | undefined {
-  const mayGrow = cost === 'linear' || cost === 'bulk' ? SIZES[1] / SIZES[0] : 1
+  const mayGrow = cost === 'flat' || cost === 'session' ? 1 : SIZES[1] / SIZES[0]
   if (large.cpuMs > GROWTH_MAX * mayGrow * Math.max(small.cpuMs, CPU_MS_MIN)) return 'CLIFF'
-  return cost !== 'linear' && large.stallMs > STALL_MS_MAX ? 'STALL' : undefined
+  const mayStall = cost === 'linear' || cost === 'combining'
+  return !mayStall && large.stallMs > STALL_MS_MAX ? 'STALL' : undefined
 }
 
 function columns(name: string, where: string, cells: string[], remark = ''): string {
@@ -63,7 +64,7 @@ async function walk(row: Row, mode: Mode, [few, many]: Pair[]): Promise<number> 
     sides.map((side) => cliffOf(row, small[side], large[side]))
   const small = await few!.measure(row, mode)
   let large = await many!.measure(row, mode)
-  for (let n = 1; n < TRIES && row.cost !== 'bulk' && cliffs(small, large).some(Boolean); n++) {
+  for (let n = 1; n < TRIES && !isBulk(row) && cliffs(small, large).some(Boolean); n++) {
     large = await many!.measure(row, mode)
   }
   const found = cliffs(small, large)
@@ -84,7 +85,7 @@ try {
   console.log(columns('', '', [...SIZES.map((size) => `ms, ${size}`), 'growth', 'stall, ms']))
   let cliffs = 0
   for (const row of ROWS.filter((one) => new RegExp(values.only).test(nameOf(one)))) {
-    const isAlone = row.cost === 'session' || row.cost === 'bulk'
+    const isAlone = row.cost === 'session' || isBulk(row)
     const modes: Mode[] = isAlone ? ['alone'] : ['alone', 'MULTI', 'script']
     for (const mode of modes) cliffs += await walk(row, mode, pairs)
   }

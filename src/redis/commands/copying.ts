@@ -1,8 +1,11 @@
 /** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
 import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import type { PartLetter } from '../../core/data-types/table.ts'
 import {
   addMember,
   cellName,
+  cellPrefix,
+  entriesInOrder,
   kindOf,
   MODULES,
   readCellOf,
@@ -15,7 +18,6 @@ import {
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { namesAt } from './collections.ts'
 import { write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import { coreKey } from '../db/databases.ts'
@@ -26,6 +28,9 @@ import { bytesAt, endOf, isThere } from '../db/values.ts'
 
 /** Called again if it throws `Unfinished`. */
 type Step = (txn: WriteTransaction) => void
+
+/** Names that are read at a time. */
+const PAGE = 500
 
 /** Deletes a key once: what is put in its place must stay when the command is called again. */
 function emptying(key: string): Step {
@@ -38,7 +43,7 @@ function emptying(key: string): Step {
 
 /**
  * Each field or member is read when its turn comes, and a RENAME takes it away in the same commit. So nothing is lost that others
- * write to the old key between the commits: it stays there.
+ * write to the old key between the commits: it stays there, or moves with the rest.
  */
 function transferring(from: string, to: string, takesAway: boolean): Step {
   const empty = emptying(to)
@@ -64,11 +69,10 @@ function transferringCells(
   const kind = kindOf(txn, from, txn.wall)
   if (!isCollection(kind)) return undefined
   const { letter } = COLLECTIONS[kind]
-  const fields = namesAt(txn, from, letter)
   const until = endOf(txn, from)
   const progress = {}
   let hasEnd = until === 0
-  return putting(fields, (now, field) => {
+  return inPages(txn, from, letter, (now, field) => {
     const value = readCellOf(now, from, cellName(from, letter, field), now.wall)
     if (value === undefined) return
     MODULES[kind].copy(now, to, field, value)
@@ -77,6 +81,40 @@ function transferringCells(
     hasEnd = true
     if (takesAway) removeCell(now, from, letter, field)
   })
+}
+
+/** For the parts of a key up to the one that is the last now. So it ends, however fast others add to the key. */
+function inPages(
+  start: WriteTransaction,
+  key: string,
+  letter: PartLetter,
+  put: (txn: WriteTransaction, field: string) => void,
+): Step {
+  const last = lastField(start, key, letter)
+  let after: string | undefined
+  let page: Step = () => undefined
+  return (txn) => {
+    for (;;) {
+      page(txn)
+      const fields: string[] = []
+      for (const { field } of entriesInOrder(txn, key, letter, txn.wall, after)) {
+        if (field > last || fields.push(field) === PAGE) break
+      }
+      if (fields.length === 0) return
+      after = fields.at(-1)
+      page = putting(fields, put)
+    }
+  }
+}
+
+/** It may be hidden. */
+function lastField(txn: WriteTransaction, key: string, letter: PartLetter): string {
+  const { committed } = txn
+  const prefix = cellPrefix(key, letter)
+  const held = committed.nameAtRank(committed.rankOfName(`${prefix}\u0100`) - 1)
+  let last = held?.startsWith(prefix) ? held : prefix
+  for (const names of txn.changed(key, letter)) for (const name of names) if (name > last) last = name
+  return last.slice(prefix.length)
 }
 
 function putting(

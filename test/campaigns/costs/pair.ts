@@ -7,7 +7,7 @@ import type { Fleet, TestDaemon } from '../../support/daemons.ts'
 import { until } from '../../support/daemons.ts'
 import { encodeCommand } from '../../support/redis.ts'
 import type { Usage } from './probe.ts'
-import { commandsOf, FIXTURES, fixturesOf } from './rows.ts'
+import { commandsOf, FIXTURES, fixturesOf, isBulk } from './rows.ts'
 import type { Row } from './rows.ts'
 
 export type Mode = 'alone' | 'MULTI' | 'script'
@@ -61,10 +61,10 @@ export class Pair {
   async measure(row: Row, mode: Mode): Promise<Cost> {
     const fixtures = fixturesOf(row)
     for (const name of fixtures) await this.#fill(name)
-    if (row.cost === 'bulk') await this.#send([['DEL', 'copy']], true)
+    if (isBulk(row)) await this.#send([['DEL', 'copy']], true)
     const first = await this.#run(row, mode, 1)
-    if (row.cost === 'bulk') await this.#forget(row)
-    if (row.cost === 'bulk' || row.cost === 'linear' || row.line === 'QUIT') return first
+    if (isBulk(row)) this.#forget(row)
+    if (isBulk(row) || row.cost === 'linear' || row.line === 'QUIT') return first
     const calls = Math.min(CALLS_MAX, Math.floor((3 * CALLS_MS) / first.own.cpuMs))
     if (first.own.cpuMs > CALLS_MS) return first
     // Many calls are a large request, so the stall is that of the single one.
@@ -107,10 +107,10 @@ export class Pair {
   }
 
   /** Of the fixtures that a row has used up. */
-  async #forget(row: Row): Promise<void> {
+  #forget(row: Row): void {
     if (row.line === 'FLUSHALL') this.#filled.clear()
+    if (row.cost === 'combining' || row.line.startsWith('COPY')) return
     for (const name of fixturesOf(row)) this.#filled.delete(name)
-    await this.#send([['DEL', 'copy']], true)
   }
 
   #usage(): Promise<Usage[]> {

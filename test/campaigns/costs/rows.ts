@@ -34,8 +34,9 @@ export interface Row {
    * - `session`: the same, for commands that belong neither into a transaction nor into a script
    * - `linear`: reads all elements at once, and may stall the daemon meanwhile
    * - `bulk`: writes all elements in steps. It runs once, and not inside a transaction, which would be too large
+   * - `combining`: reads as `linear`, then writes as `bulk`
    */
-  cost: 'flat' | 'session' | 'linear' | 'bulk'
+  cost: 'flat' | 'session' | 'linear' | 'bulk' | 'combining'
   /** A fixture that must be there although the line does not name it. */
   beside: string | undefined
 }
@@ -47,6 +48,9 @@ const flat = rowOf('flat')
 const session = rowOf('session')
 const linear = rowOf('linear')
 const bulk = rowOf('bulk')
+const combining = rowOf('combining')
+
+export const isBulk = ({ cost }: Row): boolean => cost === 'bulk' || cost === 'combining'
 
 /** Of the script `return(1)`. */
 const SHA = '930269f31393d0be681588b6ab08dccee7d6bb67'
@@ -93,7 +97,6 @@ export const ROWS: readonly Row[] = [
   flat('SINTERCARD 2 set set LIMIT 5'),
   linear('SMEMBERS set'),
   linear('SUNION set small'),
-  bulk('SUNIONSTORE copy set small'),
 
   // Sorted sets.
   flat('ZADD zset GT #.5 m#; ZCARD zset; ZRANK zset m#; ZREVRANK zset m#'),
@@ -156,15 +159,17 @@ export const ROWS: readonly Row[] = [
   session('WAIT 0 0; HEARSAY.STATUS; HEARSAY.CONVERGED 0'),
   session('QUIT'),
 
-  // Last, because the fixtures must be written again.
+  // Last, because they use up their fixtures.
+  combining('SUNIONSTORE copy set small'),
   bulk('COPY set copy'),
   bulk('DEL set'),
   bulk('RENAME hash copy'),
   bulk('DEL counts'),
-  bulk('ZUNIONSTORE top 2 zset few'),
+  combining('ZUNIONSTORE copy 2 zset few'),
   bulk('ZREMRANGEBYSCORE zset -inf +inf'),
   bulk('ZPOPMIN board 1000000'),
-  bulk('COPY list feed'),
+  bulk('DEL names'),
+  bulk('COPY list copy'),
   bulk('LTRIM list 0 0'),
   bulk('FLUSHDB', 'ttl:#'),
   bulk('FLUSHALL', 'key:#'),
