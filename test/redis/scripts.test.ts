@@ -95,7 +95,7 @@ describe('a Lua script', function () {
     [
       'swallows the refusal of a long key',
       "redis.pcall('mset', 'a', 1, ('k'):rep(2000), 1) return 1",
-      /have 2000 bytes/,
+      /has 2000 bytes/,
     ],
   ] as const) {
     it(`writes nothing if it ${what}, and the next one runs`, async () => {

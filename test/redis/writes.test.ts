@@ -10,8 +10,7 @@ const COUNT = STEP_MUTATIONS_MAX + 2
 const NAMES = Array.from({ length: COUNT }, (_, at) => `m${at}`)
 const MEMBERS = NAMES.join(' ')
 const LONG = 'k'.repeat(1025)
-const TOO_LONG =
-  '-ERR the key has 1025 bytes, at most 1024 are possible'
+const TOO_LONG = '-ERR the key has 1025 bytes, at most 1024 are possible'
 
 describe('writes of a Redis client', () => {
   const redis = MemoryRedis.forEachTest()

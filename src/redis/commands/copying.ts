@@ -113,7 +113,8 @@ function lastField(txn: WriteTransaction, key: string, letter: PartLetter): stri
   const prefix = cellPrefix(key, letter)
   const held = committed.nameAtRank(committed.rankOfName(`${prefix}\u0100`) - 1)
   let last = held?.startsWith(prefix) ? held : prefix
-  for (const names of txn.changed(key, letter)) for (const name of names) if (name > last) last = name
+  for (const names of txn.changed(key, letter))
+    for (const name of names) if (name > last) last = name
   return last.slice(prefix.length)
 }
 

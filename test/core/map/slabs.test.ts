@@ -94,6 +94,8 @@ describe('core: envelopes in a replica', () => {
     const views = items.map((item) => item.envelope)
     const removed = items.filter(({ counter }) => counter % 7 !== 0)
     for (const item of removed) replica.remove(item)
+    // Slabs are compacted one commit later.
+    for (let commits = 0; commits < 2; commits++) replica.settle()
     for (const [i, item] of items.entries()) {
       assert.equal(item.envelopeBytes, were[i]!.length)
       assert.deepEqual(item.envelope, were[i])
