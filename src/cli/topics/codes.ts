@@ -56,7 +56,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   STORE_FAILED:
     'The disk refused a write. This write may or may not be on disk: read the key after the daemon has recovered. Is the disk full or broken? Reads still work. Writes resume soon after the disk works again, without a restart.',
   MEMORY_FULL:
-    'The memory of the daemon is nearly full, and this write would make the map larger. Nothing was written. Delete keys, or restart the daemon with more memory: "hearsay doctor" says how. Reads, deletes and other writes still work. From hearsayd: the map does not fit into its memory.',
+    'The memory of the daemon is nearly full, and this write would make the map larger. Nothing was written. Delete keys, or restart the daemon with more memory: "hearsay doctor" says how. Reads, deletes and other writes still work. Or a request is too large for the free memory: send several smaller ones. From hearsayd: the map does not fit into its memory.',
   WATCH_OVERFLOW:
     'The reader of a watch was too slow, and missed changes. List the keys again, then watch again.',
   BUSY: 'The peer is busy with other repairs. The daemon asks it again by itself.',
