@@ -1,4 +1,4 @@
-/** Keys of any kind. */
+/** Keys of any data type. Rules: docs/internals/expiry.md#the-rules */
 import { isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
 import {
   bytesOf,
