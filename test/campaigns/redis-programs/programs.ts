@@ -12,8 +12,6 @@ export interface Program {
 
 const FLUSH = 'clearing needs `redis.allowFlush`'
 const LOCKS = 'its locks do not lock between machines'
-const SORTED = 'needs sorted sets'
-const LISTS = 'needs lists'
 const QUEUE = 'a job queue: left out on purpose'
 
 const ROWS: [name: string, from: string, trial: Program['trial'], remark?: string][] = [
@@ -41,11 +39,11 @@ const ROWS: [name: string, from: string, trial: Program['trial'], remark?: strin
   ['redis_exporter', 'prometheus-redis-exporter', 'tool exporter'],
   ['redis-cli --stat', 'redis-tools', 'tool stat'],
   ['redlock', 'redlock', 'mjs redlock', LOCKS],
-  ['limits, moving window', 'python3-limits', 'py limits_moving', LISTS],
-  ['winston-redis', 'winston-redis', 'mjs winston-redis', LISTS],
-  ['rsyslog omhiredis', 'rsyslog-hiredis', 'tool rsyslog', `${LISTS}; it loses lines silently`],
-  ['async-ratelimiter', 'async-ratelimiter', 'mjs async-ratelimiter', SORTED],
-  ['redis-rank', 'redis-rank', 'mjs redis-rank', SORTED],
+  ['limits, moving window', 'python3-limits', 'py limits_moving'],
+  ['winston-redis', 'winston-redis', 'mjs winston-redis'],
+  ['rsyslog omhiredis', 'rsyslog-hiredis', 'tool rsyslog'],
+  ['async-ratelimiter', 'async-ratelimiter', 'mjs async-ratelimiter'],
+  ['redis-rank', 'redis-rank', 'mjs redis-rank'],
   ['node-redis client-side cache', 'redis', 'mjs client-side-cache'],
   [
     'socket.io streams adapter',
