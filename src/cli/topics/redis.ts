@@ -1,8 +1,9 @@
 export const redis = `
 REDIS CLIENTS
 
-The daemon speaks the Redis protocol (RESP2 and RESP3), with transactions,
-Pub/Sub and Lua scripts. Redis clients and "hearsay" share one map.
+The daemon speaks the Redis protocol (RESP2 and RESP3), with strings, hashes,
+sets, sorted sets, lists, transactions, Pub/Sub and Lua scripts. Redis clients
+and "hearsay" share one map.
 
 CONNECT
 
@@ -24,7 +25,8 @@ WHAT DIFFERS FROM REDIS
   - Each daemon decides alone. SET NX, WATCH and MULTI work on one daemon, but
     do not lock between machines. INCR gives no unique ids.
   - A write is acknowledged after fsync. Use pipelines for throughput.
-  - There are no streams and no blocking pops. "hearsay doctor" names the
+  - Two machines can pop the same element. So job queues do not run: there are
+    no blocking pops, no LMOVE and no streams. "hearsay doctor" names the
     commands that were refused.
   - A new daemon answers while it is still syncing, so a key may look absent.
     With redis.loadingUntilReady it answers LOADING instead.

@@ -94,7 +94,7 @@ def rq():
     a, b = (Queue(connection=redis.from_url(url)) for url in URLS)
     job = a.enqueue("math.sqrt", 49)
     soon(lambda: b.count, 1)
-    SimpleWorker([b], connection=b.connection).work(burst=True)
+    SimpleWorker([b], connection=b.connection).work(max_jobs=1)
     soon(lambda: job.result, 7)
 
 
