@@ -85,6 +85,13 @@ describe('sorted sets, lists and float counters of a daemon', () => {
     }
   })
 
+  it('share one commit in a pipeline of small trims', async () => {
+    const pushAndTrim = `LPUSH l ${numbers(30).join(' ')}; LTRIM l 0 9`
+    const replies = await redis.client().say(`${`${pushAndTrim}; `.repeat(20)}LLEN l`)
+    assert.match(replies, /:40; \+OK; :10$/)
+    assert.equal(redis.commits, 1)
+  })
+
   it('give no element to two clients that pop very many', async () => {
     const [one, other] = [redis.client(), redis.client()]
     await one.say(`RPUSH l ${numbers(2500).join(' ')}`)

@@ -38,5 +38,11 @@ export type { Until } from './types/string.ts'
 export { removeCell, removeKey, removeRanked, setExpiry } from './write/key-writes.ts'
 export { writesAsCommand } from './write/plain-writes.ts'
 export type { TransactionResult } from './write/plain-writes.ts'
-export { Again, RefusedWrite, Unfinished, WriteTransaction } from './write/transaction.ts'
+export {
+  Again,
+  RefusedWrite,
+  STEP_MUTATIONS_MAX,
+  Unfinished,
+  WriteTransaction,
+} from './write/transaction.ts'
 export type { Command } from './write/transaction.ts'

@@ -24,7 +24,7 @@ import { kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
 import type { KeyKind } from '../read/reading.ts'
 import { BY_LETTER, labelOf, PART_LETTERS } from '../table.ts'
 import type { PartLetter } from '../table.ts'
-import { RefusedWrite, Unfinished } from './transaction.ts'
+import { RefusedWrite, STEP_MUTATIONS_MAX, Unfinished } from './transaction.ts'
 import type { WriteTransaction } from './transaction.ts'
 
 /** What a command has already done that continues in the next commit. */
@@ -84,8 +84,10 @@ export function removeRanked(
   if (progress.ranked === undefined && !needKind(txn, key, [BY_LETTER[letter].kind])) return 0
   const ranks = ranksOf(txn, key, letter, txn.wall)
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
+  // Not before a whole step: a pipeline that is interrupted takes one commit for each of its commands.
+  const stepEnd = state.at + STEP_MUTATIONS_MAX
   for (; state.at < state.parts.length; state.at++) {
-    if (txn.isFull) throw new Unfinished()
+    if (state.at >= stepEnd && txn.isFull) throw new Unfinished()
     const { field, score } = state.parts[state.at]!
     if (ranks.get(field)?.score !== score) continue
     clearCell(txn, key, cellName(key, letter, field))

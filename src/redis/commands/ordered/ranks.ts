@@ -1,5 +1,11 @@
 /** What sorted sets and lists share: ranks, pops, and writes that take several commits. */
-import { kindOf, ranksOf, removeCell, Unfinished } from '../../../core/data-types/index.ts'
+import {
+  kindOf,
+  ranksOf,
+  removeCell,
+  STEP_MUTATIONS_MAX,
+  Unfinished,
+} from '../../../core/data-types/index.ts'
 import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
 import { COLLECTIONS } from '../../../core/data-types/table.ts'
 import type { ReadView } from '../../db/read-view.ts'
@@ -15,7 +21,7 @@ import type { WriteCommand } from '../command.ts'
 type Ordered = 'zset' | 'list'
 
 /** A command with no more parts than this is atomic, however full the commit is that it shares with others. */
-const STEP = 1_000
+const STEP = STEP_MUTATIONS_MAX
 
 /** Heap of a part in a result: a member with its score, or an element. */
 export const PART_BYTES = 250
