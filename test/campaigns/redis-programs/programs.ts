@@ -52,7 +52,7 @@ const ROWS: [name: string, from: string, trial: Program['trial'], remark?: strin
     'use one of the other adapters',
   ],
   ['BullMQ', 'bullmq', 'mjs bullmq', QUEUE],
-  ['RQ', 'python3-rq', 'py rq', QUEUE],
+  ['RQ', 'python3-rq', 'py rq', `${QUEUE}. A burst worker runs one job before it fails`],
 ]
 
 export const PROGRAMS: readonly Program[] = ROWS.map(([name, from, trial, remark]) => ({
