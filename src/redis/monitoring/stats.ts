@@ -18,7 +18,7 @@ export function keyPositions(
 ): number[] {
   const positions: number[] = []
   const end = last < 0 ? args.length + last : last
-  for (let at = first; first > 0 && at <= end; at += step) positions.push(at)
+  if (first > 0) for (let at = first; at <= end; at += step) positions.push(at)
   if (keyCountAt === undefined) return positions
   const lastCounted = keyCountAt + Number(args.text(keyCountAt))
   // Then the command fails, and reads no key.
