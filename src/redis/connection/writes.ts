@@ -106,10 +106,12 @@ class Together {
   readonly #all: readonly Pending[]
   #replies: Reply[] = []
   /** Each gets its own transaction. */
-  #isApart = false
+  #isApart: boolean
 
   constructor(all: readonly Pending[]) {
     this.#all = all
+    // Or a large command would do its first step twice.
+    this.#isApart = all.length === 1
   }
 
   get bytes(): number {

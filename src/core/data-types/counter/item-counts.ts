@@ -5,9 +5,16 @@ import { isCounted, NO_COUNTS, together } from './shards.ts'
 import { decodeCounts } from './shard-codec.ts'
 import type { Counts } from './shards.ts'
 
+/** Decoding is slow, and a write asks about the same item many times in a row. */
+let latest: { item: Item; counts: Counts } | undefined
+
 export function countsOf(item: Item): Counts {
-  const { tallies } = item.content()
-  return (tallies && decodeCounts(tallies, item.actor)) ?? NO_COUNTS
+  if (!item.hasCounts) return NO_COUNTS
+  if (latest?.item !== item) {
+    const { tallies } = item.content()
+    latest = { item, counts: (tallies && decodeCounts(tallies, item.actor)) ?? NO_COUNTS }
+  }
+  return latest.counts
 }
 
 /** The item only describes what is gone: the rest of a reset, or of a part without any counts. */
