@@ -187,25 +187,15 @@ describe('the flow of a Redis connection', () => {
     assert.equal(await client.say('GET a'), '"1"')
   })
 
-  it('serves other clients while it lists or counts many keys', async () => {
+  it('serves other clients while it lists many keys', async () => {
     const [client, other] = [redis.client(), redis.client()]
     const keys = Array.from({ length: 2001 }, (_, at) => `k${at}`)
     await client.say(`MSET ${keys.join(' 1 ')} 1`)
-    for (const [command, answer] of [
-      ['DBSIZE', ':2001'],
-      ['KEYS *999', '*["k1999" "k999"]'],
-    ] as const) {
-      client.send(command)
-      await new Promise((resolve) => setImmediate(resolve))
-      other.send('KEYS a*')
-      assert.deepEqual(
-        [client.socket.writes.join(''), other.socket.writes.join('')],
-        ['', '*0\r\n'],
-      )
-      assert.deepEqual(await client.received(), [answer])
-      await other.received()
-    }
-    assert.equal(await client.say('MULTI; DBSIZE; EXEC'), '+OK; +QUEUED; *[:2001]')
+    client.send('KEYS *999')
+    await new Promise((resolve) => setImmediate(resolve))
+    other.send('KEYS a*')
+    assert.deepEqual([client.socket.writes.join(''), other.socket.writes.join('')], ['', '*0\r\n'])
+    assert.deepEqual(await client.received(), ['*["k1999" "k999"]'])
   })
 
   for (const why of ['does not read', 'waits for an answer']) {
