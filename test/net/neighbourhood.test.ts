@@ -15,7 +15,7 @@ const FEW = 16
 const ROUND_MS = 60_000
 const LINKS_MIN = 6
 /** Connections that were closed in a round because there were too many. */
-const CHECKS_PER_SILENCE = ROUND_MS / TUNING_DEFAULTS.surplusIntervalMs
+const CHECKS_PER_ROUND = ROUND_MS / TUNING_DEFAULTS.surplusIntervalMs
 
 function seeded(seed: number): () => number {
   const random = new Seeded(seed)
@@ -74,7 +74,7 @@ class Model {
       }
     }
     for (const name of order) this.dial(name)
-    for (let look = 0; look < CHECKS_PER_SILENCE; look++)
+    for (let look = 0; look < CHECKS_PER_ROUND; look++)
       for (const name of order) this.giveUp(name)
   }
 
