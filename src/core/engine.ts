@@ -6,7 +6,8 @@
  * One commit is in progress at a time. Everything that arrives meanwhile (local writes, gossip, parts of pulls) waits in a
  * queue and shares the next one. So memory always has exactly what the store was given. On an idle daemon a first write is
  * sent at once, and the next ones travel together. Local writes are synced before anybody learns of them (R6). Changes of
- * peers are already durable where they were made, and reach the disk with the next synced commit.
+ * peers are already durable where they were made, and reach the disk with the next synced commit. Watchers learn of them
+ * after that commit, too: a read after the event must find the change, also after a crash.
  *
  * Limits: local writes wait up to `limits.writeQueueBytes`, and are refused above it. Gossip waits up to
  * `limits.inboxBytes`, and is dropped and counted above it; repair brings it. Parts of pulls are limited by the credit that

@@ -14,6 +14,7 @@ import { measureConvergence } from './w3-convergence.ts'
 
 /** Lets a JIT compiler see the code. */
 const WARM_UP = { rate: 1_000, seconds: 2 }
+const THROUGHPUT_FIGURES = ['until all have all', 'wire bytes per key per other node']
 const EVENT_WAIT_MS = 60_000
 
 /** A writer at the first node, and a watch at every node. */
@@ -110,14 +111,11 @@ export const w18: Workload = {
   async run(bench) {
     await measureFleet(bench, 3, bench.size([50, 500], [50, 200, 500, 1_000, 2_000]))
     if (bench.quick) return
-    await measureFleet(bench, 5, [50], async (cluster, turn) => {
-      await measureConvergence(cluster, { ...turn, note: only('keys/s', turn.note) }, 10_000)
+    await measureFleet(bench, 5, [50], (cluster, turn) => {
+      const note: Notes = (figure, unit, value) => {
+        if (THROUGHPUT_FIGURES.includes(figure)) turn.note(figure, unit, value)
+      }
+      return measureConvergence(cluster, { ...turn, note }, 10_000)
     })
   },
-}
-
-function only(wanted: string, note: Notes): Notes {
-  return (figure, unit, value) => {
-    if (unit === wanted) note(figure, unit, value)
-  }
 }
