@@ -177,7 +177,8 @@ class LevelStore implements Store {
       } catch (error) {
         this.#refuseClosed()
         onDamage(reasonText(error))
-        return yield* this.#loadRest(last, onDamage)
+        yield* this.#loadRest(last, onDamage)
+        return
       }
       if (slices < slicesMax) return
       await this.releaseMemory()
