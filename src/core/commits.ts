@@ -1,4 +1,4 @@
-/** Work that waits for its place in a commit, and the commit in progress. There is never a second one. */
+/** Group commit: the queue of work, and the one commit in progress. */
 import type { Change } from './map/change.ts'
 import type { Work } from './work.ts'
 

@@ -10,7 +10,7 @@
  * after that commit, too: a read after the event must find the change, also after a crash.
  *
  * Limits: local writes wait up to `limits.writeQueueBytes`, and are refused above it. Gossip waits up to
- * `limits.inboxBytes`, and is dropped and counted above it; repair brings it. Parts of pulls are limited by the credit that
+ * `limits.inboxBytes`, and is dropped and counted above it; anti-entropy fetches it. Parts of pulls are limited by the credit that
  * the asker gives.
  */
 import { Change } from './map/change.ts'
@@ -29,7 +29,7 @@ import type { EngineOptions } from './settings.ts'
 import { applyRemovals } from './trust/removal-decision.ts'
 import { EngineView } from './view.ts'
 
-/** If the shell brings nothing for this long after a deadline, this process has stood still, and peers must not be blamed. */
+/** If the shell brings nothing for this long after a deadline, this process has stalled, and peers must not be blamed. */
 const STALL_MS_MIN = 1_000
 
 export class Engine extends EngineView {
@@ -75,14 +75,14 @@ export class Engine extends EngineView {
 
   /** Monotonic time when a `tick` is due. */
   deadline(): number {
-    const { broadcasts, links, purge, compactor, keyEnds } = this.#parts
+    const { broadcasts, links, purge, compactor, keyDeadlines } = this.#parts
     const now = this.#host.now()
     this.#dueAt = Math.min(
       broadcasts.deadline(),
       links.deadline(),
       purge.deadline(now),
       compactor.deadline(),
-      keyEnds.deadline(now),
+      keyDeadlines.deadline(now),
     )
     return this.#dueAt
   }
@@ -155,11 +155,11 @@ export class Engine extends EngineView {
     }
   }
 
-  /** What the time alone brings, and then the next commit if none is in progress. */
+  /** Runs the timers that are due, and then the next commit if none is in progress. */
   #advance(now: Now): void {
-    const { compactor, keyEnds, purge, clock, links, completeness, format, own } = this.#parts
+    const { compactor, keyDeadlines, purge, clock, links, completeness, format, own } = this.#parts
     compactor.run(now)
-    const over = keyEnds.over(now)
+    const over = keyDeadlines.over(now)
     if (over.size > 0) this.#changed(over)
     purge.run(now, clock.state(now).doubt, {
       mono: () => this.#host.now().mono,
@@ -192,8 +192,8 @@ export class Engine extends EngineView {
     const { change } = this.#host.commits
     if (change === undefined) return
     this.#host.commits.latestMs = now.mono - this.#commitBeganAt
-    const { replica, trust, links, compactor, keyEnds, completeness, format } = this.#parts
-    const keys = change.keysChanged(keyEnds.notifiedUntil)
+    const { replica, trust, links, compactor, keyDeadlines, completeness, format } = this.#parts
+    const keys = change.keysChanged(keyDeadlines.notifiedUntil)
     const before = replica.format
     links.collector.committing(change)
     change.apply()
@@ -202,7 +202,7 @@ export class Engine extends EngineView {
     trust.removed(change.removed)
     for (const { answerer } of links.peers.values()) answerer.removed(change.removed)
     compactor.committed(change, now)
-    keyEnds.committed(change)
+    keyDeadlines.committed(change)
     links.collector.committed(change)
     this.#host.count('commits', 1)
     this.#finish(true)
@@ -233,7 +233,7 @@ export class Engine extends EngineView {
     const { trust, writes } = this.#parts
     if (decision === 'approve') return applyRemovals(trust.approve(), this.#host.submit)
     const items = trust.refuse().flatMap((heldBack) => heldBack.items)
-    if (items.length > 0) writes.tidy(renewing(items))
+    if (items.length > 0) writes.internalWrite(renewing(items))
   }
 
   /** An operator who connects an empty map wants the other one. */

@@ -143,7 +143,7 @@ export class LocalWrites {
   }
 
   /** Writes that the engine makes by itself. `done` gets undefined if they were refused. */
-  tidy<T>(command: Command<T>, done?: (value: T | undefined) => void): void {
+  internalWrite<T>(command: Command<T>, done?: (value: T | undefined) => void): void {
     if (this.#host.storeFailed() !== undefined) return
     this.#submit(this.#ownStep(command, done))
   }
@@ -165,7 +165,7 @@ export class LocalWrites {
     const begin = (): void =>
       this.#submitted > 0
         ? this.#host.submit(barrier((ok) => (ok ? begin() : end())))
-        : this.tidy(command, end)
+        : this.internalWrite(command, end)
     begin()
   }
 

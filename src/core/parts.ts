@@ -34,7 +34,7 @@ export interface EngineParts {
   writes: LocalWrites
   format: FormatSwitch
   compactor: Compactor
-  keyEnds: KeyDeadlines
+  keyDeadlines: KeyDeadlines
   purge: Purge
   links: PeerLinks
   loss: LossTracker
@@ -77,7 +77,7 @@ export function connectParts(
     waitsForMemory: (bytes) => links.collector.holdsWrite(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
-  // Synced: peers rely on the format and the quorum that this daemon has told them.
+  // Synced: peers rely on the format and the quorum that this daemon has announced.
   const store = (): void => shared.submit(barrier(() => undefined))
   const format: FormatSwitch = new FormatSwitch(
     {
@@ -96,13 +96,13 @@ export function connectParts(
   )
   const { hadFleet, quorumNumber, quorumSize, forcedAt } = meta.format2 ?? NO_HISTORY
   const history = { hadFleet, quorumNumber, quorumSize, forcedAt }
-  const tidied = {
+  const compactorHost = {
     replica,
     random,
     peer: toBinary(options.peerHash),
-    submit: (command: Command<unknown>) => writes.tidy(command),
+    submit: (command: Command<unknown>) => writes.internalWrite(command),
   }
-  const compactor = new Compactor(tidied, now())
+  const compactor = new Compactor(compactorHost, now())
   const links: PeerLinks = new PeerLinks({
     ...shared,
     identity,
@@ -114,7 +114,7 @@ export function connectParts(
     collecting: {
       history,
       store,
-      write: (command, done) => writes.tidy(command, done),
+      write: (command, done) => writes.internalWrite(command, done),
       release: () => writes.release(),
     },
     clock,
@@ -140,7 +140,7 @@ export function connectParts(
     writes,
     format,
     compactor,
-    keyEnds: new KeyDeadlines(replica, now()),
+    keyDeadlines: new KeyDeadlines(replica, now()),
     purge: new Purge(replica, settings.expiry, now()),
     links,
     own,

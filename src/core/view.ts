@@ -150,10 +150,10 @@ export class EngineView {
 
   /** The current position of watchers. */
   get told(): WatchPosition {
-    const { purge, keyEnds, replica } = this.#parts
+    const { purge, keyDeadlines, replica } = this.#parts
     const { wall } = this.#host.now()
     const items = purge.notifiedBefore
-    const keys = boundAt(1, keyEnds.notifiedUntil + 1)
+    const keys = boundAt(1, keyDeadlines.notifiedUntil + 1)
     // Both advance in steps. The one that is further from now counts: a change may be delivered twice, but none is skipped.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
@@ -162,6 +162,6 @@ export class EngineView {
 
   /** Some of the changes since; undefined if they are not known, or not any more. */
   missedSince(told: WatchPosition): Missed | undefined {
-    return missedSince(this.#parts.replica, this.#parts.keyEnds, told, this.told)
+    return missedSince(this.#parts.replica, this.#parts.keyDeadlines, told, this.told)
   }
 }

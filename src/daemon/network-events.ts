@@ -1,4 +1,4 @@
-/** What comes from the network: changes and messages of peers for the map, and what clients of other daemons published. */
+/** Network events: changes and messages of peers for the map, and what clients of other daemons published. */
 import { decodeGossip } from '../core/gossip/codec.ts'
 import type { Hash } from '../core/map/item.ts'
 import { HearsayError } from '../errors.ts'

@@ -6,20 +6,20 @@
  * LevelDB writes a batch to its log as one record. For a synced write it calls fdatasync on that log before it reports
  * success. Tables and the manifest are synced before the log that they replace is removed. But a synced write syncs only
  * the *current* log. Unsynced batches before it may be in the previous log, which is never synced. And if pages are not
- * synced, a later one may reach the disk without an earlier one, and recovery skips the gap. Either breaks a promise of
- * the port. Therefore **every commit is synced**, even if its caller does not need it. This costs up to a fifth of the
+ * synced, a later one may reach the disk without an earlier one, and recovery skips the gap. Either breaks a guarantee
+ * of the port. Therefore **every commit is synced**, even if its caller does not need it. This costs up to a fifth of the
  * speed of batches of 1,000 (on an idle machine, classic-level alone).
  *
  * LevelDB does not sync the *name* of a new log before it acknowledges what is in it. On ext4, XFS and btrfs the fdatasync
  * of the file does that too, but POSIX promises it only for a sync of the directory. So if the directory has changed after
  * a commit, it is synced as well before the commit is acknowledged: once or twice in 16 MiB.
  *
- * After a failed commit LevelDB may continue behind an incomplete record. This store does not (promise 4).
+ * After a failed commit LevelDB may continue behind an incomplete record. This store does not (guarantee 4).
  *
  * ## Damage
  *
  * Records with a wrong checksum and blocks that LevelDB cannot read are reported and skipped. A store that was
- * salvaged (`level-salvage.ts`), or one with a damaged table, accepts no commit (promise 5).
+ * salvaged (`level-salvage.ts`), or one with a damaged table, accepts no commit (guarantee 5).
  *
  * LevelDB keeps the sequence number and type of a record outside of the record's own checksum. So a damaged table may
  * silently lack records, and the caller of `load` must count them.
@@ -29,7 +29,7 @@
  * only when it is opened, but `inspect` reads them, too. Tables that are in no list do not belong to the store, and do not
  * count as damage (`level-manifest.ts`).
  *
- * Tables are read through a memory mapping. If the disk cannot read a part of one, a signal ends the process. So every
+ * Tables are read through a memory mapping. If the disk cannot read a part of one, a signal kills the process. So every
  * file is first read as plain bytes (`plain-read.ts`): at opening, which then refuses the store, and by `inspect`.
  *
  * ## Locks
@@ -163,7 +163,7 @@ class LevelStore implements Store {
   ): AsyncIterable<StoreRecord[]> {
     this.#refuseClosed()
     for (const what of this.#damage) onDamage(what)
-    // Opening a damaged store again may begin a compaction that ends the process.
+    // Opening a damaged store again may begin a compaction that aborts the process.
     const slicesMax = isExclusive && this.#failure === undefined ? RELEASE_SLICES : Infinity
     let last: Uint8Array | undefined
     for (;;) {

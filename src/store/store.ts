@@ -8,12 +8,12 @@
  * Within a batch deletes apply before puts. If two puts have the same key, the later one stays. The caller may change the batch when
  * `commit` has returned, even before its promise has resolved.
  *
- * Every implementation keeps these promises, and `test/contract/store.ts` checks them:
+ * Every implementation gives these guarantees, and `test/contract/store.ts` checks them:
  *
- * 1. A batch is there completely or not at all, also after a crash at any moment.
+ * 1. A batch is atomic, also after a crash at any moment.
  * 2. Batches reach the disk in the order of the `commit` calls: if a later batch survived, every earlier one did, too.
- * 3. When `commit(…, { sync: true })` resolves, that batch and all before it survive a loss of power. With `sync: false` they
- *    survive the end of the process. They survive a loss of power only after a later synced commit.
+ * 3. When `commit(…, { sync: true })` resolves, that batch and all before it survive a power loss. With `sync: false` they
+ *    survive a crash of the process. They survive a power loss only after a later synced commit.
  * 4. After a `commit` has rejected, every later one rejects, too, until the store was closed and opened again. Only reading can
  *    tell then what is on the disk.
  * 5. Damage is reported, and everything that can be read is still returned. If the damage is found when the store is opened, the
@@ -39,7 +39,7 @@ export interface LoadOptions {
 export interface Store {
   /**
    * Every intact record, in ascending byte order of the keys, in slices of limited size. `damaged` is called for each
-   * damaged place, with words for people. The caller must notice records that are missing without a trace.
+   * damaged place, with a human-readable description. The caller must notice records that are silently missing.
    *
    * `isExclusive`: nothing else uses the store until the end, so it may release memory on the way.
    */
@@ -47,7 +47,7 @@ export interface Store {
   /**
    * To check the disk while the store is in use; called before `load`. It moves to the disk what `load` would otherwise
    * read from memory, and reads the files as plain bytes. It yields the number of bytes read. If it calls `damaged`, do not
-   * call `load`: that may end the process.
+   * call `load`: that may abort the process.
    */
   inspect(damaged: (what: string) => void): AsyncIterable<number>
   /** Releases the memory that `load` used. Wait for it after a load, before the first commit. */

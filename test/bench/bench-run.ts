@@ -46,7 +46,7 @@ export interface Turn<S extends System = System> {
   system: S
   repetition: number
   note: Notes
-  /** Records processor time, memory and traffic of a window. */
+  /** Records CPU time, memory and traffic of a window. */
   costs: (window: Window, cpuGoal?: string) => void
 }
 

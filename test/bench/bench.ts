@@ -18,7 +18,7 @@
  * - Clients use unix sockets, which the loopback device does not count. NATS has none, so its wire bytes include the traffic
  *   of its clients.
  * - CPU: user and system time of the fleet's processes from /proc, in steps of 10 ms. The driver is not included. The driver
- *   is this process: it creates the load, and on a small machine it uses part of the processor time.
+ *   is this process: it creates the load, and on a small machine it uses part of the CPU time.
  * - Peak memory: the largest resident size of one process while it is measured.
  * - Wire bytes: what the loopback device counted, each packet once, with its headers. Message bytes: encoded messages, before
  *   encryption and framing.

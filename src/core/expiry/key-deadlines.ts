@@ -1,4 +1,4 @@
-/** When keys expire, so that watchers are told at that moment: the deadlines of generations, and the TTLs of format 1. */
+/** When keys expire, so that watchers are notified at that moment: the deadlines of generations, and the TTLs of format 1. */
 import type { Change } from '../map/change.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
@@ -26,7 +26,7 @@ export class KeyDeadlines {
   readonly #inOrder = new RangeIndex<End>({
     compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
   })
-  /** Watchers have been told of all keys that expire up to this moment, and of no later ones. Wall-clock milliseconds. */
+  /** Watchers have been notified of all keys that expire up to this moment, and of no later ones. Wall-clock milliseconds. */
   #notifiedUntil: number
 
   constructor(replica: Replica, { wall }: Now) {
@@ -61,7 +61,7 @@ export class KeyDeadlines {
     }
   }
 
-  /** Keys to tell watchers of since the last call, a limited number at a time. */
+  /** Keys to notify watchers of since the last call, a limited number at a time. */
   over({ wall }: Now): ReadonlySet<string> {
     const now = Math.floor(wall)
     // This runs with every event, and many happen in one millisecond.
@@ -104,7 +104,7 @@ export class KeyDeadlines {
   }
 }
 
-/** Adds the keys of the ends between two moments. Returns up to which moment these are all. */
+/** Adds the keys with a deadline between two moments. Returns up to which moment these are all. */
 function gather(ends: Iterable<End>, keys: Set<string>, notified: number, until: number): number {
   let last = notified
   let count = 0

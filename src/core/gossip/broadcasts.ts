@@ -1,5 +1,5 @@
 /**
- * Changes that are broadcast: those of this replica on their way to others, and those of others on their way to the store.
+ * Changes that are broadcast: outgoing ones of this replica, and incoming ones that wait for the store.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

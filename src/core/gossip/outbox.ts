@@ -1,5 +1,5 @@
 /**
- * Deltas of local writes that wait to be broadcast.
+ * Batches the deltas of local writes for gossip.
  *
  * Each payload costs its author a signature, and every receiver a commit. So the first delta is sent at once, and after a
  * payload the next one waits a little, unless it is nearly full earlier. That pause follows the load:

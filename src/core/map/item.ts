@@ -200,7 +200,7 @@ export interface NewItem extends Dot, Stamp {
   key: string
   value: Uint8Array
   expiry: number
-  /** What was counted, or reset: encoded `Tallies`. */
+  /** What was counted, or reset: the encoded shards. */
   tallies?: Uint8Array
   lifetime?: Lifetime | undefined
 }

@@ -61,7 +61,7 @@ export class Purge {
     return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
   }
 
-  /** What watchers have been told: see `expirySince`. */
+  /** The position of watchers: see `expirySince`. */
   get notifiedBefore(): Bound {
     return this.#notifiedBefore
   }
@@ -118,7 +118,7 @@ export class Purge {
 }
 
 /**
- * Watchers know the expiry of every item before the place `notified`, and of no other. They must be told the same for `until`.
+ * Watchers know the expiry of every item before the place `notified`, and of no other. They must be brought up to `until`.
  * Returns a limited number of keys, and the place up to which they bring the watchers: keys with an item that has expired,
  * or, if the clock was set back, with one that is there again, the last to expire first.
  */

@@ -7,7 +7,7 @@
  *   answer to a peer contains only durable local mutations (R6), and items and context of the same moment (R2, R4).
  * - The dot of every held item is in the context. If a dot is in the context and its item is not held, the item was
  *   removed.
- * - There are no tombstones; nothing else tells removed from never seen.
+ * - Removed items leave no tombstones; only the context tells removed from never seen.
  */
 import { toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
@@ -101,7 +101,7 @@ export class Replica {
   readonly generations = new GenerationIndex(this, (key) => this.keyCounts.touched.add(key))
   /** The format in which this replica writes (`self/format.ts`). It reads both. */
   format: Format = 1
-  /** Why it is not 2 yet, for people. */
+  /** Why it is not 2 yet, as text. */
   whyFormat1 = (): string => 'this map has format 1'
   #byKey = new RangeIndex<Item>(BY_KEY)
   #byDot = new RangeIndex<Item>(BY_DOT)
@@ -115,7 +115,7 @@ export class Replica {
   readonly memory = new MemoryBound()
   /** Names with at least one held item that is no tombstone. */
   #names = 0
-  /** How many tombstones of resets each name has: what is told of a counter that is gone. */
+  /** How many tombstones of resets each name has: the shards of a deleted counter. */
   readonly #tombstones = new Map<string, number>()
   /** Keys with cells that are held under their own name as well. */
   #doubled = 0

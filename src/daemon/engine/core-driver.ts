@@ -33,7 +33,7 @@ export const REOPEN_MIN_MS = 250
 const REOPEN_MAX_MS = 30_000
 const STORE_REOPENED = 'the store was opened again'
 const REOPENED_MEANWHILE = 'the store was opened again in the meantime: try again'
-/** How often the core is told that clients read. */
+/** How often client reads are reported to the core. */
 const READ_REPORT_INTERVAL_MS = 100
 /** Node's timers take at most 31 bits of milliseconds. */
 const TIMER_MAX_MS = 60_000
@@ -49,7 +49,7 @@ export interface CoreDriverHost {
   transport: Transport
   log: Log
   changed(keys: Iterable<string>, told: WatchPosition): void
-  /** The map was read again from the store, which may have more than what was told. */
+  /** The map was read again from the store, which may have more than watchers have seen. */
   reread(): void
   fatal(error: HearsayError): void
 }
@@ -155,8 +155,8 @@ export class CoreDriver {
   }
 
   /**
-   * One step on the data types (`core/data-types/`), after all that was written before it; `isWhole`: several that are
-   * done together or not at all. `bytes` is what its keys and values take while it waits.
+   * One step on the data types (`core/data-types/`), after all that was written before it; `isWhole`: several that
+   * are applied atomically. `bytes` is what its keys and values take while it waits.
    */
   command<T>(run: Command<T>, options: CommandOptions = {}): Promise<Commanded<T>> {
     return this.#requests.command(run, options)

@@ -30,7 +30,7 @@ export interface Loss {
   at: number
   /** Values that are known to be lost, as far as that can be known. */
   items: number | undefined
-  /** What was found, for people. */
+  /** What was found, human-readable. */
   damage: readonly string[]
 }
 

@@ -44,7 +44,7 @@ const RPC_BYTES_TAKEN_MAX = 4 * 1024 * 1024
 /** The limit of gossipsub itself, which leaves room above the size of mesh that it aims at. */
 const MESH_MAX_USUAL = 12
 
-/** For how many heartbeats payloads are kept. Neighbours are told about them for `HEARTBEATS_ADVERTISED`. */
+/** For how many heartbeats payloads are kept. They are advertised (IHAVE) for `HEARTBEATS_ADVERTISED`. */
 const HEARTBEATS_KEPT = 6
 const HEARTBEATS_ADVERTISED = 4
 const SEEN_MS_MIN = 120_000
@@ -57,7 +57,7 @@ function seenMs({ heartbeatIntervalMs }: GossipTuning): number {
   return Math.max(SEEN_MS_MIN, 2 * HEARTBEATS_KEPT * heartbeatIntervalMs)
 }
 
-/** The topic of what applications say to each other, beside that of the map. Version 0.1.0 does not subscribe to it. */
+/** The topic of pub/sub messages, beside that of the map. Version 0.1.0 does not subscribe to it. */
 function pubsubTopicOf(topic: string): string {
   return `${topic}/posts`
 }
@@ -168,7 +168,7 @@ export class Gossip extends GossipStreams {
     this.#gossipsub.subscribe(this.#topic)
   }
 
-  /** The same for posts. */
+  /** The same for pub/sub messages. */
   subscribeToMessages(
     take: (author: string, bytes: Uint8Array, from: string) => GossipVerdict,
   ): void {

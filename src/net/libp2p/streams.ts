@@ -2,7 +2,7 @@
  * Reads and writes libp2p streams with back-pressure and deadlines.
  *
  * The adapters of libp2p buffer without a limit (`onDrain` settles only once per stream, and iterating never pauses the
- * sender). And they can wait for ever for a stream that had ended before they were attached.
+ * sender). And they can wait forever for a stream that had ended before they were attached.
  */
 import type { Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'

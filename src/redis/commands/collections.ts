@@ -24,7 +24,7 @@ const PAIR_BYTES = 250
 
 const replyBytesOf = (letter: PartLetter): number => (letter === 'm' ? NAME_BYTES : PAIR_BYTES)
 
-/** None if the key does not exist. Throws WRONGTYPE for a key of another kind. */
+/** None if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function* entriesAt(
   view: ReadView,
   key: string,
@@ -140,7 +140,7 @@ export function choosing(
   })
 }
 
-/** Different ones; with a negative count, ones that may repeat. Throws WRONGTYPE for a key of another kind. */
+/** Different ones; with a negative count, ones that may repeat. Throws WRONGTYPE for a key of another type. */
 export function randomEntries(
   view: ReadView,
   key: string,

@@ -76,7 +76,7 @@ function transferringCells(
     const value = readCellOf(now, from, cellName(from, letter, field), now.wall)
     if (value === undefined) return
     MODULES[kind].copy(now, to, field, value)
-    // The others get the end that the key has by then.
+    // The others get the expiry that the key has by then.
     if (!hasEnd) setExpiry(now, to, until, progress)
     hasEnd = true
     if (takesAway) removeCell(now, from, letter, field)

@@ -1,6 +1,6 @@
 /**
  * What a client may send on a read-only socket, and while the daemon is loading. Both are lists of what is allowed, so a new
- * command is refused until it is added. Commands that `read` or `scanCommand` need no entry: they get no way to write. Nor do scripts:
+ * command is refused until it is added. Commands that `read` or `scan` need no entry: they get no way to write. Nor do scripts:
  * each command that they call is checked.
  */
 import type { Command } from '../commands/command.ts'

@@ -18,7 +18,7 @@ import { Refusal } from '../monitoring/refusals.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 import { growthOf, UncommittedKeys } from './uncommitted.ts'
 
-/** The map at one moment: what is committed, or a write in the making. */
+/** The map at one moment: what is committed, or an uncommitted write. */
 export interface ReadView extends MapView {
   readonly wall: number
   /** For what a command collects, if its arguments do not bound that. Throws if memory has no room for it. */

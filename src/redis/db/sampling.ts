@@ -13,7 +13,7 @@ import { isThere } from './values.ts'
 /** Draws that may fail, and further ones for each entry that is wanted. */
 const MISSES_MAX = 64
 const MISSES_EACH = 4
-/** Sorts after every name with the same beginning: names have one byte in each character. */
+/** Sorts after every name with the same prefix: names have one byte in each character. */
 const AFTER = '\u0100'
 const CELLS = cellPrefix('').slice(0, 2)
 
@@ -25,7 +25,7 @@ export interface Entry {
   value: CellValue
 }
 
-/** The held items whose names have one beginning, by their ranks. */
+/** The held items whose names share a prefix, by their ranks. */
 interface Ranks {
   first: number
   count: number

@@ -24,7 +24,7 @@ export interface Missed {
 /** Undefined if the change log does not know the state in `told`, or no longer does. */
 export function missedSince(
   replica: Replica,
-  keyEnds: KeyDeadlines,
+  keyDeadlines: KeyDeadlines,
   told: WatchPosition,
   now: WatchPosition,
 ): Missed | undefined {
@@ -35,7 +35,7 @@ export function missedSince(
     return { keys, told: { ...told, state }, isAll: false }
   }
   const latest = now.expiredBefore.ms - 1
-  const ended = keyEnds.between(told.expiredBefore.ms - 1, latest)
+  const ended = keyDeadlines.between(told.expiredBefore.ms - 1, latest)
   const until = ended.until === latest ? now.expiredBefore : boundAt(1, ended.until + 1)
   const expired = expirySince(replica, told.expiredBefore, until)
   for (const key of [...ended.keys, ...expired.keys]) keys.add(key)

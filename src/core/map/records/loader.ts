@@ -39,7 +39,7 @@ export interface Loaded {
   meta: Meta
   /** Absent in a store that was never used, and if it cannot be read. */
   map: Uint8Array | undefined
-  /** What is wrong with the store, for people. If there is damage, the replica is as `record-layout.ts` describes. */
+  /** Human-readable descriptions of the damage. If there is damage, the replica is as `record-layout.ts` describes. */
   damage: readonly string[]
   /** Items that were written and are not intact; undefined if their count was lost as well. */
   itemsLost: number | undefined
