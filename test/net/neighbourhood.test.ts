@@ -74,8 +74,7 @@ class Model {
       }
     }
     for (const name of order) this.dial(name)
-    for (let look = 0; look < CHECKS_PER_ROUND; look++)
-      for (const name of order) this.giveUp(name)
+    for (let look = 0; look < CHECKS_PER_ROUND; look++) for (const name of order) this.giveUp(name)
   }
 
   dial(name: string): void {
