@@ -37,7 +37,12 @@ export function takenOver(txn: WriteTransaction, items: Item[], generation: stri
 export type Increment = Pick<Shard, 'sum' | 'decimal'>
 
 /** The counts of this daemon with one more increment, and what was reset of them (K3). */
-export function counted(txn: WriteTransaction, name: string, counts: Counts, by: Increment): Counts {
+export function counted(
+  txn: WriteTransaction,
+  name: string,
+  counts: Counts,
+  by: Increment,
+): Counts {
   const { actor, peer, next, wall, clockInDoubt } = txn
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)

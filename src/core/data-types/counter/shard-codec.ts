@@ -24,7 +24,11 @@ export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Arra
 }
 
 /** Not by the generated code: the library writes a bigint from 2^31 to 2^32 wrongly. */
-function writeShard(wire: Writer, { actor, start, at, sum, ms, decimal }: Shard, itemActor: ActorId): void {
+function writeShard(
+  wire: Writer,
+  { actor, start, at, sum, ms, decimal }: Shard,
+  itemActor: ActorId,
+): void {
   const write = (tag: number, value: number | bigint): void => {
     if (value > Number.MAX_SAFE_INTEGER) wire.uint32(tag).uint64(BigInt(value))
     else if (value > 0) wire.uint32(tag).uint64Number(Number(value))
@@ -61,7 +65,14 @@ function fromWire(decoded: readonly WireShard[], itemActor: ActorId): Shards | u
     if (!isRun && !isOfPast) return undefined
     const decimal = text === undefined ? undefined : parseDecimal(text)
     if (text !== undefined && decimal === undefined) return undefined
-    const shard = { actor, start, at, sum: unzigzag(sum), ...(decimal && { decimal }), ms: ms === 0 ? Infinity : ms }
+    const shard = {
+      actor,
+      start,
+      at,
+      sum: unzigzag(sum),
+      ...(decimal && { decimal }),
+      ms: ms === 0 ? Infinity : ms,
+    }
     shards.set(shardId(shard), shard)
   }
   return shards

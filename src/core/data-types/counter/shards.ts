@@ -114,7 +114,8 @@ export function valueOf({ plus, minus }: Counts): bigint {
 export function decimalOf({ plus, minus }: Counts): string | undefined {
   const terms = []
   for (const [id, { decimal, at }] of plus) {
-    if (decimal !== undefined && !knows(minus, id, at)) terms.push(decimal, negated(minus.get(id)?.decimal))
+    if (decimal !== undefined && !knows(minus, id, at))
+      terms.push(decimal, negated(minus.get(id)?.decimal))
   }
   // A past includes shards that a reset knows by their own names.
   for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negated(decimal))

@@ -9,7 +9,15 @@ import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellName, parseCell } from '../cells/cells.ts'
 import { deadlineOfItem, unexpiredIn } from '../../expiry/expiring.ts'
-import { entriesOf, expiryOf, isVisible, numberBytes, numberOf, readCell, viewOf } from './reading.ts'
+import {
+  entriesOf,
+  expiryOf,
+  isVisible,
+  numberBytes,
+  numberOf,
+  readCell,
+  viewOf,
+} from './reading.ts'
 import type { CellValue } from './reading.ts'
 import { isCounted } from '../counter/shards.ts'
 import { COLLECTION_TYPES } from '../table.ts'

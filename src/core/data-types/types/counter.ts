@@ -45,17 +45,28 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
 }
 
 /** The same with a number in decimal or scientific notation. The sum is exact, and shown with at most 17 decimal places. */
-export function incrementFloat(txn: WriteTransaction, key: string, by: string, field?: string): string {
+export function incrementFloat(
+  txn: WriteTransaction,
+  key: string,
+  by: string,
+  field?: string,
+): string {
   const exists = needKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
-  const [current, decimal] = [shown === undefined ? '0' : decimalIn(bytesOf(shown)), parseDecimal(by)]
+  const [current, decimal] = [
+    shown === undefined ? '0' : decimalIn(bytesOf(shown)),
+    parseDecimal(by),
+  ]
   if (current === undefined || decimal === undefined) {
     const what = decimal === undefined ? 'increment' : field === undefined ? 'value' : 'field'
     throw new RefusedWrite('NOT_A_NUMBER', `the ${what} is not a number`)
   }
   if (![decimal, sumOfDecimals([current, decimal])].every((one) => Number.isFinite(Number(one)))) {
-    throw new RefusedWrite('OUT_OF_RANGE', 'the result would be beyond 1.8e308: nothing was changed')
+    throw new RefusedWrite(
+      'OUT_OF_RANGE',
+      'the result would be beyond 1.8e308: nothing was changed',
+    )
   }
   txn.needFormat2('float counters')
   addToCell(txn, { key, name, exists }, { sum: 0n, decimal })

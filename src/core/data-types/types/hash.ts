@@ -30,7 +30,9 @@ export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat
   hincr: (txn, key, { field, by = 1n }) => ({
     value: String(increment(txn, key, by, toBinary(field))),
   }),
-  hincrfloat: (txn, key, { field, by }) => ({ value: incrementFloat(txn, key, by, toBinary(field)) }),
+  hincrfloat: (txn, key, { field, by }) => ({
+    value: incrementFloat(txn, key, by, toBinary(field)),
+  }),
 }
 
 /** HSET of one field. Returns whether the field is new. */

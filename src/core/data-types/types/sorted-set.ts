@@ -40,7 +40,12 @@ export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
   }),
 }
 
-export function scoreAt(view: MapView, key: string, member: string, wallMs: number): number | undefined {
+export function scoreAt(
+  view: MapView,
+  key: string,
+  member: string,
+  wallMs: number,
+): number | undefined {
   const cell = readCellOf(view, key, cellName(key, 'score', member), wallMs)
   return cell && scoreOf(cell)
 }
@@ -66,13 +71,22 @@ export function setScore(
 }
 
 /** ZINCRBY. Returns the score as this daemon knows it. */
-export function incrementScore(txn: WriteTransaction, key: string, member: string, by: number): number {
+export function incrementScore(
+  txn: WriteTransaction,
+  key: string,
+  member: string,
+  by: number,
+): number {
   const exists = begin(txn, key)
   const sum = (scoreAt(txn, key, member, txn.wall) ?? 0) + by
   if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
   // Only a register can be infinite.
   if (!Number.isFinite(sum)) return setScore(txn, key, member, sum).after
-  addToCell(txn, { key, name: cellName(key, 'score', member), exists }, { sum: 0n, decimal: String(by) })
+  addToCell(
+    txn,
+    { key, name: cellName(key, 'score', member), exists },
+    { sum: 0n, decimal: String(by) },
+  )
   return scoreAt(txn, key, member, txn.wall)!
 }
 
