@@ -11,7 +11,8 @@ import {
   viewOf,
 } from '../../../src/core/data-types/read/reading.ts'
 import { shownOf } from '../../../src/core/data-types/read/shown.ts'
-import { DATABASES, keysFrom, sizeOfKey } from '../../../src/core/data-types/cells/user-keys.ts'
+import { DATABASES } from '../../../src/core/data-types/cells/databases.ts'
+import { keysFrom, sizeOfKey } from '../../../src/core/data-types/cells/user-keys.ts'
 import {
   addMember,
   increment,

@@ -3,9 +3,10 @@
  * core's key `00 FF 00`, letter `d`, one byte N, K. This is no name of a cell (`cells.ts`), and a listing shows it only on
  * request.
  */
-import { isCell } from './cells.ts'
-import { DATABASES } from './user-keys.ts'
+import { cellPrefix, isCell } from './cells.ts'
 
+/** The prefix of the keys of all databases but 0. */
+export const DATABASES = cellPrefix('', 'd')
 export const DATABASE_COUNT = 16
 
 /** The beginning of the core's keys of a database. */

@@ -5,14 +5,14 @@ import { ranksOf } from '../read/ordered.ts'
 import { isOrdered } from '../table.ts'
 import type { PartLetter } from '../table.ts'
 import type { Cell } from './cells.ts'
+import { DATABASES } from './databases.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
 import { entriesOf, hasShown, hidesNoCell, isTombstone, readCell, viewOf } from '../read/reading.ts'
 
 const CELLS = cellPrefix('').slice(0, 2)
 /** Sorts after every cell. */
 const AFTER_CELLS = '\x01'
-/** The beginning of keys that clients put into another database, and a text that sorts after all of them. */
-export const DATABASES = `${CELLS}\0d`
+/** Sorts after every key of another database. */
 const AFTER_DATABASES = `${CELLS}\0e`
 
 /**
