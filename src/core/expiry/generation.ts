@@ -131,6 +131,8 @@ export class CountChanges {
     let change = changes.get(generation)
     if (change === undefined) changes.set(generation, (change = new CountChange()))
     change.count(item, cell.letter, by)
+    // A key that is created and deleted again and again has a new generation each time.
+    if (change.isEmpty) changes.delete(generation)
     if (by > 0 && followsGeneration(item)) {
       change.deadline = Math.max(change.deadline, item.deadline())
     }

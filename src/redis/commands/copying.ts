@@ -13,6 +13,7 @@ import {
   removeKey,
   setExpiry,
   setString,
+  STEP_MUTATIONS_MAX,
   Unfinished,
 } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
@@ -91,9 +92,11 @@ function inPages(
   put: (txn: WriteTransaction, field: string) => void,
 ): Step {
   const last = lastField(start, key, letter)
+  const isLarge = (start.committed.cellCounts.of(key)?.[letter] ?? 0) > STEP_MUTATIONS_MAX
   let after: string | undefined
   let page: Step = () => undefined
   return (txn) => {
+    if (isLarge) txn.shortenSteps()
     for (;;) {
       page(txn)
       const fields: string[] = []
@@ -137,6 +140,7 @@ export function storing(key: string, members: readonly string[]): Step {
   const empty = emptying(key)
   return (txn) => {
     empty(txn)
+    if (members.length > STEP_MUTATIONS_MAX) txn.shortenSteps()
     put(txn)
   }
 }

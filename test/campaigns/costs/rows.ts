@@ -78,6 +78,7 @@ export const ROWS: readonly Row[] = [
   flat('HINCRBY counts f# 1'),
   flat('HDEL hash f#; HSET hash f# 1; HLEN hash'),
   flat('HDEL counts f#; HINCRBY counts f# 1; HLEN counts'),
+  flat('HINCRBY brief f# 1; HDEL brief f#'),
   flat('HSCAN hash 0'),
   flat('HRANDFIELD hash 5 WITHVALUES'),
   linear('HGETALL hash'),

@@ -249,6 +249,9 @@ function searchShown(
     const next = entriesOf(view, key, letter, wallMs, after).next().value
     return next && cellName(key, letter, next.field)
   }
+  // The changes before the latest one may all be deletes.
+  const latest = view.logs(key, letter).at(-1)?.at(-1)
+  if (latest !== undefined && isShown(latest)) return true
   const prefix = cellPrefix(key, letter)
   if (counts?.shown?.startsWith(prefix) === true) {
     if (isShown(counts.shown)) return true

@@ -113,7 +113,9 @@ export function clearCells(txn: WriteTransaction, key: string): void {
   const hasCells = cellGenerations(txn, key).length > 0
   for (const letter of hasCells ? PART_LETTERS : []) {
     // Tombstones stay, and a delete in steps must not pass all of them again in each commit.
-    const cleared = txn.committed.cellCounts.of(key)?.cleared
+    const counts = txn.committed.cellCounts.of(key)
+    const cleared = counts?.cleared
+    if (cleared !== undefined || (counts?.[letter] ?? 0) > STEP_MUTATIONS_MAX) txn.shortenSteps()
     if (cleared?.startsWith(cellPrefix(key, letter))) clearAfter(txn, key, letter, cleared)
     clearAfter(txn, key, letter, undefined)
   }

@@ -38,6 +38,8 @@ import type { Counts } from '../counter/shards.ts'
 export const STEP_MUTATIONS_MAX = 1_000
 /** The same in bytes of new items. */
 const STEP_BYTES_MAX = 4 * 1024 * 1024
+/** A new item takes about as long as this many removals. */
+const ITEM_WORK = 4
 /** Heap for a mutation until it is stored and sent, besides its name. */
 const MUTATION_HEAP_BYTES = 1_000
 /** Of a name or an item at that time: in the map, in the batch of the store, and in a message. */
@@ -123,6 +125,9 @@ export class WriteTransaction implements MapView {
   /** What its mutations take until the commit has ended, and what its commands have read. */
   readonly #writing: Footprint = { heap: 0, external: 0 }
   #reading: Footprint = { heap: 0, external: 0 }
+  /** The time that its mutations take, in removals. */
+  #work = 0
+  #hasShortSteps = false
   #head: number
 
   constructor(host: TransactionHost) {
@@ -222,7 +227,13 @@ export class WriteTransaction implements MapView {
   /** Whether a step that may continue in the next commit has done enough for this one. */
   get isFull(): boolean {
     if (this.#host.isWhole) return false
-    return this.#steps.length >= STEP_MUTATIONS_MAX || this.#bytes >= STEP_BYTES_MAX
+    const done = this.#hasShortSteps ? this.#work : this.#steps.length
+    return done >= STEP_MUTATIONS_MAX || this.#bytes >= STEP_BYTES_MAX
+  }
+
+  /** For a command that is too large for one commit anyway. Other clients then wait less for each of its steps. */
+  shortenSteps(): void {
+    this.#hasShortSteps = true
   }
 
   /** For what a command reads. Refuses the write if memory has no room for it. */
@@ -342,6 +353,7 @@ export class WriteTransaction implements MapView {
     this.#steps.push(step)
     for (const one of step.gone) this.#counts.count(one, -1)
     const { item } = step
+    this.#work += item === undefined ? 1 : ITEM_WORK
     this.#writing.heap += MUTATION_HEAP_BYTES + COPIES * (item?.key.length ?? 0)
     if (item !== undefined) {
       this.#counts.count(item, 1)
