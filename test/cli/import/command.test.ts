@@ -78,6 +78,19 @@ describe('hearsay import', () => {
     ['a large value', `a=1\nb=${'v'.repeat(2 ** 24 + 1)}`, '', /value has 16777217 bytes/],
     ['a large cell', `id,b\n1,${'v'.repeat(2 ** 24 + 1)}`, ' --key id', /value has 16777217/],
   ]
+  const exported: [kind: string, key: string, parts: object][] = [
+    ['zset', 'k', { scores: [{ member: LONG, score: 1 }] }],
+    ['list', 'k'.repeat(986), { elements: [{ value: 'v' }] }],
+  ]
+  for (const [kind, key, parts] of exported) {
+    it(`finds with --dry-run that a name in an exported ${kind} is too long`, async () => {
+      const line = { key, siblings: [{ kind, value: '' }], ...parts }
+      writeFileSync(disk.at('file'), `${JSON.stringify(line)}\n`)
+      const { code, err } = await hearsay('import --dry-run ~/file')
+      assert.equal(code, 1)
+      assert.match(err, /together have 10\d\d bytes/)
+    })
+  }
   for (const [what, content, flags, message] of oversized) {
     it(`writes nothing of a file with ${what}, and --dry-run says so too`, async () => {
       writeFileSync(disk.at('file'), content)

@@ -2,13 +2,14 @@
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../../control/format/limits.ts'
 import { partOf } from '../../../control/format/parts.ts'
 import { restoreOperations } from '../../../control/format/restore-operations.ts'
-import { cellName, isCell } from '../../../core/data-types/cells/cells.ts'
+import { isCell } from '../../../core/data-types/cells/cells.ts'
 import { DATABASE_COUNT, prefixOf } from '../../../core/data-types/cells/databases.ts'
 import { COLLECTIONS } from '../../../core/data-types/table.ts'
 import type { Collection, CollectionType } from '../../../core/data-types/table.ts'
 import { countedLength } from '../../../core/map/key-length.ts'
 import { bytesOfLatin1, latin1Of } from '../../../latin1.ts'
 import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
+import { cellBytes } from '../sizes.ts'
 
 /** Why a key is left out, in the words of `LeftOut`. */
 export interface Skipped {
@@ -70,9 +71,6 @@ const EXPIRES_AT_MAX = 2 ** 52
 const PART_ENTRIES_MAX = 1000
 const PART_BYTES_MAX = 1024 * 1024
 
-/** Of the cell of a list's element. */
-const ELEMENT_NAME_BYTES = 32
-
 const NOTHING = new Uint8Array(0)
 
 /** Turns keys of Redis into keys to import, and counts the rest. */
@@ -132,10 +130,7 @@ export class Converter {
   }
 
   *#parts(key: string, type: CollectionType, entries: Iterable<Entry>): Generator<Entry[]> {
-    const nameBytesMax =
-      KEY_BYTES_MAX -
-      countedLength(cellName(key, type.letter)) -
-      (type.name === undefined ? ELEMENT_NAME_BYTES : 0)
+    const nameBytesMax = KEY_BYTES_MAX - cellBytes(key, type)
     let part: Entry[] = []
     let bytes = 0
     for (const entry of entries) {
