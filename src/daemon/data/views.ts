@@ -103,15 +103,19 @@ export class Views {
     wallMs: number,
   ): PartView {
     const name = fromBinary(field)
-    if (COLLECTIONS[kind].hasSiblings) {
-      return { name, siblings: this.#fieldSiblings(replica, key, field, wallMs) }
+    const { hasSiblings, letter } = COLLECTIONS[kind]
+    if (hasSiblings) {
+      return {
+        name,
+        siblings: this.#siblingsOf(replica, key, cellName(key, letter, field), wallMs),
+      }
     }
     const value = MODULES[kind].merged?.(cell)
     return { name, siblings: [], ...(value && { value }) }
   }
 
   field(replica: Replica, key: string, field: string, wallMs: number): PartView | undefined {
-    const siblings = this.#fieldSiblings(replica, key, field, wallMs)
+    const siblings = this.#siblingsOf(replica, key, cellName(key, 'f', field), wallMs)
     return siblings.length === 0 ? undefined : { name: fromBinary(field), siblings }
   }
 
@@ -119,8 +123,8 @@ export class Views {
     return readCellOf(viewOf(replica), key, cellName(key, 'm', member), wallMs) !== undefined
   }
 
-  #fieldSiblings(replica: Replica, key: string, field: string, wallMs: number): SiblingView[] {
-    const held = unexpiredIn(viewOf(replica), key, cellName(key, 'f', field), wallMs)
+  #siblingsOf(replica: Replica, key: string, cell: string, wallMs: number): SiblingView[] {
+    const held = unexpiredIn(viewOf(replica), key, cell, wallMs)
     return shownOfCell(held, wallMs).map((one) => this.#sibling(one))
   }
 

@@ -22,7 +22,8 @@ export type { Entry }
 export const NAME_BYTES = 64
 const PAIR_BYTES = 250
 
-const replyBytesOf = (letter: PartLetter): number => (letter === 'm' ? NAME_BYTES : PAIR_BYTES)
+const replyBytesOf = (letter: PartLetter): number =>
+  BY_LETTER[letter].value === undefined ? NAME_BYTES : PAIR_BYTES
 
 /** None if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function* entriesAt(

@@ -1,5 +1,5 @@
 /** Keys of any data type. Rules: docs/internals/expiry.md#the-rules */
-import { isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
 import {
   bytesOf,
   cellName,
@@ -124,13 +124,13 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
   }
 }
 
-/** Those that Redis has for large collections. */
-const ENCODINGS = { hash: 'hashtable', set: 'hashtable', zset: 'skiplist', list: 'quicklist' }
+/** Those that Redis has for large collections, by their order. */
+const ENCODINGS = { unordered: 'hashtable', score: 'skiplist', name: 'quicklist' }
 
 function encodingAt(view: ReadView, key: string): string | null {
   const kind: KeyKind | undefined = kindOf(view, key, view.wall)
   if (kind === undefined) return null
-  if (isCollection(kind)) return ENCODINGS[kind]
+  if (isCollection(kind)) return ENCODINGS[COLLECTIONS[kind].order ?? 'unordered']
   const bytes = bytesOf(stringAt(view, key)!)
   if (integerOf(bytes) !== undefined) return 'int'
   return bytes.length <= 44 ? 'embstr' : 'raw'
