@@ -2,7 +2,8 @@
  * The data types, as far as code outside of their modules (`types/`) knows them. The core, HTTP, the command line, the client,
  * export, import, restore, COPY and the web UI read these tables. It imports nothing, so that all of them can.
  *
- * A new collection is a module in `types/`, a row in `COLLECTIONS`, and a row in `OPERATIONS` for each of its writes.
+ * A new collection is a module in `types/`, a row in `ROWS`, and a row in `ARGUMENTS` for each of its writes.
+ * All steps: docs/internals/architecture.md#add-a-data-type
  */
 
 /** A key that consists of parts, each in a cell of its own. */
@@ -26,7 +27,7 @@ export interface CollectionRow {
   readonly remove?: string
   /** The method of the client that reads it. */
   readonly reader: string
-  /** Whether readers see the concurrent values of a part. */
+  /** Whether readers see the concurrent values of a part. Its `name` must then be `field`. */
   readonly hasSiblings: boolean
   /** Whether a part can be a counter. A tombstone can then hide the items beside it. */
   readonly hasCounters: boolean

@@ -23,7 +23,7 @@ export type Operations<Op extends OperationName> = {
 }
 
 export interface CollectionModule {
-  /** Makes one value of the concurrent ones of a cell. Absent where readers see all of them, or there is no value. */
+  /** Makes one value of the concurrent ones of a cell. Without it, a part has no value, unless it has siblings or ranks. */
   merged?(cell: CellValue): Uint8Array
   /** Adds a part that was read from another key. */
   copy(txn: WriteTransaction, key: string, name: string, cell: CellValue): void
