@@ -35,13 +35,13 @@ export type DotView = z.infer<typeof DotView>
 export interface SiblingView {
   dot: DotView
   /**
-   * `register`: a string. `counter`: `value` has its decimal digits. `hash`, `set`: the whole key, with an empty value; its time and
-   * writer are those of its first field or member. `unknown`: this version does not know the type of the value. The value is kept and
+   * `register`: a string. `counter`: `value` has its decimal digits. A collection: the whole key, with an empty value; its time and
+   * writer are those of its first part. `unknown`: this version does not know the type of the value. The value is kept and
    * passed on unchanged.
    */
   kind: ValueKind
   value: Uint8Array
-  /** How many fields a hash has, or members a set. */
+  /** How many fields, members or elements a collection has. */
   size?: number
   /** The writer's timestamp: milliseconds, and the tick within that millisecond. It is informational; it does not order events. */
   time: { ms: number; tick: number }

@@ -25,7 +25,7 @@ export interface KeyRow {
   key: string
   name: string
   kind: SiblingView['kind']
-  /** Fields or members. */
+  /** Fields, members or elements. */
   size?: number
   siblings: number
   /** The beginning of the value, on one line. */

@@ -34,7 +34,7 @@ Each line is a JSON object:
   {"op": "ltrim", "key": K, "start": 0, "stop": 99}
   {"op": "expire", "key": K, "expiresAt": T}, and "persist"
 "keyBase64", "valueBase64" and so on are for bytes that are not text. A batch
-can change 10,000 fields, members and strings.
+can change 10,000 strings, fields, members and elements.
 
 A batch is atomic on this daemon. It is no transaction across the fleet: on
 another daemon it arrives atomically only if it is small (60 KiB, without values

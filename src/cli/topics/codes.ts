@@ -26,7 +26,8 @@ const MEANINGS: Record<ErrorCode, string> = {
   BAD_ADDRESS:
     'This is not an address. Addresses look like 10.0.0.5:4001, a.example:4001 or /ip4/10.0.0.5/tcp/4001.',
   EMPTY_KEY: 'A key has at least one byte.',
-  KEY_TOO_LARGE: 'A key has at most 1 KiB.',
+  KEY_TOO_LARGE:
+    'A key has at most 1 KiB, together with its field or member. The key of a list has 39 bytes less.',
   VALUE_TOO_LARGE:
     'A value has at most 16 MiB (or limits.valueBytes on this daemon), and a counter at most 4,096 shards of one daemon, one for each start.',
   TOO_MANY_SIBLINGS:

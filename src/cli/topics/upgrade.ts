@@ -9,9 +9,10 @@ one daemon at a time:
 
 THE FORMAT
 
-Version 0.3.0 adds format 2, for its TTLs. The fleet switches automatically when
-every member can read it, absent members too. The line "format" of "hearsay
-status" shows who holds it back. If that member will not return:
+Version 0.3.0 adds format 2, for its TTLs, sorted sets, lists and float
+counters. The fleet switches automatically when every member can read it, absent
+members too. The line "format" of "hearsay status" shows who holds it back. If
+that member will not return:
 
   $ hearsay forget --fleet NAME
 

@@ -23,7 +23,7 @@ export type About =
       found: true
       completeness: Completeness
       kind: SiblingView['kind']
-      /** Of a collection: how many fields or members it has. */
+      /** Of a collection: how many fields, members or elements it has. */
       size?: number
       expiresAt?: number
     }
