@@ -1,6 +1,6 @@
 /**
  * `npm run kills`: kills real daemons under load, a thousand times with SIGKILL, and two hundred times more with what was
- * not synced lost. `scenarios/killed.ts` says what is checked. Then ends one fifty times while its store merges tables (`harms/merges.ts`).
+ * not synced lost. `scenarios/killed.ts` says what is checked. Then ends one fifty times while its store merges tables (`scenarios/merges.ts`).
  *
  *     npm run kills -- --kills 1000 --lost 200 --seed 1
  *     npm run kills -- --kills 0 --lost 50 --without-sync     shows that losses are found: it must fail

@@ -18,7 +18,7 @@ const OLD = 1
 
 const { seconds, runs, seed, old } = program(
   'npm run merging --',
-  'Counts, adds, removes and expires on both sides of a cut, and compares every value with what clients were told.',
+  'Counts, adds, removes and expires on both sides of a partition, and compares every value with what clients were told.',
 )
   .option('--seconds <n>', 'how long the fleet is cut', wholeNumber(1), 60)
   .option('--runs <n>', 'how many fleets, one after the other', wholeNumber(1), 1)
@@ -33,7 +33,7 @@ async function run(each: number): Promise<void> {
     async (fleet) => {
       const network = Namespaces.create(fleet, DAEMONS)
       if (typeof network === 'string') {
-        throw new NotPermitted(`a cut needs root and "ip": ${network}`)
+        throw new NotPermitted(`a partition needs root and "ip": ${network}`)
       }
       const networkKey = fleet.networkKey().file
       const daemons = await fleet.startMany(DAEMONS, { ...PARTITION_SETTINGS, networkKey }, (i) =>

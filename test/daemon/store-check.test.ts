@@ -220,7 +220,7 @@ describe('the check of a running store', () => {
   it('scrubs by itself, and ends when it is told to', async () => {
     await riddleTables()
     const checks = checker({ intervalMs: 10 })
-    await until('a scrub has mended the store', () => checks.counters()['storeRewrites'] === 1)
+    await until('a scrub has repaired the store', () => checks.counters()['storeRewrites'] === 1)
     await until('a scrub has found it whole', () => checks.latest?.damage.length === 0)
     await checks.stop()
     await assert.rejects(checks.verify(), { code: 'STOPPING' })

@@ -86,7 +86,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'K6',
-    what: 'earlier runs are added up sooner than a cut can last',
+    what: 'earlier runs are added up sooner than a partition can last',
     world,
     file: 'data-types/counter/shards.js',
     find: `const PAST_AFTER_MS = 2 * MEMORY_MS;`,

@@ -80,7 +80,7 @@ function runSeeds(
     let cpuAtSeed = cpuMsOf(child.pid)
     const watch = setInterval(() => {
       if (cpuMsOf(child.pid) - cpuAtSeed < HANG_CPU_MS) return
-      const property = `no end within ${HANG_CPU_MS / 1000} s of processor time`
+      const property = `no end within ${HANG_CPU_MS / 1000} s of CPU time`
       outcome = { kind: 'hung', seed, property }
       child.kill('SIGKILL')
     }, POLL_MS)

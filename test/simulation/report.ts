@@ -12,7 +12,7 @@ export function progressLine(tally: Tally, before: number, seeds: number, second
 
 /** `runs` were done now, in `cpuMs` of CPU time. The tally may include earlier ones. */
 export function report(tally: Tally, runs: number, cpuMs: number): string {
-  const perSeed = runs === 0 ? 'none' : `${(cpuMs / runs).toFixed(1)} ms of processor time each`
+  const perSeed = runs === 0 ? 'none' : `${(cpuMs / runs).toFixed(1)} ms of CPU time each`
   const agreed = tally.runs === 0 ? 0 : tally.agreedAfterMs / tally.runs
   const copies = tally.deliveries === 0 ? 0 : tally.copies / tally.deliveries
   return [

@@ -105,7 +105,7 @@ async function atFullSpeed(bench: Bench): Promise<void> {
 async function standingStill(bench: Bench): Promise<void> {
   const steps = bench.size(10_000, 50_000)
   const keys = bench.size(10_000, 75_000)
-  const title = `twice ${steps} writes to each of two, a third stands still for half of them`
+  const title = `twice ${steps} writes to each of two, a third is stalled for half of them`
   await bench.alternate(title, [hearsay], ({ note }) =>
     withCluster(3, async ({ nodes }) => {
       const [one, two, third] = nodes as [HearsayNode, HearsayNode, HearsayNode]

@@ -62,7 +62,7 @@ describe('a counter', () => {
     assert.equal(valueOf(fleet, b), '16')
   })
 
-  it('is exact after a cut in which both sides counted, and one of them set it back', () => {
+  it('is exact after a partition in which both sides counted, and one of them set it back', () => {
     const { fleet, a, b } = twoNodes()
     fleet.command(a, (txn) => increment(txn, KEY, 10n))
     agree(fleet)
@@ -265,7 +265,7 @@ describe('a set of very many members', () => {
     const progress = {}
     fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
     agree(fleet)
-    // In a cut, another daemon may make its TTL longer. So the members stay until they expire.
+    // In a partition, another daemon may make its TTL longer. So the members stay until they expire.
     fleet.pass(1.1 * MINUTE_MS)
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
     agree(fleet)

@@ -1,4 +1,4 @@
-/** What a new generation of a key does to the earlier one, which another daemon may have made longer in a cut. */
+/** What a new generation of a key does to the earlier one, which another daemon may have made longer in a partition. */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'

@@ -50,7 +50,7 @@ export function isOfKinds({ key, hasCounts }: Item): boolean {
 let prefixes = { key: '', byLetter: new Map<string, string>() }
 let parsed: { prefix: string; key: string; letter: PartLetter } | undefined
 
-/** The beginning of the names of all cells of a key, or of those with one letter. */
+/** The prefix of the names of all cells of a key, or of those with one letter. */
 export function cellPrefix(key: string, letter = ''): string {
   if (key !== prefixes.key) prefixes = { key, byLetter: new Map() }
   let prefix = prefixes.byLetter.get(letter)
@@ -133,7 +133,7 @@ export function sumByLetter(counts: Readonly<ByLetter>): number {
 
 const NONE: ReadonlySet<string> = new Set()
 
-/** Names of cells, found by the beginning that all cells of one key and letter have. */
+/** Names of cells, found by the prefix that all cells of one key and letter have. */
 export class CellNames {
   /** Absent while there is none, as in every write of plain strings. */
   #names: Map<string, Set<string>> | undefined

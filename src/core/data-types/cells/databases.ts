@@ -9,7 +9,7 @@ import { cellPrefix, isCell } from './cells.ts'
 export const DATABASES = cellPrefix('', 'd')
 export const DATABASE_COUNT = 16
 
-/** The beginning of the core's keys of a database. */
+/** The prefix of the core's keys of a database. */
 export function prefixOf(database: number): string {
   return database === 0 ? '' : DATABASES + String.fromCharCode(database)
 }

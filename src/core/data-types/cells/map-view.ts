@@ -6,7 +6,7 @@ import type { Letter } from './cells.ts'
 import type { PartLetter } from '../table.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
-/** The beginning that all cells of one key and letter have, where they were last found to have nothing to show. */
+/** The prefix that all cells of one key and letter have, where they were last found to have nothing to show. */
 export type Emptiness = { [Letter in PartLetter]?: string | undefined }
 
 /** A view of the map: a replica, a change, or a write that is being prepared. */

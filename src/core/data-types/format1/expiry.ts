@@ -2,7 +2,7 @@
  * The TTL of a counter, hash or set in format 1: when the key expires, and which cells are of an earlier generation. It never
  * affects an item of format 2.
  *
- * A key that has expired can be written again while its cells have not expired yet. Nobody may remove them then: in a cut,
+ * A key that has expired can be written again while its cells have not expired yet. Nobody may remove them then: in a partition,
  * another daemon may have made the TTL of the key longer, and the removal would reach it later. They are hidden instead.
  *
  * For this, each generation has a name: the last four digits of the moment at which its cells expire. The cell with the end of the
@@ -41,7 +41,7 @@ export interface End extends Lives {
 
 /**
  * When the key expires, and the cell that says so. Of several that did not know of each other, the latest: nobody's fields and
- * members may end with the end of somebody else. Absent if no command has said anything about the end of this key.
+ * members may expire with somebody else's TTL. Absent if no command has set or removed the TTL of this key.
  */
 export function keyTtlOf(view: MapView, key: string): { item: Item; until: number } | undefined {
   return view.hasKinds ? latestIn(view.siblings(cellName(key, 't'))) : undefined

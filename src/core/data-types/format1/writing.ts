@@ -264,7 +264,7 @@ function isPlainRegister(item: Item): boolean {
 
 /**
  * The expiry of a string without an end for the whole key: an increment takes that of the register that is shown. It does
- * not take that of other increments: they may have it from an TTL of the key that has not arrived here yet.
+ * not take that of other increments: they may have it from a TTL of the key that has not arrived here yet.
  */
 function endOf(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0

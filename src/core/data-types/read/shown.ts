@@ -1,7 +1,7 @@
 /**
  * A key as readers see it: one value for a string or a counter, and one for a whole collection.
  *
- * Concurrent writes can leave more: other strings, or values of several kinds. All of them are returned, the one that is
+ * Concurrent writes can leave more: other strings, or values of several types. All of them are returned, the one that is
  * shown first.
  */
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
