@@ -9,7 +9,7 @@
 import { cellName, isCell, keyOfCell, parseCell, sumByLetter } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
 import { Unfinished } from '../write/transaction.ts'
-import { isOver, keyTtlOf, livesIn, namesOf, withName } from '../format1/expiry.ts'
+import { isOver, keyTtlOf, generationsIn, namesOf, withName } from '../format1/expiry.ts'
 import { isTombstone, isVisible, kindOf, viewOf } from '../read/reading.ts'
 import { peerOf } from '../counter/shards.ts'
 import { compactCell } from './compaction.ts'
@@ -163,12 +163,12 @@ export class Compactor {
   #date({ mono }: Now): void {
     if (this.#undated === undefined || this.#undated.size === 0 || mono < this.#dateAt) return
     this.#dateAt = mono + this.#wait(DATE_EVERY_MS)
-    let tidies: Command<void> | undefined
+    let compact: Command<void> | undefined
     this.#host.submit((txn) => {
-      if (tidies === undefined && (txn.clockInDoubt || this.#undated === undefined)) return
-      tidies ??= compactingCells([...(this.#undated ?? [])])
+      if (compact === undefined && (txn.clockInDoubt || this.#undated === undefined)) return
+      compact ??= compactingCells([...(this.#undated ?? [])])
       this.#undated = undefined
-      tidies(txn)
+      compact(txn)
     })
   }
 
@@ -203,7 +203,7 @@ export class Compactor {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
     if (cell?.letter !== 't') return false
     const { key } = cell
-    if (livesIn([item], wall).over.length === 0 && !this.#hasLeft(key, wall)) return false
+    if (generationsIn([item], wall).over.length === 0 && !this.#hasLeft(key, wall)) return false
     if (!this.#swept.has(key)) {
       this.#swept.add(key)
       this.#host.submit((txn) => {
@@ -219,7 +219,7 @@ export class Compactor {
     const view = viewOf(this.#host.replica)
     // Another TTL, or another generation, may have taken its place.
     if (!isOver(view, key, wall)) return false
-    const { goesOn, over } = livesIn(view.siblings(cellName(key, 't')), wall)
+    const { goesOn, over } = generationsIn(view.siblings(cellName(key, 't')), wall)
     const names = namesOf([...goesOn, ...over])
     const isLeft = (one: Item): boolean =>
       one.generation === undefined &&

@@ -15,12 +15,12 @@ import {
   lastMoment,
   keyTtlOf,
   GENERATIONS_MAX,
-  livesIn,
+  generationsIn,
   momentFor,
   namesOf,
   withName,
 } from './expiry.ts'
-import type { End, Lives } from './expiry.ts'
+import type { End, Generations } from './expiry.ts'
 import { isVisible, kindOf } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
 import { MEMORY_MS } from '../counter/shards.ts'
@@ -32,7 +32,7 @@ export function ttlForWrite(
   key: string,
 ): { expiry: number; isNew: boolean } {
   const isNew = isOver(txn, key, txn.wall)
-  if (isNew) beginLife(txn, key)
+  if (isNew) beginGeneration(txn, key)
   // Only the tombstone of an earlier generation is left.
   else if (hasEnd(txn, key) && keyTtlOf(txn, key) === undefined) {
     writeEnd(txn, key, { until: 0, goesOn: [], over: generationsOf(txn, key).over })
@@ -44,7 +44,7 @@ export function ttlForWrite(
  * What an expired key has left is hidden, and not removed: elsewhere, its TTL may have become longer (K9). Cells whose
  * writers did not know of the end get one. It is late: the cell with the longer TTL may arrive after them.
  */
-function beginLife(txn: WriteTransaction, key: string): void {
+function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = generationsOf(txn, key)
   if (over.length > GENERATIONS_MAX) {
     sweep(txn, key, true)
@@ -91,8 +91,8 @@ export function hasEnd(txn: WriteTransaction, key: string): boolean {
   return txn.hasKinds && txn.siblings(cellName(key, 't')).length > 0
 }
 
-export function generationsOf(txn: WriteTransaction, key: string): Lives {
-  return livesIn(txn.siblings(cellName(key, 't')), txn.wall)
+export function generationsOf(txn: WriteTransaction, key: string): Generations {
+  return generationsIn(txn.siblings(cellName(key, 't')), txn.wall)
 }
 
 /** `expiry` is that of the cells. */
@@ -131,7 +131,7 @@ export function sweep(txn: WriteTransaction, key: string, all = false): void {
 export function endEnd(txn: WriteTransaction, key: string, end: Item): void {
   if (isOver(txn, key, txn.wall)) sweep(txn, key)
   const name = cellName(key, 't')
-  const { over } = livesIn([end], txn.wall)
+  const { over } = generationsIn([end], txn.wall)
   if (over.length === 0 || !txn.siblings(name).includes(end)) return
   const expiry = Math.max(...over)
   const value = encodeEnd({ goesOn: [], over }, expiry)

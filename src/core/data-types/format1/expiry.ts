@@ -29,12 +29,12 @@ const WITHOUT_END = { isOver: false, hidden: NONE }
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
 /** The latest moment at which cells of each generation expire, wall-clock milliseconds. */
-export interface Lives {
+export interface Generations {
   goesOn: readonly number[]
   over: readonly number[]
 }
 
-export interface End extends Lives {
+export interface End extends Generations {
   /** When the key expires, wall-clock milliseconds; 0 for never. Absent if no command has said so in this generation. */
   until?: number
 }
@@ -79,13 +79,13 @@ export function stateOf(view: MapView, key: string, wallMs: number): TtlState {
   const ends = view.siblings(cellName(key, 't'))
   if (ends.length === 0) return WITHOUT_END
   const { until = 0 } = latestIn(ends) ?? {}
-  const { over } = livesIn(ends, wallMs)
+  const { over } = generationsIn(ends, wallMs)
   const hidden = over.length === 0 ? NONE : namesOf(over)
   return { isOver: until !== 0 && until <= wallMs, hidden }
 }
 
 /** The generations of a key that may have cells that have not expired. One goes on while any of the ends says so. */
-export function livesIn(ends: readonly Item[], wallMs: number): Lives {
+export function generationsIn(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []
   const over: number[] = []
   for (const end of ends.map(decodeEnd)) {
