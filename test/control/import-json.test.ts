@@ -26,7 +26,7 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
     {
       siblings: [
         { value: 'a', kind: 'register' },
-        { value: 'b', kind: 'list' },
+        { value: 'b', kind: 'stream' },
       ],
     },
     { siblings: [{ value: a }, { value: b, unknownKind: true }] },

@@ -73,6 +73,8 @@ describe('control: refusals', () => {
       for (const { name, schema } of parameters) {
         if (schema.type === 'string') continue
         for (const value of ['soon', '-1', '1.5', '']) {
+          // Ranks count from the end if they are negative.
+          if (value === '-1' && (name === 'start' || name === 'stop')) continue
           const message = await refusal(method, `${route}?${name}=${value}`)
           const found = value === '' ? 'nothing' : value
           assert(message.startsWith(`${name}: expected `), message)

@@ -14,7 +14,7 @@ describe('a refused Redis command', () => {
     ['an unknown one in a transaction', 'MULTI; PFADD private 1; EXEC', /command PFADD: /],
     ['one whose name is no word', 'private\u001b[2J', /command \(unreadable\): /],
     ['FLUSHDB', 'FLUSHDB', /command FLUSHDB: .*redis\.allowFlush$/],
-    ['a long key', `SET ${LONG_KEY} private; GET a`, /command SET: .* have 2000 bytes/],
+    ['a long key', `SET ${LONG_KEY} private; GET a`, /command SET: .* has 2000 bytes/],
     ['a long key in a transaction', `MULTI; SET ${LONG_KEY} 1; EXEC`, /command EXEC: .* 2000 b/],
     ['an empty key', 'SET "" private', /command SET: the key is empty/],
     ['an empty key in a transaction', 'MULTI; INCR ""; EXEC', /command INCR: the key is empty/],

@@ -193,7 +193,7 @@ export class Item implements Dot, Stamp {
 
 /** Whether daemons of format 1 could not read it. */
 export function isOfFormat2({ generation, key }: Item): boolean {
-  return generation !== undefined || isLongName(key)
+  return generation !== undefined || (isLongName(key) && countedLength(key) <= KEY_BYTES_MAX)
 }
 
 export interface NewItem extends Dot, Stamp {
