@@ -94,7 +94,7 @@ export function wrongType(what: string, wanted: string, value: unknown): TypeErr
 }
 
 function nameOf(value: unknown): string {
-  if (value === null || value === undefined) return String(value)
+  if (value === null || value === undefined || Number.isNaN(value)) return String(value)
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }
 

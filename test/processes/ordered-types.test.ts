@@ -1,9 +1,10 @@
 /** Sorted sets, lists and float counters of real daemons, through every interface but that of Redis. */
 import assert from 'node:assert/strict'
 import path from 'node:path'
+import type { Forecast } from '../../src/cli/restore/forecast.ts'
 import { connect } from '../../src/client/index.ts'
 import type { TestDaemon } from '../support/daemons.ts'
-import { useFleet } from '../support/daemons.ts'
+import { until, useFleet } from '../support/daemons.ts'
 import { hearsay } from '../support/hearsay.ts'
 
 /** More than a page of an answer, and than one commit of a removal. */
@@ -37,6 +38,8 @@ describe('sorted sets, lists and float counters', function () {
     await ok(a, 'lrem l b --count -1')
     assert.equal(await ok(a, 'lpop l'), 'b')
     assert.equal(await ok(a, 'lrange l'), 'c\n')
+    assert.equal(await ok(a, 'decr n 0.25 --float'), '-0.25\n')
+    assert.equal(await ok(a, 'decr n -0.25 --float'), '0\n')
     assert.equal(await ok(a, 'incr n 0.1 --float'), '0.1\n')
     assert.equal(
       await ok(a, 'list --values'),
@@ -60,6 +63,22 @@ describe('sorted sets, lists and float counters', function () {
     ])
   })
 
+  it('in the dry run of a restore, after they were deleted', async () => {
+    const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
+    await until('format 2', async () => (await a.client.status()).format?.active === 2)
+    const [here, there] = [await connect({ socket: a.socket }), await connect({ socket: b.socket })]
+    await there.incrFloat('float', 0.5)
+    await until('the increment', async () => (await here.get('float')) !== undefined)
+    for (const key of ['float', 'counter', 'kept']) await here.incrFloat(key, 1)
+    await here.zincr('scores', 'anna', 1)
+    const backup = path.join(a.data, '..', 'before-deletes')
+    await ok(a, 'backup', backup)
+    for (const key of ['float', 'counter', 'scores']) await here.delete(key)
+    await here.incr('kept')
+    const found = JSON.parse(await ok(a, 'restore --dry-run --json', backup)) as Forecast
+    assert.deepEqual(new Set(found.deleted), new Set(['counter', 'float', 'scores']))
+  })
+
   it('in the client, with a watcher', async () => {
     const map = await connect({ socket: (await fleet().start()).socket })
     const watch = map.watch()
@@ -72,6 +91,7 @@ describe('sorted sets, lists and float counters', function () {
       { member: 'anna', score: 5 },
       { member: 'ben', score: -Infinity },
     ])
+    await assert.rejects(map.zadd('z', { anna: NaN }), /score must be a number, not NaN/)
     await assert.rejects(map.zincr('z', 'ben', Infinity), { code: 'NOT_A_NUMBER' })
     await assert.rejects(map.zadd('z', { anna: Number.NaN }), TypeError)
     await assert.rejects(map.get('z'), /z is a sorted set: read it with zrange/)

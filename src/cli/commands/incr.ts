@@ -13,7 +13,7 @@ export function incrCommand(): Command {
     .argument('[n]', 'an integer', '1')
     .option('--float', 'N and the value may have a fraction')
     .action(async (key: string, n: string, _options: unknown, self: Command) =>
-      incr(key, n, self.optsWithGlobals()),
+      add(key, 1n, n, self.optsWithGlobals()),
     )
     .addHelpText(
       'after',
@@ -30,19 +30,28 @@ the same number, so do not use it as a unique id.`,
   ])
 }
 
-async function incr(
+export interface CounterOptions extends OperationOptions {
+  float?: boolean
+}
+
+export async function add(
   text: string,
+  sign: 1n | -1n,
   n: string,
-  options: OperationOptions & { float?: boolean },
+  options: CounterOptions,
 ): Promise<void> {
-  if (options.float !== true) return add(text, parseNumber(n), options)
   const key = parseKey(text, formOf(options), 'KEY')
-  const written = await writeOne(options, { op: 'incrfloat', key, by: parseDecimal(n) })
+  const written = await writeOne(
+    options,
+    options.float === true
+      ? { op: 'incrfloat', key, by: signed(sign, parseDecimal(n)) }
+      : { op: 'incr', key, by: sign * parseNumber(n) },
+  )
   return options.json === true ? printJson(written) : printLine(written.value ?? '')
 }
 
-export async function add(text: string, by: bigint, options: OperationOptions): Promise<void> {
-  const key = parseKey(text, formOf(options), 'KEY')
-  const written = await writeOne(options, { op: 'incr', key, by })
-  return options.json === true ? printJson(written) : printLine(written.value ?? '')
+/** As text, so that every digit stays. */
+function signed(sign: 1n | -1n, decimal: string): string {
+  if (sign > 0) return decimal
+  return decimal.startsWith('-') ? decimal.slice(1) : decimal.replace(/^\+?/, '-')
 }

@@ -8,6 +8,7 @@ import { fromBinary } from '../../core/dots/bytes.ts'
 import * as intervals from '../../core/dots/intervals.ts'
 import type { Intervals } from '../../core/dots/intervals.ts'
 import { isRecordName, keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { isTombstone } from '../../core/data-types/counter/item-counts.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
 import { contentOf } from '../../core/map/records/record-layout.ts'
@@ -100,8 +101,8 @@ class Contents {
       const content = contentOf(this.#slice[this.#at++]!)
       if (typeof content === 'string') continue
       if (!('item' in content)) this.#context.set(content.actor, content.seen)
-      // An expiry record is no value.
-      else if (!isRecordName(content.item.key)) return content.item
+      // An expiry record is no value, nor is what a deleted counter leaves.
+      else if (!isRecordName(content.item.key) && !isTombstone(content.item)) return content.item
     }
   }
 
