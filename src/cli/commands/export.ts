@@ -58,17 +58,17 @@ async function writeKeys(client: ControlClient, write: Write, prefix: Uint8Array
   const bar = process.stderr.isTTY && !process.stdout.isTTY
   const total = bar && prefix.length === 0 ? (await client.status()).keys : undefined
   const progress = bar ? new Progress('exporting', total) : undefined
-  let keys = 0
+  const counter = new KeyCounter()
   try {
     for await (const chunk of prefix.length === 0 ? bytes : linesWithPrefix(bytes, prefix)) {
       await write(chunk)
-      keys += lineEndsIn(chunk)
-      progress?.at(keys, keys)
+      counter.add(chunk)
+      progress?.at(counter.keys, counter.keys)
     }
   } finally {
     progress?.stop()
   }
-  return keys
+  return counter.keys
 }
 
 /** Each line begins with its key. */
@@ -108,8 +108,24 @@ function keyOfLine(head: Uint8Array): Buffer {
   return Buffer.from(JSON.parse(json) as string, base64 === undefined ? 'utf8' : 'base64')
 }
 
-function lineEndsIn(chunk: Uint8Array): number {
+/** How the lines of a large collection end, except its first. */
+const CONTINUED = Buffer.from(',"continued":true}\n')
+
+/** Counts the keys of an export without parsing it. */
+export class KeyCounter {
+  keys = 0
+  /** The last bytes so far: a chunk can end anywhere. */
+  #tail = Buffer.alloc(0)
+
+  add(chunk: Uint8Array): void {
+    const bytes = Buffer.concat([this.#tail, chunk])
+    this.keys += occurrences(bytes, LINE_FEED, this.#tail.length) - occurrences(bytes, CONTINUED, 0)
+    this.#tail = bytes.subarray(1 - CONTINUED.length)
+  }
+}
+
+function occurrences(bytes: Buffer, of: Buffer | number, from: number): number {
   let found = 0
-  for (let at = chunk.indexOf(LINE_FEED); at !== -1; at = chunk.indexOf(LINE_FEED, at + 1)) found++
+  for (let at = bytes.indexOf(of, from); at !== -1; at = bytes.indexOf(of, at + 1)) found++
   return found
 }

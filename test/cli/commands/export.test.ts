@@ -1,6 +1,7 @@
 /** What `hearsay export` writes, and what it tells the user. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { KeyCounter } from '../../../src/cli/commands/export.ts'
 import { utf8 } from '../../support/control.ts'
 import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'
@@ -29,6 +30,17 @@ describe('hearsay export', () => {
       await hearsay('export --prefix z ~/file'),
       ended(0, 'exported 0 keys to ~/file'),
     )
+  })
+
+  it('counts a key once that takes several lines', async () => {
+    const line = (key: string, end = '') => `{"key":"${key}","members":[]${end}}\n`
+    const more = line('a', ',"continued":true')
+    const bytes = Buffer.from(line('a') + more + more + line('b'))
+    for (const size of [1, 7, bytes.length]) {
+      const counter = new KeyCounter()
+      for (let at = 0; at < bytes.length; at += size) counter.add(bytes.subarray(at, at + size))
+      assert.equal(counter.keys, 2)
+    }
   })
 
   it('leaves no file on a full disk', async () => {
