@@ -30,7 +30,7 @@ describe('keys of 1,024 bytes in another database', function () {
     assert.equal(
       await say(a, `SET ${STRING}s v; HSET ${HASH} ff 1`),
       '-ERR the key has 1025 bytes, at most 1024 are possible; ' +
-        '-ERR the key and the field or member together have 1025 bytes, at most 1024 are possible',
+        '-ERR the key and the field or member together have 1021 bytes, at most 1020 are possible',
     )
     const check = async (daemon: TestDaemon): Promise<void> => {
       const reads = `GET ${STRING}; GET ${COUNTER}; HGET ${HASH} f; DBSIZE`

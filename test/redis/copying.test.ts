@@ -80,7 +80,7 @@ describe('Redis: large keys', () => {
     const copies = Array.from({ length: 7 }, (_, at) => ['COPY', 'big', `copy-${at}`])
     const replies = await client.all([['MULTI'], ['RENAME', 'hash', 'h'], ...copies, ['EXEC']])
     const [answer] = replies.slice(-1)
-    assert.match(answer!.text!, /^ERR a write that is done as a whole changes at most 10000/)
+    assert.match(answer!.text!, /^ERR a transaction, script or batch changes at most 10000/)
     assert.equal(await client.say('EXISTS h copy-0 copy-6'), ':0')
     assert.equal(await client.say('HLEN hash'), ':1500')
   })

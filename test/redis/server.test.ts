@@ -64,7 +64,7 @@ describe('commands of Redis clients', () => {
       ['SET', 'b', 1, 'NX', 'GET'],
       ['SET', 'b', 2, 'NX', 'GET'],
     ])
-    const tooLong = /^-ERR the key .* at most 1024 are possible$/
+    const tooLong = /^-ERR the key .* at most 102[04] are possible$/
     const said = replies.map(shown).map((one) => (tooLong.test(one) ? 'too long' : one))
     const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value'
     const expected = [

@@ -83,6 +83,58 @@ describe('writes of a Redis client', () => {
     assert.match(await client.say(`SET b ${LONG}; DEL a; DBSIZE`), /^-OOM .*; :1; :0$/)
   })
 
+  it('name the length that was given, and the limit for it, if a key is too long', async () => {
+    const key = 'k'.repeat(1_020)
+    for (const database of [0, 3]) {
+      assert.equal(
+        await redis.client().say(`SELECT ${database}; RPUSH ${key} x; ZADD ${key} 1 m`),
+        '+OK; -ERR the key has 1020 bytes, at most 985 are possible for a list; ' +
+          '-ERR the key and the field or member together have 1021 bytes, at most 1016 are possible',
+      )
+    }
+  })
+
+  it('refuse a score that is too small for a double, as Redis does', async () => {
+    assert.equal(
+      await redis.client().say('ZADD z 1e-400 a; ZADD z 0.0e-400 a 5e-324 b'),
+      '-ERR value is not a valid float; :2',
+    )
+  })
+
+  describe('of a key that takes several commits', () => {
+    /** The monitor of the driver would put the real bounds back. */
+    async function filled(room: number) {
+      const client = redis.client()
+      await client.say(`RPUSH feed ${Array(2_500).fill('x').join(' ')}; RPUSH copy old`)
+      const { memory, bytes } = redis.driver.map
+      memory.set({ writes: bytes * (1 + room), peers: Infinity })
+      memory.set = () => undefined
+      return client
+    }
+
+    it('leave both keys as they were if the memory has room for only a part', async () => {
+      const client = await filled(0.6)
+      assert.match(await client.say('COPY feed copy REPLACE'), /^-OOM /)
+      assert.equal(await client.say('LLEN copy'), ':1')
+      const long = 'k'.repeat(400)
+      assert.match(await client.say(`RENAME feed ${long}`), /^-OOM /)
+      assert.equal(await client.say(`LLEN feed; LLEN ${long}`), ':2500; :0')
+    })
+
+    it('count the room that the replaced key frees', async () => {
+      const client = await filled(1.2)
+      assert.equal(await client.say('COPY feed copy REPLACE'), ':1')
+      assert.equal(await client.say('COPY feed copy REPLACE; LLEN copy'), ':1; :2500')
+    })
+
+    it('rename it whole in a full memory', async () => {
+      const client = await filled(-0.1)
+      assert.equal(await client.say('RENAME feed past'), '+OK')
+      assert.equal(await client.say('LLEN feed; LLEN past'), ':0; :2500')
+      assert.match(await client.say('RPUSH past x'), /^-OOM /)
+    })
+  })
+
   it('all get an error, and cause no event, when the disk fails', async () => {
     const [client, listener] = [redis.client(), redis.client()]
     await listener.say('CONFIG SET notify-keyspace-events KA; PSUBSCRIBE *')

@@ -1,11 +1,12 @@
 /** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
-import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
 import type { PartLetter } from '../../core/data-types/table.ts'
 import {
   addMember,
   cellName,
   cellPrefix,
   entriesInOrder,
+  isTombstone,
   kindOf,
   MODULES,
   readCellOf,
@@ -17,6 +18,7 @@ import {
   Unfinished,
 } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
+import { sizeOf } from '../../core/map/item.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { write } from './command.ts'
@@ -32,6 +34,8 @@ type Step = (txn: WriteTransaction) => void
 
 /** Names that are read at a time. */
 const PAGE = 500
+/** A moved item has a new dot and timestamp, whose encoding can be longer. */
+const MOVE_GROWTH_MAX = 32
 
 /** Deletes a key once: what is put in its place must stay when the command is called again. */
 function emptying(key: string): Step {
@@ -49,7 +53,10 @@ function emptying(key: string): Step {
 function transferring(from: string, to: string, takesAway: boolean): Step {
   const empty = emptying(to)
   let cells: Step | undefined
+  let hasRoom = false
   return (txn) => {
+    if (!hasRoom) needRoom(txn, from, to, takesAway)
+    hasRoom = true
     empty(txn)
     cells ??= transferringCells(txn, from, to, takesAway)
     if (cells !== undefined) return cells(txn)
@@ -58,6 +65,31 @@ function transferring(from: string, to: string, takesAway: boolean): Step {
     setString(txn, to, value, endOf(txn, from), {})
     if (takesAway) removeKey(txn, from)
   }
+}
+
+/** Refuses a collection that would not fit, before either key is changed. */
+function needRoom(txn: WriteTransaction, from: string, to: string, takesAway: boolean): void {
+  const kind = kindOf(txn, from, txn.wall)
+  if (!isCollection(kind)) return
+  const { committed } = txn
+  const count = committed.cellCounts.of(from)?.[COLLECTIONS[kind].letter] ?? 0
+  // An item has its name twice: as text, and in its envelope.
+  const names = 2 * count * (to.length - from.length)
+  txn.needRoomAhead(
+    names + (takesAway ? 0 : committed.bytes),
+    () => names + (takesAway ? 0 : memoryOf(txn, from)) - memoryOf(txn, to),
+  )
+}
+
+/** Linear, so it is asked only where the memory may be short. */
+function memoryOf(txn: WriteTransaction, key: string): number {
+  let bytes = 0
+  const add = (name: string): void => {
+    for (const item of txn.siblings(name)) if (!isTombstone(item)) bytes += sizeOf(item)
+  }
+  add(key)
+  for (const letter of PART_LETTERS) for (const name of txn.cells(key, letter)) add(name)
+  return bytes
 }
 
 /** Undefined if the key has none. */
@@ -76,11 +108,14 @@ function transferringCells(
   return inPages(txn, from, letter, (now, field) => {
     const value = readCellOf(now, from, cellName(from, letter, field), now.wall)
     if (value === undefined) return
+    const mark = now.mark()
     MODULES[kind].copy(now, to, field, value)
     // The others get the expiry that the key has by then.
     if (!hasEnd) setExpiry(now, to, until, progress)
     hasEnd = true
-    if (takesAway) removeCell(now, from, letter, field)
+    if (!takesAway) return
+    removeCell(now, from, letter, field)
+    now.excuseGrowth(mark, MOVE_GROWTH_MAX)
   })
 }
 

@@ -29,7 +29,7 @@ import type { Letter } from '../cells/cells.ts'
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 import type { Emptiness, MapView } from '../cells/map-view.ts'
-import { PART_LETTERS } from '../table.ts'
+import { COLLECTIONS, PART_LETTERS } from '../table.ts'
 import { peerOf } from '../counter/shards.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -122,6 +122,7 @@ export class WriteTransaction implements MapView {
   #hasKinds = false
   /** Memory of the new items. */
   #bytes = 0
+  #excused = 0
   /** What its mutations take until the commit has ended, and what its commands have read. */
   readonly #writing: Footprint = { heap: 0, external: 0 }
   #reading: Footprint = { heap: 0, external: 0 }
@@ -293,11 +294,7 @@ export class WriteTransaction implements MapView {
 
   #checkLongName(name: string): void {
     const length = countedLength(name)
-    if (length > KEY_BYTES_MAX) {
-      const what = parseCell(name) ? 'the key and the field or member together have' : 'the key has'
-      const message = `${what} ${length} bytes, at most ${KEY_BYTES_MAX} are possible`
-      throw new RefusedWrite('KEY_TOO_LARGE', message)
-    }
+    if (length > KEY_BYTES_MAX) throw new RefusedWrite('KEY_TOO_LARGE', tooLong(name, length))
     if (this.format > 1) return
     throw new RefusedWrite('KEY_TOO_LARGE', longNameMessage(this.committed.whyFormat1()))
   }
@@ -347,7 +344,7 @@ export class WriteTransaction implements MapView {
 
   #add(step: Step): void {
     if (this.#host.isWhole && this.#steps.length >= WRITE_MUTATIONS_MAX) {
-      const message = `a write that is done as a whole changes at most ${WRITE_MUTATIONS_MAX} fields, members and strings: use several writes`
+      const message = `a transaction, script or batch changes at most ${WRITE_MUTATIONS_MAX} strings, fields, members and elements: split it, or send a large delete or trim on its own`
       throw new RefusedWrite('WRITE_TOO_LARGE', message)
     }
     this.#steps.push(step)
@@ -413,15 +410,47 @@ export class WriteTransaction implements MapView {
 
   /** Refuses the write if it would make the map too large. */
   checkMemory(): void {
-    const { change } = this.#host
-    const growth = (): number => {
-      let bytes = this.#bytes
-      for (const { gone } of this.#steps) for (const one of gone) bytes -= sizeOf(one)
-      return bytes
+    this.#needRoom(this.#bytes, () => this.#growthSince(0) - this.#excused)
+  }
+
+  /** Before the first step of a large command: a refusal between its commits would leave it half done. */
+  needRoomAhead(growthAtMost: number, growth: () => number): void {
+    if (this.#host.isWhole) return
+    this.#needRoom(
+      this.#bytes + growthAtMost,
+      () => this.#growthSince(0) - this.#excused + growth(),
+    )
+  }
+
+  /** A full map does not refuse the growth since a mark, up to `bytesMax`. */
+  excuseGrowth(mark: number, bytesMax: number): void {
+    this.#excused += Math.min(bytesMax, Math.max(0, this.#growthSince(mark)))
+  }
+
+  #growthSince(mark: number): number {
+    let bytes = 0
+    for (const { item, gone } of this.#steps.slice(mark)) {
+      if (item !== undefined && item.kind !== KIND_RECORD) bytes += sizeOf(item)
+      for (const one of gone) bytes -= sizeOf(one)
     }
-    const refusal = change.replica.memory.refuse(change, this.#bytes, growth)
+    return bytes
+  }
+
+  #needRoom(growthAtMost: number, growth: () => number): void {
+    const refusal = this.committed.memory.refuse(this.#host.change, growthAtMost, growth)
     if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
   }
+}
+
+/** In the bytes that the client gave. What the name has besides them is taken off the limit. */
+function tooLong(name: string, length: number): string {
+  const cell = parseCell(name)
+  const over = (given: number): string =>
+    `${given} bytes, at most ${Math.max(0, KEY_BYTES_MAX - length + given)} are possible`
+  if (cell === undefined) return `the key has ${over(length)}`
+  const key = countedLength(cell.key)
+  if (cell.letter === COLLECTIONS.list.letter) return `the key has ${over(key)} for a list`
+  return `the key and the field or member together have ${over(key + cell.field.length)}`
 }
 
 /** For how many cells a run remembers its latest increment. If it forgets one, this only costs a shard. */

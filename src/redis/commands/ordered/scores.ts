@@ -13,7 +13,8 @@ import { inSteps } from './ranks.ts'
 
 export function scoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
   const score = scoreOfText(args.text(at))
-  if (score === undefined) throw new Failure(message)
+  const isUnderflow = score === 0 && /^[^e]*[1-9]/i.test(args.text(at))
+  if (score === undefined || isUnderflow) throw new Failure(message)
   return score
 }
 
