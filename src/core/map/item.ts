@@ -83,6 +83,10 @@ export function isFollowed(dot: Dot, next: Dot | undefined): boolean {
 /** An envelope with all fields that an item needs. */
 type WholeEnvelope = Envelope & Required<Pick<Envelope, 'actor' | 'key'>>
 
+const HAS_COUNTS = 1
+const HAS_DEADLINE = 2
+const FLAGS = 4
+
 export class Item implements Dot, Stamp {
   readonly key: string
   readonly field: string
@@ -99,7 +103,7 @@ export class Item implements Dot, Stamp {
   readonly lane1: number
   readonly lane2: number
   readonly lane3: number
-  /** Negative where the item has counter shards, which then takes no field of its own in every item. */
+  /** The kind, times `FLAGS`, plus flags: they then take no field of their own in every item. */
   readonly #kind: number
   #envelope: Uint8Array | Slab
   /** The position in the slab. */
@@ -112,7 +116,10 @@ export class Item implements Dot, Stamp {
     this.field = field === undefined || field.length === 0 ? '' : toBinary(field)
     this.actor = toBinary(fields.actor)
     this.counter = fields.counter
-    this.#kind = fields.tallies === undefined ? fields.kind : -1 - fields.kind
+    this.#kind =
+      fields.kind * FLAGS +
+      (fields.tallies === undefined ? 0 : HAS_COUNTS) +
+      (fields.deadline === 0 ? 0 : HAS_DEADLINE)
     this.ms = fields.ms
     this.tick = fields.tick
     this.expiry = fields.expiry
@@ -125,12 +132,12 @@ export class Item implements Dot, Stamp {
   }
 
   get kind(): number {
-    return this.#kind < 0 ? -1 - this.#kind : this.#kind
+    return Math.floor(this.#kind / FLAGS)
   }
 
   /** Whether it carries counter shards, or a reset (`data-types/counter/shards.ts`). */
   get hasCounts(): boolean {
-    return this.#kind < 0
+    return (this.#kind & HAS_COUNTS) !== 0
   }
 
   get envelopeBytes(): number {
@@ -173,7 +180,8 @@ export class Item implements Dot, Stamp {
 
   /** When its generation expires, as far as its writer knew. Readers ask the index, so it takes no field in every item. */
   deadline(): number {
-    return this.generation === undefined ? NEVER : Envelope.decode(this.envelope).deadline || NEVER
+    if (this.generation === undefined || (this.#kind & HAS_DEADLINE) === 0) return NEVER
+    return Envelope.decode(this.envelope).deadline || NEVER
   }
 
   /** The bytes of the value, a view of the envelope. */
