@@ -146,8 +146,8 @@ class LivingFleet {
       this.#do(node, `delete ${key}`, (txn) => removeKey(txn, key))
       side.clear()
     } else {
-      const letter = key === SET ? 'm' : 'f'
-      this.#do(node, `remove ${key} ${name}`, (txn) => removeCell(txn, key, letter, name))
+      const tag = key === SET ? 'm' : 'f'
+      this.#do(node, `remove ${key} ${name}`, (txn) => removeCell(txn, key, tag, name))
       side.held.delete(name)
       if (side.held.size === 0) side.clear()
     }
@@ -181,9 +181,9 @@ class LivingFleet {
     const view = viewOf(node.live.replica)
     const { wall } = this.#fleet.now(node)
     if (key === COUNTER) return kindOf(view, key, wall) === undefined ? [] : [COUNTS]
-    const letter = key === SET ? 'm' : 'f'
+    const tag = key === SET ? 'm' : 'f'
     if (isOver(view, key, wall)) return []
-    return Array.from(entriesOf(view, key, letter, wall), ({ field }) => field)
+    return Array.from(entriesOf(view, key, tag, wall), ({ field }) => field)
   }
 
   #agree(): void {

@@ -13,8 +13,8 @@ import type { FileKey } from './file-key.ts'
 const ELEMENT_NAME_BYTES = 32
 
 /** What a part takes of `KEY_BYTES_MAX` besides its field or member. */
-export function cellBytes(key: string, { letter, name }: CollectionType): number {
-  return countedLength(cellName(key, letter)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
+export function cellBytes(key: string, { tag, name }: CollectionType): number {
+  return countedLength(cellName(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
 }
 
 /** Throws a `BadLine`. */

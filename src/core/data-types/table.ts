@@ -14,7 +14,7 @@ export interface CollectionRow {
    * Of its cells (`cells/cells.ts`). Its first character is its own, from `f` to `s`: the cells of TTLs sort before and after. Since
    * format 2 it is a word, so that no binary key of an earlier release is taken for a cell.
    */
-  readonly letter: string
+  readonly tag: string
   /** One part, for people. */
   readonly part: string
   /** Its parts in JSON and in URLs. */
@@ -41,7 +41,7 @@ export interface CollectionRow {
 const ROWS = {
   hash: {
     label: 'hash',
-    letter: 'f',
+    tag: 'f',
     part: 'field',
     parts: 'fields',
     name: 'field',
@@ -55,7 +55,7 @@ const ROWS = {
   },
   set: {
     label: 'set',
-    letter: 'm',
+    tag: 'm',
     part: 'member',
     parts: 'members',
     name: 'member',
@@ -68,7 +68,7 @@ const ROWS = {
   },
   zset: {
     label: 'sorted set',
-    letter: 'score',
+    tag: 'score',
     part: 'member',
     parts: 'scores',
     name: 'member',
@@ -83,7 +83,7 @@ const ROWS = {
   },
   list: {
     label: 'list',
-    letter: 'list',
+    tag: 'list',
     part: 'element',
     parts: 'elements',
     value: 'value',
@@ -97,12 +97,12 @@ const ROWS = {
 } as const satisfies Record<string, CollectionRow>
 
 export type Collection = keyof typeof ROWS
-export type PartLetter = (typeof ROWS)[Collection]['letter']
+export type PartTag = (typeof ROWS)[Collection]['tag']
 export type PartsName = (typeof ROWS)[Collection]['parts']
 
 export interface CollectionType extends CollectionRow {
   readonly kind: Collection
-  readonly letter: PartLetter
+  readonly tag: PartTag
   readonly parts: PartsName
   readonly add: OperationName
   readonly remove?: OperationName
@@ -113,9 +113,9 @@ export const COLLECTION_TYPES: readonly CollectionType[] = COLLECTION_KINDS.map(
   kind,
   ...ROWS[kind],
 }))
-export const PART_LETTERS = COLLECTION_TYPES.map(({ letter }) => letter)
+export const PART_TAGS = COLLECTION_TYPES.map(({ tag }) => tag)
 
-function indexBy<K extends 'kind' | 'letter' | 'parts'>(
+function indexBy<K extends 'kind' | 'tag' | 'parts'>(
   column: K,
 ): Readonly<Record<CollectionType[K], CollectionType>> {
   const entries = COLLECTION_TYPES.map((type) => [type[column], type])
@@ -123,19 +123,19 @@ function indexBy<K extends 'kind' | 'letter' | 'parts'>(
 }
 
 export const COLLECTIONS = indexBy('kind')
-export const BY_LETTER = indexBy('letter')
+export const BY_TAG = indexBy('tag')
 export const BY_PARTS = indexBy('parts')
 
 export function isCollection(kind: unknown): kind is Collection {
   return typeof kind === 'string' && Object.hasOwn(COLLECTIONS, kind)
 }
 
-export function isPartLetter(letter: string | undefined): letter is PartLetter {
-  return PART_LETTERS.includes(letter as PartLetter)
+export function isPartTag(tag: string | undefined): tag is PartTag {
+  return PART_TAGS.includes(tag as PartTag)
 }
 
-export function isOrdered(letter: string): letter is PartLetter {
-  return isPartLetter(letter) && BY_LETTER[letter].order !== undefined
+export function isOrdered(tag: string): tag is PartTag {
+  return isPartTag(tag) && BY_TAG[tag].order !== undefined
 }
 
 /** What a reader is shown. `register` is a string; `unknown` was written by a later version. */

@@ -11,8 +11,8 @@ import type { Item } from '../map/item.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
 import { cellPrefix, keyOfCell, parseCell } from '../data-types/cells/cells.ts'
-import { PART_LETTERS } from '../data-types/table.ts'
-import type { PartLetter } from '../data-types/table.ts'
+import { PART_TAGS } from '../data-types/table.ts'
+import type { PartTag } from '../data-types/table.ts'
 import {
   CellCounts,
   followsGeneration,
@@ -164,11 +164,11 @@ export class GenerationIndex {
   count(item: Item, by: 1 | -1): void {
     const cell = parseCell(item.key)
     if (cell === undefined) return this.#countString(item)
-    const { key, letter, field } = cell
-    if (letter === 't') return
-    const generation = this.#change(key, letter === 'e' ? field : generationOf(item))
-    if (letter === 'e') generation.records += by
-    else this.#countCell(generation, item, letter, by)
+    const { key, tag, field } = cell
+    if (tag === 't') return
+    const generation = this.#change(key, tag === 'e' ? field : generationOf(item))
+    if (tag === 'e') generation.records += by
+    else this.#countCell(generation, item, tag, by)
   }
 
   /** A key has few items under its own name, so `settle` counts them. */
@@ -180,12 +180,12 @@ export class GenerationIndex {
     share(generation, item)
   }
 
-  #countCell(generation: Generation, item: Item, letter: PartLetter, by: 1 | -1): void {
+  #countCell(generation: Generation, item: Item, tag: PartTag, by: 1 | -1): void {
     if (generation.cells === undefined) {
       this.#byKey.set(generation.key, [...this.withCells(generation.key), generation])
     }
     const cells = (generation.cells ??= new Cells())
-    cells.count(item, letter, by)
+    cells.count(item, tag, by)
     if (!followsGeneration(item)) return
     share(generation, item)
     cells.items += by
@@ -261,7 +261,7 @@ export class GenerationIndex {
     if (cells === undefined || cells.items === 0) return 0
     if (cells.atLatest > 0) return cells.latest
     cells.latest = 0
-    for (const prefix of PART_LETTERS.map((letter) => cellPrefix(key, letter))) {
+    for (const prefix of PART_TAGS.map((tag) => cellPrefix(key, tag))) {
       for (const item of this.#held.fromKey(prefix)) {
         if (!item.key.startsWith(prefix)) break
         const deadline = generation.has(item) ? item.deadline() : -1

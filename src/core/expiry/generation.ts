@@ -13,15 +13,9 @@
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
-import {
-  cellName,
-  isOfKinds,
-  parseCell,
-  sumByLetter,
-  zeroByLetter,
-} from '../data-types/cells/cells.ts'
-import { isPartLetter, PART_LETTERS } from '../data-types/table.ts'
-import type { PartLetter } from '../data-types/table.ts'
+import { cellName, isOfKinds, parseCell, sumByTag, zeroByTag } from '../data-types/cells/cells.ts'
+import { isPartTag, PART_TAGS } from '../data-types/table.ts'
+import type { PartTag } from '../data-types/table.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
 
 export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)
@@ -75,32 +69,32 @@ export function latestDeadline(items: readonly Item[]): number {
 /** Counts the items of one generation in the fields and members of a key, so that nobody has to read them. */
 export class CellCounts {
   /** Of format 2, without tombstones. */
-  readonly byLetter = zeroByLetter()
+  readonly byTag = zeroByTag()
   /** Of format 1, without tombstones; and those of them that have a TTL. */
   old = 0
   timed = 0
   tombstones = 0
 
-  /** Those of `byLetter` together. */
+  /** Those of `byTag` together. */
   get parts(): number {
-    return sumByLetter(this.byLetter)
+    return sumByTag(this.byTag)
   }
 
   get isEmpty(): boolean {
     return this.parts === 0 && this.old === 0 && this.tombstones === 0
   }
 
-  count(item: Item, letter: PartLetter, by: 1 | -1): void {
+  count(item: Item, tag: PartTag, by: 1 | -1): void {
     if (isTombstone(item)) this.tombstones += by
-    else if (item.generation !== undefined) this.byLetter[letter] += by
+    else if (item.generation !== undefined) this.byTag[tag] += by
     else {
       this.old += by
       if (item.expiry !== 0) this.timed += by
     }
   }
 
-  add({ byLetter, old, timed, tombstones }: CellCounts): void {
-    for (const letter of PART_LETTERS) this.byLetter[letter] += byLetter[letter]
+  add({ byTag, old, timed, tombstones }: CellCounts): void {
+    for (const tag of PART_TAGS) this.byTag[tag] += byTag[tag]
     this.old += old
     this.timed += timed
     this.tombstones += tombstones
@@ -123,14 +117,14 @@ export class CountChanges {
 
   count(item: Item, by: 1 | -1): void {
     const cell = parseCell(item.key)
-    if (cell === undefined || !isPartLetter(cell.letter)) return
+    if (cell === undefined || !isPartTag(cell.tag)) return
     this.#keys ??= new Map()
     let changes = this.#keys.get(cell.key)
     if (changes === undefined) this.#keys.set(cell.key, (changes = new Map()))
     const generation = generationOf(item)
     let change = changes.get(generation)
     if (change === undefined) changes.set(generation, (change = new CountChange()))
-    change.count(item, cell.letter, by)
+    change.count(item, cell.tag, by)
     // A key that is created and deleted again and again has a new generation each time.
     if (change.isEmpty) changes.delete(generation)
     if (by > 0 && followsGeneration(item)) {

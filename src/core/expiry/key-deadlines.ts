@@ -56,7 +56,7 @@ export class KeyDeadlines {
     for (const items of [change.added, change.removed]) {
       for (const { key: name } of items) {
         const cell = isCell(name) ? parseCell(name) : undefined
-        if (cell?.letter === 't') this.#refresh(cell.key)
+        if (cell?.tag === 't') this.#refresh(cell.key)
       }
     }
   }

@@ -18,7 +18,7 @@ import {
   isOfKinds,
   isRecordName,
 } from '../data-types/cells/cells.ts'
-import type { Letter } from '../data-types/cells/cells.ts'
+import type { Tag } from '../data-types/cells/cells.ts'
 import { CountChanges } from '../expiry/generation.ts'
 import { updateKeyEnds } from '../data-types/read/key-ends.ts'
 import { updateOrders } from '../data-types/read/ordered.ts'
@@ -117,9 +117,9 @@ export class Change {
       : [...kept, ...added].sort(winnerFirst)
   }
 
-  /** Names of a key's cells with one letter, after `after`. Some may have no items any more. */
-  *cells(key: string, letter: Letter, after = ''): Generator<string> {
-    const prefix = cellPrefix(key, letter)
+  /** Names of a key's cells with one tag, after `after`. Some may have no items any more. */
+  *cells(key: string, tag: Tag, after = ''): Generator<string> {
+    const prefix = cellPrefix(key, tag)
     const { replica } = this
     yield* cellsOf(replica, prefix, after)
     for (const name of this.#cells.with(prefix)) {
@@ -127,9 +127,9 @@ export class Change {
     }
   }
 
-  /** Names of the key's cells with one letter that this change has touched. */
-  cellsChanged(key: string, letter: Letter): ReadonlySet<string> {
-    return this.#cells.with(cellPrefix(key, letter))
+  /** Names of the key's cells with one tag that this change has touched. */
+  cellsChanged(key: string, tag: Tag): ReadonlySet<string> {
+    return this.#cells.with(cellPrefix(key, tag))
   }
 
   cellLog(prefix: string): readonly string[] | undefined {

@@ -85,7 +85,7 @@ export class Views {
     const parts: PartView[] = []
     if (kindOf(view, key, wallMs) === undefined) return parts
     const last = after === undefined ? undefined : toBinary(after)
-    for (const { field, value } of entriesOf(view, key, COLLECTIONS[kind].letter, wallMs, last)) {
+    for (const { field, value } of entriesOf(view, key, COLLECTIONS[kind].tag, wallMs, last)) {
       if (parts.length >= limit) break
       parts.push(this.#part(replica, { key, kind, field, value }, wallMs))
     }
@@ -103,11 +103,11 @@ export class Views {
     wallMs: number,
   ): PartView {
     const name = fromBinary(field)
-    const { hasSiblings, letter } = COLLECTIONS[kind]
+    const { hasSiblings, tag } = COLLECTIONS[kind]
     if (hasSiblings) {
       return {
         name,
-        siblings: this.#siblingsOf(replica, key, cellName(key, letter, field), wallMs),
+        siblings: this.#siblingsOf(replica, key, cellName(key, tag, field), wallMs),
       }
     }
     const value = MODULES[kind].merged?.(cell)
@@ -166,9 +166,9 @@ export class KindsView implements Kinds {
     { start = 0, stop = -1, reverse }: RangeOptions,
   ): Iterable<PartView[]> {
     const name = toBinary(key)
-    const { letter, order } = COLLECTIONS[kind]
+    const { tag, order } = COLLECTIONS[kind]
     if (order === undefined) throw new TypeError(`a ${kind} has no ranks`)
-    const ranks = ranksOf(viewOf(this.#replica()), name, letter, Date.now())
+    const ranks = ranksOf(viewOf(this.#replica()), name, tag, Date.now())
     const [first, end] = rankRange(ranks.size, start, stop)
     const all =
       reverse === true

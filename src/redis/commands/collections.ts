@@ -1,6 +1,6 @@
 /** What the collections share: their entries, scans, and random choices. */
-import { BY_LETTER } from '../../core/data-types/table.ts'
-import type { PartLetter } from '../../core/data-types/table.ts'
+import { BY_TAG } from '../../core/data-types/table.ts'
+import type { PartTag } from '../../core/data-types/table.ts'
 import { entriesInOrder, removeCell } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
@@ -22,41 +22,41 @@ export type { Entry }
 export const NAME_BYTES = 64
 const PAIR_BYTES = 250
 
-const replyBytesOf = (letter: PartLetter): number =>
-  BY_LETTER[letter].value === undefined ? NAME_BYTES : PAIR_BYTES
+const replyBytesOf = (tag: PartTag): number =>
+  BY_TAG[tag].value === undefined ? NAME_BYTES : PAIR_BYTES
 
 /** None if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function* entriesAt(
   view: ReadView,
   key: string,
-  letter: PartLetter,
-  bytes = replyBytesOf(letter),
+  tag: PartTag,
+  bytes = replyBytesOf(tag),
 ): Generator<Entry> {
-  if (!isKind(view, key, BY_LETTER[letter].kind)) return
-  for (const entry of entriesInOrder(view, key, letter, view.wall)) {
+  if (!isKind(view, key, BY_TAG[tag].kind)) return
+  for (const entry of entriesInOrder(view, key, tag, view.wall)) {
     view.reserve(bytes)
     yield entry
   }
 }
 
-export function namesAt(view: ReadView, key: string, letter: PartLetter): string[] {
-  return Array.from(entriesAt(view, key, letter, NAME_BYTES), ({ field }) => field)
+export function namesAt(view: ReadView, key: string, tag: PartTag): string[] {
+  return Array.from(entriesAt(view, key, tag, NAME_BYTES), ({ field }) => field)
 }
 
-export function sizeAt(view: ReadView, key: string, letter: PartLetter): number {
-  return isKind(view, key, BY_LETTER[letter].kind) ? sizeIn(view, key, letter) : 0
+export function sizeAt(view: ReadView, key: string, tag: PartTag): number {
+  return isKind(view, key, BY_TAG[tag].kind) ? sizeIn(view, key, tag) : 0
 }
 
 /** HDEL and SREM. */
-export function removing(letter: PartLetter, event: string): WriteCommand {
+export function removing(tag: PartTag, event: string): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.target(1)
     const fields = args.texts(2)
     return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
-      isKind(txn, key, BY_LETTER[letter].kind)
+      isKind(txn, key, BY_TAG[tag].kind)
       let removed = 0
-      for (const field of fields) if (removeCell(txn, key, letter, field)) removed++
+      for (const field of fields) if (removeCell(txn, key, tag, field)) removed++
       if (removed > 0) notify(event, key)
       if (removed > 0 && !isThere(txn, key)) notify('del', key)
       return removed
@@ -100,20 +100,20 @@ export function scanEntries(
   view: ReadView,
   args: Arguments,
   cursors: Cursors,
-  letter: PartLetter,
+  tag: PartTag,
   show: (entry: Entry) => Reply[],
 ): Reply {
   const key = args.key(1)
-  const of = `${letter}${key}`
+  const of = `${tag}${key}`
   const cursor = cursorAt(args, 2)
   const { count, matches } = scanOptions(args, 3)
-  if (!isKind(view, key, BY_LETTER[letter].kind)) return ['0', []]
+  if (!isKind(view, key, BY_TAG[tag].kind)) return ['0', []]
   const after = cursors.after(cursor, of)
   const found: Reply[] = []
   let seen = 0
-  for (const entry of entriesInOrder(view, key, letter, view.wall, after)) {
+  for (const entry of entriesInOrder(view, key, tag, view.wall, after)) {
     if (matches(entry.field)) {
-      view.reserve(replyBytesOf(letter))
+      view.reserve(replyBytesOf(tag))
       found.push(...show(entry))
     }
     if (++seen >= count) return [cursors.add(of, entry.field), found]
@@ -125,37 +125,31 @@ export const COUNT_OUT_OF_RANGE = 'ERR value is out of range'
 
 /** HRANDFIELD and SRANDMEMBER: one entry; some different ones; or, with a negative count, some that may repeat. */
 export function choosing(
-  letter: PartLetter,
+  tag: PartTag,
   show: (chosen: Entry[], args: Arguments) => Reply,
   countsMax: number,
 ): ReadCommand {
   return read(-2, (view, args) => {
     if (args.length === 2) {
-      const [one] = randomEntries(view, args.key(1), letter, 1)
+      const [one] = randomEntries(view, args.key(1), tag, 1)
       return one?.field ?? null
     }
     const count = args.integer(2, NOT_AN_INTEGER)
     if (args.length > countsMax) throw new Failure(SYNTAX)
     if (Math.abs(count) > Number.MAX_SAFE_INTEGER / 2) throw new Failure(COUNT_OUT_OF_RANGE)
-    return show(randomEntries(view, args.key(1), letter, count), args)
+    return show(randomEntries(view, args.key(1), tag, count), args)
   })
 }
 
 /** Different ones; with a negative count, ones that may repeat. Throws WRONGTYPE for a key of another type. */
-export function randomEntries(
-  view: ReadView,
-  key: string,
-  letter: PartLetter,
-  count: number,
-): Entry[] {
-  if (!isKind(view, key, BY_LETTER[letter].kind)) return []
+export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
+  if (!isKind(view, key, BY_TAG[tag].kind)) return []
   if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
-  const most =
-    count < 0 ? -count : Math.min(count, view.committed.cellCounts.of(key)?.[letter] ?? 0)
-  view.reserve(most * replyBytesOf(letter))
-  const sample = sampleEntries(view, key, letter, { count: Math.abs(count), mayRepeat: count < 0 })
+  const most = count < 0 ? -count : Math.min(count, view.committed.cellCounts.of(key)?.[tag] ?? 0)
+  view.reserve(most * replyBytesOf(tag))
+  const sample = sampleEntries(view, key, tag, { count: Math.abs(count), mayRepeat: count < 0 })
   if (sample !== undefined) return sample
-  const entries = Array.from(entriesAt(view, key, letter), (entry) => {
+  const entries = Array.from(entriesAt(view, key, tag), (entry) => {
     view.reserve(ENTRY_BYTES)
     return entry
   })

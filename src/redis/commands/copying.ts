@@ -1,6 +1,6 @@
 /** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
-import { COLLECTIONS, isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
-import type { PartLetter } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
+import type { PartTag } from '../../core/data-types/table.ts'
 import {
   addMember,
   cellName,
@@ -72,7 +72,7 @@ function needRoom(txn: WriteTransaction, from: string, to: string, takesAway: bo
   const kind = kindOf(txn, from, txn.wall)
   if (!isCollection(kind)) return
   const { committed } = txn
-  const count = committed.cellCounts.of(from)?.[COLLECTIONS[kind].letter] ?? 0
+  const count = committed.cellCounts.of(from)?.[COLLECTIONS[kind].tag] ?? 0
   // An item has its name twice: as text, and in its envelope.
   const names = 2 * count * (to.length - from.length)
   txn.needRoomAhead(
@@ -88,7 +88,7 @@ function memoryOf(txn: WriteTransaction, key: string): number {
     for (const item of txn.siblings(name)) if (!isTombstone(item)) bytes += sizeOf(item)
   }
   add(key)
-  for (const letter of PART_LETTERS) for (const name of txn.cells(key, letter)) add(name)
+  for (const tag of PART_TAGS) for (const name of txn.cells(key, tag)) add(name)
   return bytes
 }
 
@@ -101,12 +101,12 @@ function transferringCells(
 ): Step | undefined {
   const kind = kindOf(txn, from, txn.wall)
   if (!isCollection(kind)) return undefined
-  const { letter } = COLLECTIONS[kind]
+  const { tag } = COLLECTIONS[kind]
   const until = endOf(txn, from)
   const progress = {}
   let hasEnd = until === 0
-  return inPages(txn, from, letter, (now, field) => {
-    const value = readCellOf(now, from, cellName(from, letter, field), now.wall)
+  return inPages(txn, from, tag, (now, field) => {
+    const value = readCellOf(now, from, cellName(from, tag, field), now.wall)
     if (value === undefined) return
     const mark = now.mark()
     MODULES[kind].copy(now, to, field, value)
@@ -114,7 +114,7 @@ function transferringCells(
     if (!hasEnd) setExpiry(now, to, until, progress)
     hasEnd = true
     if (!takesAway) return
-    removeCell(now, from, letter, field)
+    removeCell(now, from, tag, field)
     now.excuseGrowth(mark, MOVE_GROWTH_MAX)
   })
 }
@@ -123,11 +123,11 @@ function transferringCells(
 function inPages(
   start: WriteTransaction,
   key: string,
-  letter: PartLetter,
+  tag: PartTag,
   put: (txn: WriteTransaction, field: string) => void,
 ): Step {
-  const last = lastField(start, key, letter)
-  const isLarge = (start.committed.cellCounts.of(key)?.[letter] ?? 0) > STEP_MUTATIONS_MAX
+  const last = lastField(start, key, tag)
+  const isLarge = (start.committed.cellCounts.of(key)?.[tag] ?? 0) > STEP_MUTATIONS_MAX
   let after: string | undefined
   let page: Step = () => undefined
   return (txn) => {
@@ -135,7 +135,7 @@ function inPages(
     for (;;) {
       page(txn)
       const fields: string[] = []
-      for (const { field } of entriesInOrder(txn, key, letter, txn.wall, after)) {
+      for (const { field } of entriesInOrder(txn, key, tag, txn.wall, after)) {
         if (field > last || fields.push(field) === PAGE) break
       }
       if (fields.length === 0) return
@@ -146,13 +146,12 @@ function inPages(
 }
 
 /** It may be hidden. */
-function lastField(txn: WriteTransaction, key: string, letter: PartLetter): string {
+function lastField(txn: WriteTransaction, key: string, tag: PartTag): string {
   const { committed } = txn
-  const prefix = cellPrefix(key, letter)
+  const prefix = cellPrefix(key, tag)
   const held = committed.nameAtRank(committed.rankOfName(`${prefix}\u0100`) - 1)
   let last = held?.startsWith(prefix) ? held : prefix
-  for (const names of txn.changed(key, letter))
-    for (const name of names) if (name > last) last = name
+  for (const names of txn.changed(key, tag)) for (const name of names) if (name > last) last = name
   return last.slice(prefix.length)
 }
 

@@ -1,5 +1,5 @@
 /** Keys of any data type. Rules: docs/internals/expiry.md#the-rules */
-import { COLLECTIONS, isCollection, PART_LETTERS } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
 import {
   bytesOf,
   cellName,
@@ -142,12 +142,11 @@ function memoryAt(view: ReadView, key: string): number | null {
   const bytesIn = (name: string): number =>
     view.siblings(name).reduce((sum, item) => sum + sizeOf(item), 0)
   let bytes = bytesIn(key) + bytesIn(cellName(key, 't'))
-  for (const letter of PART_LETTERS) {
+  for (const tag of PART_TAGS) {
     const sample: number[] = []
-    for (const name of view.cells(key, letter))
-      if (sample.push(bytesIn(name)) === SAMPLES_MAX) break
+    for (const name of view.cells(key, tag)) if (sample.push(bytesIn(name)) === SAMPLES_MAX) break
     const sum = sample.reduce((all, one) => all + one, 0)
-    bytes += sample.length < SAMPLES_MAX ? sum : (sum / SAMPLES_MAX) * sizeIn(view, key, letter)
+    bytes += sample.length < SAMPLES_MAX ? sum : (sum / SAMPLES_MAX) * sizeIn(view, key, tag)
   }
   return Math.round(bytes)
 }

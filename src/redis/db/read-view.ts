@@ -9,7 +9,7 @@ import {
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { isOrdered } from '../../core/data-types/table.ts'
-import type { PartLetter } from '../../core/data-types/table.ts'
+import type { PartTag } from '../../core/data-types/table.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { noMemoryFor } from '../../core/map/request-memory.ts'
@@ -96,11 +96,11 @@ function newTransactionView(txn: WriteTransaction): IndexedView {
       return txn.hasKinds
     },
     siblings: (name) => txn.siblings(name),
-    cells: (key, letter, after) => txn.cells(key, letter, after),
+    cells: (key, tag, after) => txn.cells(key, tag, after),
     committed,
     reserve: (heap, external) => txn.reserve(heap, external),
-    changed: (key, letter) => txn.changed(key, letter),
-    logs: (key, letter) => txn.logs(key, letter),
+    changed: (key, tag) => txn.changed(key, tag),
+    logs: (key, tag) => txn.logs(key, tag),
     countChanges: (key) => txn.countChanges(key),
     keysFrom: (database, from = '') =>
       mergedNames(keysOf(committed, database, from), uncommitted(database).addedFrom(from)),
@@ -111,14 +111,14 @@ function newTransactionView(txn: WriteTransaction): IndexedView {
 }
 
 /** The parts of a collection. Inside a write, it reads only the cells that differ from the committed ones. */
-export function sizeIn(view: ReadView, key: string, letter: PartLetter): number {
+export function sizeIn(view: ReadView, key: string, tag: PartTag): number {
   const { committed, wall } = view
-  if (isOrdered(letter)) return ranksOf(view, key, letter, wall).size
+  if (isOrdered(tag)) return ranksOf(view, key, tag, wall).size
   if (!changesTtl(view, key)) {
-    return sizeOfKey(committed, key, letter, wall) + growthOf(view, key, letter, wall)
+    return sizeOfKey(committed, key, tag, wall) + growthOf(view, key, tag, wall)
   }
   let size = 0
-  for (const _ of entriesOf(view, key, letter, wall)) size++
+  for (const _ of entriesOf(view, key, tag, wall)) size++
   return size
 }
 

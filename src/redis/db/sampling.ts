@@ -2,7 +2,7 @@
  * Random keys, fields and members, without reading all of them. An item is drawn by its rank, and drawn again if it is not
  * visible. If that keeps failing, few are visible, and the caller reads those.
  */
-import type { PartLetter } from '../../core/data-types/table.ts'
+import type { PartTag } from '../../core/data-types/table.ts'
 import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.ts'
 import type { CellValue } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
@@ -42,17 +42,17 @@ const below = (count: number): number => Math.floor(Math.random() * count)
 export function sampleEntries(
   view: ReadView,
   key: string,
-  letter: PartLetter,
+  tag: PartTag,
   { count, mayRepeat }: { count: number; mayRepeat: boolean },
 ): Entry[] | undefined {
-  const prefix = cellPrefix(key, letter)
+  const prefix = cellPrefix(key, tag)
   const ranks = ranksOf(view.committed, prefix)
   if (ranks.count < MISSES_MAX + MISSES_EACH * count) return undefined
   view.reserve(count * ENTRY_BYTES)
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {
-    const name = drawName(view, ranks, view.changed(key, letter))
+    const name = drawName(view, ranks, view.changed(key, tag))
     const value =
       name === undefined || drawn.has(name) ? undefined : readCellOf(view, key, name, view.wall)
     if (name === undefined || value === undefined) {

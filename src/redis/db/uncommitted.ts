@@ -4,7 +4,7 @@
  */
 import { kindOf, keyOfCell, readCellOf, viewOf } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
-import type { PartLetter } from '../../core/data-types/table.ts'
+import type { PartTag } from '../../core/data-types/table.ts'
 import { RangeIndex } from '../../core/map/range-index.ts'
 import { isOfDatabase } from './databases.ts'
 
@@ -76,12 +76,12 @@ interface Parts {
 const PARTS = new WeakMap<MapView, Map<string, Parts>>()
 
 /** How many more parts a collection shows than the committed one, if no TTL hides or shows any. */
-export function growthOf(view: MapView, key: string, letter: PartLetter, wall: number): number {
-  const logs = view.logs(key, letter)
+export function growthOf(view: MapView, key: string, tag: PartTag, wall: number): number {
+  const logs = view.logs(key, tag)
   if (logs.length === 0) return 0
   const all = PARTS.get(view) ?? new Map<string, Parts>()
-  const parts = all.get(letter + key) ?? { differences: new Differences(), read: new Map() }
-  PARTS.set(view, all.set(letter + key, parts))
+  const parts = all.get(tag + key) ?? { differences: new Differences(), read: new Map() }
+  PARTS.set(view, all.set(tag + key, parts))
   const before = viewOf(view.committed)
   for (const log of logs) {
     for (const name of log.slice(parts.read.get(log))) {

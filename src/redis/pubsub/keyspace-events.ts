@@ -4,7 +4,7 @@
  * What Redis clients of this daemon write is published with Redis's event names, once it is on the disk. Of all other changes,
  * made on other machines or over HTTP, only the result is known: the event says what changed.
  */
-import { BY_LETTER } from '../../core/data-types/table.ts'
+import { BY_TAG } from '../../core/data-types/table.ts'
 import {
   cellName,
   isOver,
@@ -163,8 +163,8 @@ function endedBy(
   cell: Cell | undefined,
 ): Generation | Item | undefined {
   const { generations } = view.committed
-  const isOfKey = cell === undefined || cell.letter === 'e'
-  const values = view.siblings(isOfKey ? key : cellName(key, cell.letter, cell.field))
+  const isOfKey = cell === undefined || cell.tag === 'e'
+  const values = view.siblings(isOfKey ? key : cellName(key, cell.tag, cell.field))
   const all = [
     ...values.flatMap((item) => (isTombstone(item) ? [] : (generations.of(item) ?? []))),
     ...(isOfKey ? generations.withCells(key) : []),
@@ -185,15 +185,15 @@ function ofString(view: ReadView, key: string): string | undefined {
   return isThere(view, key) ? undefined : 'del'
 }
 
-function ofCell(view: ReadView, name: string, { key, letter, field }: Cell): string | undefined {
-  if (letter === 't' || letter === 'e') {
+function ofCell(view: ReadView, name: string, { key, tag, field }: Cell): string | undefined {
+  if (tag === 't' || tag === 'e') {
     if (!isThere(view, key)) return undefined
     return endOf(view, key) === 0 ? 'persist' : 'expire'
   }
   const isHere = readCellOf(view, key, name, view.wall) !== undefined
   if (!isHere && isLeftOver(view, key, name)) return undefined
-  if (isHere && letter === 'list' && pushedTo(field) === 'left') return 'lpush'
-  const { add, remove } = BY_LETTER[letter]
+  if (isHere && tag === 'list' && pushedTo(field) === 'left') return 'lpush'
+  const { add, remove } = BY_TAG[tag]
   return isHere ? add : (remove ?? 'lrem')
 }
 

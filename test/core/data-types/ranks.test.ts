@@ -16,7 +16,7 @@ import { hash } from '../../support/fleet.ts'
 const KEYS = { z: 'score', l: 'list' } as const
 
 function check(view: MapView, wall: number): void {
-  for (const [key, letter] of Object.entries(KEYS)) checkRanks(view, key, letter, wall)
+  for (const [key, tag] of Object.entries(KEYS)) checkRanks(view, key, tag, wall)
 }
 
 const member = fc.integer({ min: 0, max: 30 }).map(String)

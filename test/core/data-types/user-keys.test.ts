@@ -117,10 +117,10 @@ describe('keys of users', () => {
         const all = new Set(there.map(({ key }) => keyOfCell(key)))
         assert.equal(replica.keys, all.size, `seed ${seed}`)
         for (const key of keys) {
-          for (const letter of ['f', 'm'] as const) {
+          for (const tag of ['f', 'm'] as const) {
             for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + MEMORY_MS, NOW]) {
-              const entries = [...entriesOf(viewOf(replica), key, letter, wall)]
-              assert.equal(sizeOfKey(replica, key, letter, wall), entries.length, `seed ${seed}`)
+              const entries = [...entriesOf(viewOf(replica), key, tag, wall)]
+              assert.equal(sizeOfKey(replica, key, tag, wall), entries.length, `seed ${seed}`)
             }
           }
         }

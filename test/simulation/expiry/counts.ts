@@ -1,6 +1,6 @@
 /** What a replica counts without reading must be what a reader finds. */
 import { entriesOf, kindOf, sizeOfKey, viewOf } from '../../../src/core/data-types/index.ts'
-import { PART_LETTERS } from '../../../src/core/data-types/table.ts'
+import { PART_TAGS } from '../../../src/core/data-types/table.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { CheckFailure } from '../../support/checks/check-failure.ts'
 
@@ -13,9 +13,9 @@ export function checkCounts(replica: Replica, keys: Iterable<string>, wall: numb
   const visible = [...keys].filter((key) => kindOf(view, key, wall) !== undefined)
   same('DBSIZE', replica.keyCounts.visible(0, wall), visible.length)
   for (const key of visible) {
-    for (const letter of PART_LETTERS) {
-      const { length } = [...entriesOf(view, key, letter, wall)]
-      same(`the size of ${key}`, sizeOfKey(replica, key, letter, wall), length)
+    for (const tag of PART_TAGS) {
+      const { length } = [...entriesOf(view, key, tag, wall)]
+      same(`the size of ${key}`, sizeOfKey(replica, key, tag, wall), length)
     }
   }
 }

@@ -5,16 +5,11 @@ import { entriesOf } from '../../../src/core/data-types/read/reading.ts'
 import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
 import { check } from './check-failure.ts'
 
-export function checkRanks(
-  view: MapView,
-  key: string,
-  letter: 'score' | 'list',
-  wall: number,
-): void {
-  const expected = Array.from(entriesOf(view, key, letter, wall), ({ field, value }) => {
-    return { field, score: letter === 'score' ? scoreOf(value) : 0 }
+export function checkRanks(view: MapView, key: string, tag: 'score' | 'list', wall: number): void {
+  const expected = Array.from(entriesOf(view, key, tag, wall), ({ field, value }) => {
+    return { field, score: tag === 'score' ? scoreOf(value) : 0 }
   }).sort((a, b) => a.score - b.score || (a.field < b.field ? -1 : 1))
-  const ranks = ranksOf(view, key, letter, wall)
+  const ranks = ranksOf(view, key, tag, wall)
   const found = ranks.slice(0, Infinity)
   const isRight =
     found.length === expected.length &&

@@ -88,7 +88,7 @@ export class MemoryMap {
 
   *#entries(key: string, kind: Collection): Generator<Entry> {
     const type = COLLECTIONS[kind]
-    for (const { field, value: cell } of entriesAt(this.#view, key, type.letter)) {
+    for (const { field, value: cell } of entriesAt(this.#view, key, type.tag)) {
       const name = bytesOfLatin1(type.name === undefined ? '' : field)
       const value = MODULES[kind].merged?.(cell) ?? bytesOf(cell)
       yield type.value === undefined ? { name } : { name, value }

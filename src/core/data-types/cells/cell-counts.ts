@@ -5,11 +5,11 @@
  * Invariant: it has exactly the keys that have a held cell with another name than their own. Expiry records do not count.
  */
 import type { Item } from '../../map/item.ts'
-import { isCell, keyOfCell, parseCell, sumByLetter, zeroByLetter } from './cells.ts'
-import type { ByLetter } from './cells.ts'
+import { isCell, keyOfCell, parseCell, sumByTag, zeroByTag } from './cells.ts'
+import type { ByTag } from './cells.ts'
 
-/** Cells with a held item, by letter. */
-export interface CellCounts extends ByLetter {
+/** Cells with a held item, by tag. */
+export interface CellCounts extends ByTag {
   t: number
   /** Cells in which a tombstone may cancel the items beside it. Readers drop those where it does not. */
   doubtful?: Set<string>
@@ -59,14 +59,14 @@ export class CellCounter {
       if (isFirst) this.#lookalikes++
       return undefined
     }
-    if (cell.letter === 'e') return undefined
+    if (cell.tag === 'e') return undefined
     const known = this.#keys.get(cell.key)
-    const counts = known ?? { ...zeroByLetter(), t: 0, endsFrom: Infinity }
+    const counts = known ?? { ...zeroByTag(), t: 0, endsFrom: Infinity }
     if (isFirst) {
-      counts[cell.letter]++
+      counts[cell.tag]++
       this.#cells++
     }
-    if (cell.letter !== 't' && item.expiry !== 0) {
+    if (cell.tag !== 't' && item.expiry !== 0) {
       counts.endsFrom = Math.min(counts.endsFrom, item.expiry)
     }
     if (known !== undefined) return undefined
@@ -85,11 +85,11 @@ export class CellCounter {
       if (isLast) this.#lookalikes--
       return undefined
     }
-    if (!isLast || cell.letter === 'e') return undefined
+    if (!isLast || cell.tag === 'e') return undefined
     const counts = this.#keys.get(cell.key)!
-    counts[cell.letter]--
+    counts[cell.tag]--
     this.#cells--
-    if (sumByLetter(counts) + counts.t > 0) return undefined
+    if (sumByTag(counts) + counts.t > 0) return undefined
     this.#keys.delete(cell.key)
     return cell.key
   }

@@ -1,7 +1,7 @@
 /** The held items of a cell, as commands need them. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { PART_LETTERS } from '../table.ts'
+import { PART_TAGS } from '../table.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
 import { cellsWith } from './map-view.ts'
@@ -32,7 +32,7 @@ export function* cellsAfter(
 ): Generator<string> {
   if (last === undefined) yield key
   const after = last === key ? undefined : last
-  for (const letter of PART_LETTERS) yield* cellsWith(view, { key, letter, after }, isWanted)
+  for (const tag of PART_TAGS) yield* cellsWith(view, { key, tag, after }, isWanted)
 }
 
 /** Whether an item has only shards of this daemon. */

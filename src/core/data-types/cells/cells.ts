@@ -4,11 +4,11 @@
  * A string or a counter is the cell with the key's own name. What else a key has stands in cells of their own, each an ordinary key
  * for the core, with siblings, gossip and repair as any other:
  *
- *     00 FF, key, 00, letter, field
+ *     00 FF, key, 00, tag, field
  *
  * A zero byte in the key is written `00 FF`. So cells sort by key and then by field, and no name is two things.
  *
- * | letter | cell | value |
+ * | tag | cell | value |
  * |---|---|---|
  * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
  * | `f` to `s` | a part of a collection (`table.ts`) | as its module in `types/` says |
@@ -16,20 +16,20 @@
  */
 import { GENERATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { PART_LETTERS } from '../table.ts'
-import type { PartLetter } from '../table.ts'
+import { PART_TAGS } from '../table.ts'
+import type { PartTag } from '../table.ts'
 
 const MARK = '\0\xff'
 
-export type Letter = 'e' | PartLetter | 't'
+export type Tag = 'e' | PartTag | 't'
 
 const BY_FIRST_CHARACTER = new Map(
-  (['e', ...PART_LETTERS, 't'] as const).map((letter) => [letter.charAt(0), letter]),
+  (['e', ...PART_TAGS, 't'] as const).map((tag) => [tag.charAt(0), tag]),
 )
 
 export interface Cell {
   key: string
-  letter: Letter
+  tag: Tag
   field: string
 }
 
@@ -47,53 +47,53 @@ export function isOfKinds({ key, hasCounts }: Item): boolean {
  * The latest key that was named, and the latest that was parsed. Each cell of a large write passes here many times, and the same
  * string is hashed only once for all the maps that it is looked up in.
  */
-let prefixes = { key: '', byLetter: new Map<string, string>() }
-let parsed: { prefix: string; key: string; letter: PartLetter } | undefined
+let prefixes = { key: '', byTag: new Map<string, string>() }
+let parsed: { prefix: string; key: string; tag: PartTag } | undefined
 
-/** The prefix of the names of all cells of a key, or of those with one letter. */
-export function cellPrefix(key: string, letter = ''): string {
-  if (key !== prefixes.key) prefixes = { key, byLetter: new Map() }
-  let prefix = prefixes.byLetter.get(letter)
+/** The prefix of the names of all cells of a key, or of those with one tag. */
+export function cellPrefix(key: string, tag = ''): string {
+  if (key !== prefixes.key) prefixes = { key, byTag: new Map() }
+  let prefix = prefixes.byTag.get(tag)
   if (prefix === undefined) {
     const escaped = key.includes('\0') ? key.replaceAll('\0', MARK) : key
-    prefixes.byLetter.set(letter, (prefix = `${MARK}${escaped}\0${letter}`))
+    prefixes.byTag.set(tag, (prefix = `${MARK}${escaped}\0${tag}`))
   }
   return prefix
 }
 
-export function cellName(key: string, letter: Letter, field = ''): string {
-  return cellPrefix(key, letter) + field
+export function cellName(key: string, tag: Tag, field = ''): string {
+  return cellPrefix(key, tag) + field
 }
 
 /** `undefined` for the plain name of a key. */
 export function parseCell(name: string): Cell | undefined {
   if (!isCell(name)) return undefined
   if (parsed !== undefined && name.startsWith(parsed.prefix)) {
-    return { key: parsed.key, letter: parsed.letter, field: name.slice(parsed.prefix.length) }
+    return { key: parsed.key, tag: parsed.tag, field: name.slice(parsed.prefix.length) }
   }
   let end = name.indexOf('\0', MARK.length)
   while (end !== -1 && name[end + 1] === '\xff') end = name.indexOf('\0', end + 2)
-  const letter = end === -1 ? undefined : BY_FIRST_CHARACTER.get(name.charAt(end + 1))
-  if (letter === undefined || !name.startsWith(letter, end + 1)) return undefined
-  const field = name.slice(end + 1 + letter.length)
-  if (letter === 't' && field !== '') return undefined
-  if (letter === 'e' && field.length !== GENERATION_BYTES) return undefined
+  const tag = end === -1 ? undefined : BY_FIRST_CHARACTER.get(name.charAt(end + 1))
+  if (tag === undefined || !name.startsWith(tag, end + 1)) return undefined
+  const field = name.slice(end + 1 + tag.length)
+  if (tag === 't' && field !== '') return undefined
+  if (tag === 'e' && field.length !== GENERATION_BYTES) return undefined
   const key = name.slice(MARK.length, end).replaceAll(MARK, '\0')
-  if (letter !== 'e' && letter !== 't') {
-    parsed = { prefix: name.slice(0, name.length - field.length), key, letter }
+  if (tag !== 'e' && tag !== 't') {
+    parsed = { prefix: name.slice(0, name.length - field.length), key, tag }
   }
-  return { key, letter, field }
+  return { key, tag, field }
 }
 
 /** `cellPrefix` of a name that was parsed. */
-export function prefixOfCell(name: string, { key, letter, field }: Cell): string {
-  if (parsed?.key === key && parsed.letter === letter) return parsed.prefix
+export function prefixOfCell(name: string, { key, tag, field }: Cell): string {
+  if (parsed?.key === key && parsed.tag === tag) return parsed.prefix
   return name.slice(0, name.length - field.length)
 }
 
 /** Whether it is the name of the expiry records of a generation. */
 export function isRecordName(name: string): boolean {
-  return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.letter === 'e'
+  return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.tag === 'e'
 }
 
 /** The key that a name of the core belongs to. */
@@ -116,24 +116,24 @@ export function* cellsOf(
   }
 }
 
-/** A number for each letter of a collection. */
-export type ByLetter = Record<PartLetter, number>
+/** A number for each tag of a collection. */
+export type ByTag = Record<PartTag, number>
 
-const ZEROS = Object.fromEntries(PART_LETTERS.map((letter) => [letter, 0])) as ByLetter
+const ZEROS = Object.fromEntries(PART_TAGS.map((tag) => [tag, 0])) as ByTag
 
-export function zeroByLetter(): ByLetter {
+export function zeroByTag(): ByTag {
   return { ...ZEROS }
 }
 
-export function sumByLetter(counts: Readonly<ByLetter>): number {
+export function sumByTag(counts: Readonly<ByTag>): number {
   let sum = 0
-  for (const letter of PART_LETTERS) sum += counts[letter]
+  for (const tag of PART_TAGS) sum += counts[tag]
   return sum
 }
 
 const NONE: ReadonlySet<string> = new Set()
 
-/** Names of cells, found by the prefix that all cells of one key and letter have. */
+/** Names of cells, found by the prefix that all cells of one key and tag have. */
 export class CellNames {
   /** Absent while there is none, as in every write of plain strings. */
   #names: Map<string, Set<string>> | undefined

@@ -1,6 +1,6 @@
 /**
  * The databases 0 to 15 of Redis clients. Database 0 is the map that HTTP and the command line show. Key K of database N is the
- * core's key `00 FF 00`, letter `d`, one byte N, K. This is no name of a cell (`cells.ts`), and a listing shows it only on
+ * core's key `00 FF 00`, tag `d`, one byte N, K. This is no name of a cell (`cells.ts`), and a listing shows it only on
  * request.
  */
 import { cellPrefix, isCell } from './cells.ts'

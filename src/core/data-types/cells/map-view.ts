@@ -2,25 +2,25 @@
 import type { Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, cellsOf, isCell } from './cells.ts'
-import type { Letter } from './cells.ts'
-import type { PartLetter } from '../table.ts'
+import type { Tag } from './cells.ts'
+import type { PartTag } from '../table.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
-/** The prefix that all cells of one key and letter have, where they were last found to have nothing to show. */
-export type Emptiness = { [Letter in PartLetter]?: string | undefined }
+/** The prefix that all cells of one key and tag have, where they were last found to have nothing to show. */
+export type Emptiness = { [Tag in PartTag]?: string | undefined }
 
 /** A view of the map: a replica, a change, or a write that is being prepared. */
 export interface MapView {
   /** Held items of a cell, the winner first. */
   siblings(name: string): readonly Item[]
-  /** Names of the key's cells with one letter, after `after`. Some may have no items any more. */
-  cells(key: string, letter: Letter, after?: string): Iterable<string>
+  /** Names of the key's cells with one tag, after `after`. Some may have no items any more. */
+  cells(key: string, tag: Tag, after?: string): Iterable<string>
   /** The map without what is not on the disk yet. */
   readonly committed: Replica
-  /** Names of the key's cells with one letter that may be different from those. */
-  changed(key: string, letter: Letter): readonly ReadonlySet<string>[]
+  /** Names of the key's cells with one tag that may be different from those. */
+  changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
   /** The same as logs (`CellNames.log`). */
-  logs(key: string, letter: Letter): readonly (readonly string[])[]
+  logs(key: string, tag: Tag): readonly (readonly string[])[]
   /** How the counts of the key's generations differ from the committed ones. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
   /** Whether anything may be more than a plain string. */
@@ -53,8 +53,8 @@ export class CommittedView implements MapView {
     return isCell(name) && !this.hasKinds ? NONE : this.committed.siblings(name)
   }
 
-  cells(key: string, letter: Letter, after?: string): Iterable<string> {
-    return cellsOf(this.committed, cellPrefix(key, letter), after)
+  cells(key: string, tag: Tag, after?: string): Iterable<string> {
+    return cellsOf(this.committed, cellPrefix(key, tag), after)
   }
 
   changed(): readonly never[] {
@@ -77,10 +77,10 @@ export function viewOf(replica: Replica): MapView {
 /** So many items are skipped for each key that is read: this takes several times as long as to read an expiry. */
 const SKIPPED_MAX = 100
 
-/** The cells of a key with one letter, after the name `after`. */
+/** The cells of a key with one tag, after the name `after`. */
 interface CellRange {
   key: string
-  letter: Letter
+  tag: Tag
   after?: string | undefined
 }
 
@@ -113,12 +113,12 @@ export function* cellsInOrder(
 /** A key can have a million cells of which few are wanted. So this reads as little as possible of the others. */
 function* committedCells(
   view: MapView,
-  { key, letter, after = '' }: CellRange,
+  { key, tag, after = '' }: CellRange,
   isWanted: Wanted,
 ): Generator<string> {
   const { committed } = view
-  const prefix = cellPrefix(key, letter)
-  const changed = view.changed(key, letter)
+  const prefix = cellPrefix(key, tag)
+  const changed = view.changed(key, tag)
   const isChanged = (name: string): boolean => changed.some((names) => names.has(name))
   const skippedMax = changed.every(({ size }) => size === 0) ? SKIPPED_MAX : 0
   let skipped = 0
@@ -135,8 +135,8 @@ function* committedCells(
   }
 }
 
-function* newCells(view: MapView, { key, letter, after = '' }: CellRange): Generator<string> {
-  const changed = view.changed(key, letter)
+function* newCells(view: MapView, { key, tag, after = '' }: CellRange): Generator<string> {
+  const changed = view.changed(key, tag)
   for (const [at, names] of changed.entries()) {
     for (const name of names) {
       const isNew =

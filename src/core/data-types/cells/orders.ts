@@ -4,7 +4,7 @@
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
 import { isOrdered } from '../table.ts'
-import type { PartLetter } from '../table.ts'
+import type { PartTag } from '../table.ts'
 import { parseCell, prefixOfCell } from './cells.ts'
 
 /** What a part takes in an index, about. */
@@ -101,7 +101,7 @@ export class Orders {
   /** By the prefix of their cells. */
   readonly kept = new Map<string, Order>()
   /** Those to look at after the next commit. */
-  readonly touched = new Map<string, { key: string; letter: PartLetter }>()
+  readonly touched = new Map<string, { key: string; tag: PartTag }>()
   #items = 0
 
   /** Small keys have no index, but cost as much here: so the memory of a map is the same on every daemon. */
@@ -112,10 +112,10 @@ export class Orders {
   /** An item is held from now on (1), or not any more (-1). */
   count({ key: name }: Item, by: 1 | -1): void {
     const cell = parseCell(name)
-    if (cell === undefined || !isOrdered(cell.letter)) return
+    if (cell === undefined || !isOrdered(cell.tag)) return
     const prefix = prefixOfCell(name, cell)
     this.#items += by
-    this.touched.set(prefix, { key: cell.key, letter: cell.letter })
+    this.touched.set(prefix, { key: cell.key, tag: cell.tag })
     this.kept.get(prefix)?.stale.add(name)
   }
 }

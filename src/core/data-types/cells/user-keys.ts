@@ -3,7 +3,7 @@ import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, isCell, parseCell } from './cells.ts'
 import { ranksOf } from '../read/ordered.ts'
 import { isOrdered } from '../table.ts'
-import type { PartLetter } from '../table.ts'
+import type { PartTag } from '../table.ts'
 import type { Cell } from './cells.ts'
 import { DATABASES } from './databases.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
@@ -66,12 +66,9 @@ function* plainNames(replica: Replica, from: string): Generator<string, undefine
   return undefined
 }
 
-function afterCell(replica: Replica, { key, letter }: Cell): string {
+function afterCell(replica: Replica, { key, tag }: Cell): string {
   if (!replica.cellCounts.hasLookalikes) return AFTER_CELLS
-  return cellPrefix(
-    key,
-    letter.slice(0, -1) + String.fromCharCode(letter.charCodeAt(letter.length - 1) + 1),
-  )
+  return cellPrefix(key, tag.slice(0, -1) + String.fromCharCode(tag.charCodeAt(tag.length - 1) + 1))
 }
 
 /** Goes from key to key. */
@@ -113,23 +110,18 @@ function beforeCells(key: string): string {
  * How many parts of a collection are shown. They are read only if some may be hidden. A large key is read
  * after each change of it, by watchers for example.
  */
-export function sizeOfKey(
-  replica: Replica,
-  key: string,
-  letter: PartLetter,
-  wallMs: number,
-): number {
+export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: number): number {
   const counts = replica.cellCounts.of(key)
-  if (counts === undefined || counts[letter] === 0) return 0
-  if (isOrdered(letter)) return ranksOf(viewOf(replica), key, letter, wallMs).size
+  if (counts === undefined || counts[tag] === 0) return 0
+  if (isOrdered(tag)) return ranksOf(viewOf(replica), key, tag, wallMs).size
   if (wallMs >= counts.endsFrom) replica.cellCounts.endsFrom(key, firstEnd(replica, key))
   const view = viewOf(replica)
-  if (!hasShown(view, { key, letter, generations: cellGenerations(view, key) }, wallMs)) return 0
+  if (!hasShown(view, { key, tag, generations: cellGenerations(view, key) }, wallMs)) return 0
   if (hidesNoCell(view, key, wallMs)) {
-    return counts[letter] - cancelled(replica, counts.doubtful, cellPrefix(key, letter), wallMs)
+    return counts[tag] - cancelled(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
   }
   let size = 0
-  for (const _ of entriesOf(view, key, letter, wallMs)) size++
+  for (const _ of entriesOf(view, key, tag, wallMs)) size++
   return size
 }
 

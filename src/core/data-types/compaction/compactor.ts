@@ -6,7 +6,7 @@
  * longer, the key is checked soon, because its fields and members may expire within seconds. Each wait has a random part, so that not all
  * daemons write the same at one moment.
  */
-import { cellName, isCell, keyOfCell, parseCell, sumByLetter } from '../cells/cells.ts'
+import { cellName, isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
 import { Unfinished } from '../write/transaction.ts'
 import { isOver, keyTtlOf, generationsIn, namesOf, withName } from '../format1/expiry.ts'
@@ -88,7 +88,7 @@ export class Compactor {
         continue
       }
       const cell = isCell(name) ? parseCell(name) : undefined
-      if (cell?.letter === 't') this.#checkSoon(cell.key, mono)
+      if (cell?.tag === 't') this.#checkSoon(cell.key, mono)
     }
   }
 
@@ -100,8 +100,7 @@ export class Compactor {
   /** If nothing but its end is left of a key, this goes, too. */
   #checkRest(key: string, mono: number): void {
     const counts = this.#host.replica.cellCounts.of(key)
-    if (counts !== undefined && counts.t > 0 && sumByLetter(counts) === 0)
-      this.#checkSoon(key, mono)
+    if (counts !== undefined && counts.t > 0 && sumByTag(counts) === 0) this.#checkSoon(key, mono)
   }
 
   run(now: Now): void {
@@ -193,7 +192,7 @@ export class Compactor {
 
   /** Whether an item of this daemon expires before its key. */
   #isEarly(item: Item): boolean {
-    if (!this.#isOwn(item) || parseCell(item.key)?.letter === 't') return false
+    if (!this.#isOwn(item) || parseCell(item.key)?.tag === 't') return false
     const keyTtl = keyTtlOf(viewOf(this.#host.replica), keyOfCell(item.key))
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
   }
@@ -201,7 +200,7 @@ export class Compactor {
   /** Whether the TTL of a key must stay for now, because it hides cells. It is replaced soon, or they are deleted. */
   keeps(item: Item, { wall }: Now): boolean {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
-    if (cell?.letter !== 't') return false
+    if (cell?.tag !== 't') return false
     const { key } = cell
     if (generationsIn([item], wall).over.length === 0 && !this.#hasLeft(key, wall)) return false
     if (!this.#swept.has(key)) {

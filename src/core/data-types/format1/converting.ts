@@ -8,7 +8,7 @@ import type { Item } from '../../map/item.ts'
 import { isLongName } from '../../map/key-length.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellName, isRecordName, keyOfCell, parseCell } from '../cells/cells.ts'
-import { BY_LETTER, isPartLetter } from '../table.ts'
+import { BY_TAG, isPartTag } from '../table.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
 import { Unfinished } from '../write/transaction.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
@@ -146,8 +146,8 @@ function keyOfFormat2(replica: Replica, wall: number): string | undefined {
 }
 
 function needsFormat2(item: Item): boolean {
-  const letter = parseCell(item.key)?.letter
-  if (isPartLetter(letter) && BY_LETTER[letter].format > 1) return true
+  const tag = parseCell(item.key)?.tag
+  if (isPartTag(tag) && BY_TAG[tag].format > 1) return true
   return (
     item.hasCounts && [...countsOf(item).plus.values()].some(({ decimal }) => decimal !== undefined)
   )

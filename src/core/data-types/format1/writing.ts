@@ -8,7 +8,7 @@
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { cellsAfter, tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
-import { PART_LETTERS } from '../table.ts'
+import { PART_TAGS } from '../table.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { Unfinished } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -152,8 +152,8 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 
 export function clearFields(txn: WriteTransaction, key: string): void {
   const { hidden } = stateOf(txn, key, txn.wall)
-  for (const letter of PART_LETTERS) {
-    for (const name of txn.cells(key, letter)) {
+  for (const tag of PART_TAGS) {
+    for (const name of txn.cells(key, tag)) {
       const items = ofThisGeneration(txn.siblings(name), hidden)
       // The tombstones that an earlier commit of this command has left stay as they are.
       if (items.every(isTombstone)) continue

@@ -14,8 +14,8 @@ import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { Order } from '../cells/orders.ts'
 import type { Ranks } from '../cells/orders.ts'
-import { BY_LETTER } from '../table.ts'
-import type { PartLetter } from '../table.ts'
+import { BY_TAG } from '../table.ts'
+import type { PartTag } from '../table.ts'
 import { readCell } from './reading.ts'
 import { scoreOf } from './scores.ts'
 
@@ -25,28 +25,28 @@ const UNINDEXED_MAX = 8
 const AFTER = '\u0100'
 
 /** The visible parts of a key, also where another type is shown. */
-export function ranksOf(view: MapView, key: string, letter: PartLetter, wallMs: number): Ranks {
+export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number): Ranks {
   const { orders } = view.committed
-  const prefix = cellPrefix(key, letter)
-  const logs = view.logs(key, letter)
+  const prefix = cellPrefix(key, tag)
+  const logs = view.logs(key, tag)
   const alive = new Map(cellGenerations(view, key).map((one) => [one.id, one.deadline > wallMs]))
   const isUnexpired = unexpired(view, key, wallMs)
   const read = (into: Order, name: string): void => {
     const items = view.siblings(name).filter(isUnexpired)
-    into.set(name.slice(prefix.length), scoreIn(items, letter, wallMs))
-    for (const moment of scoreChanges(items, letter)) into.changesAt(moment, wallMs)
+    into.set(name.slice(prefix.length), scoreIn(items, tag, wallMs))
+    for (const moment of scoreChanges(items, tag)) into.changesAt(moment, wallMs)
   }
   let order = orders.kept.get(prefix)
   if (order === undefined || differ(order.alive, alive) || !order.holdsAt(wallMs)) {
     order = new Order()
     if ([...alive.values()].includes(true)) {
-      for (const name of cellsWith(view, { key, letter }, isUnexpired)) read(order, name)
+      for (const name of cellsWith(view, { key, tag }, isUnexpired)) read(order, name)
     }
     const items = logs.reduce((sum, { length }) => sum + length, heldItems(view.committed, prefix))
     if (items > UNINDEXED_MAX) orders.kept.set(prefix, order)
     else orders.kept.delete(prefix)
     // The write may be refused, and leave a small key.
-    if (logs.length > 0) orders.touched.set(prefix, { key, letter })
+    if (logs.length > 0) orders.touched.set(prefix, { key, tag })
   } else {
     markChanged(order, logs)
     for (const name of order.stale) read(order, name)
@@ -58,17 +58,17 @@ export function ranksOf(view: MapView, key: string, letter: PartLetter, wallMs: 
 }
 
 /** Undefined if the cell shows nothing. */
-function scoreIn(items: readonly Item[], letter: PartLetter, wallMs: number): number | undefined {
+function scoreIn(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
   const cell = readCell(items, wallMs)
-  return cell && (BY_LETTER[letter].order === 'score' ? scoreOf(cell) : 0)
+  return cell && (BY_TAG[tag].order === 'score' ? scoreOf(cell) : 0)
 }
 
 /** When a score changes without a commit: a tombstone expires before compaction has repeated it (K3, K14). */
-function scoreChanges(items: readonly Item[], letter: PartLetter): number[] {
+function scoreChanges(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
   return items
     .map(({ expiry }) => expiry)
-    .filter((at) => at !== 0 && scoreIn(items, letter, at - 1) !== scoreIn(items, letter, at))
+    .filter((at) => at !== 0 && scoreIn(items, tag, at - 1) !== scoreIn(items, tag, at))
 }
 
 /** Whether a generation has expired, or has come back. */
@@ -96,9 +96,9 @@ function heldItems(replica: Replica, prefix: string): number {
 export function updateOrders(replica: Replica, wallMs: number): void {
   const { kept, touched } = replica.orders
   if (touched.size === 0) return
-  for (const [prefix, { key, letter }] of touched) {
+  for (const [prefix, { key, tag }] of touched) {
     if (heldItems(replica, prefix) <= UNINDEXED_MAX) kept.delete(prefix)
-    else ranksOf(viewOf(replica), key, letter, wallMs)
+    else ranksOf(viewOf(replica), key, tag, wallMs)
   }
   touched.clear()
 }

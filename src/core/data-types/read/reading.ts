@@ -22,8 +22,8 @@ import {
 import { clamp, decimalOf, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { BY_LETTER, COLLECTION_TYPES, PART_LETTERS } from '../table.ts'
-import type { Collection, PartLetter } from '../table.ts'
+import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../table.ts'
+import type { Collection, PartTag } from '../table.ts'
 
 export { viewOf } from '../cells/map-view.ts'
 export type { MapView } from '../cells/map-view.ts'
@@ -123,8 +123,7 @@ export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | un
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
   const generations = cellGenerations(view, key)
-  return COLLECTION_TYPES.find(({ letter }) => hasShown(view, { key, letter, generations }, wallMs))
-    ?.kind
+  return COLLECTION_TYPES.find(({ tag }) => hasShown(view, { key, tag, generations }, wallMs))?.kind
 }
 
 /** The generations of which a key shows something, and their deadlines. Only for a key that exists. */
@@ -159,8 +158,8 @@ function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | unde
     isVisible(item, wallMs) &&
     isUnexpired(item) &&
     !isTombstone(item)
-  for (const letter of PART_LETTERS) {
-    for (const name of cellsWith(view, { key, letter }, isWanted)) {
+  for (const tag of PART_TAGS) {
+    for (const name of cellsWith(view, { key, tag }, isWanted)) {
       const item = view.siblings(name).find(isWanted)
       if (item !== undefined) return item
     }
@@ -181,7 +180,7 @@ export function expiryOf(view: MapView, key: string, wallMs: number): number {
 
 interface CellsOfKey {
   key: string
-  letter: PartLetter
+  tag: PartTag
   generations: readonly CellGeneration[]
 }
 
@@ -190,25 +189,22 @@ interface CellsOfKey {
  * hash can have very many that have expired, or only say what was deleted.
  */
 export function hasShown(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
-  const { key, letter, generations } = collection
+  const { key, tag, generations } = collection
   const isLive = ({ deadline, counts }: CellGeneration): boolean =>
-    deadline > wallMs && counts.byLetter[letter] > 0
+    deadline > wallMs && counts.byTag[tag] > 0
   if (generations.some(isLive)) {
     // A tombstone can cancel the counts beside it.
-    if (
-      !BY_LETTER[letter].hasCounters ||
-      generations.every(({ counts }) => counts.tombstones === 0)
-    )
+    if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstones === 0))
       return true
   } else {
     const mayShowOld = ({ deadline, counts }: CellGeneration): boolean =>
       counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
     if (!generations.some(mayShowOld) || stateOf(view, key, wallMs).isOver) return false
   }
-  const prefix = cellPrefix(key, letter)
-  if (view.empty?.[letter] === prefix) return false
+  const prefix = cellPrefix(key, tag)
+  if (view.empty?.[tag] === prefix) return false
   if (searchShown(view, collection, wallMs)) return true
-  if (view.empty !== undefined) view.empty[letter] = prefix
+  if (view.empty !== undefined) view.empty[tag] = prefix
   return false
 }
 
@@ -227,13 +223,13 @@ export function hidesNoCell(
 
 function searchShown(
   view: MapView,
-  { key, letter, generations }: CellsOfKey,
+  { key, tag, generations }: CellsOfKey,
   wallMs: number,
 ): boolean {
   const { cellCounts } = view.committed
   const counts = cellCounts.of(key)
-  const changed = view.changed(key, letter)
-  const held = counts?.[letter] ?? 0
+  const changed = view.changed(key, tag)
+  const held = counts?.[tag] ?? 0
   if (counts !== undefined && hidesNoCell(view, key, wallMs, generations)) {
     const most = changed.reduce((sum, { size }) => sum + size, 0)
     if (held > most + (counts.doubtful?.size ?? 0)) return true
@@ -246,13 +242,13 @@ function searchShown(
     return name !== undefined
   }
   const nextAfter = (after?: string): string | undefined => {
-    const next = entriesOf(view, key, letter, wallMs, after).next().value
-    return next && cellName(key, letter, next.field)
+    const next = entriesOf(view, key, tag, wallMs, after).next().value
+    return next && cellName(key, tag, next.field)
   }
   // The changes before the latest one may all be deletes.
-  const latest = view.logs(key, letter).at(-1)?.at(-1)
+  const latest = view.logs(key, tag).at(-1)?.at(-1)
   if (latest !== undefined && isShown(latest)) return true
-  const prefix = cellPrefix(key, letter)
+  const prefix = cellPrefix(key, tag)
   if (counts?.shown?.startsWith(prefix) === true) {
     if (isShown(counts.shown)) return true
     // A command that removes very many must not come across all of them again for each one.
@@ -272,14 +268,14 @@ function entriesBy(cells: typeof cellsWith) {
   return function* (
     view: MapView,
     key: string,
-    letter: PartLetter,
+    tag: PartTag,
     wallMs: number,
     after?: string,
   ): Generator<{ field: string; value: CellValue }, undefined> {
-    const last = after === undefined ? undefined : cellName(key, letter, after)
-    const start = cellPrefix(key, letter).length
+    const last = after === undefined ? undefined : cellName(key, tag, after)
+    const start = cellPrefix(key, tag).length
     const isUnexpired = unexpired(view, key, wallMs)
-    const changed = view.changed(key, letter)
+    const changed = view.changed(key, tag)
     /** The committed item that has led to the next name. Most cells have no other one, so they need no search. */
     let found: Item | undefined
     const mayShow = (item: Item): boolean => {
@@ -292,7 +288,7 @@ function entriesBy(cells: typeof cellsWith) {
       !changed.some((names) => names.has(name))
         ? [found]
         : view.siblings(name).filter(isUnexpired)
-    for (const name of cells(view, { key, letter, after: last }, mayShow)) {
+    for (const name of cells(view, { key, tag, after: last }, mayShow)) {
       const value = readCell(itemsOf(name), wallMs)
       if (value !== undefined) yield { field: name.slice(start), value }
     }

@@ -53,10 +53,10 @@ export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] 
     return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
   }
   const all = shownOfCell(held, wallMs)
-  for (const { letter, kind } of COLLECTION_TYPES) {
-    const size = sizeOfKey(replica, key, letter, wallMs)
-    const [first] = size === 0 ? [] : entriesOf(view, key, letter, wallMs)
-    const cell = first && unexpiredIn(view, key, cellName(key, letter, first.field), wallMs)
+  for (const { tag, kind } of COLLECTION_TYPES) {
+    const size = sizeOfKey(replica, key, tag, wallMs)
+    const [first] = size === 0 ? [] : entriesOf(view, key, tag, wallMs)
+    const cell = first && unexpiredIn(view, key, cellName(key, tag, first.field), wallMs)
     const item = cell?.find((one) => isVisible(one, wallMs))
     if (item !== undefined) all.push({ kind, item, value: NO_BYTES, expiry: 0, size })
   }

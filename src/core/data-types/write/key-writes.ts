@@ -22,8 +22,8 @@ import * as format1 from '../format1/writing.ts'
 import { ranksOf } from '../read/ordered.ts'
 import { kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
 import type { KeyKind } from '../read/reading.ts'
-import { BY_LETTER, labelOf, PART_LETTERS } from '../table.ts'
-import type { PartLetter } from '../table.ts'
+import { BY_TAG, labelOf, PART_TAGS } from '../table.ts'
+import type { PartTag } from '../table.ts'
 import { RefusedWrite, STEP_MUTATIONS_MAX, Unfinished } from './transaction.ts'
 import type { WriteTransaction } from './transaction.ts'
 
@@ -59,11 +59,11 @@ export function replaced(txn: WriteTransaction, key: string, name: string): read
 export function removeCell(
   txn: WriteTransaction,
   key: string,
-  letter: PartLetter,
+  tag: PartTag,
   field: string,
 ): boolean {
-  needKind(txn, key, [BY_LETTER[letter].kind])
-  const name = cellName(key, letter, field)
+  needKind(txn, key, [BY_TAG[tag].kind])
+  const name = cellName(key, tag, field)
   if (txn.format === 1) return format1.removeCell(txn, key, name)
   const wasThere = readCellOf(txn, key, name, txn.wall) !== undefined
   clearCell(txn, key, name)
@@ -77,12 +77,12 @@ export function removeCell(
 export function removeRanked(
   txn: WriteTransaction,
   key: string,
-  letter: PartLetter,
+  tag: PartTag,
   progress: Progress,
   choose: (ranks: Ranks) => readonly Ranked[],
 ): number {
-  if (progress.ranked === undefined && !needKind(txn, key, [BY_LETTER[letter].kind])) return 0
-  const ranks = ranksOf(txn, key, letter, txn.wall)
+  if (progress.ranked === undefined && !needKind(txn, key, [BY_TAG[tag].kind])) return 0
+  const ranks = ranksOf(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
   // Not before a whole step: a pipeline that is interrupted takes one commit for each of its commands.
   const stepEnd = state.at + STEP_MUTATIONS_MAX
@@ -90,7 +90,7 @@ export function removeRanked(
     if (state.at >= stepEnd && txn.isFull) throw new Unfinished()
     const { field, score } = state.parts[state.at]!
     if (ranks.get(field)?.score !== score) continue
-    clearCell(txn, key, cellName(key, letter, field))
+    clearCell(txn, key, cellName(key, tag, field))
     state.removed++
   }
   return state.removed
@@ -111,13 +111,13 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 
 export function clearCells(txn: WriteTransaction, key: string): void {
   const hasCells = cellGenerations(txn, key).length > 0
-  for (const letter of hasCells ? PART_LETTERS : []) {
+  for (const tag of hasCells ? PART_TAGS : []) {
     // Tombstones stay, and a delete in steps must not pass all of them again in each commit.
     const counts = txn.committed.cellCounts.of(key)
     const cleared = counts?.cleared
-    if (cleared !== undefined || (counts?.[letter] ?? 0) > STEP_MUTATIONS_MAX) txn.shortenSteps()
-    if (cleared?.startsWith(cellPrefix(key, letter))) clearAfter(txn, key, letter, cleared)
-    clearAfter(txn, key, letter, undefined)
+    if (cleared !== undefined || (counts?.[tag] ?? 0) > STEP_MUTATIONS_MAX) txn.shortenSteps()
+    if (cleared?.startsWith(cellPrefix(key, tag))) clearAfter(txn, key, tag, cleared)
+    clearAfter(txn, key, tag, undefined)
   }
   removeKeyTtl(txn, key)
 }
@@ -125,15 +125,15 @@ export function clearCells(txn: WriteTransaction, key: string): void {
 function clearAfter(
   txn: WriteTransaction,
   key: string,
-  letter: PartLetter,
+  tag: PartTag,
   after: string | undefined,
 ): void {
   const hasValues = cellGenerations(txn, key).some(
-    ({ counts }) => counts.byLetter[letter] > 0 || counts.old > 0,
+    ({ counts }) => counts.byTag[tag] > 0 || counts.old > 0,
   )
   if (!hasValues) return
   let last: string | undefined
-  for (const name of cellsWith(txn, { key, letter, after }, (item) => !isTombstone(item))) {
+  for (const name of cellsWith(txn, { key, tag, after }, (item) => !isTombstone(item))) {
     const items = txn.siblings(name)
     if (items.every(isTombstone)) continue
     if (txn.isFull) {

@@ -17,7 +17,7 @@ import { isOver } from '../format1/expiry.ts'
 import * as format1 from '../format1/writing.ts'
 import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
 import { isCounted, together } from '../counter/shards.ts'
-import { PART_LETTERS } from '../table.ts'
+import { PART_TAGS } from '../table.ts'
 import { replaceString, setString } from '../types/string.ts'
 import { clearCell, removeKey } from './key-writes.ts'
 import type { Progress } from './key-writes.ts'
@@ -32,7 +32,7 @@ export function needsTransaction(change: Change, mutations: readonly LocalMutati
 function isPlain(change: Change, key: string): boolean {
   if (change.siblings(key).some(({ hasCounts }) => hasCounts)) return false
   if (change.siblings(cellName(key, 't')).length > 0) return false
-  return PART_LETTERS.every((letter) => !isHeld(change, change.cells(key, letter)))
+  return PART_TAGS.every((tag) => !isHeld(change, change.cells(key, tag)))
 }
 
 function isHeld(change: Change, names: Iterable<string>): boolean {
@@ -129,8 +129,8 @@ function writeObserved(
 }
 
 function isOnlyString(txn: WriteTransaction, key: string): boolean {
-  for (const letter of PART_LETTERS) {
-    if (entriesOf(txn, key, letter, txn.wall).next().done !== true) return false
+  for (const tag of PART_TAGS) {
+    if (entriesOf(txn, key, tag, txn.wall).next().done !== true) return false
   }
   const visible = unexpiredIn(txn, key, key, txn.wall).filter((item) => isVisible(item, txn.wall))
   return !isCounted(together(visible.map(countsOf)))

@@ -25,11 +25,11 @@ import type { Replica } from '../../map/replica.ts'
 import type { WriteLimits, Writer } from '../../map/writes.ts'
 import type { Refusal } from '../../map/refusal.ts'
 import { CellNames, cellPrefix, isCell, isRecordName, parseCell } from '../cells/cells.ts'
-import type { Letter } from '../cells/cells.ts'
+import type { Tag } from '../cells/cells.ts'
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 import type { Emptiness, MapView } from '../cells/map-view.ts'
-import { COLLECTIONS, PART_LETTERS } from '../table.ts'
+import { COLLECTIONS, PART_TAGS } from '../table.ts'
 import { peerOf } from '../counter/shards.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -150,30 +150,30 @@ export class WriteTransaction implements MapView {
     )
   }
 
-  *cells(key: string, letter: Letter, after = ''): Generator<string> {
+  *cells(key: string, tag: Tag, after = ''): Generator<string> {
     const { change } = this.#host
     /** Also cells that an earlier write of the same commit has emptied. */
     const given = new Set<string>()
     if (change.hasKinds) {
-      for (const name of change.cells(key, letter, after)) {
+      for (const name of change.cells(key, tag, after)) {
         if (this.#cells.has(name)) given.add(name)
         yield name
       }
     }
     if (this.#cells.size === 0) return
-    const prefix = cellPrefix(key, letter)
+    const prefix = cellPrefix(key, tag)
     for (const name of this.#names.with(prefix)) {
       if (name > after && !given.has(name) && change.siblings(name).length === 0) yield name
     }
   }
 
-  changed(key: string, letter: Letter): readonly ReadonlySet<string>[] {
+  changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
     // Not together: this is asked for every member that is added, and one commit can have very many.
-    return [this.#host.change.cellsChanged(key, letter), this.#names.with(cellPrefix(key, letter))]
+    return [this.#host.change.cellsChanged(key, tag), this.#names.with(cellPrefix(key, tag))]
   }
 
-  logs(key: string, letter: Letter): readonly (readonly string[])[] {
-    const prefix = cellPrefix(key, letter)
+  logs(key: string, tag: Tag): readonly (readonly string[])[] {
+    const prefix = cellPrefix(key, tag)
     return [this.#host.change.cellLog(prefix), this.#names.log(prefix)].filter(
       (log) => log !== undefined,
     )
@@ -303,12 +303,12 @@ export class WriteTransaction implements MapView {
   #mayShow(name: string): void {
     const { empty } = this
     if (!isCell(name)) return
-    for (const letter of PART_LETTERS) {
-      const prefix = empty[letter]
+    for (const tag of PART_TAGS) {
+      const prefix = empty[tag]
       if (prefix === undefined) continue
-      const ofKey = prefix.slice(0, -letter.length)
+      const ofKey = prefix.slice(0, -tag.length)
       const isTtl = name === `${ofKey}t` || name.startsWith(`${ofKey}e`)
-      if (isTtl || name.startsWith(prefix)) empty[letter] = undefined
+      if (isTtl || name.startsWith(prefix)) empty[tag] = undefined
     }
   }
 
@@ -449,7 +449,7 @@ function tooLong(name: string, length: number): string {
     `${given} bytes, at most ${Math.max(0, KEY_BYTES_MAX - length + given)} are possible`
   if (cell === undefined) return `the key has ${over(length)}`
   const key = countedLength(cell.key)
-  if (cell.letter === COLLECTIONS.list.letter) return `the key has ${over(key)} for a list`
+  if (cell.tag === COLLECTIONS.list.tag) return `the key has ${over(key)} for a list`
   return `the key and the field or member together have ${over(key + cell.field.length)}`
 }
 

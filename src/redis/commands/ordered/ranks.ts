@@ -37,7 +37,7 @@ const EMPTY: Ranks = {
 
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
-  return isKind(view, key, kind) ? ranksOf(view, key, COLLECTIONS[kind].letter, view.wall) : EMPTY
+  return isKind(view, key, kind) ? ranksOf(view, key, COLLECTIONS[kind].tag, view.wall) : EMPTY
 }
 
 /** `ranks.slice`, if memory has room for the result. */
@@ -94,7 +94,7 @@ export function popping<T>(
       const parts = sliceOf(txn, ranks, first, first + some)
       for (const part of isLast ? parts.reverse() : parts) {
         popped.push(read(txn, key, part))
-        removeCell(txn, key, COLLECTIONS[kind].letter, part.field)
+        removeCell(txn, key, COLLECTIONS[kind].tag, part.field)
       }
       if (popped.length === count || some === size) break
       if (txn.isFull) throw new Unfinished()
