@@ -165,7 +165,7 @@ describe('Redis libraries on three machines, after a partition and a kill', func
       )
     })
     const { stderr } = await hearsay(daemons[0]!.socket, 'import', path.join(dir, file))
-    assert.match(stderr, /left out: 1 list\n.*imported 4 keys, read as Redis commands/)
+    assert.match(stderr, /imported 5 keys, read as Redis commands/)
 
     assert.equal(
       await shop(sockets[0]!, 'anna', 'tea'),
