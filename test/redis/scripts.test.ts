@@ -90,7 +90,7 @@ describe('a Lua script', function () {
     [
       'writes too many members',
       "for i = 0, 10 do local t = {} for j = 1, 1000 do t[j] = i * 1000 + j end redis.pcall('sadd', 's', unpack(t)) end",
-      /at most 10000 fields/,
+      /at most 10000 strings/,
     ],
     [
       'swallows the refusal of a long key',
