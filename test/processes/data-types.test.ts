@@ -234,6 +234,27 @@ describe('counters, hashes and sets, with processes', function () {
     assert.equal(await ok(a, 'get', 'n'), '2')
   })
 
+  it('answer a line of a stream as they answer a line of a batch', async () => {
+    const [a] = (await fleet().startMany(1)) as [TestDaemon]
+    const key = bytes('jobs')
+    const elements = [bytes('{"id":1}\n'), Uint8Array.of(0xff), bytes('x')]
+    const lines: Operation[] = [
+      ...elements.map((value): Operation => ({ op: 'rpush', key, value })),
+      { op: 'lpop', key },
+      { op: 'lpop', key },
+      { op: 'lrem', key, value: bytes('x') },
+    ]
+    const fields = ({ value, valueBase64, size, count }: Written): unknown[] =>
+      [value, valueBase64, size, count].filter((one) => one !== undefined)
+    const expected = [[1], [2], [3], ['{"id":1}\n'], ['/w=='], [1]]
+    assert.deepEqual((await a.client.batch(lines)).map(fields), expected)
+    const streamed = []
+    for await (const answer of a.client.write(lines)) {
+      streamed.push('written' in answer ? fields(answer.written) : answer.error)
+    }
+    assert.deepEqual(streamed, expected)
+  })
+
   it('keep all concurrent values of a field in an export and in a backup', async () => {
     const { network, daemons } = await relayedSides(fleet())
     const [a, b] = daemons as [TestDaemon, TestDaemon]

@@ -156,7 +156,7 @@ export class WriteSession {
       const writing = daemon.write([mutation], this)
       const done = waiting.wait === undefined ? writing : this.#confirmed(mutation.key, writing)
       done.then(
-        ([written]) => this.#settle(slot, answerJson(slot.number, written)),
+        ([written]) => this.#settle(slot, JSON.stringify({ line: slot.number, written })),
         (error: unknown) => this.#fail(slot, error),
       )
     } catch (error) {
@@ -234,17 +234,6 @@ export class WriteSession {
     this.#release()
     response.end(signal.aborted ? this.#answers + failureLine(signal.reason) : this.#answers)
   }
-}
-
-function answerJson(line: number, written: Written | undefined): string {
-  if (written === undefined) throw new TypeError('a write of one mutation gives one answer')
-  const { dot, token, superseded, clockDoubt, value, added, durableOn } = written
-  const named = dot === undefined ? '' : `"dot":{"actor":"${dot.actor}","counter":${dot.counter}},`
-  const doubt = clockDoubt === undefined ? '' : `,"clockDoubt":${JSON.stringify(clockDoubt)}`
-  const sum = value === undefined ? '' : `,"value":"${value}"`
-  const isNew = added === undefined ? '' : `,"added":${added}`
-  const peers = durableOn === undefined ? '' : `,"durableOn":${JSON.stringify(durableOn)}`
-  return `{"line":${line},"written":{${named}"token":${JSON.stringify(token)},"superseded":${superseded}${sum}${isNew}${doubt}${peers}}}`
 }
 
 function faultOf(fault: NonNullable<Line['fault']>): HearsayError {
