@@ -104,7 +104,7 @@ export class Engine extends EngineView {
         return writes.write(event.id, event.mutations, event.stream)
       case 'command':
         pulls.client(now.mono)
-        return writes.command(event.id, event.run, event)
+        return writes.command(event.id, event)
       case 'read':
         return pulls.client(now.mono)
       case 'committed':

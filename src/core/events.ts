@@ -15,7 +15,8 @@ import type { Command } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/records/raw-batch.ts'
 import type { Receipt } from './anti-entropy/receipt.ts'
-import type { LocalMutation, LocalResult } from './map/writes.ts'
+import type { LocalResult } from './data-types/write/operations.ts'
+import type { LocalMutation } from './data-types/write/put-delete.ts'
 import type { Refusal } from './map/refusal.ts'
 import type { Delta } from './map/delta.ts'
 
@@ -25,7 +26,7 @@ export type CoreEvent =
   /** Writes and commands with the same `stream` apply in their order, even if one takes several commits. */
   | { type: 'write'; id: number; mutations: LocalMutation[]; stream?: object | undefined }
   /**
-   * A client's command for counters and collections, as one atomic step; answered by `commanded`. `isWhole`: these are several
+   * Any write of a client, as one atomic step; answered by `commanded`. `isWhole`: these are several
    * commands that are applied atomically.
    */
   | {

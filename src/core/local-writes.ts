@@ -1,27 +1,25 @@
 /**
- * Local writes: how many may wait, which dots they get, and what is sent when they are durable (R6).
+ * Local writes: how many may wait, in which order they run, whose dots they get, and what is sent when they are durable (R6).
  *
- * `map/writes.ts` writes plain strings, and nothing else. Everything with counters and collections is a command in a write
- * transaction (`data-types/write/transaction.ts`). So are the put and the delete of a key that has such things.
+ * Every write is a command in a write transaction (`data-types/write/transaction.ts`).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, toHex } from './dots/bytes.ts'
+import type { Writer } from './dots/writer.ts'
 import type { CommandOutcome, CoreEffect, WriteOutcome } from './events.ts'
 import type { Delta } from './map/delta.ts'
 import { invariant } from './invariant.ts'
 import { attempt } from './data-types/write/attempt.ts'
 import type { Attempt } from './data-types/write/attempt.ts'
-import type { Command } from './data-types/write/transaction.ts'
-import { needsTransaction, writesAsCommand } from './data-types/write/plain-writes.ts'
+import { Operations } from './data-types/write/operations.ts'
+import type { LocalMutation } from './data-types/write/put-delete.ts'
+import type { Command, Mutated } from './data-types/write/transaction.ts'
 import type { Change } from './map/change.ts'
-import type { Dot } from './map/item.ts'
 import type { Replica } from './map/replica.ts'
-import { applyWrite, refuseBySize } from './map/writes.ts'
-import type { LocalMutation, LocalResult, Writer } from './map/writes.ts'
 import type { Now } from './now.ts'
 import type { EngineOptions } from './settings.ts'
-import { barrier } from './work.ts'
+import { barrier, MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { Work } from './work.ts'
 
 /**
@@ -29,8 +27,6 @@ import type { Work } from './work.ts'
  * bucket of an actor, and the many runs of a few peers must be distributed over all buckets.
  */
 const ACTOR_SALT_BYTES = 8
-/** What a waiting mutation costs besides its key and value, so that very many tiny ones are limited, too. */
-export const MUTATION_OVERHEAD_BYTES = 512
 
 type Refused = Extract<WriteOutcome, { ok: false }>['refusal']
 
@@ -52,16 +48,18 @@ interface LocalWritesHost {
   broadcast(deltas: readonly Delta[]): void
 }
 
-interface Mutated {
-  dots: Dot[]
-  removed: Dot[]
+interface Request {
+  run: Command<unknown>
+  bytes: number
+  isWhole: boolean
+  stream?: object | undefined
 }
 
-interface Step<T> {
-  bytes: number
-  stream?: object | undefined
-  run(change: Change): Attempt<T>
-  finish(outcome: { refusal: Refused } | ({ value: T } & Mutated)): void
+/** A command from its arrival until its answer. */
+interface Write extends Request {
+  /** What it has done in its commits so far. */
+  mutated: Mutated | undefined
+  finish(outcome: CommandOutcome): void
 }
 
 export class LocalWrites {
@@ -72,12 +70,12 @@ export class LocalWrites {
   /** For the waiting mutations. */
   #bytes = 0
   /** Writes of clients that wait for memory, or for an exclusive command, in their order. */
-  readonly #held: Step<unknown>[] = []
+  readonly #held: Write[] = []
   #isExclusive = false
-  /** Steps that wait for a commit, or are in one. */
+  /** Writes that wait for a commit, or are in one. */
   #submitted = 0
-  /** The streams with a write that continues in the next commit, and their later writes, which wait for its end. */
-  readonly #behind = new Map<object, Step<unknown>[]>()
+  /** By stream: its write that takes several commits, and then its later writes, which wait for the end of that one. */
+  readonly #blocked = new Map<object, Write[]>()
 
   constructor(host: LocalWritesHost) {
     this.#host = host
@@ -87,70 +85,32 @@ export class LocalWrites {
     return this.#writer
   }
 
-  write(id: number, mutations: LocalMutation[], stream?: object): void {
-    const { limits } = this.#host.options.settings
-    let bytes = 0
-    let refusal: Refused | undefined
-    for (const one of mutations) {
-      bytes += bytesOf(one)
-      refusal ??= refuseBySize(one, limits)
-    }
-    refusal ??= this.#refuse(bytes)
-    const written = (outcome: WriteOutcome): void =>
-      this.#host.emit({ type: 'written', id, outcome })
-    if (refusal !== undefined) return written({ ok: false, refusal })
-    let command: Command<LocalResult[]> | undefined
-    this.#accept<LocalResult[]>({
-      bytes,
-      stream,
-      run: (change) => {
-        // One that has started continues on the same path: it may have written its value already.
-        if (command === undefined && !needsTransaction(change, mutations)) {
-          return this.#writePlain(change, mutations)
-        }
-        command ??= writesAsCommand(mutations)
-        return this.#attempt(change, command, mutations.length > 1)
-      },
-      finish: (done) =>
-        written(
-          'refusal' in done
-            ? { ok: false, refusal: done.refusal }
-            : { ok: true, results: done.value },
-        ),
-    })
+  /** One command, or several that are applied atomically (`isWhole`). */
+  command(id: number, request: Request): void {
+    this.#accept(request, (outcome) => this.#host.emit({ type: 'commanded', id, outcome }))
   }
 
-  /** One command, or several that are applied atomically (`isWhole`). */
-  command(
-    id: number,
-    command: Command<unknown>,
-    { bytes, isWhole, stream }: Pick<Step<unknown>, 'bytes' | 'stream'> & { isWhole: boolean },
-  ): void {
-    const commanded = (outcome: CommandOutcome): void =>
-      this.#host.emit({ type: 'commanded', id, outcome })
-    const refusal = this.#refuse(bytes)
-    if (refusal !== undefined) return commanded({ ok: false, refusal })
-    this.#accept({
-      bytes: bytes + MUTATION_OVERHEAD_BYTES,
-      stream,
-      run: (change) => this.#attempt(change, command, isWhole),
-      finish: (done) => {
-        if ('refusal' in done) return commanded({ ok: false, refusal: done.refusal })
-        const { value, dots, removed } = done
-        commanded({ ok: true, value, dots, removed })
-      },
-    })
+  /** Puts and deletes as data, for programs that bring their own shell. */
+  write(id: number, mutations: readonly LocalMutation[], stream?: object): void {
+    const answer = (outcome: WriteOutcome): void =>
+      this.#host.emit({ type: 'written', id, outcome })
+    const operations = new Operations(mutations)
+    const refusal = operations.refusal(this.#host.options.settings.limits)
+    if (refusal !== undefined) return answer({ ok: false, refusal })
+    const { run, bytes, isWhole } = operations
+    this.#accept({ run, bytes, isWhole, stream }, (done) =>
+      answer(done.ok ? { ok: true, results: operations.results(done) } : done),
+    )
   }
 
   /** Writes that the engine makes by itself. `done` gets undefined if they were refused. */
   internalWrite<T>(command: Command<T>, done?: (value: T | undefined) => void): void {
-    if (this.#host.storeFailed() !== undefined) return
-    this.#submit(this.#ownStep(command, done))
+    if (this.#host.storeFailed() === undefined) this.#submit(ownWrite(command, done))
   }
 
   /** The same for the commit that is being made. */
   workOf(command: Command<unknown>): Work {
-    return this.#work(this.#ownStep(command))
+    return this.#work(ownWrite(command))
   }
 
   /** The same after the writes so far, while later ones wait. */
@@ -172,28 +132,22 @@ export class LocalWrites {
   /** Writes that were held resume. */
   release(): void {
     if (this.#isExclusive) return
-    for (const step of this.#held.splice(0)) {
-      this.#bytes -= step.bytes
-      this.#submit(step)
+    for (const write of this.#held.splice(0)) {
+      this.#bytes -= write.bytes
+      this.#submit(write)
     }
   }
 
-  #ownStep<T>(command: Command<T>, done?: (value: T | undefined) => void): Step<T> {
-    return {
-      bytes: 0,
-      run: (change) => this.#attempt(change, command, false),
-      finish: (outcome) => done?.('refusal' in outcome ? undefined : outcome.value),
-    }
-  }
-
-  #accept<T>(step: Step<T>): void {
+  #accept({ run, bytes: size, isWhole, stream }: Request, finish: Write['finish']): void {
+    const bytes = size + MUTATION_OVERHEAD_BYTES
+    const refusal = this.#refuse(bytes)
+    if (refusal !== undefined) return finish({ ok: false, refusal })
+    const write = { run, bytes, isWhole, stream, mutated: undefined, finish }
     const waits =
-      this.#isExclusive ||
-      this.#held.length > 0 ||
-      this.#host.waitsForMemory(this.#bytes + step.bytes)
-    if (!waits) return this.#submit(step)
-    this.#bytes += step.bytes
-    this.#held.push(step)
+      this.#isExclusive || this.#held.length > 0 || this.#host.waitsForMemory(this.#bytes + bytes)
+    if (!waits) return this.#submit(write)
+    this.#bytes += bytes
+    this.#held.push(write)
   }
 
   /** The next write begins a new actor. Dots of the old one are never used again (R7, R14). */
@@ -219,69 +173,68 @@ export class LocalWrites {
     return { code: 'STORE_FAILED', message }
   }
 
-  /** A step that has not finished continues in the next commit. `before`: what it did in earlier ones. */
-  #submit<T>(step: Step<T>, before?: Mutated): void {
-    this.#host.submit(this.#work(step, before))
+  #submit(write: Write): void {
+    this.#host.submit(this.#work(write))
   }
 
-  #work<T>(step: Step<T>, before?: Mutated): Work {
-    const { stream } = step
-    let done: Attempt<T> | undefined
-    let isBehind = false
-    this.#bytes += step.bytes
+  /** The part of a write in one commit. */
+  #work(write: Write): Work {
+    let part: Attempt<unknown> | undefined
+    let isBlocked = false
+    this.#bytes += write.bytes
     this.#submitted++
     return {
-      bytes: step.bytes,
+      bytes: write.bytes,
       durable: true,
       run: (change) => {
-        isBehind = before === undefined && this.#waitsBehind(step)
-        if (isBehind) return
-        done = step.run(change)
-        if (before === undefined && stream !== undefined && continues(done))
-          this.#behind.set(stream, [])
+        isBlocked = this.#waitsForStream(write)
+        if (isBlocked) return
+        part = this.#attempt(change, write)
+        if ('isDone' in part && !part.isDone) this.#blockStream(write)
       },
       done: (committed) => {
-        this.#bytes -= step.bytes
+        this.#bytes -= write.bytes
         this.#submitted--
-        if (isBehind) return
-        const isInFront = before !== undefined || (done !== undefined && continues(done))
-        if (isInFront && !(committed && continues(done!))) this.#resume(stream)
-        if (!committed || done === undefined) return step.finish({ refusal: this.#storeFailed() })
-        if ('refusal' in done) return step.finish(done)
-        const mutated = mutatedBy(done, before)
-        if (done.isDone) {
-          this.#host.count('writes', 1)
-          step.finish({ value: done.value, dots: mutated.dots, removed: mutated.removed })
-        } else this.#submit(step, mutated)
-        this.#broadcast(done.deltas)
+        if (!isBlocked) this.#afterCommit(write, committed ? part : undefined)
       },
     }
   }
 
-  #waitsBehind(step: Step<unknown>): boolean {
-    const waiting = step.stream && this.#behind.get(step.stream)
-    waiting?.push(step)
-    return waiting !== undefined
+  /** `part` is absent if the commit has failed. */
+  #afterCommit(write: Write, part: Attempt<unknown> | undefined): void {
+    if (part === undefined || 'refusal' in part) {
+      return this.#finish(write, { ok: false, refusal: part?.refusal ?? this.#storeFailed() })
+    }
+    const { dots, removed } = (write.mutated = mutatedBy(part, write.mutated))
+    if (part.isDone) {
+      this.#host.count('writes', 1)
+      this.#finish(write, { ok: true, value: part.value, dots, removed })
+    } else this.#submit(write)
+    this.#broadcast(part.deltas)
   }
 
-  /** The writes that have waited behind one of their stream come next. */
-  #resume(stream: object | undefined): void {
-    const steps = stream && this.#behind.get(stream)
-    if (steps === undefined) return
-    this.#behind.delete(stream!)
-    this.#host.submitFirst(steps.map((step) => this.#work(step)))
+  #finish(write: Write, outcome: CommandOutcome): void {
+    const line = write.stream && this.#blocked.get(write.stream)
+    if (line?.[0] === write) {
+      this.#blocked.delete(write.stream!)
+      this.#host.submitFirst(line.slice(1).map((next) => this.#work(next)))
+    }
+    write.finish(outcome)
   }
 
-  #writePlain(change: Change, mutations: LocalMutation[]): Attempt<LocalResult[]> {
-    const { hash, settings } = this.#host.options
-    const writer = this.#writerFor(change)
-    const { wall } = this.#host.now()
-    const applied = applyWrite(change, mutations, writer, wall, hash, settings.limits)
-    if ('code' in applied) return { refusal: applied }
-    return { isDone: true, value: applied.results, deltas: applied.deltas, removed: [] }
+  #blockStream(write: Write): void {
+    const { stream } = write
+    if (stream !== undefined && !this.#blocked.has(stream)) this.#blocked.set(stream, [write])
   }
 
-  #attempt<T>(change: Change, command: Command<T>, isWhole: boolean): Attempt<T> {
+  #waitsForStream(write: Write): boolean {
+    const line = write.stream && this.#blocked.get(write.stream)
+    if (line === undefined || line[0] === write) return false
+    line.push(write)
+    return true
+  }
+
+  #attempt(change: Change, { run, isWhole }: Write): Attempt<unknown> {
     const { hash, settings } = this.#host.options
     const { wall } = this.#host.now()
     const host = {
@@ -294,7 +247,7 @@ export class LocalWrites {
       limits: settings.limits,
       isWhole,
     }
-    return attempt(host, command)
+    return attempt(host, run)
   }
 
   /**
@@ -328,12 +281,14 @@ export class LocalWrites {
   }
 }
 
-function continues(done: Attempt<unknown>): boolean {
-  return 'isDone' in done && !done.isDone
+function ownWrite<T>(run: Command<T>, done?: (value: T | undefined) => void): Write {
+  // The value is what `run` has returned.
+  const finish: Write['finish'] = (outcome) => done?.(outcome.ok ? (outcome.value as T) : undefined)
+  return { run, bytes: 0, isWhole: false, stream: undefined, mutated: undefined, finish }
 }
 
 function mutatedBy(
-  { deltas, removed }: { deltas: readonly Delta[]; removed: Dot[] },
+  { deltas, removed }: { deltas: readonly Delta[]; removed: Mutated['removed'] },
   before: Mutated | undefined,
 ): Mutated {
   const dots = deltas.map(({ dot }) => dot)
@@ -341,8 +296,4 @@ function mutatedBy(
   for (const dot of dots) before.dots.push(dot)
   for (const dot of removed) before.removed.push(dot)
   return before
-}
-
-function bytesOf({ key, value }: LocalMutation): number {
-  return MUTATION_OVERHEAD_BYTES + key.length + (value?.length ?? 0)
 }

@@ -1,6 +1,9 @@
 /** A step in the commit queue. */
 import type { Change } from './map/change.ts'
 
+/** What a waiting mutation costs besides its key and value, so that very many tiny ones are limited, too. */
+export const MUTATION_OVERHEAD_BYTES = 512
+
 export interface Work {
   /** Its size for the queue and the batch, bytes. */
   bytes: number

@@ -15,9 +15,10 @@ import { NOW } from '../support/status-fixture.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { soon } from '../support/turns.ts'
 import { liveNetwork } from '../support/sim-transport.ts'
+import { writeTo } from '../support/writes.ts'
 
 const put = (driver: CoreDriver, key: string, expiry = 0) =>
-  driver.write([{ op: 'put', key, expiry }])
+  writeTo(driver, [{ op: 'put', key, expiry }])
 
 describe('a driver over time', () => {
   const drivers = new Drivers()
@@ -147,11 +148,14 @@ describe('a driver over time', () => {
     mock.method(processMemory, 'heapLimit', () => 10_000)
     mock.method(processMemory, 'collect', () => undefined)
     const driver = await drivers.open()
-    await assert.rejects(put(driver, ''), { code: 'EMPTY_KEY' })
+    await assert.rejects(put(driver, 'k'.repeat(2_000)), { code: 'KEY_TOO_LARGE' })
     assert.ok(!driver.room.nearlyFull)
-    await assert.rejects(driver.write([{ op: 'put', key: 'k', value: new Uint8Array(10_000) }]), {
-      code: 'MEMORY_FULL',
-    })
+    await assert.rejects(
+      writeTo(driver, [{ op: 'put', key: 'k', value: new Uint8Array(10_000) }]),
+      {
+        code: 'MEMORY_FULL',
+      },
+    )
     assert.ok(driver.room.nearlyFull)
   })
 })

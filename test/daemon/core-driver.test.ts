@@ -9,6 +9,7 @@ import { within } from '../support/daemons.ts'
 import { Drivers } from '../support/driver.ts'
 import { binary } from '../support/fleet.ts'
 import { CollectedLog } from '../support/collected-log.ts'
+import { writeTo } from '../support/writes.ts'
 
 describe('the driver of the core', () => {
   const log = new CollectedLog()
@@ -30,7 +31,7 @@ describe('the driver of the core', () => {
   it('answers the writer before it gives the payload to gossip', async () => {
     const order: string[] = []
     const driver = await start(() => order.push('published'))
-    const write = driver.write([{ op: 'put', key: binary('key') }])
+    const write = writeTo(driver, [{ op: 'put', key: binary('key') }])
     void write.then(() => order.push('answered'))
     await until('the payload is published', () => order.includes('published'))
     assert.deepEqual(order, ['answered', 'published'])
@@ -40,7 +41,7 @@ describe('the driver of the core', () => {
     const transport = liveNetwork().transport('a')
     const driver = await drivers.start('a', transport, await drivers.dataDirectory())
     const write = (i: number): Promise<unknown> =>
-      driver.write([{ op: 'put', key: binary(`key ${i}`) }])
+      writeTo(driver, [{ op: 'put', key: binary(`key ${i}`) }])
     const commits = (): number => driver.view.counters()['commits'] ?? 0
     await write(0)
     const before = commits()
@@ -90,7 +91,7 @@ describe('the driver of the core', () => {
   it('publishes the rest when it is stopped', async () => {
     let published = 0
     const driver = await start(() => published++)
-    await driver.write([{ op: 'put', key: binary('key') }])
+    await writeTo(driver, [{ op: 'put', key: binary('key') }])
     assert.equal(published, 0)
     await driver.stop()
     assert.equal(published, 1)
@@ -99,7 +100,7 @@ describe('the driver of the core', () => {
   it('refuses what comes while it stops, and afterwards', async () => {
     const driver = await start(() => undefined)
     const requests = () => [
-      driver.write([{ op: 'put', key: binary('key') }]),
+      writeTo(driver, [{ op: 'put', key: binary('key') }]),
       driver.command(() => undefined),
       driver.ask({ type: 'converged', withinMs: 1 }),
     ]

@@ -80,7 +80,7 @@ describe('requests to the core', () => {
     const question = requests.ask({ type: 'converged', withinMs: 1 })
     requests.end(new HearsayError('STOPPING', 'stopped'))
     answer(requests, asked[0]!.id, 'before')
-    for (const request of [before, question, requests.write([])]) {
+    for (const request of [before, question]) {
       await assert.rejects(request, { code: 'STOPPING' })
     }
     await assert.rejects(

@@ -18,6 +18,7 @@ import type { DataDirectory } from '../../src/store/data-dir.ts'
 import type { Store } from '../../src/store/store.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { until } from '../support/control.ts'
+import { writeTo } from '../support/writes.ts'
 
 const KEYS = 300
 const silent = pino({ level: 'silent' })
@@ -63,7 +64,7 @@ describe('the check of a running store', () => {
   }
 
   function write(key: string): Promise<unknown> {
-    return driver.write([{ op: 'put', key, value: randomBytes(200), expiry: 0 }])
+    return writeTo(driver, [{ op: 'put', key, value: randomBytes(200), expiry: 0 }])
   }
 
   function checker(changes: Partial<ConstructorParameters<typeof StoreChecker>[0]> = {}) {

@@ -12,6 +12,7 @@ import { CollectedLog } from '../support/collected-log.ts'
 import { within } from '../support/daemons.ts'
 import { Drivers } from '../support/driver.ts'
 import { binary } from '../support/fleet.ts'
+import { writeTo } from '../support/writes.ts'
 
 const POLL_MS = 20
 /** Longer than any test runs. */
@@ -111,7 +112,7 @@ describe('after a failed commit', function () {
       b.driver.peers().get('a')?.hello !== undefined
     assert.ok(await until(greeted, BACK_MS_MAX))
 
-    const [{ dot } = {}] = await a.driver.write([{ op: 'put', key: binary('asked about') }])
+    const [{ dot } = {}] = await writeTo(a.driver, [{ op: 'put', key: binary('asked about') }])
     assert.ok(dot)
     // There are not so many peers, so this waits until the store is opened again.
     const target = { dots: [dot], gone: [] }
@@ -120,10 +121,10 @@ describe('after a failed commit', function () {
 
     const before = a.driver.view
     a.data.failNext = true
-    await assert.rejects(a.driver.write([{ op: 'put', key: binary('lost') }]))
+    await assert.rejects(writeTo(a.driver, [{ op: 'put', key: binary('lost') }]))
     assert.ok(await until(() => a.driver.view !== before, BACK_MS_MAX))
     await unanswered
-    await a.driver.write([{ op: 'put', key: binary('key') }])
+    await writeTo(a.driver, [{ op: 'put', key: binary('key') }])
 
     const arrived = (): boolean => b.driver.map.siblings(binary('key')).length === 1
     assert.ok(await until(arrived, BACK_MS_MAX), 'the peer has not heard of the next write')
@@ -133,17 +134,17 @@ describe('after a failed commit', function () {
 
   it('a daemon tries to open its store until it can, and says so', async () => {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
-    await driver.write([{ op: 'put', key: binary('before') }])
+    await writeTo(driver, [{ op: 'put', key: binary('before') }])
     const before = driver.view
     data.failNext = true
     data.refusals = 2
     const lost = { code: 'STORE_FAILED', message: /the disk failed/ }
-    await assert.rejects(driver.write([{ op: 'put', key: binary('lost') }]), lost)
+    await assert.rejects(writeTo(driver, [{ op: 'put', key: binary('lost') }]), lost)
     assert.match(before.storeFailed ?? '', /the disk failed/)
     assert.ok(await until(() => driver.view !== before, BACK_MS_MAX), log.text())
     assert.equal(driver.view.storeFailed, undefined)
     assert.ok(driver.view.missedSince(before.told), 'watches cannot go on')
-    await driver.write([{ op: 'put', key: binary('after') }])
+    await writeTo(driver, [{ op: 'put', key: binary('after') }])
     assert.deepEqual([...keysFrom(driver.map, '')], ['after', 'before'])
     const reason = (line: Record<string, unknown>): unknown =>
       (line['err'] as { message?: string } | undefined)?.message
@@ -158,7 +159,7 @@ describe('after a failed commit', function () {
 
   it('a daemon can be stopped while it waits to open its store again, and tries it once more', async () => {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
-    await driver.write([{ op: 'put', key: binary('before') }])
+    await writeTo(driver, [{ op: 'put', key: binary('before') }])
     const { setTimeout: real } = globalThis
     let pauses = 0
     const never = (run: () => void, ms: number): NodeJS.Timeout => {
@@ -169,7 +170,7 @@ describe('after a failed commit', function () {
     globalThis.setTimeout = never as typeof setTimeout
     try {
       data.failNext = true
-      await assert.rejects(driver.write([{ op: 'put', key: binary('lost') }]))
+      await assert.rejects(writeTo(driver, [{ op: 'put', key: binary('lost') }]))
       assert.equal(pauses, 1, 'it does not wait')
       await within('the end of the daemon', driver.stop())
       assert.equal(driver.view.storeFailed, undefined, 'the store was not opened again')
@@ -182,10 +183,10 @@ describe('after a failed commit', function () {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
     const before = driver.view
     const write = new Promise<unknown>((resolve) => {
-      data.wasRead = () => resolve(driver.write([{ op: 'put', key: binary('waited') }]))
+      data.wasRead = () => resolve(writeTo(driver, [{ op: 'put', key: binary('waited') }]))
     })
     data.failNext = true
-    await assert.rejects(driver.write([{ op: 'put', key: binary('lost') }]))
+    await assert.rejects(writeTo(driver, [{ op: 'put', key: binary('lost') }]))
     assert.ok(await until(() => driver.view !== before, BACK_MS_MAX))
     await write
     assert.equal(driver.map.keys, 1)

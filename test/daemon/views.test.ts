@@ -10,6 +10,7 @@ import { utf8 } from '../support/control.ts'
 import { Drivers, engineOptions } from '../support/driver.ts'
 import { NOW } from '../support/status-fixture.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
+import { writeTo } from '../support/writes.ts'
 
 const [HASH, SET] = [utf8('hash'), utf8('set')]
 const text = ({ name, siblings }: PartView): string =>
@@ -24,7 +25,10 @@ describe('the map for readers', () => {
 
   beforeEach(async () => {
     driver = await drivers.open({ options: { ...engineOptions(), peerHash: peerHash('a') } })
-    await driver.write(['k', 'k1', 'k2'].map((key) => ({ op: 'put', key })))
+    await writeTo(
+      driver,
+      ['k', 'k1', 'k2'].map((key) => ({ op: 'put', key })),
+    )
     await driver.command((txn) => {
       for (const name of ['x', 'y', 'z']) {
         setField(txn, 'hash', name, utf8(name.toUpperCase()))

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import type { Question } from '../../src/core/asking.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
-import { readToken } from '../../src/daemon/data/token.ts'
+import { encodeToken, readToken } from '../../src/daemon/data/token.ts'
 import { dotView, Views } from '../../src/daemon/data/views.ts'
 import { Waits } from '../../src/daemon/data/waits.ts'
 import { writeAll } from '../../src/daemon/data/writes.ts'
 import type { Operation, Written } from '../../src/api/daemon.ts'
 import { utf8 } from '../support/control.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../src/core/work.ts'
 import { Drivers } from '../support/driver.ts'
 import { SETTINGS } from '../support/fleet.ts'
 import { HOUR_MS, NOW } from '../support/status-fixture.ts'
@@ -80,6 +81,12 @@ describe('writes of clients', () => {
       assert.equal(entry()?.siblings.length, 1, 'the old value is still there')
     })
 
+    it(`answer a put over a set ${where} with a token that also names what it removed`, async () => {
+      const added = await write(add('m'))
+      const { token } = await write(PUT, ...beside)
+      assert.deepEqual(readToken('k', token).gone.map(dotView), [added.dot])
+    })
+
     it(`answer a delete ${where} with a token that names it, what it removed and what is left`, async () => {
       const { token } = await write(DELETE)
       const first = await write(PUT)
@@ -92,12 +99,6 @@ describe('writes of clients', () => {
       )
     })
   }
-
-  it('answer a put beside a counter with a token that also names what it removed', async () => {
-    const added = await write(add('m'))
-    const { token } = await write(PUT, COUNT)
-    assert.deepEqual(readToken('k', token).gone.map(dotView), [added.dot])
-  })
 
   it('answer a change of a set with a token that names it', async () => {
     const added = await write(add('m'))
@@ -144,6 +145,20 @@ describe('writes of clients', () => {
     assert.equal(driver.dots, 0, 'a part was written')
   })
 
+  it('may be any number of puts and deletes at once, but only so many other changes', async () => {
+    const many = <T>(make: (name: string) => T): T[] =>
+      Array.from({ length: 10_001 }, (_, at) => make(String(at)))
+    await batch(...many((name) => ({ ...PUT, key: utf8(name) })))
+    await assert.rejects(batch(...many(add)), { code: 'WRITE_TOO_LARGE' })
+    assert.equal(driver.map.keys, 10_001)
+  })
+
+  it('refuse a token with a value of another key, whatever else is written', async () => {
+    await write({ ...PUT, key: utf8('other') })
+    const token = encodeToken('k', driver.map.siblings('other'))
+    await assert.rejects(write({ ...PUT, token }, COUNT), { code: 'BAD_TOKEN' })
+  })
+
   it('count with all their bytes in the queue, and only one alone may take several commits', async () => {
     const command = mock.method(driver, 'command')
     await write(HSET, { op: 'sadd', key: utf8('a set'), member: utf8('four') })
@@ -151,7 +166,7 @@ describe('writes of clients', () => {
     assert.deepEqual(
       command.mock.calls.map((call) => call.arguments[1]),
       [
-        { bytes: 12, isWhole: true, stream: undefined },
+        { bytes: 12 + MUTATION_OVERHEAD_BYTES, isWhole: true, stream: undefined },
         { bytes: 5, isWhole: false, stream: undefined },
       ],
     )

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
-import type { LocalMutation } from '../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { ConvergeCheck } from '../support/converge-check.ts'
 import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
 import type { SimNode } from '../support/fleet.ts'

@@ -159,10 +159,10 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R6',
     what: 'a mutation is broadcast before its batch is on disk',
     file: 'local-writes.js',
-    find: `done = step.run(change);`,
-    replace: `done = step.run(change);
-                if ('deltas' in done)
-                    this.#host.broadcast(done.deltas);`,
+    find: `part = this.#attempt(change, write);`,
+    replace: `part = this.#attempt(change, write);
+                if ('deltas' in part)
+                    this.#host.broadcast(part.deltas);`,
     also: [
       {
         file: 'gossip/broadcasts.js',
@@ -210,10 +210,10 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R9',
     what: 'a delete takes the dot of the mutation before it',
-    file: 'map/writes.js',
-    find: `        const removal = { actor: writer.actor, counter: ++writer.head };`,
-    replace: `        writer.head ||= 1;
-        const removal = { actor: writer.actor, counter: writer.head };`,
+    file: 'data-types/write/transaction.js',
+    find: `            const dot = { actor: this.actor, counter: ++this.#head };`,
+    replace: `            this.#head ||= 1;
+            const dot = { actor: this.actor, counter: this.#head };`,
   },
   {
     name: 'R11',

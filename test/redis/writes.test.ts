@@ -1,7 +1,7 @@
 /** Writes that share a commit, need several commits, or are refused. */
 import assert from 'node:assert/strict'
 import { STEP_MUTATIONS_MAX } from '../../src/core/data-types/write/transaction.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../../src/core/local-writes.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../src/core/work.ts'
 import { dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 

@@ -1,7 +1,7 @@
 /** Does the steps of a scenario: what clients write and read, and every fault. */
 import * as intervals from '../../src/core/dots/intervals.ts'
 import type { Dot } from '../../src/core/map/item.ts'
-import type { LocalMutation } from '../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { check } from '../support/checks/check-failure.ts'
 import type { FleetChecks } from '../support/fleet-checks.ts'
 import { binary } from '../support/fleet.ts'

@@ -17,6 +17,7 @@ import { hash, SETTINGS } from './fleet.ts'
 import { MemoryData } from './memory-data.ts'
 import { Seeded } from './seeded.ts'
 import { liveNetwork } from './sim-transport.ts'
+import { writeTo } from './writes.ts'
 
 export function engineOptions(peerId = 'a'): EngineOptions {
   return {
@@ -40,7 +41,10 @@ export async function dataWith(keys: string[], options = engineOptions()): Promi
   // A later run must not draw the same actor.
   const driver = await new Drivers().open({ data, options: { ...options, random: new Seeded(1) } })
   try {
-    await driver.write(keys.map((key) => ({ op: 'put', key })))
+    await writeTo(
+      driver,
+      keys.map((key) => ({ op: 'put', key })),
+    )
   } finally {
     await driver.stop()
   }

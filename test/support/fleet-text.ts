@@ -1,7 +1,7 @@
 /** Events, dots and replicas of simulated fleets as text, for people and to compare them. */
 import { toBinary, toHex } from '../../src/core/dots/bytes.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
-import type { LocalMutation } from '../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { decodeLink } from '../../src/core/wire/link.ts'
 import type { SimNode } from './sim-node.ts'
 

@@ -4,7 +4,7 @@ import { compareDots, winnerFirst } from '../../src/core/map/item.ts'
 import type { KeyState } from '../../src/core/anti-entropy/key-state.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
-import type { LocalMutation } from '../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { short } from './fleet-text.ts'
 
 export function textOf(dot: Dot): string {

@@ -25,19 +25,18 @@ export type { CellValue, KeyKind } from './read/reading.ts'
 export { scoreOf } from './read/scores.ts'
 export { shownOf, shownOfCell } from './read/shown.ts'
 export type { Shown } from './read/shown.ts'
-export { MODULES, operate } from './types/all.ts'
+export { MODULES } from './types/all.ts'
 export { increment, incrementFloat } from './types/counter.ts'
 export { setField } from './types/hash.ts'
 export { elementAt, pushedTo, pushElements, removeElements, trimList } from './types/list.ts'
 export type { End } from './types/list.ts'
-export type { Outcome } from './types/module.ts'
 export { addMember } from './types/set.ts'
 export { incrementScore, scoreAt, setScore } from './types/sorted-set.ts'
 export { setString } from './types/string.ts'
 export type { Until } from './types/string.ts'
 export { removeCell, removeKey, removeRanked, setExpiry } from './write/key-writes.ts'
-export { writesAsCommand } from './write/plain-writes.ts'
-export type { TransactionResult } from './write/plain-writes.ts'
+export { Operations } from './write/operations.ts'
+export type { LocalOperation, LocalResult } from './write/operations.ts'
 export {
   Again,
   RefusedWrite,
@@ -45,4 +44,4 @@ export {
   Unfinished,
   WriteTransaction,
 } from './write/transaction.ts'
-export type { Command } from './write/transaction.ts'
+export type { Command, Mutated } from './write/transaction.ts'

@@ -11,3 +11,8 @@ export interface Dot {
 export function isCounter(counter: number): boolean {
   return Number.isSafeInteger(counter) && counter > 0
 }
+
+/** Without the rest of an item, which it would keep in memory. */
+export function dotOf({ actor, counter }: Dot): Dot {
+  return { actor, counter }
+}

@@ -4,7 +4,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../local-writes.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../work.ts'
 import type { Dot } from '../map/item.ts'
 import { applyDelta } from '../map/delta.ts'
 import type { Now } from '../now.ts'

@@ -20,7 +20,13 @@ export interface Refusal {
   message: string
 }
 
-export function tooManySiblings(limit: number): Refusal {
-  const message = `the key would have more than ${limit} concurrent values: read them all, and write the right one without a version token, which replaces all`
-  return { code: 'TOO_MANY_SIBLINGS', message }
+export interface WriteLimits {
+  valueBytes: number
+  siblings: number
+}
+
+export function valueTooLarge(bytes: number, { valueBytes }: WriteLimits): Refusal | undefined {
+  if (bytes <= valueBytes) return undefined
+  const message = `the value has ${bytes} bytes, at most ${valueBytes} are allowed here (limits.valueBytes)`
+  return { code: 'VALUE_TOO_LARGE', message }
 }

@@ -5,13 +5,10 @@
  *
  * Later writes of the same key, or of the same stream, wait behind it. Other writes do not.
  */
-import { toBinary } from '../../core/dots/bytes.ts'
+import type { LocalOperation } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
-import type { Operation } from '../../api/daemon.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
-import { isPlain } from './operations.ts'
-import { decodeToken } from './token.ts'
 
 /** Long enough to fetch a write that gossip has lost. */
 const TOKEN_WAIT_MS = 2_000
@@ -27,13 +24,13 @@ export class TokenWaits {
 
   /** Calls `start` at once if there is nothing to wait for. */
   inTurn<T>(
-    operations: readonly Operation[],
+    operations: readonly LocalOperation[],
     stream: object | undefined,
     start: () => Promise<T>,
   ): Promise<T> {
     const dots = this.#missing(operations)
     if (dots.length === 0 && this.#latest.size === 0) return start()
-    const lanes = [...operations.map(({ key }) => toBinary(key)), ...(stream ? [stream] : [])]
+    const lanes = [...operations.map(({ key }) => key), ...(stream ? [stream] : [])]
     const awaited: Promise<unknown>[] = lanes.flatMap((lane) => this.#latest.get(lane) ?? [])
     if (dots.length > 0) {
       const target = { dots, gone: [] }
@@ -50,13 +47,12 @@ export class TokenWaits {
     return written
   }
 
-  /** Throws BAD_TOKEN. */
-  #missing(operations: readonly Operation[]): Dot[] {
+  #missing(operations: readonly LocalOperation[]): Dot[] {
     const missing: Dot[] = []
     for (const operation of operations) {
-      if (!isPlain(operation) || operation.token === undefined) continue
+      if (operation.op === 'typed' || operation.observed === undefined) continue
       const { context } = this.#driver().map
-      for (const dot of decodeToken(toBinary(operation.key), operation.token)) {
+      for (const dot of operation.observed) {
         if (!context.covers(dot.actor, dot.counter)) missing.push(dot)
       }
       if (missing.length >= AWAITED_DOTS_MAX) break

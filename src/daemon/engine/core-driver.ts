@@ -10,7 +10,6 @@ import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import type { Command } from '../../core/data-types/index.ts'
 import type { WatchPosition } from '../../core/map/change-log/missed.ts'
 import type { Replica } from '../../core/map/replica.ts'
-import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import type { CoreStatus, PeerState } from '../../core/status.ts'
 import type { EngineView } from '../../core/view.ts'
@@ -150,10 +149,6 @@ export class CoreDriver {
     return this.map
   }
 
-  write(mutations: LocalMutation[], stream?: object): Promise<LocalResult[]> {
-    return this.#requests.write(mutations, stream)
-  }
-
   /**
    * One step on the data types (`core/data-types/`), after all that was written before it; `isWhole`: several that
    * are applied atomically. `bytes` is what its keys and values take while it waits.
@@ -222,7 +217,6 @@ export class CoreDriver {
       case 'disconnect':
         log.warn({ peer: effect.peer, reason: effect.reason }, 'peer disconnected')
         return transport.disconnect(effect.peer, effect.reason, effect.retryMs)
-      case 'written':
       case 'commanded':
         return this.#requests.done(effect)
       case 'greeted':

@@ -1,15 +1,12 @@
-/** Pending requests: each write, command and query has an id, with which the core answers it. */
+/** Pending requests: each command and query has an id, with which the core answers it. */
 import type { Answer, Question } from '../../core/asking.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
 import type { Command } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
-import type { LocalMutation, LocalResult } from '../../core/map/writes.ts'
 import type { HearsayError } from '../../errors.ts'
 
-type Written = Extract<CoreEffect, { type: 'written' }>
 type CommandDone = Extract<CoreEffect, { type: 'commanded' }>
-type WriteDone = Written | CommandDone
 type Refusal = Extract<WriteOutcome, { ok: false }>['refusal']
 
 /** The result of a command; `dots` are those of its mutations, `removed` what these took the place of. */
@@ -48,23 +45,11 @@ export class Requests {
    * By their numbers. A number that is free again is used again. A Map that is filled and emptied with every write would leave
    * old tables behind: with all that was in them, they stay in memory until the next major garbage collection.
    */
-  readonly #writes: (Waiting<WriteDone> | undefined)[] = []
+  readonly #writes: (Waiting<CommandDone> | undefined)[] = []
   readonly #free: number[] = []
 
   constructor(host: RequestsHost) {
     this.#host = host
-  }
-
-  write(mutations: LocalMutation[], stream?: object): Promise<LocalResult[]> {
-    return new Promise((resolve, reject) => {
-      if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
-      const take = ({ outcome }: Written): void => {
-        if (outcome.ok) resolve(outcome.results)
-        else reject(this.#host.refused(outcome.refusal))
-      }
-      const id = this.#waitForWrite({ take, fail: reject })
-      this.#host.write({ type: 'write', id, mutations, stream })
-    })
   }
 
   command<T>(
@@ -104,13 +89,13 @@ export class Requests {
     })
   }
 
-  #waitForWrite(waiting: Waiting<WriteDone>): number {
+  #waitForWrite(waiting: Waiting<CommandDone>): number {
     const id = this.#free.pop() ?? this.#writes.length
     this.#writes[id] = waiting
     return id
   }
 
-  done(reply: WriteDone): void {
+  done(reply: CommandDone): void {
     const waiting = this.#writes[reply.id]
     if (waiting === undefined) return
     this.#writes[reply.id] = undefined

@@ -6,7 +6,7 @@
  */
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
 import type { Command, WriteTransaction } from '../../core/data-types/index.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../../core/local-writes.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
 import type { Dot } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
 import { failureInside, failureOf } from './failures.ts'
@@ -29,9 +29,6 @@ export class Writes {
   readonly #map: Commands
   readonly #done: (dots: readonly Dot[], removed: readonly Dot[]) => void
   #pending: Pending[] = []
-  #next = 0
-  /** Commands that have begun and continue in the next commit. */
-  readonly #unfinished = new Set<number>()
 
   constructor(map: Commands, done: (dots: readonly Dot[], removed: readonly Dot[]) => void) {
     this.#map = map
@@ -49,7 +46,7 @@ export class Writes {
     if (this.#pending.length === 0) return
     const together = new Together(this.#pending)
     this.#pending = []
-    void this.#submit((txn) => together.run(txn), { bytes: together.bytes }).then((refusal) =>
+    void this.#submit((txn) => together.run(txn), together.bytes, false).then((refusal) =>
       together.answer(refusal),
     )
   }
@@ -58,47 +55,22 @@ export class Writes {
   async whole(run: Command<Reply>, bytes: number): Promise<Reply> {
     this.#send()
     let reply: Reply = null
-    const refusal = await this.#submit((txn) => (reply = run(txn)), { bytes, isWhole: true })
+    const refusal = await this.#submit((txn) => (reply = run(txn)), bytes, true)
     return refusal ?? reply
   }
 
   /** Never rejects for anything that a client can do: a refusal is an answer. */
-  #submit(
-    run: Command<unknown>,
-    options: { bytes: number; isWhole?: boolean },
-  ): Promise<Failure | undefined> {
-    const number = this.#next++
-    return this.#map
-      .command((txn) => this.#inTurn(number, run, txn), options)
-      .then(
-        ({ dots, removed }) => {
-          this.#done(dots, removed)
-          return undefined
-        },
-        (error: unknown) => {
-          this.#unfinished.delete(number)
-          if (error instanceof HearsayError) return failureOf(error)
-          throw error
-        },
-      )
-  }
-
-  #inTurn(number: number, run: Command<unknown>, txn: WriteTransaction): void {
-    // Before anything else, because the next ones may run in the same commit.
-    const isTurn = this.#isTurn(number)
-    this.#unfinished.delete(number)
-    try {
-      if (!isTurn) throw new Unfinished()
-      run(txn)
-    } catch (error) {
-      if (error instanceof Unfinished || error instanceof Again) this.#unfinished.add(number)
-      throw error
-    }
-  }
-
-  #isTurn(number: number): boolean {
-    for (const other of this.#unfinished) if (other < number) return false
-    return true
+  #submit(run: Command<unknown>, bytes: number, isWhole: boolean): Promise<Failure | undefined> {
+    return this.#map.command(run, { bytes, isWhole, stream: this }).then(
+      ({ dots, removed }) => {
+        this.#done(dots, removed)
+        return undefined
+      },
+      (error: unknown) => {
+        if (error instanceof HearsayError) return failureOf(error)
+        throw error
+      },
+    )
   }
 }
 

@@ -7,11 +7,11 @@ import type { Replica } from '../../core/map/replica.ts'
 export interface Commands {
   /**
    * One step, after all that was written before it; `isWhole`: several that are applied atomically. `bytes`: what
-   * it takes in memory while it waits.
+   * it takes in memory while it waits. Those of one `stream` apply in their order, even if one takes several commits.
    */
   command<T>(
     run: Command<T>,
-    options?: { bytes?: number; isWhole?: boolean },
+    options?: { bytes?: number; isWhole?: boolean; stream?: object },
   ): Promise<{ value: T; dots: Dot[]; removed: Dot[] }>
 }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { RawRecord } from '../../../src/core/map/records/raw-batch.ts'
 import { decodeLink } from '../../../src/core/wire/link.ts'
-import type { LocalMutation } from '../../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { itemLists } from '../../support/faulty-peer.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import { summaryOf } from '../../support/fleet-text.ts'

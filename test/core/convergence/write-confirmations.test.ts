@@ -2,7 +2,8 @@
 import type { Target } from '../../../src/core/answers.ts'
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../src/core/events.ts'
-import type { LocalMutation, LocalResult } from '../../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
+import type { LocalResult } from '../../../src/core/data-types/write/operations.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { FleetOptions, SimNode } from '../../support/fleet.ts'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
-import { writesAsCommand } from '../../../src/core/data-types/write/plain-writes.ts'
+import { Operations } from '../../../src/core/data-types/write/operations.ts'
 import {
   bytesOf,
   entriesOf,
@@ -303,13 +303,11 @@ describe('a key that has expired', () => {
       fleet.command(node, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, {}))
       fleet.pass(1.1 * MINUTE_MS)
       const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
-      const [results] = fleet.command(
-        node,
-        writesAsCommand([observed ? { ...put, observed } : put]),
-      )
+      const write = new Operations([observed ? { ...put, observed } : put])
+      fleet.command(node, write.run)
       fleet.pass(1_000)
       const [{ actor, counter }] = node.live.replica.siblings(KEY) as [Item]
-      assert.deepEqual(results?.[0]?.dot, { actor, counter })
+      assert.deepEqual(write.results({ dots: [], removed: [] })[0]?.dot, { actor, counter })
       assert.equal(kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall), 'string')
     })
   }
@@ -334,7 +332,7 @@ describe('a key that has expired', () => {
     fleet.command(node, (txn) => setString(txn, KEY, Buffer.from('x'), until, {}))
     fleet.pass(1_000)
     const observed = node.live.replica.siblings(KEY)
-    fleet.command(node, writesAsCommand([{ op: 'delete', key: KEY, observed }]))
+    fleet.command(node, new Operations([{ op: 'delete', key: KEY, observed }]).run)
     fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(2 * MINUTE_MS)
     assert.deepEqual(membersOf(fleet, node), ['new'])

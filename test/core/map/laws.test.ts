@@ -9,8 +9,9 @@ import { Replica } from '../../../src/core/map/replica.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { decodeGossip, encodeGossip } from '../../../src/core/gossip/codec.ts'
 import { applyDelta } from '../../../src/core/map/delta.ts'
-import { applyWrite } from '../../../src/core/map/writes.ts'
-import type { LocalMutation, Writer } from '../../../src/core/map/writes.ts'
+import { applyWrite } from '../../support/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
+import type { Writer } from '../../../src/core/dots/writer.ts'
 import { hash } from '../../support/fleet.ts'
 import { Naive, textOf, textOfReplica } from '../../support/naive.ts'
 
@@ -170,7 +171,7 @@ describe('laws of the map', function () {
 
   it('a key keeps its value until the successor has arrived (R5)', () => {
     const [here, there] = [new Site('a'), new Site('b')]
-    const write = (): Delta[] => {
+    const write = (): readonly Delta[] => {
       const written = applyWrite(
         there.change,
         [{ op: 'put', key: 'k' }],

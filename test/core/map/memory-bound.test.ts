@@ -5,8 +5,8 @@ import { makeRegister, sizeOf } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { applyDelta } from '../../../src/core/map/delta.ts'
-import { applyWrite } from '../../../src/core/map/writes.ts'
-import type { LocalMutation } from '../../../src/core/map/writes.ts'
+import { applyWrite } from '../../support/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { quickHash } from '../../support/quick-hash.ts'
 
 const LIMITS = { valueBytes: 1_000_000, siblings: 64 }

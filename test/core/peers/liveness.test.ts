@@ -1,7 +1,7 @@
 /** Nothing waits forever, and nothing repeats without end: time limits, queues and retries of an engine. */
 import assert from 'node:assert/strict'
 import type { Receipt } from '../../../src/core/anti-entropy/receipt.ts'
-import type { LocalMutation } from '../../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { binary, Fleet, SETTINGS, START_WALL_MS } from '../../support/fleet.ts'
 import { summaryOf } from '../../support/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../support/fleet.ts'

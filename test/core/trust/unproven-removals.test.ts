@@ -1,6 +1,6 @@
 /** One replica that lost its items does not empty the others, and real deletes reach all (R13). */
 import assert from 'node:assert/strict'
-import type { LocalMutation } from '../../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { binary, loseItems } from '../../support/fleet.ts'
 import type { Fleet, SimNode } from '../../support/fleet.ts'

@@ -1,6 +1,6 @@
 /** Clients that count, add, remove, reset and expire, at any daemon. */
 import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
-import { writesAsCommand } from '../../../src/core/data-types/write/plain-writes.ts'
+import { Operations } from '../../../src/core/data-types/write/operations.ts'
 import {
   addMember,
   increment,
@@ -124,7 +124,7 @@ export class Clients {
     const mutation = random.chance(0.7)
       ? { op: 'put' as const, ...target, value }
       : { op: 'delete' as const, ...target }
-    if (unlessRefused(() => site.write(writesAsCommand([mutation]))) !== undefined) {
+    if (unlessRefused(() => site.write(new Operations([mutation]).run)) !== undefined) {
       this.#say(site, `${mutation.op} ${value.toString()} with a token`)
     }
     const held = site.replica.siblings(COUNTER)

@@ -2,7 +2,7 @@
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import { dotText } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
-import type { LocalMutation } from '../../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { short } from '../fleet-text.ts'
 import type { Fleet, SimNode } from '../fleet.ts'
 import type { BatchAccount } from './batch-account.ts'

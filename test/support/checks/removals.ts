@@ -6,7 +6,7 @@
  */
 import { compareStamps, dotText } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
-import type { LocalMutation } from '../../../src/core/map/writes.ts'
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { START_WALL_MS } from '../fleet.ts'
 import { short } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'

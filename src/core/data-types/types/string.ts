@@ -18,7 +18,7 @@ export type Until = number | 'keep'
 
 /**
  * SET: a register that replaces everything, also what has expired (E4). It is written first, and hides the rest of a large hash or
- * set. Returns its dot.
+ * set.
  */
 export function setString(
   txn: WriteTransaction,
@@ -26,13 +26,12 @@ export function setString(
   value: Uint8Array,
   until: Until,
   progress: Progress,
-): Dot {
+): void {
   progress.written ??= replaceString(txn, key, value, until)
   // In a map of plain strings there is nothing to look for.
-  if (!txn.hasKinds) return progress.written
+  if (!txn.hasKinds) return
   if (txn.format === 1) format1.clearFields(txn, key)
   else clearCells(txn, key)
-  return progress.written
 }
 
 /** Puts a string in the place of the values that the key has as a string, or of some of them. Returns its dot. */

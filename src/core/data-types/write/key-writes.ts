@@ -31,6 +31,8 @@ import type { WriteTransaction } from './transaction.ts'
 export interface Progress extends format1.Progress, Converting {
   /** The string. */
   written?: Dot
+  /** A delete found only what had expired. It removes that (E4), but answers that nothing was there. */
+  foundNothing?: boolean
   /** EXPIRE has written its records, or has turned out to be a DEL. */
   hasRecords?: boolean
   isDelete?: boolean

@@ -5,6 +5,9 @@
  * also what is not on disk yet. A command that is refused in the middle leaves nothing behind.
  */
 import type { ActorId } from '../../dots/bytes.ts'
+import { dotOf } from '../../dots/dot.ts'
+import { rememberCount } from '../../dots/writer.ts'
+import type { Writer } from '../../dots/writer.ts'
 import { SUPERSEDES_MAX } from '../../map/delta.ts'
 import type { Delta } from '../../map/delta.ts'
 import type { Change } from '../../map/change.ts'
@@ -22,8 +25,8 @@ import { countedLength, isLongName, longNameMessage } from '../../map/key-length
 import { noMemoryFor, SMALL_BYTES } from '../../map/request-memory.ts'
 import type { Footprint } from '../../map/request-memory.ts'
 import type { Replica } from '../../map/replica.ts'
-import type { WriteLimits, Writer } from '../../map/writes.ts'
-import type { Refusal } from '../../map/refusal.ts'
+import { valueTooLarge } from '../../map/refusal.ts'
+import type { Refusal, WriteLimits } from '../../map/refusal.ts'
 import { CellNames, cellPrefix, isCell, isRecordName, parseCell } from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
 import { CountChanges } from '../../expiry/generation.ts'
@@ -94,6 +97,12 @@ export interface NewCell {
   after?: Stamp
 }
 
+/** The dots of some mutations, and the items that these replaced. */
+export interface Mutated {
+  dots: Dot[]
+  removed: Dot[]
+}
+
 interface Step {
   dot: Dot
   item: Item | undefined
@@ -129,6 +138,7 @@ export class WriteTransaction implements MapView {
   /** The time that its mutations take, in removals. */
   #work = 0
   #hasShortSteps = false
+  #mutationsMax = WRITE_MUTATIONS_MAX
   #head: number
 
   constructor(host: TransactionHost) {
@@ -148,6 +158,11 @@ export class WriteTransaction implements MapView {
     return (
       this.#cells.get(name) ?? (isCell(name) && !change.hasKinds ? NONE : change.siblings(name))
     )
+  }
+
+  /** The item of a dot, as it was before this transaction. */
+  held({ actor, counter }: Dot): Item | undefined {
+    return this.#host.change.held(actor, counter)
   }
 
   *cells(key: string, tag: Tag, after = ''): Generator<string> {
@@ -237,6 +252,11 @@ export class WriteTransaction implements MapView {
     this.#hasShortSteps = true
   }
 
+  /** Raises the limit on the mutations of an atomic write. */
+  allowOneMore(): void {
+    this.#mutationsMax++
+  }
+
   /** For what a command reads. Refuses the write if memory has no room for it. */
   reserve(heap: number, external = 0): void {
     const before = this.#reading
@@ -323,10 +343,8 @@ export class WriteTransaction implements MapView {
 
   /** Refuses a value that is too large. */
   checkValue({ length }: Uint8Array): void {
-    const { valueBytes } = this.#host.limits
-    if (length <= valueBytes) return
-    const message = `the value has ${length} bytes, at most ${valueBytes} are allowed here (limits.valueBytes)`
-    throw new RefusedWrite('VALUE_TOO_LARGE', message)
+    const refusal = valueTooLarge(length, this.#host.limits)
+    if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
   }
 
   #make(name: string, gone: readonly Item[], cell: NewCell): Item {
@@ -343,7 +361,7 @@ export class WriteTransaction implements MapView {
   }
 
   #add(step: Step): void {
-    if (this.#host.isWhole && this.#steps.length >= WRITE_MUTATIONS_MAX) {
+    if (this.#host.isWhole && this.#steps.length >= this.#mutationsMax) {
       const message = `a transaction, script or batch changes at most ${WRITE_MUTATIONS_MAX} strings, fields, members and elements: split it, or send a large delete or trim on its own`
       throw new RefusedWrite('WRITE_TOO_LARGE', message)
     }
@@ -372,8 +390,7 @@ export class WriteTransaction implements MapView {
     return this.#steps.slice(mark).map(({ item, gone }) => (item ?? gone[0]!).key)
   }
 
-  /** Mutations that were made since a mark, and what they removed. */
-  since(mark: number): { dots: Dot[]; removed: Dot[] } {
+  since(mark: number): Mutated {
     const steps = this.#steps.slice(mark)
     return {
       dots: steps.map(({ dot }) => dotOf(dot)),
@@ -451,23 +468,4 @@ function tooLong(name: string, length: number): string {
   const key = countedLength(cell.key)
   if (cell.tag === COLLECTIONS.list.tag) return `the key has ${over(key)} for a list`
   return `the key and the field or member together have ${over(key + cell.field.length)}`
-}
-
-/** For how many cells a run remembers its latest increment. If it forgets one, this only costs a shard. */
-const COUNTED_MAX = 65_536
-
-function rememberCount(writer: Writer, name: string, counter: number): void {
-  const counted = (writer.counted ??= new Map())
-  counted.delete(name)
-  counted.set(name, counter)
-  if (counted.size <= COUNTED_MAX) return
-  // Many at once: a Map searches past all its deleted entries to find the oldest.
-  for (const oldest of counted.keys()) {
-    if (counted.size <= COUNTED_MAX - COUNTED_MAX / 16) return
-    counted.delete(oldest)
-  }
-}
-
-function dotOf({ actor, counter }: Dot): Dot {
-  return { actor, counter }
 }

@@ -1,0 +1,137 @@
+/** The writes of the HTTP API and of the library, as one command: a put, a delete, an operation of a data type, or several. */
+import type { KindMutation } from '../../../api/data-types.ts'
+import { dotOf } from '../../dots/dot.ts'
+import { KEY_BYTES_MAX } from '../../map/item.ts'
+import type { Dot } from '../../map/item.ts'
+import { countedLength, isLongName } from '../../map/key-length.ts'
+import { valueTooLarge } from '../../map/refusal.ts'
+import type { Refusal, WriteLimits } from '../../map/refusal.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
+import { parseCell } from '../cells/cells.ts'
+import { operate } from '../types/all.ts'
+import type { Outcome } from '../types/module.ts'
+import type { Progress } from './key-writes.ts'
+import { putOrDelete } from './put-delete.ts'
+import type { LocalMutation } from './put-delete.ts'
+import { RefusedWrite } from './transaction.ts'
+import type { Mutated, WriteTransaction } from './transaction.ts'
+
+export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
+
+export interface LocalResult extends Mutated {
+  /** Of a put, its value; otherwise its last mutation. Absent if a removal found nothing. */
+  dot: Dot | undefined
+  superseded: number
+  /** After a put or a delete, the values of the key. Otherwise its earlier mutations. */
+  held: Dot[]
+  /** What an operation of a data type answers. */
+  outcome: Outcome | undefined
+}
+
+interface Done {
+  progress: Progress
+  held: Dot[] | undefined
+  outcome: Outcome | undefined
+  /** Only for one of several. */
+  mutated: Mutated | undefined
+}
+
+/** Several are atomic: if one of them is refused, all are. One alone may take several commits. */
+export class Operations {
+  readonly isWhole: boolean
+  /** Of its keys and values, while it waits for the disk. */
+  readonly bytes: number
+  readonly #all: readonly LocalOperation[]
+  readonly #done: Done[] = []
+  #progress: Progress = {}
+
+  constructor(all: readonly LocalOperation[]) {
+    this.#all = all
+    this.isWhole = all.length > 1
+    this.bytes = (all.length - 1) * MUTATION_OVERHEAD_BYTES
+    for (const one of all) this.bytes += bytesOf(one)
+  }
+
+  /** The checks that do not read the map, so that the caller need not wait for a commit. */
+  refusal(limits: WriteLimits): Refusal | undefined {
+    for (let at = 0; at < this.#all.length; at++) {
+      const refusal = refuseBySize(this.#all[at]!, limits)
+      if (refusal !== undefined) return this.#numbered(refusal, at)
+    }
+    return undefined
+  }
+
+  readonly run = (txn: WriteTransaction): void => {
+    try {
+      while (this.#done.length < this.#all.length) this.#runNext(txn)
+    } catch (error) {
+      if (!(error instanceof RefusedWrite)) throw error
+      const { code, message } = this.#numbered(error.refusal, this.#done.length)
+      throw new RefusedWrite(code, message)
+    }
+  }
+
+  #runNext(txn: WriteTransaction): void {
+    const one = this.#all[this.#done.length]!
+    const progress = this.#progress
+    const mark = txn.mark()
+    let held: Dot[] | undefined
+    let outcome: Outcome | undefined
+    if (one.op === 'typed') outcome = operate(txn, one.key, one.write, progress)
+    else {
+      // Their number has never had a limit of its own: the work is no larger than the request.
+      txn.allowOneMore()
+      putOrDelete(txn, one, progress)
+      held = txn.siblings(one.key).map(dotOf)
+    }
+    this.#done.push({
+      progress,
+      held,
+      outcome,
+      mutated: this.isWhole ? txn.since(mark) : undefined,
+    })
+    this.#progress = {}
+  }
+
+  /** `all`: what the command has done in all its commits. */
+  results(all: Mutated): LocalResult[] {
+    return this.#done.map(({ progress, held, outcome, mutated = all }) => {
+      const { dots, removed } = mutated
+      const isNothing = (outcome ?? progress).foundNothing === true
+      const dot = isNothing ? undefined : (progress.written ?? dots.at(-1))
+      const superseded = isNothing ? 0 : removed.length
+      held ??= isNothing ? [] : dots.slice(0, -1)
+      return { dot, superseded, held, dots, removed, outcome }
+    })
+  }
+
+  #numbered(refusal: Refusal, at: number): Refusal {
+    if (!this.isWhole) return refusal
+    return { ...refusal, message: `write ${at + 1} of ${this.#all.length}: ${refusal.message}` }
+  }
+}
+
+function bytesOf(operation: LocalOperation): number {
+  if (operation.op !== 'typed') return operation.key.length + (operation.value?.length ?? 0)
+  let bytes = 0
+  for (const value of Object.values(operation.write)) {
+    if (value instanceof Uint8Array) bytes += value.length
+  }
+  return bytes
+}
+
+function refuseBySize(operation: LocalOperation, limits: WriteLimits): Refusal | undefined {
+  const { key } = operation
+  if (key.length === 0)
+    return { code: 'EMPTY_KEY', message: 'the key is empty: give at least one byte' }
+  if (isLongName(key) && countedLength(key) > KEY_BYTES_MAX) {
+    const message = `the key has ${countedLength(key)} bytes, at most ${KEY_BYTES_MAX} are possible`
+    return { code: 'KEY_TOO_LARGE', message }
+  }
+  if (parseCell(key) !== undefined) {
+    const message =
+      'keys with the prefix 00 ff are reserved for fields and members: use another key'
+    return { code: 'RESERVED_KEY', message }
+  }
+  return operation.op === 'typed' ? undefined : valueTooLarge(operation.value?.length ?? 0, limits)
+}

@@ -1,0 +1,112 @@
+/**
+ * Put and delete, with or without a version token.
+ *
+ * Both replace exactly the held items of the key that the writer had seen: those that are held now, expired ones included, or
+ * those that its version token names. A dot that is not held here is left alone: it may belong to any key, and a write must
+ * change only its own.
+ *
+ * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
+ */
+import { toHex } from '../../dots/bytes.ts'
+import { unexpired, unexpiredIn } from '../../expiry/expiring.ts'
+import { compareDots, KIND_REGISTER } from '../../map/item.ts'
+import type { Dot } from '../../map/item.ts'
+import { keyOfCell } from '../cells/cells.ts'
+import { isCounted, together } from '../counter/shards.ts'
+import { removeOrphanTtl } from '../format1/expiry-writes.ts'
+import { isOver } from '../format1/expiry.ts'
+import * as format1 from '../format1/writing.ts'
+import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
+import { PART_TAGS } from '../table.ts'
+import { replaceString, setString } from '../types/string.ts'
+import { clearCell, removeKey } from './key-writes.ts'
+import type { Progress } from './key-writes.ts'
+import { RefusedWrite } from './transaction.ts'
+import type { WriteTransaction } from './transaction.ts'
+
+const NO_BYTES = new Uint8Array(0)
+
+export interface LocalMutation {
+  op: 'put' | 'delete'
+  key: string
+  /** Only for puts. */
+  value?: Uint8Array
+  /** Wall-clock milliseconds; 0 for none. */
+  expiry?: number
+  /** The items that the writer had seen, if they are not those that are held now. */
+  observed?: readonly Dot[] | undefined
+  /** For a key that is restored unchanged: `limits.siblings` does not apply. */
+  anySiblings?: boolean
+}
+
+/** Leaves the dot of a put in `progress.written`, and sets `progress.foundNothing` for a delete. */
+export function putOrDelete(
+  txn: WriteTransaction,
+  mutation: LocalMutation,
+  progress: Progress,
+): void {
+  const { op, key, value = NO_BYTES, expiry = 0, observed } = mutation
+  if (observed !== undefined) writeObserved(txn, mutation, observed, progress)
+  else if (op === 'put') setString(txn, key, value, expiry, progress)
+  else {
+    progress.foundNothing ??= txn.format > 1 && kindOf(txn, key, txn.wall) === undefined
+    removeKey(txn, key)
+  }
+}
+
+/** If the key was a counter before, what was reset of that goes on in the new value (K1). */
+function writeObserved(
+  txn: WriteTransaction,
+  mutation: LocalMutation,
+  observed: readonly Dot[],
+  progress: Progress,
+): void {
+  const { op, key, value = NO_BYTES, expiry = 0, anySiblings = false } = mutation
+  checkToken(txn, key, observed)
+  const held = txn.format === 1 ? format1.itemsOf(txn, key) : txn.siblings(key)
+  const gone = held.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
+  if (op === 'delete') {
+    if (txn.format > 1) clearCell(txn, key, key, gone)
+    // What an expired key has left may be alive elsewhere (K9).
+    else if (gone.length > 0 && !isOver(txn, key, txn.wall)) format1.clearCell(txn, key, gone)
+    return removeOrphanTtl(txn, key)
+  }
+  const isUnexpired = unexpired(txn, key, txn.wall)
+  const kept = held.filter(
+    (item) => item.kind === KIND_REGISTER && !gone.includes(item) && isUnexpired(item),
+  )
+  if (kept.length >= txn.siblingsMax && !anySiblings) {
+    const message = `the key would have more than ${txn.siblingsMax} concurrent values: read them all, and write the right one without a version token, which replaces all`
+    throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
+  }
+  progress.written = replaceString(txn, key, value, expiry, gone)
+}
+
+function checkToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {
+  if (!isOnlyString(txn, key)) {
+    const message =
+      'a version token works only for plain strings, and this key has a counter or a collection'
+    throw new RefusedWrite('WRONG_KIND', message)
+  }
+  for (const dot of observed) {
+    const { actor, counter } = dot
+    if (actor === txn.actor && counter >= txn.next) {
+      const message = 'the version token names a write that was never made: read the key again'
+      throw new RefusedWrite('BAD_TOKEN', message)
+    }
+    const name = txn.held(dot)?.key
+    if (name !== undefined && keyOfCell(name) !== key) {
+      const message = `the version token names ${toHex(actor)}:${counter}, which belongs to another key`
+      throw new RefusedWrite('BAD_TOKEN', message)
+    }
+  }
+}
+
+function isOnlyString(txn: WriteTransaction, key: string): boolean {
+  if (!txn.hasKinds) return true
+  for (const tag of PART_TAGS) {
+    if (entriesOf(txn, key, tag, txn.wall).next().done !== true) return false
+  }
+  const visible = unexpiredIn(txn, key, key, txn.wall).filter((item) => isVisible(item, txn.wall))
+  return !isCounted(together(visible.map(countsOf)))
+}

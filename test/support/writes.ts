@@ -1,0 +1,36 @@
+/** Puts and deletes without a daemon. */
+import { attempt } from '../../src/core/data-types/write/attempt.ts'
+import { Operations } from '../../src/core/data-types/write/operations.ts'
+import type { LocalResult } from '../../src/core/data-types/write/operations.ts'
+import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
+import type { Writer } from '../../src/core/dots/writer.ts'
+import type { Change } from '../../src/core/map/change.ts'
+import type { Delta } from '../../src/core/map/delta.ts'
+import type { Hash } from '../../src/core/map/item.ts'
+import type { Refusal, WriteLimits } from '../../src/core/map/refusal.ts'
+import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
+
+export async function writeTo(
+  driver: Pick<CoreDriver, 'command'>,
+  mutations: readonly LocalMutation[],
+): Promise<LocalResult[]> {
+  const operations = new Operations(mutations)
+  return operations.results(await driver.command(operations.run, operations))
+}
+
+/** Adds one atomic write to a change. */
+export function applyWrite(
+  change: Change,
+  mutations: readonly LocalMutation[],
+  writer: Writer,
+  wall: number,
+  hash: Hash,
+  limits: WriteLimits,
+): { results: LocalResult[]; deltas: readonly Delta[] } | Refusal {
+  const operations = new Operations(mutations)
+  const clock = { wall, latest: wall, clockInDoubt: false }
+  const done = attempt({ ...clock, change, writer, hash, limits, isWhole: true }, operations.run)
+  if ('refusal' in done) return done.refusal
+  const { deltas, removed } = done
+  return { results: operations.results({ dots: deltas.map(({ dot }) => dot), removed }), deltas }
+}
