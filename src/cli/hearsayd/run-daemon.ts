@@ -95,8 +95,12 @@ function conditionOf(daemon: Daemon): Condition {
 
 /** Nobody waits for an answer to a signal, so an error in the file can only be logged. */
 function reloadOnHangup(daemon: Daemon, log: Logger): void {
+  const { membership } = daemon
   const reloads = {
-    'the network key': () => daemon.membership.reloadNetworkKey(),
+    'the network key': () => {
+      // A daemon without a key gets the signal for its Redis password.
+      if (membership.networkKey().labels.length > 0) membership.reloadNetworkKey()
+    },
     'the Redis password': () => daemon.reloadRedisPassword(),
   }
   process.on('SIGHUP', () => {

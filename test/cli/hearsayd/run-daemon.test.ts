@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 
 import { runDaemon } from '../../../src/cli/hearsayd/run-daemon.ts'
+import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 // Its modules must see the real process while they are loaded.
 import '../../../src/daemon.ts'
 import { VERSION } from '../../../src/version.ts'
@@ -79,8 +80,20 @@ describe('a run of hearsayd', () => {
   })
 
   it('logs why SIGHUP could not reload the key, and continues', async () => {
-    assert.equal(await serve(() => own.emit('SIGHUP')), 0)
+    const file = path.join(dir, 'fleet.key')
+    writeFileSync(file, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    process.argv.push('--network-key', file)
+    const code = await serve(() => {
+      rmSync(file)
+      own.emit('SIGHUP')
+    })
+    assert.equal(code, 0)
     assert.equal(line('the network key was not reloaded')['code'], 'BAD_KEY_FILE')
+  })
+
+  it('logs no error at SIGHUP if it has no key file', async () => {
+    assert.equal(await serve(() => own.emit('SIGHUP')), 0)
+    assert.doesNotMatch(own.stdout.text, /not reloaded/)
   })
 
   it('ends at once with 130 at the second signal', async () => {
