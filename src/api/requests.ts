@@ -1,7 +1,7 @@
 /** The bodies of requests. They are apart from the responses, whose schemas a daemon does not load at its start. */
 import * as z from 'zod'
 import { CONFIRM_MS } from '../roster/limits.ts'
-import { count, ms, text, texts } from './fields.ts'
+import { count, flag, ms, text, texts } from './fields.ts'
 
 /** Longer than any peer id, characters. */
 export const PEER_ID_LENGTH_MAX = 128
@@ -35,7 +35,10 @@ export const InviteRequest = z.strictObject({
 export type InviteRequest = z.infer<typeof InviteRequest>
 
 export const RemoveRequest = z.strictObject({
-  member: text.describe('A name, a peer id, or its end.'),
+  member: text.describe('A name, a peer id, or its end. An ambiguous name is refused.'),
+  ticketsOnly: flag
+    .describe('Revoke the tickets of this name, and remove no member.')
+    .exactOptional(),
   timeoutMs: ms
     .max(CONFIRM_MS.most)
     .describe(

@@ -69,7 +69,7 @@ export const Invited = Invitation.extend({
 export type Invited = z.infer<typeof Invited>
 
 export const Removed = z.strictObject({
-  removed: NamedPeer.describe('Absent if only tickets had the name.').exactOptional(),
+  removed: NamedPeer.describe('Absent if only tickets were revoked.').exactOptional(),
   ticketsRevoked: count,
   unconfirmed: z.array(RosterMember).describe('Members that may still serve the removed machine.'),
 })

@@ -30,10 +30,11 @@ import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, CONFIRM_MS, NAME, ROSTER_BYTES_MAX }
 import { RosterNetwork } from './network.ts'
 import type { OpenedRoster } from './opening.ts'
 import { reconnect } from './reconnect.ts'
+import { targetOf } from './removal.ts'
 import { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
 import { issue, openTickets, redeem, withIdEnd } from './tickets.ts'
-import { confirmationsOf, findNamed, isCalled, summaryOf } from './views.ts'
+import { confirmationsOf, summaryOf } from './views.ts'
 import type { Confirmations } from './views.ts'
 
 const CONFIRM_POLL_MS = 50
@@ -161,8 +162,9 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  async remove({ member, timeoutMs = CONFIRM_MS.usual }: RemoveRequest): Promise<Removed> {
-    const result = await this.#change(() => this.#remove(member))
+  async remove(request: RemoveRequest): Promise<Removed> {
+    const { timeoutMs = CONFIRM_MS.usual } = request
+    const result = await this.#change(() => this.#remove(request))
     const { roster } = this.#required()
     // Its upkeep takes removed members out of the member list.
     this.#fleet.members.all()
@@ -174,19 +176,13 @@ export class FleetRoster implements RosterAdmin {
     }
   }
 
-  async #remove(text: string): Promise<Omit<Removed, 'unconfirmed'>> {
+  async #remove(request: RemoveRequest): Promise<Omit<Removed, 'unconfirmed'>> {
     const { roster } = this.#required()
     const key = await this.#keeper.files.readAdminKey(roster)
-    const member = findNamed(roster.members(), text)
-    const tickets = openTickets(roster, Date.now()).filter(
-      ({ name, ticket }) =>
-        name === (member?.name ?? text) ||
-        roster.tickets.get(ticket)!.usedBy.has(member?.peer ?? ''),
-    )
-    // The command may be repeated, to wait for the receipts again.
-    const earlier = this.#confirmations(roster).removed.find((one) => isCalled(one, text))
-    const removed = member ?? (tickets.length === 0 ? earlier : undefined)
-    this.#assertRemovable(roster, text, removed, tickets.length)
+    const removals = this.#confirmations(roster).removed
+    const { member, earlier, tickets } = targetOf(roster, removals, request, Date.now())
+    const removed = member ?? earlier
+    this.#assertRemovable(roster, removed)
     for (const { ticket } of tickets) await roster.append(key, { type: 'revoke', ticket })
     if (member !== undefined)
       await roster.append(key, { type: 'remove', ...member, at: Date.now() })
@@ -196,16 +192,7 @@ export class FleetRoster implements RosterAdmin {
     return { ...who, ticketsRevoked: tickets.length }
   }
 
-  #assertRemovable(
-    roster: Roster,
-    text: string,
-    found: NamedPeer | undefined,
-    tickets: number,
-  ): void {
-    if (found === undefined && tickets === 0) {
-      const message = `the roster has no member and no ticket called ${JSON.stringify(text)}: "hearsay fleet status" lists all`
-      throw new HearsayError('UNKNOWN_PEER', message)
-    }
+  #assertRemovable(roster: Roster, found: NamedPeer | undefined): void {
     if (found?.peer === this.#keeper.self) {
       const message =
         'that is this daemon itself: remove it on another machine that has the admin key'

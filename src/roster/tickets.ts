@@ -127,11 +127,12 @@ export async function redeem(
 function nameFor(roster: Roster, invite: StatementOf<'invite'>, peer: PeerId): string {
   const { name, uses, forListed } = invite
   const listed = roster.nameOf(peer)
-  const isTaken = roster.members().some((member) => member.name === name)
+  const namesake = roster.members().find((member) => member.name === name)
+  const isTaken = namesake !== undefined
   if (forListed && isTaken && listed !== name) {
     throw refusal(
       `the ticket is for the member ${name}, and this data directory has another peer id. To replace that machine, ` +
-        `run "hearsay fleet remove ${name}", and invite it again`,
+        `run "hearsay fleet remove ${namesake.peer}", and invite it again`,
     )
   }
   return listed ?? (uses > 1 || isTaken ? withIdEnd(name, peer) : name)

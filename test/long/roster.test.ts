@@ -96,6 +96,33 @@ describe('daemons with a roster', function () {
     )
   })
 
+  it('removes nothing by an ambiguous name, and only what is meant otherwise', async () => {
+    const a = await found()
+    const [away, x] = [await add(a, 'away'), await add(a, 'x')]
+    await Promise.all([away.stop(), x.stop()])
+    const roster = rosterOf(a)
+    const remove = (member: string, more = {}) => roster.remove({ member, timeoutMs: 0, ...more })
+    const left = () => [names(a), roster.view()!.invited.map(({ usesLeft }) => usesLeft)]
+    const ambiguous = { code: 'BAD_ARGUMENT', message: RegExp(`--ticket x".* ${x.peerId}"`) }
+
+    await roster.invite({ name: 'x' })
+    await assert.rejects(remove('x'), ambiguous)
+    assert.deepEqual(left(), [['a', 'away', 'x'], [1]])
+    await remove('x', { ticketsOnly: true })
+    await assert.rejects(remove('x', { ticketsOnly: true }), { code: 'UNKNOWN_PEER' })
+    assert.deepEqual(left(), [['a', 'away', 'x'], []])
+
+    await roster.invite({ name: 'x' })
+    await roster.invite({ name: 'x', uses: 20 })
+    await remove(x.peerId)
+    assert.deepEqual(left(), [['a', 'away'], [20]])
+
+    // `away` has not confirmed, so this may be a repetition.
+    await assert.rejects(remove('x'), ambiguous)
+    assert.equal((await remove(x.peerId)).unconfirmed.length, 1)
+    assert.deepEqual(left(), [['a', 'away'], [20]])
+  })
+
   it('lets nothing wait for a removed member', async () => {
     const a = await found()
     const [b, x] = [await add(a, 'b'), await add(a, 'x')]

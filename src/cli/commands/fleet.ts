@@ -43,6 +43,7 @@ machine may still connect there. The removal stays, and spreads by itself.`,
     'hearsay fleet invite pump-7',
     'hearsay fleet invite pump --uses 20 --ttl 7d',
     'hearsay fleet remove pump-7',
+    'hearsay fleet remove --ticket pump',
     'hearsay fleet status',
   ])
 }
@@ -74,6 +75,7 @@ function removeCommand(): Command {
   return new Command('remove')
     .description('remove a machine permanently, or revoke its ticket')
     .argument('<name>', 'its name, or its peer id')
+    .option('--ticket', 'only revoke the tickets of this name; remove no member')
     .option('--wait <duration>', 'how long to wait for the members to confirm', '10s')
     .action(async (name: string, _options: unknown, self: Command) =>
       remove(name, self.optsWithGlobals()),
@@ -146,10 +148,11 @@ async function invite(
     `run this on the new machine; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)
-  if (request.uses === 1 && members.some((member) => member.name === name && member.joined)) {
+  const namesake = members.find((member) => member.name === name && member.joined)
+  if (request.uses === 1 && namesake !== undefined) {
     say(
       `${name} is a member already, so the ticket works only with its present data directory. For a new disk, ` +
-        `run "hearsay fleet remove ${name}" first, and invite it again`,
+        `run "hearsay fleet remove ${namesake.peer}" first, and invite it again`,
     )
   }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
@@ -159,14 +162,17 @@ async function invite(
   }
 }
 
-async function remove(member: string, options: GlobalOptions & { wait: string }): Promise<void> {
+async function remove(
+  member: string,
+  options: GlobalOptions & { wait: string; ticket?: boolean },
+): Promise<void> {
   const timeoutMs = parseDurationFlag('--wait', options.wait, {
     like: '30s or 5m',
     most: CONFIRM_MS.most,
     plain: { name: 'seconds', ms: 1000 },
   })
   const task = (client: ControlClient): Promise<Removed> =>
-    client.removeMember({ member, timeoutMs })
+    client.removeMember({ member, timeoutMs, ticketsOnly: options.ticket === true })
   const result = await withRoster(options, task, 'the members to confirm')
   const { removed, ticketsRevoked, unconfirmed } = result
   if (options.json === true) await printJson(result)
@@ -183,7 +189,7 @@ async function remove(member: string, options: GlobalOptions & { wait: string })
   throw new HearsayError(
     'TOO_FEW_PEERS',
     `not confirmed yet by ${namesOf(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
-      'removal as soon as it meets one that knows. Repeat this command to wait again',
+      `removal as soon as it meets one that knows. To wait again: "hearsay fleet remove ${removed?.peer}"`,
   )
 }
 
