@@ -83,6 +83,29 @@ describe('writes of a Redis client', () => {
     assert.match(await client.say(`SET b ${LONG}; DEL a; DBSIZE`), /^-OOM .*; :1; :0$/)
   })
 
+  for (const [line, refused] of [
+    [`SET b ${LONG}`, 1],
+    [`SET b ${LONG}; SET c ${LONG}`, 2],
+    [`SET b ${LONG}; DEL a`, 1],
+    ['COPY a b; COPY a c', 2],
+    [`MULTI; SET b ${LONG}; SET c ${LONG}; EXEC`, 1],
+    [`EVAL redis.call('set','b','${LONG}') 0`, 1],
+  ] as const) {
+    it(`count each refusal of a full memory once: ${line.replaceAll(LONG, 'v')}`, async () => {
+      const client = redis.client()
+      await client.say('SET a 1')
+      const { memory, bytes } = redis.driver.map
+      memory.set({ writes: bytes, peers: Infinity })
+      memory.set = () => undefined
+      const replies = (await client.say(line)).match(/-OOM /g)?.length
+      const { refusals, stats } = redis.serverState
+      assert.deepEqual(
+        [replies, memory.writesRefused, refusals.all[0]?.count, stats.errorReplies],
+        Array(4).fill(refused),
+      )
+    })
+  }
+
   it('name the length that was given, and the limit for it, if a key is too long', async () => {
     const key = 'k'.repeat(1_020)
     for (const database of [0, 3]) {

@@ -94,11 +94,15 @@ class Together {
 
   run(txn: WriteTransaction): void {
     if (this.#isApart) return this.#runNext(txn)
+    const { memory } = txn.committed
+    const { writesRefused } = memory
     try {
       for (const one of this.#all) this.#replies.push(replyOf(one, txn))
       txn.checkMemory()
     } catch (error) {
       if (!(error instanceof Unfinished || error instanceof RefusedWrite)) throw error
+      // No client gets this refusal. Each write counts when it is refused in its own transaction.
+      memory.writesRefused = writesRefused
       for (const one of this.#all) one.reset()
       this.#replies = []
       this.#isApart = true
