@@ -15,6 +15,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import type { ImportedKey } from '../../control/format/import-json.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
+import type { ErrorCode } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
@@ -33,6 +34,35 @@ interface Failure {
   /** Absent if the line could not be read. */
   key?: Uint8Array
   error: HearsayError
+}
+
+/** The refusals for which the line is to blame. */
+const OF_THE_LINE: ReadonlySet<ErrorCode> = new Set([
+  'BAD_IMPORT_LINE',
+  'BAD_REQUEST',
+  'BAD_ARGUMENT',
+  'EMPTY_KEY',
+  'RESERVED_KEY',
+  'KEY_TOO_LARGE',
+  'VALUE_TOO_LARGE',
+  'WRITE_TOO_LARGE',
+  'WRONG_KIND',
+  'NOT_AN_INTEGER',
+  'NOT_A_NUMBER',
+  'OUT_OF_RANGE',
+])
+
+const REMEDIES: Partial<Record<ErrorCode, string>> = {
+  NEEDS_UPGRADE: 'let the fleet switch to format 2',
+  MEMORY_FULL: 'make room in the memory of the daemon',
+  OVERLOADED: 'wait until the daemon is less busy',
+  STOPPING: 'start the daemon',
+  STORE_FAILED: 'check the disk of the daemon',
+}
+
+function resumeAdvice(code: ErrorCode, line: number): string {
+  const remedy = OF_THE_LINE.has(code) ? 'correct the line' : REMEDIES[code]
+  return `To resume, ${remedy === undefined ? '' : `${remedy} and `}import again with --from-line ${line}`
 }
 
 export class Import {
@@ -178,9 +208,7 @@ export class Import {
         ? ''
         : `, and ${count(this.#keysAfterFailure, 'key')} after it, which had been sent already`
     const before = `imported before this ${this.#hasLines ? 'line' : 'key'}: ${count(this.#keys, 'key')}${after}`
-    const goOn = this.#hasLines
-      ? `. To resume, correct the line and import again with --from-line ${line}`
-      : ''
+    const goOn = this.#hasLines ? `. ${resumeAdvice(error.code, line)}` : ''
     const place = this.#hasLines || key === undefined ? line : ` key ${formatKey(key, 'text')}`
     const message = `${this.#source}:${place}: ${error.message}; ${before}${goOn}`
     return new HearsayError(error.code, message, { cause: error })

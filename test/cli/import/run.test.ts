@@ -95,6 +95,22 @@ describe('an import', () => {
     )
   })
 
+  for (const [code, advice] of [
+    ['KEY_TOO_LARGE', 'correct the line and import'],
+    ['NEEDS_UPGRADE', 'let the fleet switch to format 2 and import'],
+    ['MEMORY_FULL', 'make room in the memory of the daemon and import'],
+    ['OVERLOADED', 'wait until the daemon is less busy and import'],
+    ['STOPPING', 'start the daemon and import'],
+    ['STORE_FAILED', 'check the disk of the daemon and import'],
+    ['DAEMON_FAILED', 'import'],
+  ] as const) {
+    it(`gives the advice that fits ${code}`, async () => {
+      control().daemon.write = () => Promise.reject(new HearsayError(code, 'refused'))
+      const message = RegExp(`\\. To resume, ${advice} again with --from-line 7$`)
+      await assert.rejects(run(at(7, 'a')), { code, message })
+    })
+  }
+
   it('names the first reason if the daemon refuses a key twice', async () => {
     await assert.rejects(run(inParts(1, [EMPTY, 'k'.repeat(2000)])), { code: 'EMPTY_KEY' })
   })
