@@ -44,6 +44,15 @@ describe('pages', function () {
     })
   }
 
+  it('README.md: its daemons also start in the terminal that has its variables', async () => {
+    const commands = [...textOf('README.md').matchAll(/^\$ (.*)/gm)].map((found) => found[1]!)
+    const [a, b, exported, put, get] = commands
+    assert.match(exported!, /^export /)
+    terminals = await Terminals.open()
+    const out = await terminals.printed([a!, exported!, b!, put!, get!])
+    assert.equal(out.trim(), 'hello')
+  })
+
   it('docs/api.md names every request that the daemon answers', async function () {
     if (spawnSync('curl', ['--version']).status !== 0) skipBecause(this, 'needs curl')
     terminals = await Terminals.open()

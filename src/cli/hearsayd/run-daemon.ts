@@ -10,6 +10,7 @@ import path from 'node:path'
 import { CommanderError } from 'commander'
 import type { Logger } from 'pino'
 
+import { defaultSocket, surroundings } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { environmentWarnings } from '../../config/variables.ts'
 import type { Daemon } from '../../api/daemon.ts'
@@ -59,6 +60,24 @@ function makeSocketDirectory(socket: string, config: DaemonConfig): void {
       { cause: error },
     )
   }
+}
+
+/** A variable that was exported for `hearsay` also sets the socket of every daemon that starts in that shell. */
+function withSocketOrigin(
+  error: unknown,
+  config: DaemonConfig,
+  flags: { socket?: string },
+): unknown {
+  if (!(error instanceof HearsayError) || !error.code.startsWith('SOCKET_')) return error
+  const usual = defaultSocket(surroundings(), config.data)
+  const { path: socket } = config.socket
+  if (flags.socket !== undefined || socket === usual || !error.message.includes(socket))
+    return error
+  const origin = process.env['HEARSAY_SOCKET']
+    ? 'the variable HEARSAY_SOCKET'
+    : 'socket.path in the settings file'
+  const message = `${error.message}. The path comes from ${origin}, which --data does not override; the default is ${usual}`
+  return new HearsayError(error.code, message, { cause: error })
 }
 
 /** On a terminal, what to type next. For programs, one line with everything they need. */
@@ -153,7 +172,9 @@ export async function runDaemon(): Promise<number> {
     const manager = ServiceManager.of(process.env, log)
     let onLeft = (): void => undefined
     const left = new Promise<undefined>((resolve) => (onLeft = () => resolve(undefined)))
-    const daemon = await start(config, log, onLeft)
+    const daemon = await start(config, log, onLeft).catch((error: unknown) => {
+      throw withSocketOrigin(error, config, command.opts())
+    })
     if (!process.stdout.isTTY) reloadOnHangup(daemon, log)
     await announce(config, daemon, log)
     await serve(daemon, log, Promise.race([stopAsked, left]), manager)

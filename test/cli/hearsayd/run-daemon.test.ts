@@ -1,6 +1,8 @@
 /** What `hearsayd` prints, what signals do to it, and its exit codes. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
@@ -144,6 +146,20 @@ describe('a run of hearsayd', () => {
       /^hearsayd: warning: the variable HEARSAY_NAMEE .*\nhearsayd: HEARSAY_FIRST: .* \(BAD_CONFIG\)\n$/,
     )
   })
+
+  for (const origin of ['the variable HEARSAY_SOCKET', 'socket.path in the settings file']) {
+    it(`says that a socket in use was named by ${origin}`, async () => {
+      const [socket, file] = [path.join(dir, 'other.sock'), path.join(dir, 'settings.yaml')]
+      writeFileSync(file, `socket: { path: ${socket} }`)
+      if (origin.includes('variable')) process.env['HEARSAY_SOCKET'] = socket
+      else process.argv.push('--config', file)
+      const other = createServer()
+      await once(other.listen(socket), 'listening')
+      assert.equal(await own.during(runDaemon).finally(() => other.close()), 1)
+      const said = `comes from ${origin}, .* ${data}/hearsay.sock \\(SOCKET_IN_USE\\)`
+      assert.match(own.stderr.text, RegExp(said))
+    })
+  }
 
   it('blames the data directory, not the socket in it, if it cannot be made', async () => {
     writeFileSync(data, '')
