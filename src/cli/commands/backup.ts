@@ -3,7 +3,7 @@ import path from 'node:path'
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
-import type { BackupManifest } from '../../api/daemon.ts'
+import type { BackupManifest, Status } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -26,7 +26,10 @@ export function backupCommand(): Command {
 The backup is a point-in-time snapshot. It is checked while it is written: a
 damaged store gives no backup. "hearsay help restore" says how to use it. It
 contains every value: keep it as safe as the data directory. With
---with-identity run this as the daemon's user.`,
+--with-identity run this as the daemon's user.
+
+It has neither the network key, nor the roster and admin.key. A restored daemon
+starts only with the key file of its fleet: keep a copy of that file.`,
     )
   return withExamples(command, [
     'hearsay backup /backup/$(date +%F)',
@@ -35,15 +38,27 @@ contains every value: keep it as safe as the data directory. With
 }
 
 async function backup(dir: string, options: Options): Promise<void> {
-  const manifest = await withClient(options, (client) => copy(client, dir, options))
+  const [status, manifest] = await withClient(options, async (client) => {
+    const found = await client.status()
+    return [found, await copy(client, found, dir, options)] as const
+  })
   if (options.json === true) return printJson(manifest)
   say(
     `${count(manifest.items, 'value')} and ${count(manifest.dots, 'change')} seen, as of ${new Date(manifest.at).toISOString()}, are in ${dir}`,
   )
+  if (status.cluster.local) return
+  say(
+    'the backup does not have the network key, and a restored daemon needs it: keep a copy of the key file',
+  )
+  if (status.roster?.isAdmin === true) say('nor does it have admin.key: keep a copy of that, too')
 }
 
-async function copy(client: ControlClient, dir: string, options: Options): Promise<BackupManifest> {
-  const { dataDir, completeness } = await client.status()
+async function copy(
+  client: ControlClient,
+  { dataDir, completeness }: Status,
+  dir: string,
+  options: Options,
+): Promise<BackupManifest> {
   warnIfIncomplete(completeness)
   const identity = options.withIdentity === true ? await readIdentity(dataDir) : undefined
   // Loaded only here: no other command opens a store.

@@ -47,6 +47,8 @@ peers what was written since the backup, and deletes what the fleet has deleted
 since. --dry-run lists those keys. If the fleet has deleted very many keys, a
 second peer must confirm it ("hearsay removals"). If all disks were lost,
 restore every backup, each into its own data directory: the daemons merge them.
+A backup does not have the network key. If the key file is lost, too, start a
+new fleet and use --revive.
 
 REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
@@ -92,8 +94,11 @@ async function restore(dir: string, options: Options): Promise<void> {
   const { rejoin } = await import('../restore/rejoin.ts')
   const manifest = await rejoin(dir, data, options.withIdentity === true)
   if (options.json === true) return printJson({ data, manifest })
+  const { clusterOf } = await import('../../daemon/engine/cluster.ts')
+  const isLocal = manifest.cluster === Buffer.from(clusterOf(undefined).id).toString('hex')
+  const key = isLocal ? '' : ' with the key file of its fleet (--network-key), which no backup has'
   return say(
-    `${data} now has the backup of ${new Date(manifest.at).toISOString()}, ${count(manifest.items, 'value')}. Start hearsayd: its peers ` +
+    `${data} now has the backup of ${new Date(manifest.at).toISOString()}, ${count(manifest.items, 'value')}. Start hearsayd${key}: its peers ` +
       'send what was written since, and it deletes what they have deleted since',
   )
 }

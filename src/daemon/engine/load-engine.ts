@@ -59,7 +59,7 @@ export async function loadEngine(
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
     if (await adoptEmptyStore(data, options, log)) return loadEngine(data, options, log, memory)
-    throw ofOtherCluster(data.path, map)
+    throw ofOtherCluster(data.path, map, options)
   }
   const now = nowOfProcess()
   const outdated = memory !== undefined && !replica.context.includes(memory.replica.context)
@@ -107,7 +107,11 @@ export async function rewrite(
   await data.replaceStore(encodeAll(replica, meta, map, hash), 'store.damaged')
 }
 
-function ofOtherCluster(path: string, map: Uint8Array): HearsayError {
+function ofOtherCluster(path: string, map: Uint8Array, { keyless }: EngineOptions): HearsayError {
+  if (keyless === true) {
+    const message = `${path} has the map of a fleet with a network key, and this daemon has none: name the key file with --network-key, or use another data directory`
+    return new HearsayError('STORE_OF_OTHER_CLUSTER', message)
+  }
   const local = Buffer.compare(map, clusterOf(undefined).map) === 0
   const message = local
     ? `the map in ${path} was created without a network key: start once with --adopt to take it into the fleet of this key, ` +

@@ -32,6 +32,14 @@ describe('hearsay backup', () => {
     assert.deepEqual(disk.names('backup'), ['manifest.json', 'store'])
   })
 
+  it('says which keys of a fleet it lacks', async () => {
+    const { daemon } = control()
+    const status = await daemon.status()
+    daemon.status = async () => ({ ...status, cluster: { ...status.cluster, local: false } })
+    const { err } = await hearsay('backup ~/backup')
+    assert.match(err, /does not have the network key.*keep a copy of the key file\n$/)
+  })
+
   it('prints the manifest with --json', async () => {
     assert.deepEqual(
       JSON.parse(printed(await hearsay('backup ~/backup --json'))),

@@ -161,6 +161,18 @@ describe('a run of hearsayd', () => {
     })
   }
 
+  it('asks for the key file if the map belongs to a fleet', async () => {
+    const file = path.join(dir, 'fleet.key')
+    writeFileSync(file, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    process.env['HEARSAY_NETWORK_KEY'] = file
+    process.env['HEARSAY_FIRST'] = 'true'
+    await serve()
+    delete process.env['HEARSAY_NETWORK_KEY']
+    own = new PretendedProcess('pipes')
+    assert.equal(await own.during(runDaemon), 1)
+    assert.match(own.stderr.text, /this daemon has none: name the key file with --network-key/)
+  })
+
   it('blames the data directory, not the socket in it, if it cannot be made', async () => {
     writeFileSync(data, '')
     assert.equal(await own.during(runDaemon), 1)

@@ -14,7 +14,7 @@ import { printed } from '../../support/typing.ts'
 const RESTORE = 'restore ~/backup --data ~/data'
 const DONE = ended(
   0,
-  '~/data now has the backup of 1970-01-01T00:00:00.005Z, 2 values. Start hearsayd: its peers send what was written since, and it deletes what they have deleted since',
+  '~/data now has the backup of 1970-01-01T00:00:00.005Z, 2 values. Start hearsayd with the key file of its fleet (--network-key), which no backup has: its peers send what was written since, and it deletes what they have deleted since',
 )
 const IDENTITY = Buffer.from(privateKeyToProtobuf(await generateKeyPair('Ed25519')))
 
@@ -38,6 +38,11 @@ describe('hearsay restore into a data directory', () => {
     const data = await openDataDirectory(disk.at('data'))
     assert.deepEqual(Object.fromEntries(await contentOf(data.store)), { a: '1', b: '2' })
     await data.close()
+  })
+
+  it('asks for no key file if the daemon had none', async () => {
+    await backUp(undefined, { ...manifestOf(records), cluster: '0'.repeat(32) })
+    assert.match((await hearsay(RESTORE)).err, /Start hearsayd: its peers/)
   })
 
   it('takes the directory from HEARSAY_DATA, and never guesses it', async () => {
