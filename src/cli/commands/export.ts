@@ -33,7 +33,10 @@ export function exportCommand(): Command {
 The export keeps expiry times and concurrent values, and "import" reads them. A
 new file gets its name when it is complete, and only you can read it. Links are
 followed, and pipes and devices are written to. The export is no snapshot: a key
-that changes meanwhile is written with its value at that time.`,
+that changes meanwhile is written with its value at that time.
+
+If concurrent writes gave a key several types, only the type that "get" shows is
+written. "get --all" shows the others, and "hearsay backup" keeps them.`,
     )
   return withExamples(command, [
     'hearsay export backup.ndjson',

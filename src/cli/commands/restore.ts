@@ -53,6 +53,7 @@ new fleet and use --revive.
 REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
 exist are skipped, unless you add --overwrite. Expired values are skipped.
+Of a key with several types, only the one that "get" shows is written.
 --revive needs a running daemon, and no data directory.
 
 A damaged backup is refused. The backup is not changed, and may be on a

@@ -2,7 +2,7 @@
 import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
 import type { Collection, Part } from '../../core/data-types/table.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { restoreOperations } from '../../control/format/restore-operations.ts'
+import { restorable, restoreOperations } from '../../control/format/restore-operations.ts'
 import { pagesOf, restoringParts } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { isOfKinds, keyOfCell } from '../../core/data-types/cells/cells.ts'
@@ -104,7 +104,7 @@ function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey>
   let line = 0
   for (const name of keys) {
     const key = fromBinary(name)
-    const shown = shownOf(replica, name, Date.now())
+    const shown = restorable(shownOf(replica, name, Date.now()))
     const siblings = shown.map(({ value, expiry }) => ({
       value,
       ...(expiry === 0 ? {} : { expiresAt: expiry }),

@@ -11,19 +11,18 @@
  */
 import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
 import type { CollectionType } from '../../core/data-types/table.ts'
-import type { Daemon, EntryView, SiblingView } from '../../api/daemon.ts'
+import type { Daemon, EntryView } from '../../api/daemon.ts'
 import { aboutFields, entryJsonPieces } from './entry-json.ts'
 import { bytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
 import { pagesOf, partJson, restoringParts } from './parts.ts'
+import { restorable } from './restore-operations.ts'
 
 /** Without the token: it names what this daemon has seen, which means nothing to the reader of the export. */
 export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<string> {
   const [shown] = entry.siblings
   if (!isCollection(shown?.kind)) {
-    // Values of other types that a string hides would come back as concurrent strings.
-    const siblings = entry.siblings.filter((one) => one === shown || STRINGS.has(one.kind))
-    return yield* entryJsonPieces({ key: entry.key, siblings })
+    return yield* entryJsonPieces({ key: entry.key, siblings: restorable(entry.siblings) })
   }
   const type = COLLECTIONS[shown.kind]
   const key = `${bytesField('key', entry.key)},"siblings":[{${aboutFields(shown)}}]`
@@ -35,8 +34,6 @@ export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<stri
   }
   return undefined
 }
-
-const STRINGS: ReadonlySet<SiblingView['kind']> = new Set(['register', 'unknown'])
 
 /** Each of this many fields may have a value of the largest size. */
 const SHORT_SIZE_MAX = 8

@@ -12,6 +12,11 @@ export interface Restorable {
   continued: boolean
 }
 
+/** The shown value, and the strings beside it. Hidden values of other types would come back as concurrent strings. */
+export function restorable<T extends Pick<SiblingView, 'kind'>>(siblings: readonly T[]): T[] {
+  return siblings.filter(({ kind }, at) => at === 0 || kind === 'register' || kind === 'unknown')
+}
+
 /** Replaces what the key has. Undefined for types that are created by writing their values. */
 export function restoreOperations(key: Uint8Array, whole: Restorable): Operation[] | undefined {
   const { kind, value, expiresAt, parts = [], continued } = whole

@@ -1,15 +1,18 @@
 /** `hearsay restore --revive` writes the values of a backup again. */
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
 import FakeTimers from '@sinonjs/fake-timers'
+import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { coreKey } from '../../../src/redis/db/databases.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { until, utf8 } from '../../support/control.ts'
 import { daemonWorld } from '../../support/control-worlds.ts'
 import type { ControlWorld } from '../../support/control-worlds.ts'
+import { EmbeddedDaemons } from '../../support/embedded.ts'
 import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { hangUp } from '../../support/hang-up.ts'
-import { printed, steady } from '../../support/typing.ts'
+import { printed, steady, typingAt } from '../../support/typing.ts'
 import { snapshotOf } from './backups.ts'
 import type { Write } from './backups.ts'
 
@@ -128,5 +131,27 @@ describe('hearsay restore --revive', () => {
         expired: 0,
       })
     })
+  })
+})
+
+describe('hearsay restore --revive of a key with two types', () => {
+  const [daemons, key] = [new EmbeddedDaemons(), utf8('k')]
+  after(() => daemons.end())
+
+  it('writes only the shown type', async () => {
+    const networkKey = daemons.path('fleet.key')
+    writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    const start = (name: string) =>
+      daemons.start(name, { networkKey, first: true, drainTimeout: 0 })
+    const [a, b] = [await start('a'), await start('b')]
+    await a.put(key, utf8('text'))
+    await b.write([{ op: 'sadd', key, member: utf8('m') }])
+    await a.connect((await b.status()).addresses[0]!)
+    const kinds = () => a.get(key)?.siblings.map(({ kind }) => kind)
+    await until('a has both types', () => kinds()?.join() === 'register,set')
+    const [hearsay, backup] = [typingAt(daemons.path('a', 'hearsay.sock')), daemons.path('backup')]
+    printed(await hearsay(`backup ${backup} --json`))
+    printed(await hearsay(`restore ${backup} --revive --overwrite --json`))
+    assert.deepEqual(kinds(), ['register'])
   })
 })
