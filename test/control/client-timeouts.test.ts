@@ -21,6 +21,8 @@ const CALLS: [
   ['the status', (c) => c.status(), 30, 30],
   ['a read', (c) => c.get(key), 40, 40],
   ['a write that peers confirm', (c) => c.put(key, key, { wait: 1, timeoutMs }), 35, 35],
+  ['a write', (c) => c.put(key, key), 40, 40],
+  ['a removal', (c) => c.removeMember({ member: 'x' }), 40, 40],
   ['a repair', (c) => c.repair(), 600, 600],
   ['a watch', (c) => c.watch(key).then(collect), 30, FOR_EVER],
   ['an export', (c) => c.exportBytes().then(collect), 30, FOR_EVER],

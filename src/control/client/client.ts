@@ -58,7 +58,7 @@ export interface ListOptions {
 export interface ConfirmOptions {
   /** Answer when this many peers have it on their disks. Throws TOO_FEW_PEERS; the write is done anyway. */
   wait?: number
-  /** How long to wait for other daemons. */
+  /** How long the daemon waits for other daemons; 10,000 if absent. The client waits its own `timeoutMs` longer. */
   timeoutMs?: number
 }
 
@@ -67,7 +67,7 @@ export interface GetOptions {
   after?: string
   /** Answer only if the data is at most this many milliseconds old. Throws TOO_STALE. */
   staleMs?: number
-  /** How long to wait for other daemons. */
+  /** How long the daemon waits for other daemons; 10,000 if absent. The client waits its own `timeoutMs` longer. */
   timeoutMs?: number
 }
 

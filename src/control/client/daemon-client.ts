@@ -19,6 +19,7 @@ import type { AllowChange } from '../../api/requests.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { Initialised, Invited, Removed, RosterSummary, RosterView } from '../../api/roster.ts'
 import type { InviteRequest, RemoveRequest } from '../../api/requests.ts'
+import { CONFIRM_MS } from '../../roster/limits.ts'
 import type { Call, Requests } from './requests.ts'
 import { bytesOf } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
@@ -124,7 +125,7 @@ export class DaemonClient {
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT. */
   async removeMember(request: RemoveRequest): Promise<Removed> {
-    const timeoutMs = this.#requests.timeoutMs + (request.timeoutMs ?? 0)
+    const timeoutMs = this.#requests.timeoutMs + (request.timeoutMs ?? CONFIRM_MS.usual)
     const body = JSON.stringify(request)
     const call: Call = { method: 'POST', path: '/v1/roster/removals', body, timeoutMs }
     return (await this.#requests.json(call)) as unknown as Removed

@@ -16,7 +16,10 @@ import {
 
 export interface ClientOptions {
   socketPath: string
-  /** How long to wait for answers that need no other machine. */
+  /**
+   * How long the daemon may be silent; 30,000 if absent. Calls that can wait for other daemons, such as `get`, `put`, `delete`
+   * and `batch`, add their own `timeoutMs` to it, which is 10,000 if absent, also if they do not wait.
+   */
   timeoutMs?: number
   /** Reads of keys throw NOT_READY if the daemon answers them while it is syncing. */
   refusesSyncing?: boolean
