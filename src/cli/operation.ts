@@ -55,7 +55,7 @@ export function parseNumber(text: string): bigint {
   throw new HearsayError('BAD_ARGUMENT', `N: expected an integer, found ${text}`)
 }
 
-export function parseDecimal(text: string): string {
+export function parseFiniteNumber(text: string): string {
   if (Number.isFinite(scoreOfText(text))) return text
   throw new HearsayError('BAD_ARGUMENT', `N: expected a finite number, found ${text}`)
 }

@@ -15,7 +15,7 @@ import { namesAmong, program, wholeNumber } from '../support/program.ts'
 import { makeMutant, removeMutant } from './mutant.ts'
 import { randomMutations } from './random.ts'
 import { EXPIRY_MUTATIONS } from './expiry.ts'
-import { KIND_MUTATIONS } from './kinds.ts'
+import { KIND_MUTATIONS } from './data-types.ts'
 import { RULE_MUTATIONS } from './rules.ts'
 import type { Mutation } from './rules.ts'
 

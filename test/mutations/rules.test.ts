@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { EXPIRY_MUTATIONS } from './expiry.ts'
-import { KIND_MUTATIONS } from './kinds.ts'
+import { KIND_MUTATIONS } from './data-types.ts'
 import { RULE_MUTATIONS } from './rules.ts'
 
 const CORE = new URL('../../src/core/', import.meta.url)

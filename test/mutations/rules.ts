@@ -1,5 +1,5 @@
 /**
- * For each rule of the protocol (docs/internals/protocol.md; R10 is `kinds.ts`) mutations of the compiled core that break just that rule,
+ * For each rule of the protocol (docs/internals/protocol.md; R10 is `data-types.ts`) mutations of the compiled core that break just that rule,
  * in the path that a daemon really uses; and what makes repair send more than it may.
  */
 

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
-import { parseDecimal, parseNumber, withOperationOptions, writeOne } from '../operation.ts'
+import { parseFiniteNumber, parseNumber, withOperationOptions, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
 import { printJson, printLine } from '../output/output.ts'
 
@@ -34,7 +34,7 @@ async function hincr(
   const written = await writeOne(
     options,
     options.float === true
-      ? { op: 'hincrfloat', key, field, by: parseDecimal(n) }
+      ? { op: 'hincrfloat', key, field, by: parseFiniteNumber(n) }
       : { op: 'hincr', key, field, by: parseNumber(n) },
   )
   return options.json === true ? printJson(written) : printLine(written.value ?? '')

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { formOf, parseKey } from '../options/bytes.ts'
 import { withExamples } from '../command.ts'
-import { parseDecimal, parseNumber, withOperationOptions, writeOne } from '../operation.ts'
+import { parseFiniteNumber, parseNumber, withOperationOptions, writeOne } from '../operation.ts'
 import type { OperationOptions } from '../operation.ts'
 import { printJson, printLine } from '../output/output.ts'
 
@@ -44,7 +44,7 @@ export async function add(
   const written = await writeOne(
     options,
     options.float === true
-      ? { op: 'incrfloat', key, by: signed(sign, parseDecimal(n)) }
+      ? { op: 'incrfloat', key, by: signed(sign, parseFiniteNumber(n)) }
       : { op: 'incr', key, by: sign * parseNumber(n) },
   )
   return options.json === true ? printJson(written) : printLine(written.value ?? '')

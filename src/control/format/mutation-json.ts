@@ -41,7 +41,7 @@ const CODECS: Record<ArgumentType, Codec> = {
     read: (object, name) => required(object, name as BytesName),
     write: (name, bytes: Uint8Array) => bytesField(name as BytesName, bytes),
   },
-  integer: { read: integerOf, write: (name, integer: bigint) => `"${name}":"${integer}"` },
+  integer: { read: bigintOf, write: (name, integer: bigint) => `"${name}":"${integer}"` },
   decimal: { read: decimalOf, write: (name, text: string) => `"${name}":${JSON.stringify(text)}` },
   score: {
     read: scoreOf,
@@ -178,7 +178,7 @@ function unknownOp(op: unknown): Error {
   return bad(`"op" must be one of ${known.join(', ')}${proposal}`)
 }
 
-function integerOf(object: JsonObject, name: string): bigint | undefined {
+function bigintOf(object: JsonObject, name: string): bigint | undefined {
   const value = object[name]
   if (value === undefined) return undefined
   const isDigits = typeof value === 'string' && /^-?\d{1,19}$/.test(value)

@@ -1,4 +1,5 @@
 /** The writes that create a counter or a collection again, as it is in an export or a backup. */
+import { integerOf } from '../../core/data-types/index.ts'
 import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
 import type { Part } from '../../core/data-types/table.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
@@ -23,7 +24,7 @@ export function restoreOperations(key: Uint8Array, whole: Restorable): Operation
   const expiry = expiresAt === undefined ? {} : { expiresAt }
   if (kind === 'counter') {
     // If nothing were added to it, the string would not be a counter.
-    const isWhole = isInteger(Buffer.from(value).toString())
+    const isWhole = integerOf(value) !== undefined
     return [
       { op: 'put', key, value, ...expiry },
       isWhole ? { op: 'incr', key, by: 0n } : { op: 'incrfloat', key, by: '0' },
@@ -37,8 +38,4 @@ export function restoreOperations(key: Uint8Array, whole: Restorable): Operation
   // As soon as the key exists: later writes keep its expiry.
   const expire: Operation[] = expiresAt === undefined ? [] : [{ op: 'expire', key, expiresAt }]
   return [{ op: 'delete', key }, first, ...expire, ...rest]
-}
-
-function isInteger(text: string): boolean {
-  return /^-?\d{1,19}$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text)
 }

@@ -174,7 +174,7 @@ export class KindsView implements Kinds {
       reverse === true
         ? ranks.slice(ranks.size - end, ranks.size - first).reverse()
         : ranks.slice(first, end)
-    return pagesOf(all, (part) =>
+    return rankedPages(all, (part) =>
       order === 'score'
         ? fromBinary(scoreText(part.score))
         : elementAt(viewOf(this.#replica()), name, part, Date.now()),
@@ -204,7 +204,7 @@ export class KindsView implements Kinds {
   }
 }
 
-function* pagesOf(
+function* rankedPages(
   all: readonly Ranked[],
   valueOf: (part: Ranked) => Uint8Array | undefined,
 ): Generator<PartView[]> {

@@ -44,14 +44,14 @@ export class RowPages {
 
   /** Loads what is missing between two rows. */
   async show(first: number, last: number): Promise<void> {
-    const [from, to] = pagesOf(first, last, this.#starts.length)
+    const [from, to] = pageRange(first, last, this.#starts.length)
     for (let page = from; page <= to; page++) if (!this.#pages.has(page)) await this.#fetch(page)
     this.#forget(from, to)
   }
 
   /** Loads what is on the screen again. */
   async refresh(first: number, last: number): Promise<void> {
-    const [from, to] = pagesOf(first, last, this.#starts.length)
+    const [from, to] = pageRange(first, last, this.#starts.length)
     for (const page of this.#pages.keys()) if (page < from || page > to) this.#pages.delete(page)
     for (let page = from; page <= to; page++) await this.#fetch(page)
   }
@@ -91,7 +91,7 @@ export class RowPages {
   }
 }
 
-function pagesOf(first: number, last: number, known: number): [from: number, to: number] {
+function pageRange(first: number, last: number, known: number): [from: number, to: number] {
   const pageOf = (row: number): number =>
     Math.min(known - 1, Math.floor(Math.max(0, row) / PAGE_ROWS))
   return [pageOf(first), pageOf(last)]

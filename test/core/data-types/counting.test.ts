@@ -173,8 +173,8 @@ describe('a counter whose daemon counts before its clock was compared', () => {
   })
 })
 
-describe('a key with a life', () => {
-  it('keeps what a daemon added that restarts just after the life became longer elsewhere', () => {
+describe('a key with a TTL', () => {
+  it('keeps what a daemon added that restarts just after the TTL was extended elsewhere', () => {
     const { fleet, a, b } = twoNodes()
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))

@@ -44,7 +44,7 @@ const KINDS: Record<string, (txn: WriteTransaction) => unknown> = {
   set: (txn) => addMember(txn, KEY, 'anna'),
 }
 
-describe('a key that gets its end again', () => {
+describe('a key that gets a new TTL repeatedly', () => {
   for (const [kind, write] of Object.entries(KINDS)) {
     it(`on two daemons at the same moment does not grow: ${kind}`, () => {
       const { fleet, a } = started(2)

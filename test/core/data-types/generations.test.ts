@@ -39,7 +39,7 @@ function agree(fleet: Fleet): void {
   assert.ok(fleet.until(isEqual, 10 * MINUTE_MS), 'the fleet agrees')
 }
 
-/** Two nodes that are cut off from each other, after both know a member, and the ends that its key was given (minutes). */
+/** Two nodes that are cut off from each other, after both know a member, and the deadlines that its key was given (minutes). */
 function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNode; wall: number } {
   const fleet = new Fleet({ seed: 1, nodes: 2 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
@@ -55,12 +55,12 @@ function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNo
   return { fleet, a, b, wall }
 }
 
-describe('a key that expires on one side of a partition, and lives longer on the other', () => {
+describe('a key that expires on one side of a partition, and is extended on the other', () => {
   for (const [what, ends] of [
     ['was renewed', [2]],
     ['was made shorter and then longer', [60, 2]],
   ] as const) {
-    it(`keeps its members, and what the other side added after its end, if its TTL ${what}`, () => {
+    it(`keeps its members, and what the other side added after its deadline, if its TTL ${what}`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -73,7 +73,7 @@ describe('a key that expires on one side of a partition, and lives longer on the
     })
   }
 
-  it('keeps them when the shorter of two ends is purged', () => {
+  it('keeps them when the earlier of two deadlines is purged', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -106,9 +106,9 @@ describe('a key that expires on one side of a partition, and lives longer on the
 
   for (const [when, minutes] of [
     ['soon', 2.1],
-    ['when the cells of the earlier life have expired, too', 4],
+    ['when the cells of the earlier generation have expired, too', 4],
   ] as const) {
-    it(`keeps forever what was added after its end without an expiry, ${when}`, () => {
+    it(`keeps forever what was added after its deadline without an expiry, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
@@ -118,7 +118,7 @@ describe('a key that expires on one side of a partition, and lives longer on the
     })
   }
 
-  it('keeps forever what one side persisted, and what the other added after its end', () => {
+  it('keeps forever what one side persisted, and what the other added after its deadline', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(2.1 * MINUTE_MS)
@@ -141,13 +141,13 @@ describe('a key that expires on one side of a partition, and lives longer on the
     ['before its end', 1],
     ['after its end', 2.1],
   ] as const) {
-    for (const life of [0, 60]) {
-      it(`keeps a string that was put there ${when}${life === 0 ? '' : ' for longer'}`, () => {
+    for (const ttl of [0, 60]) {
+      it(`keeps a string that was put there ${when}${ttl === 0 ? '' : ' for longer'}`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
         fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
         fleet.pass(minutes * MINUTE_MS)
         const value = Buffer.from('x')
-        const expiry = life === 0 ? 0 : fleet.now(b).wall + life * MINUTE_MS
+        const expiry = ttl === 0 ? 0 : fleet.now(b).wall + ttl * MINUTE_MS
         fleet.write(b, [{ op: 'put', key: KEY, value, expiry }])
         fleet.pass(1_000)
         fleet.heal()
@@ -191,7 +191,7 @@ describe('a key that expires on one side of a partition, and lives longer on the
     for (const node of [a, b]) assert.equal(node.live.replica.size, 0)
   })
 
-  it('shows no members of earlier lives that ended on both sides', () => {
+  it('shows no members of earlier generations that expired on both sides', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -214,7 +214,7 @@ describe('a key that expires on one side of a partition, and lives longer on the
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), [a.id, b.id])
   })
 
-  it('keeps a counter that had an expiry before its end was made shorter', () => {
+  it('keeps a counter that had an expiry before its TTL was shortened', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -260,7 +260,7 @@ describe('a key that expires on one side of a partition, and lives longer on the
     })
   }
 
-  it('does not believe an end that is no end', () => {
+  it('does not believe a malformed deadline', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
@@ -281,12 +281,12 @@ describe('a key that has expired', () => {
     return { fleet, node: fleet.nodes[0]! }
   }
 
-  it('shows only the latest of very many lives', () => {
+  it('shows only the latest of very many generations', () => {
     const { fleet, node } = oneNode()
-    for (let life = 0; life < 400; life++) {
-      fleet.command(node, (txn) => addMember(txn, KEY, String(life)))
+    for (let generation = 0; generation < 400; generation++) {
+      fleet.command(node, (txn) => addMember(txn, KEY, String(generation)))
       fleet.pass(100)
-      assert.deepEqual(membersOf(fleet, node), [String(life)])
+      assert.deepEqual(membersOf(fleet, node), [String(generation)])
       const { wall } = fleet.now(node)
       for (const end of [wall + 60 * MINUTE_MS, wall + 1]) {
         fleet.command(node, (txn) => setExpiry(txn, KEY, end, {}))
@@ -325,7 +325,7 @@ describe('a key that has expired', () => {
     assert.equal(set?.item.ms, wall)
   })
 
-  it('gives its end to no other key after a delete with a version token', () => {
+  it('gives its deadline to no other key after a delete with a version token', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 1n))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -339,7 +339,7 @@ describe('a key that has expired', () => {
   })
 })
 
-describe('a large key whose life becomes longer elsewhere', () => {
+describe('a large key whose TTL is extended elsewhere', () => {
   it('is checked in steps', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]

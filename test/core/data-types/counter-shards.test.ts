@@ -7,7 +7,7 @@ import { decodeCounts, encodeCounts } from '../../../src/core/data-types/counter
 import type { Shard, Shards } from '../../../src/core/data-types/counter/shards.ts'
 import { Tallies } from '../../../src/core/wire/messages.ts'
 
-describe('tallies in an item', () => {
+describe('counter shards in an item', () => {
   const actor = 'a'.repeat(16)
   const edges = [
     0n,
@@ -41,7 +41,7 @@ describe('tallies in an item', () => {
   })
 })
 
-describe('the join of tallies', () => {
+describe('the join of counter shards', () => {
   const peers = ['p'.repeat(8), 'q'.repeat(8)]
   /** What a lane says depends on its name and `at` alone, as with real runs: time goes on within a run. */
   const run = fc.record({

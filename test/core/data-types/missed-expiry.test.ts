@@ -25,7 +25,7 @@ function missed(node: SimNode, told: WatchPosition): string[] {
   return [...found.keys]
 }
 
-describe('the end of a key', () => {
+describe('the expiry of a key', () => {
   it('is told to who was away then, also after a restart', () => {
     const { fleet, node } = withLife()
     const before = node.live.told
