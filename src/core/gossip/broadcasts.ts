@@ -48,7 +48,7 @@ export class Broadcasts {
   /** Deltas that are on the disk here. A peer that connects later gets them by pull. */
   add(deltas: readonly Delta[]): void {
     if (!this.#host.hasPeers()) return
-    this.recent.add(deltas.flatMap(dotsOf), this.#host.now().mono)
+    this.recent.add(dotsOf(deltas), this.#host.now().mono)
     this.#outbox.add(deltas)
   }
 
@@ -85,7 +85,7 @@ export class Broadcasts {
         if (!committed) return
         this.#host.count('deltasReceived', deltas.length)
         const inline = deltas.filter((delta) => delta.announcedBytes === 0)
-        this.recent.add(inline.flatMap(dotsOf), this.#host.now().mono)
+        this.recent.add(dotsOf(inline), this.#host.now().mono)
       },
     })
   }
@@ -95,6 +95,9 @@ export class Broadcasts {
  * A delta that is left to gossip stays together with what it replaces: that must not be dead anywhere before its successor
  * is there (R5).
  */
-function dotsOf({ dot, supersedes }: Delta): Dot[] {
-  return [dot, ...supersedes]
+function dotsOf(deltas: readonly Delta[]): Dot[] {
+  // First, because they follow each other, and so make one run.
+  const dots = deltas.map(({ dot }) => dot)
+  for (const { supersedes } of deltas) for (const gone of supersedes) dots.push(gone)
+  return dots
 }

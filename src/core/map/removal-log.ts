@@ -7,7 +7,6 @@
  * deletes are logged: a put that removed something is an item itself, and names its key while it is held.
  */
 import type { ActorId } from '../dots/bytes.ts'
-import { RangeIndex } from './range-index.ts'
 import { compareDots } from './item.ts'
 import type { Dot } from './item.ts'
 
@@ -15,6 +14,8 @@ import type { Dot } from './item.ts'
 const REMOVALS_MAX = 65_536
 /** What one takes in memory besides its key, about. */
 const REMOVAL_BYTES = 300
+/** Of a full log, at a time: to forget moves all the rest. */
+const FORGOTTEN_SHARE = 1 / 16
 
 export interface Removal extends Dot {
   /** `actor` and `counter` name the mutation. This is what it removed. */
@@ -22,15 +23,15 @@ export interface Removal extends Dot {
   key: string
 }
 
+type ByRemoved = Map<ActorId, Map<number, Removal>>
+
 export class RemovalLog {
-  readonly #byMutation = new RangeIndex<Removal>({
-    compare: (a, b) => compareDots(a, b) || compareDots(a.removed, b.removed),
-  })
-  /** By the actor and the counter of what was removed. */
-  readonly #byRemoved = new Map<ActorId, Map<number, Removal>>()
-  /** A queue that begins at `#first`. A Set would search past all its deleted entries for each new one. */
-  #oldestFirst: (Removal | undefined)[] = []
-  #first = 0
+  /** By the actor of the mutation, ascending. Nearly all arrive in this order. */
+  readonly #byActor = new Map<ActorId, Removal[]>()
+  /** The actor of each removal, the oldest first. */
+  readonly #arrivals: ActorId[] = []
+  /** By the actor and the counter of what was removed. Only the range step needs it, so it is made on demand. */
+  #byRemoved: ByRemoved | undefined
   readonly #bytesMax: () => number
   #bytes = 0
 
@@ -40,48 +41,78 @@ export class RemovalLog {
   }
 
   add(removal: Removal): void {
-    if (!this.#byMutation.insert(removal)) return
-    this.#oldestFirst.push(removal)
-    const { actor, counter } = removal.removed
-    const ofActor = this.#byRemoved.get(actor) ?? new Map<number, Removal>()
-    if (ofActor.size === 0) this.#byRemoved.set(actor, ofActor)
-    ofActor.set(counter, removal)
+    let ofActor = this.#byActor.get(removal.actor)
+    if (ofActor === undefined) this.#byActor.set(removal.actor, (ofActor = []))
+    const at = countWhile(ofActor, (one) => compare(one, removal) < 0)
+    if (at === ofActor.length) ofActor.push(removal)
+    else if (compare(ofActor[at]!, removal) === 0) return
+    else ofActor.splice(at, 0, removal)
+    this.#arrivals.push(removal.actor)
+    if (this.#byRemoved !== undefined) index(this.#byRemoved, removal)
     this.#bytes += sizeOf(removal)
     const bytesMax = Math.max(0, this.#bytesMax())
-    while (this.#byMutation.size > REMOVALS_MAX || this.#bytes > bytesMax) this.#forgetOldest()
+    while (this.#arrivals.length > REMOVALS_MAX || this.#bytes > bytesMax) {
+      this.#forget(Math.ceil(this.#arrivals.length * FORGOTTEN_SHARE))
+    }
   }
 
   clear(): void {
-    while (this.#byMutation.size > 0) this.#forgetOldest()
+    this.#forget(this.#arrivals.length)
   }
 
-  #forgetOldest(): void {
-    const oldest = this.#oldestFirst[this.#first]!
-    this.#oldestFirst[this.#first++] = undefined
-    this.#bytes -= sizeOf(oldest)
-    this.#byMutation.delete(oldest)
-    const { actor, counter } = oldest.removed
-    const ofActor = this.#byRemoved.get(actor)
-    if (ofActor?.get(counter) === oldest) ofActor.delete(counter)
-    if (ofActor?.size === 0) this.#byRemoved.delete(actor)
-    if (this.#first < REMOVALS_MAX) return
-    this.#oldestFirst = this.#oldestFirst.slice(this.#first)
-    this.#first = 0
+  /** An actor loses its first ones, even if those arrived late. */
+  #forget(count: number): void {
+    const counts = new Map<ActorId, number>()
+    for (const actor of this.#arrivals.splice(0, count)) {
+      counts.set(actor, (counts.get(actor) ?? 0) + 1)
+    }
+    for (const [actor, oldest] of counts) {
+      const ofActor = this.#byActor.get(actor)!
+      for (const removal of ofActor.splice(0, oldest)) this.#bytes -= sizeOf(removal)
+      if (ofActor.length === 0) this.#byActor.delete(actor)
+    }
+    this.#byRemoved = undefined
   }
 
   /** The delete that removed an item, if it is remembered. */
   of(removed: Dot): Dot | undefined {
+    if (this.#byRemoved === undefined) {
+      this.#byRemoved = new Map()
+      for (const ofActor of this.#byActor.values()) {
+        for (const removal of ofActor) index(this.#byRemoved, removal)
+      }
+    }
     return this.#byRemoved.get(removed.actor)?.get(removed.counter)
   }
 
   /** Removals by mutations of `actor` with counters in [from, to], ascending. */
   *inRange(actor: ActorId, from: number, to: number): Generator<Removal> {
-    const start = { actor, counter: from }
-    for (const removal of this.#byMutation.from((entry) => compareDots(entry, start))) {
-      if (removal.actor !== actor || removal.counter > to) return
-      yield removal
-    }
+    const ofActor = this.#byActor.get(actor) ?? []
+    let at = countWhile(ofActor, ({ counter }) => counter < from)
+    for (; at < ofActor.length && ofActor[at]!.counter <= to; at++) yield ofActor[at]!
   }
+}
+
+function index(byRemoved: ByRemoved, removal: Removal): void {
+  const { actor, counter } = removal.removed
+  let ofActor = byRemoved.get(actor)
+  if (ofActor === undefined) byRemoved.set(actor, (ofActor = new Map()))
+  ofActor.set(counter, removal)
+}
+
+function compare(a: Removal, b: Removal): number {
+  return a.counter - b.counter || compareDots(a.removed, b.removed)
+}
+
+/** A binary search that looks at the end first. */
+function countWhile(sorted: readonly Removal[], isBefore: (one: Removal) => boolean): number {
+  let low = 0
+  let high = sorted.length
+  for (let at = high - 1; low < high; at = (low + high) >>> 1) {
+    if (isBefore(sorted[at]!)) low = at + 1
+    else high = at
+  }
+  return low
 }
 
 function sizeOf({ key }: Removal): number {
