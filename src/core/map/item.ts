@@ -85,7 +85,9 @@ type WholeEnvelope = Envelope & Required<Pick<Envelope, 'actor' | 'key'>>
 
 const HAS_COUNTS = 1
 const HAS_DEADLINE = 2
-const FLAGS = 4
+const IS_EXAMINED = 4
+const IS_TOMBSTONE = 8
+const FLAGS = 16
 
 export class Item implements Dot, Stamp {
   readonly key: string
@@ -104,7 +106,7 @@ export class Item implements Dot, Stamp {
   readonly lane2: number
   readonly lane3: number
   /** The kind, times `FLAGS`, plus flags: they then take no field of their own in every item. */
-  readonly #kind: number
+  #kind: number
   #envelope: Uint8Array | Slab
   /** The position in the slab. */
   #at = 0
@@ -138,6 +140,14 @@ export class Item implements Dot, Stamp {
   /** Whether it carries counter shards, or a reset (`data-types/counter/shards.ts`). */
   get hasCounts(): boolean {
     return (this.#kind & HAS_COUNTS) !== 0
+  }
+
+  /** Remembers the answer of `examine`, which decodes the shards: each index asks for it. */
+  isTombstone(examine: (item: Item) => boolean): boolean {
+    if ((this.#kind & IS_EXAMINED) === 0) {
+      this.#kind += IS_EXAMINED + (examine(this) ? IS_TOMBSTONE : 0)
+    }
+    return (this.#kind & IS_TOMBSTONE) !== 0
   }
 
   get envelopeBytes(): number {

@@ -2,14 +2,11 @@
 import { COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
 import type { PartTag } from '../../core/data-types/table.ts'
 import {
-  addMember,
-  cellName,
   cellPrefix,
   entriesInOrder,
   isTombstone,
   kindOf,
   MODULES,
-  readCellOf,
   removeCell,
   removeKey,
   setExpiry,
@@ -24,6 +21,7 @@ import { SYNTAX } from './arguments.ts'
 import { write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import { coreKey } from '../db/databases.ts'
+import type { Entry } from '../db/sampling.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -32,8 +30,8 @@ import { bytesAt, endOf, isThere } from '../db/values.ts'
 /** Called again if it throws `Unfinished`. */
 type Step = (txn: WriteTransaction) => void
 
-/** Names that are read at a time. */
-const PAGE = 500
+/** Parts that are read at a time. */
+const PAGE = 200
 /** A moved item has a new dot and timestamp, whose encoding can be longer. */
 const MOVE_GROWTH_MAX = 32
 
@@ -94,53 +92,43 @@ function memoryOf(txn: WriteTransaction, key: string): number {
 
 /** Undefined if the key has none. */
 function transferringCells(
-  txn: WriteTransaction,
+  start: WriteTransaction,
   from: string,
   to: string,
   takesAway: boolean,
 ): Step | undefined {
-  const kind = kindOf(txn, from, txn.wall)
+  const kind = kindOf(start, from, start.wall)
   if (!isCollection(kind)) return undefined
   const { tag } = COLLECTIONS[kind]
-  const until = endOf(txn, from)
+  const until = endOf(start, from)
+  // So it ends, however fast others add to the key.
+  const last = lastField(start, from, tag)
+  const isLarge = (start.committed.cellCounts.of(from)?.[tag] ?? 0) > STEP_MUTATIONS_MAX
   const progress = {}
   let hasEnd = until === 0
-  return inPages(txn, from, tag, (now, field) => {
-    const value = readCellOf(now, from, cellName(from, tag, field), now.wall)
-    if (value === undefined) return
-    const mark = now.mark()
-    MODULES[kind].copy(now, to, field, value)
+  let after: string | undefined
+  const transfer = (txn: WriteTransaction, { field, value }: Entry): void => {
+    const mark = txn.mark()
+    MODULES[kind].copy(txn, to, field, value)
     // The others get the expiry that the key has by then.
-    if (!hasEnd) setExpiry(now, to, until, progress)
+    if (!hasEnd) setExpiry(txn, to, until, progress)
     hasEnd = true
     if (!takesAway) return
-    removeCell(now, from, tag, field)
-    now.excuseGrowth(mark, MOVE_GROWTH_MAX)
-  })
-}
-
-/** For the parts of a key up to the one that is the last now. So it ends, however fast others add to the key. */
-function inPages(
-  start: WriteTransaction,
-  key: string,
-  tag: PartTag,
-  put: (txn: WriteTransaction, field: string) => void,
-): Step {
-  const last = lastField(start, key, tag)
-  const isLarge = (start.committed.cellCounts.of(key)?.[tag] ?? 0) > STEP_MUTATIONS_MAX
-  let after: string | undefined
-  let page: Step = () => undefined
+    removeCell(txn, from, tag, field)
+    txn.excuseGrowth(mark, MOVE_GROWTH_MAX)
+  }
   return (txn) => {
     if (isLarge) txn.shortenSteps()
-    for (;;) {
-      page(txn)
-      const fields: string[] = []
-      for (const { field } of entriesInOrder(txn, key, tag, txn.wall, after)) {
-        if (field > last || fields.push(field) === PAGE) break
+    // Pages grow, because each one looks at all that the transaction has changed.
+    for (let size = PAGE; ; size *= 2) {
+      const page = take(entriesInOrder(txn, from, tag, txn.wall, after), size)
+      for (const entry of page) {
+        if (entry.field > last) return
+        if (txn.isFull) throw new Unfinished()
+        transfer(txn, entry)
+        after = entry.field
       }
-      if (fields.length === 0) return
-      after = fields.at(-1)
-      page = putting(fields, put)
+      if (page.length < size) return
     }
   }
 }
@@ -155,27 +143,55 @@ function lastField(txn: WriteTransaction, key: string, tag: PartTag): string {
   return last.slice(prefix.length)
 }
 
-function putting(
-  fields: readonly string[],
-  put: (txn: WriteTransaction, field: string) => void,
-): Step {
-  let at = 0
-  return (txn) => {
-    for (; at < fields.length; at++) {
-      if (txn.isFull) throw new Unfinished()
-      put(txn, fields[at]!)
-    }
+/** The next ones. The rest can still be read. */
+function take<T>(from: Iterator<T>, count: number): T[] {
+  const taken: T[] = []
+  while (taken.length < count) {
+    const next = from.next()
+    if (next.done === true) break
+    taken.push(next.value)
   }
+  return taken
 }
 
-/** Replaces a key by a set. */
-export function storing(key: string, members: readonly string[]): Step {
-  const put = putting(members, (txn, member) => addMember(txn, key, member))
+/** The parts of a new collection. */
+export interface Result<T> {
+  /** Called once, before the first write. What it gives may be read in later commits, so it must not depend on the map. */
+  read: (txn: WriteTransaction) => Iterable<T>
+  put: (txn: WriteTransaction, part: T) => void
+}
+
+/** Replaces a key by a result, and replies with its size. A small one is written in one commit. */
+export function storing<T>(
+  key: string,
+  { read, put }: Result<T>,
+  event: string,
+  notify: Notify,
+): Write {
   const empty = emptying(key)
+  let rest: Iterator<T> | undefined
+  let page: T[] = []
+  let at = 0
+  let size = 0
+  let wasThere = false
   return (txn) => {
+    if (rest === undefined) {
+      if (txn.isFull) throw new Unfinished()
+      rest = read(txn)[Symbol.iterator]()
+      page = take(rest, STEP_MUTATIONS_MAX + 1)
+      wasThere = isThere(txn, key)
+    }
+    const isLarge = size - at + page.length > STEP_MUTATIONS_MAX
+    if (isLarge) txn.shortenSteps()
     empty(txn)
-    if (members.length > STEP_MUTATIONS_MAX) txn.shortenSteps()
-    put(txn)
+    for (; page.length > 0; page = take(rest, PAGE), at = 0) {
+      for (; at < page.length; at++, size++) {
+        if (isLarge && txn.isFull) throw new Unfinished()
+        put(txn, page[at]!)
+      }
+    }
+    notify(size > 0 ? event : wasThere ? 'del' : undefined, key)
+    return size
   }
 }
 

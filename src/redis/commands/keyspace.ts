@@ -7,9 +7,10 @@ import {
   integerOf,
   kindOf,
   removeKey,
+  STEP_MUTATIONS_MAX,
   Unfinished,
 } from '../../core/data-types/index.ts'
-import type { KeyKind } from '../../core/data-types/index.ts'
+import type { KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
 import { sizeOf } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
@@ -32,6 +33,8 @@ import { isThere, stringAt } from '../db/values.ts'
 const KEY_REPLY_BYTES = 48
 /** Parts that MEMORY USAGE reads. */
 const SAMPLES_MAX = 100
+/** Keys that a flush lists in one step. Other clients write fewer in a commit, so it ends. */
+const LISTED_MAX = 5_000
 
 function typeAt(view: ReadView, key: string): string {
   const kind = kindOf(view, key, view.wall)
@@ -94,16 +97,22 @@ function isDeleted(replica: Replica, key: string): boolean {
   return replica.hasOnlyTombstones(key) && replica.cellCounts.of(key) === undefined
 }
 
-/** Also those that have expired (E4). The last one comes first. */
-function keysToFlush(view: IndexedView, databases: readonly number[]): string[] {
-  const found: string[] = []
-  for (const database of databases) {
-    const added = new Set(view.keysAdded(database))
-    for (const key of view.keysFrom(database)) {
-      if (!isDeleted(view.committed, key) || added.has(key)) found.push(key)
+/** Adds the keys to `found`, also those that have expired (E4). Called again if it throws `Unfinished`. */
+function listing(databases: readonly number[], found: string[]): (txn: WriteTransaction) => void {
+  let at = 0
+  let from = ''
+  return (txn) => {
+    const view = transactionView(txn)
+    let read = 0
+    for (; at < databases.length; at++, from = '') {
+      const added = new Set(view.keysAdded(databases[at]!))
+      for (const key of view.keysFrom(databases[at]!, from)) {
+        from = key
+        if (++read > LISTED_MAX) txn.pause()
+        if (!isDeleted(view.committed, key) || added.has(key)) found.push(key)
+      }
     }
   }
-  return found.reverse()
 }
 
 const DATABASES = Array.from({ length: DATABASE_COUNT }, (_, database) => database)
@@ -111,14 +120,16 @@ const DATABASES = Array.from({ length: DATABASE_COUNT }, (_, database) => databa
 function flush(args: Arguments, notify: Notify, databases = [args.database]): Write {
   const mode = args.length === 1 ? 'SYNC' : args.word(1)
   if (args.length > 2 || (mode !== 'SYNC' && mode !== 'ASYNC')) throw new Failure(SYNTAX)
-  let left: string[] | undefined
+  const found: string[] = []
+  const list = listing(databases, found)
+  let at = 0
   return (txn) => {
-    left ??= keysToFlush(transactionView(txn), databases)
-    for (let key = left.at(-1); key !== undefined; key = left.at(-1)) {
+    list(txn)
+    if (found.length > STEP_MUTATIONS_MAX) txn.shortenSteps()
+    for (; at < found.length; at++) {
       if (txn.isFull) throw new Unfinished()
-      removeKey(txn, key)
-      notify(undefined, key)
-      left.pop()
+      removeKey(txn, found[at]!)
+      notify(undefined, found[at]!)
     }
     return OK
   }

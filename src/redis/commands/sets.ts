@@ -5,8 +5,8 @@ import {
   entriesInOrder,
   readCellOf,
   removeCell,
+  snapshotOfSet,
 } from '../../core/data-types/index.ts'
-import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import {
@@ -20,7 +20,8 @@ import {
 } from './collections.ts'
 import { ALL_KEYS, NO_KEYS, read, scanCommand, withKeyCount, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
-import { storing as storingSet } from './copying.ts'
+import { storing as storingResult } from './copying.ts'
+import type { Result } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregate } from '../resp/reply.ts'
@@ -35,13 +36,14 @@ function hasMember(view: ReadView, key: string, member: string): number {
   return readCellOf(view, key, cellName(key, 'm', member), view.wall) === undefined ? 0 : 1
 }
 
-/** Makes one set of several. */
-type Combine = (sets: readonly Members[]) => Iterable<string>
+/** Makes one set of several. Later writes do not change the result. */
+type Combine = (view: ReadView, sets: readonly Members[]) => Iterable<string>
 
 /** A set that is read only as far as needed. */
 interface Members extends Iterable<string> {
   readonly size: number
   has(member: string): boolean
+  snapshot(): Iterable<string>
 }
 
 function setsAt(view: ReadView, keys: readonly string[]): Members[] {
@@ -50,6 +52,7 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
     return {
       size,
       has: (member) => size > 0 && hasMember(view, key, member) === 1,
+      snapshot: () => (size === 0 ? [] : snapshotOfSet(view, key, view.wall)),
       *[Symbol.iterator]() {
         for (const { field } of entriesInOrder(view, key, 'm', view.wall)) yield field
       },
@@ -57,15 +60,12 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
   })
 }
 
-function combined(combine: Combine, view: ReadView, keys: readonly string[]): string[] {
-  return Array.from(combine(setsAt(view, keys)), (member) => {
-    view.reserve(NAME_BYTES)
-    return member
-  })
-}
-
 function combining(combine: Combine): ReadCommand {
-  return read(-2, (view, args) => aggregate('set', combined(combine, view, args.keys())), ALL_KEYS)
+  return read(
+    -2,
+    (view, args) => aggregate('set', [...combine(view, setsAt(view, args.keys()))]),
+    ALL_KEYS,
+  )
 }
 
 function storing(combine: Combine, event: string): WriteCommand {
@@ -73,38 +73,44 @@ function storing(combine: Combine, event: string): WriteCommand {
     -3,
     (args, notify) => {
       const [target, keys] = [args.target(1), args.keys(2)]
-      let members: string[] | undefined
-      let put: (txn: WriteTransaction) => void
-      let wasThere = false
-      return (txn) => {
-        if (members === undefined) {
-          members = combined(combine, txn, keys)
-          wasThere = isThere(txn, target)
-          put = storingSet(target, members)
-        }
-        put(txn)
-        notify(members.length > 0 ? event : wasThere ? 'del' : undefined, target)
-        return members.length
+      const result: Result<string> = {
+        read: (txn) => combine(txn, setsAt(txn, keys)),
+        put: (txn, member) => addMember(txn, target, member),
       }
+      return storingResult(target, result, event, notify)
     },
     ALL_KEYS,
   )
 }
 
-const inAll: Combine = function* (sets) {
+function* inAll(sets: readonly Members[]): Generator<string> {
   const [smallest = [], ...others] = sets.toSorted((a, b) => a.size - b.size)
   for (const member of smallest) if (others.every((set) => set.has(member))) yield member
 }
 
-const inFirstAlone: Combine = function* ([first = [], ...others]) {
-  for (const member of first) if (!others.some((set) => set.has(member))) yield member
+function* inFirstAlone([first, ...others]: readonly Members[]): Generator<string> {
+  for (const member of first!) if (!others.some((set) => set.has(member))) yield member
 }
 
-const inAny: Combine = function* (sets) {
+function* inAny(sets: readonly Iterable<string>[]): Generator<string> {
   const seen = new Set<string>()
   for (const set of sets) {
     for (const member of set) if (seen.size < seen.add(member).size) yield member
   }
+}
+
+function collected(view: ReadView, members: Iterable<string>): string[] {
+  return Array.from(members, (member) => {
+    view.reserve(NAME_BYTES)
+    return member
+  })
+}
+
+const intersection: Combine = (view, sets) => collected(view, inAll(sets))
+const difference: Combine = (view, sets) => collected(view, inFirstAlone(sets))
+const union: Combine = (view, sets) => {
+  view.reserve(NAME_BYTES * sets.reduce((sum, { size }) => sum + size, 0))
+  return inAny(sets.map((set) => set.snapshot()))
 }
 
 /** SINTERCARD. */
@@ -190,11 +196,11 @@ export const SETS: Commands = {
   }),
   srandmember: choosing('m', (chosen) => chosen.map(({ field }) => field), 3),
   smove: write(4, smove, [1, 2, 1]),
-  sinter: combining(inAll),
-  sdiff: combining(inFirstAlone),
-  sunion: combining(inAny),
-  sinterstore: storing(inAll, 'sinterstore'),
-  sdiffstore: storing(inFirstAlone, 'sdiffstore'),
-  sunionstore: storing(inAny, 'sunionstore'),
+  sinter: combining(intersection),
+  sdiff: combining(difference),
+  sunion: combining(union),
+  sinterstore: storing(intersection, 'sinterstore'),
+  sdiffstore: storing(difference, 'sdiffstore'),
+  sunionstore: storing(union, 'sunionstore'),
   sintercard: withKeyCount(1, read(-3, countCommon, NO_KEYS)),
 }

@@ -67,6 +67,8 @@ const ROOM_BYTES = 64 * 1024
 export const COPIED_BYTES_MAX = 4 * 1024
 /** What comes before such a value. */
 const HEAD_BYTES_MAX = 8
+/** Up to this length, a loop copies text faster than a call of Node does. */
+const SHORT_TEXT_MAX = 32
 const SIGNS = { map: '%', set: '~', push: '>' } as const
 
 /** Where answers are written, for all connections in turn, so that an idle one needs no memory for it. */
@@ -99,7 +101,7 @@ export class Output {
   }
 
   add(reply: Reply, protocol: Protocol): void {
-    if (typeof reply === 'string') this.#text(`$${reply.length}\r\n${reply}\r\n`)
+    if (typeof reply === 'string') this.#bulkText(reply)
     else if (reply instanceof Uint8Array) this.#bulk(reply)
     else if (reply === null) this.#text(protocol === 2 ? '$-1\r\n' : '_\r\n')
     else if (typeof reply === 'number' || typeof reply === 'bigint') this.#text(`:${reply}\r\n`)
@@ -155,6 +157,15 @@ export class Output {
     putHead(length)
     room.set(bytes, used)
     used += length
+    putLineEnd()
+  }
+
+  #bulkText(text: string): void {
+    const { length } = text
+    if (length > SHORT_TEXT_MAX) return this.#text(`$${length}\r\n${text}\r\n`)
+    this.#need(length + HEAD_BYTES_MAX + 2)
+    putHead(length)
+    for (let at = 0; at < length; at++) room[used++] = text.charCodeAt(at)
     putLineEnd()
   }
 

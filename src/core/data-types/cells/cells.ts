@@ -47,16 +47,16 @@ export function isOfKinds({ key, hasCounts }: Item): boolean {
  * The latest key that was named, and the latest that was parsed. Each cell of a large write passes here many times, and the same
  * string is hashed only once for all the maps that it is looked up in.
  */
-let prefixes = { key: '', byTag: new Map<string, string>() }
+let prefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
 let parsed: { prefix: string; key: string; tag: PartTag } | undefined
 
 /** The prefix of the names of all cells of a key, or of those with one tag. */
 export function cellPrefix(key: string, tag = ''): string {
-  if (key !== prefixes.key) prefixes = { key, byTag: new Map() }
-  let prefix = prefixes.byTag.get(tag)
+  if (key !== prefixes.key) prefixes = { key, byTag: {} }
+  let prefix = prefixes.byTag[tag]
   if (prefix === undefined) {
     const escaped = key.includes('\0') ? key.replaceAll('\0', MARK) : key
-    prefixes.byTag.set(tag, (prefix = `${MARK}${escaped}\0${tag}`))
+    prefixes.byTag[tag] = prefix = `${MARK}${escaped}\0${tag}`
   }
   return prefix
 }

@@ -71,7 +71,9 @@ export class Order implements Ranks {
     const first = this.#tree.at(start)
     if (first === undefined) return []
     const cursor = this.#tree.from((part) => compareRanked(part, first))
-    return Array.from({ length: Math.min(end, this.size) - start }, () => cursor.take()!)
+    const parts: Ranked[] = []
+    for (let left = Math.min(end, this.size) - start; left > 0; left--) parts.push(cursor.take()!)
+    return parts
   }
 
   holdsAt(wallMs: number): boolean {

@@ -1,4 +1,6 @@
 /** The keys of users, in a map in which one key can have a million cells. */
+import type { Item } from '../../map/item.ts'
+import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, isCell, parseCell } from './cells.ts'
 import { ranksOf } from '../read/ordered.ts'
@@ -7,7 +9,16 @@ import type { PartTag } from '../table.ts'
 import type { Cell } from './cells.ts'
 import { DATABASES } from './databases.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
-import { entriesOf, hasShown, hidesNoCell, isTombstone, readCell, viewOf } from '../read/reading.ts'
+import {
+  entriesInOrder,
+  entriesOf,
+  hasShown,
+  hasValue,
+  hidesNoCell,
+  isTombstone,
+  readCell,
+  viewOf,
+} from '../read/reading.ts'
 
 const CELLS = cellPrefix('').slice(0, 2)
 /** Sorts after every cell. */
@@ -123,6 +134,33 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
   let size = 0
   for (const _ of entriesOf(view, key, tag, wallMs)) size++
   return size
+}
+
+/** The members that a set shows now, in the order of their bytes. Later writes do not change the result. */
+export function snapshotOfSet(view: MapView, key: string, wallMs: number): Iterable<string> {
+  const isChanged = (['m', 'e', 't'] as const).some((tag) => view.logs(key, tag).length > 0)
+  if (isChanged || !hidesNoCell(view, key, wallMs)) {
+    return Array.from(entriesInOrder(view, key, 'm', wallMs), ({ field }) => field)
+  }
+  // Items never change, so they are read later. To collect them takes a small part of that time.
+  const { committed } = view
+  const prefix = cellPrefix(key, 'm')
+  let left = committed.rankOfName(cellPrefix(key, 'n')) - committed.rankOfName(prefix)
+  const items: Item[] = []
+  for (const item of committed.fromKey(prefix)) {
+    if (left-- === 0) break
+    items.push(item)
+  }
+  return membersIn(items, prefix.length, wallMs)
+}
+
+function* membersIn(items: readonly Item[], start: number, wallMs: number): Generator<string> {
+  for (let at = 0; at < items.length;) {
+    const first = at
+    const { key: name } = items[at]!
+    while (items[at]?.key === name) at++
+    if (hasValue(items.slice(first, at), wallMs)) yield name.slice(start)
+  }
 }
 
 /** How many cells with this prefix show nothing, because a tombstone cancels their counts. */

@@ -19,5 +19,9 @@ export function countsOf(item: Item): Counts {
 
 /** The item only describes what is gone: the rest of a reset, or of a part without any counts. */
 export function isTombstone(item: Item): boolean {
-  return item.kind === KIND_PART && !isCounted(together([countsOf(item)]))
+  return item.kind === KIND_PART && item.isTombstone(countsNothing)
+}
+
+function countsNothing(item: Item): boolean {
+  return !isCounted(together([countsOf(item)]))
 }

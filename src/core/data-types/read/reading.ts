@@ -57,6 +57,7 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
     if (!isVisible(only, wallMs)) return undefined
     return { register: only, registers: items, counts: NO_COUNTS, number: undefined }
   }
+  if (items.length === 1 && isTombstone(only)) return undefined
   const visible = items.filter((item) => isVisible(item, wallMs))
   const [register] = visible.filter(({ kind }) => kind === KIND_REGISTER)
   if (visible.every(({ kind }) => kind === KIND_REGISTER) && register === undefined)
@@ -70,6 +71,13 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   const number = isCounter ? numberOf(register?.value(), counts, isFormat1) : undefined
   const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
   return { register, registers, counts, number }
+}
+
+/** Whether `readCell` gives a value. A lone part of a counter need not be decoded for that. */
+export function hasValue(items: readonly Item[], wallMs: number): boolean {
+  const [only] = items
+  if (items.length !== 1 || only!.kind !== KIND_PART) return readCell(items, wallMs) !== undefined
+  return isVisible(only!, wallMs) && !isTombstone(only!)
 }
 
 /** The counts on top of a string. Increments of format 1 count only on a whole number, as its releases show them (K12). */
@@ -236,7 +244,7 @@ function searchShown(
   }
   const isUnexpired = unexpired(view, key, wallMs)
   const isShown = (name: string): boolean =>
-    readCell(view.siblings(name).filter(isUnexpired), wallMs) !== undefined
+    hasValue(view.siblings(name).filter(isUnexpired), wallMs)
   const shows = (name: string | undefined): boolean => {
     if (name !== undefined) cellCounts.shows(key, name)
     return name !== undefined

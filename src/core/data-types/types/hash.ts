@@ -6,10 +6,9 @@
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
-import { leaveTombstones } from '../counter/resets.ts'
 import * as format1 from '../format1/writing.ts'
 import { bytesOf, countsOf, readCellOf } from '../read/reading.ts'
-import { joined, needKind, removeCell, replaced } from '../write/key-writes.ts'
+import { needKind, putPart, removeCell } from '../write/key-writes.ts'
 import { lifetimeOf } from '../write/renewing.ts'
 import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -46,10 +45,8 @@ export function setField(
   const name = cellName(key, 'f', field)
   if (txn.format === 1) return format1.setField(txn, key, name, value)
   const isNew = readCellOf(txn, key, name, txn.wall) === undefined
-  const lifetime = joined(txn, key, exists)
   txn.checkValue(value)
-  const gone = leaveTombstones(txn, key, name, replaced(txn, key, name))
-  txn.mutate(name, gone, { value, lifetime })
+  putPart(txn, { key, kind: 'hash', exists }, name, value)
   return isNew
 }
 

@@ -135,7 +135,7 @@ export function trimList(
 ): number {
   return removeRanked(txn, key, 'list', progress, (ranks) => {
     const [first, end] = rankRange(ranks.size, start, stop)
-    return [...ranks.slice(0, first), ...ranks.slice(end, ranks.size)]
+    return ranks.slice(0, first).concat(ranks.slice(end, ranks.size))
   })
 }
 

@@ -7,7 +7,7 @@ import { toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
 import * as format1 from '../format1/writing.ts'
 import { readCellOf } from '../read/reading.ts'
-import { joined, needKind, removeCell, replaced } from '../write/key-writes.ts'
+import { needKind, putPart, removeCell } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -24,6 +24,6 @@ export function addMember(txn: WriteTransaction, key: string, member: string): b
   const name = cellName(key, 'm', member)
   if (txn.format === 1) return format1.addMember(txn, key, name)
   const isNew = readCellOf(txn, key, name, txn.wall) === undefined
-  txn.mutate(name, replaced(txn, key, name), { lifetime: joined(txn, key, exists) })
+  putPart(txn, { key, kind: 'set', exists }, name)
   return isNew
 }

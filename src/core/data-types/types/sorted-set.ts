@@ -9,12 +9,11 @@
 import { toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { leaveTombstones } from '../counter/resets.ts'
 import { readCellOf } from '../read/reading.ts'
 import { encodeScore, scoreOf } from '../read/scores.ts'
 import type { Keep } from '../read/scores.ts'
 import { scoreText } from '../table.ts'
-import { joined, needKind, removeCell, replaced } from '../write/key-writes.ts'
+import { needKind, putPart, removeCell } from '../write/key-writes.ts'
 import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { addToCell } from './counter.ts'
@@ -64,9 +63,7 @@ export function setScore(
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
   }
   const name = cellName(key, 'score', member)
-  const lifetime = joined(txn, key, exists)
-  const gone = leaveTombstones(txn, key, name, replaced(txn, key, name))
-  txn.mutate(name, gone, { value: encodeScore(score, keep), lifetime })
+  putPart(txn, { key, kind: 'zset', exists }, name, encodeScore(score, keep))
   return { before, after: score }
 }
 

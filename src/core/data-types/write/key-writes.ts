@@ -6,8 +6,8 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import { cellGenerations, unexpired } from '../../expiry/expiring.ts'
-import { recordName } from '../../expiry/generation.ts'
+import { cellGenerations, unexpired, unexpiredIn } from '../../expiry/expiring.ts'
+import { GENERATION_ZERO, recordName } from '../../expiry/generation.ts'
 import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
@@ -20,10 +20,10 @@ import type { Converting } from '../format1/converting.ts'
 import { removeKeyTtl } from '../format1/expiry-writes.ts'
 import * as format1 from '../format1/writing.ts'
 import { ranksOf } from '../read/ordered.ts'
-import { kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
+import { hasValue, kindOf, shownGenerations } from '../read/reading.ts'
 import type { KeyKind } from '../read/reading.ts'
 import { BY_TAG, labelOf, PART_TAGS } from '../table.ts'
-import type { PartTag } from '../table.ts'
+import type { Collection, PartTag } from '../table.ts'
 import { RefusedWrite, STEP_MUTATIONS_MAX, Unfinished } from './transaction.ts'
 import type { WriteTransaction } from './transaction.ts'
 
@@ -57,6 +57,27 @@ export function replaced(txn: WriteTransaction, key: string, name: string): read
   return items.length === 0 ? items : items.filter(unexpired(txn, key, txn.wall))
 }
 
+/** Writes one part of a collection in the place of what its cell shows. `exists`: whether the key does. */
+export function putPart(
+  txn: WriteTransaction,
+  { key, kind, exists }: { key: string; kind: Collection; exists: boolean },
+  name: string,
+  value?: Uint8Array,
+): void {
+  const lifetime = latestPart(txn, key)?.lifetime ?? joined(txn, key, exists)
+  const gone = leaveTombstones(txn, key, name, replaced(txn, key, name))
+  txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
+  // The deadline of generation zero depends on which of its items are left.
+  if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
+  txn.latestPart = { key, kind, lifetime, next: txn.next }
+}
+
+/** A part changes neither the type of its key nor the generation that the next one joins. So a run of parts looks these up once. */
+function latestPart(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
+  const latest = txn.latestPart
+  return latest?.key === key && latest.next === txn.next ? latest : undefined
+}
+
 /** Removes one part of a collection, also if it has expired (E4). Returns whether it was there. */
 export function removeCell(
   txn: WriteTransaction,
@@ -67,7 +88,7 @@ export function removeCell(
   needKind(txn, key, [BY_TAG[tag].kind])
   const name = cellName(key, tag, field)
   if (txn.format === 1) return format1.removeCell(txn, key, name)
-  const wasThere = readCellOf(txn, key, name, txn.wall) !== undefined
+  const wasThere = hasValue(unexpiredIn(txn, key, name, txn.wall), txn.wall)
   clearCell(txn, key, name)
   return wasThere
 }
@@ -86,10 +107,11 @@ export function removeRanked(
   if (progress.ranked === undefined && !needKind(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = ranksOf(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
-  // Not before a whole step: a pipeline that is interrupted takes one commit for each of its commands.
-  const stepEnd = state.at + STEP_MUTATIONS_MAX
+  // Only then: a pipeline that is interrupted takes one commit for each of its commands.
+  const isLarge = state.parts.length > STEP_MUTATIONS_MAX
+  if (isLarge) txn.shortenSteps()
   for (; state.at < state.parts.length; state.at++) {
-    if (state.at >= stepEnd && txn.isFull) throw new Unfinished()
+    if (isLarge && txn.isFull) throw new Unfinished()
     const { field, score } = state.parts[state.at]!
     if (ranks.get(field)?.score !== score) continue
     clearCell(txn, key, cellName(key, tag, field))
@@ -191,7 +213,7 @@ export function writeRecord(txn: WriteTransaction, key: string, lifetime: Lifeti
 
 /** Returns whether the key exists. */
 export function needKind(txn: WriteTransaction, key: string, kinds: readonly KeyKind[]): boolean {
-  const kind = kindOf(txn, key, txn.wall)
+  const kind = latestPart(txn, key)?.kind ?? kindOf(txn, key, txn.wall)
   if (kind === undefined || kinds.includes(kind)) return kind !== undefined
   throw new RefusedWrite(
     'WRONG_KIND',

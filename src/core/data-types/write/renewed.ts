@@ -7,7 +7,7 @@ import type { Item } from '../../map/item.ts'
 import { isOfKinds, isRecordName } from '../cells/cells.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import { decimalOf } from '../counter/shards.ts'
-import { readCell } from '../read/reading.ts'
+import { hasValue, readCell } from '../read/reading.ts'
 import type { CellValue } from '../read/reading.ts'
 
 /** What it needs of a `Change`. */
@@ -29,6 +29,7 @@ export function renewedIn(change: Changing): ReadonlySet<string> {
   for (const { key } of change.added) {
     if (!replaced.delete(key)) continue
     const [before, after] = [change.replica.siblings(key), change.siblings(key)]
+    if (hasValue(before, change.wall) !== hasValue(after, change.wall)) continue
     const isAlike = readsAlike(readCell(before, change.wall), readCell(after, change.wall))
     if (isAlike && isOfOneGeneration([...before, ...after])) renewed.add(key)
   }

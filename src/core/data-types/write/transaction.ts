@@ -33,6 +33,7 @@ import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 import type { Emptiness, MapView } from '../cells/map-view.ts'
 import { COLLECTIONS, PART_TAGS } from '../table.ts'
+import type { Collection } from '../table.ts'
 import { peerOf } from '../counter/shards.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -41,8 +42,13 @@ import type { Counts } from '../counter/shards.ts'
 export const STEP_MUTATIONS_MAX = 1_000
 /** The same in bytes of new items. */
 const STEP_BYTES_MAX = 4 * 1024 * 1024
-/** A new item takes about as long as this many removals. */
-const ITEM_WORK = 4
+/**
+ * The work of a step of a large command, in removals of parts. That is some 5 ms: while V8 marks the heap, each allocation
+ * helps with that, and a step takes several times as long.
+ */
+const SHORT_STEP_WORK = 500
+/** A new item, or the removal of a whole key, takes about as long as this many. */
+const ITEM_WORK = 3
 /** Heap for a mutation until it is stored and sent, besides its name. */
 const MUTATION_HEAP_BYTES = 1_000
 /** Of a name or an item at that time: in the map, in the batch of the store, and in a message. */
@@ -121,10 +127,14 @@ export class WriteTransaction implements MapView {
   readonly latest: number
   readonly format: Format
   readonly empty: Emptiness = {}
+  /** Of `putPart`. */
+  latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost
   readonly #steps: Step[] = []
   /** Cells that are different from those of the change. */
   readonly #cells = new Map<string, readonly Item[]>()
+  /** The latest search. A write asks for its cell several times in a row. */
+  #found: { name: string; items: readonly Item[] } | undefined
   readonly #names = new CellNames()
   readonly #counts = new CountChanges()
   #counted: Map<string, number> | undefined
@@ -154,10 +164,12 @@ export class WriteTransaction implements MapView {
 
   siblings(name: string): readonly Item[] {
     const { change } = this.#host
+    const changed = this.#cells.get(name)
+    if (changed !== undefined) return changed
     // A map of plain strings has no cells to search for, and every write asks for some.
-    return (
-      this.#cells.get(name) ?? (isCell(name) && !change.hasKinds ? NONE : change.siblings(name))
-    )
+    if (isCell(name) && !change.hasKinds) return NONE
+    if (this.#found?.name !== name) this.#found = { name, items: change.siblings(name) }
+    return this.#found.items
   }
 
   /** The item of a dot, as it was before this transaction. */
@@ -243,8 +255,15 @@ export class WriteTransaction implements MapView {
   /** Whether a step that may continue in the next commit has done enough for this one. */
   get isFull(): boolean {
     if (this.#host.isWhole) return false
-    const done = this.#hasShortSteps ? this.#work : this.#steps.length
-    return done >= STEP_MUTATIONS_MAX || this.#bytes >= STEP_BYTES_MAX
+    if (this.#hasShortSteps && this.#work >= SHORT_STEP_WORK) return true
+    return this.#steps.length >= STEP_MUTATIONS_MAX || this.#bytes >= STEP_BYTES_MAX
+  }
+
+  /** For a command that has read much. It continues after a commit, even an empty one, so that other clients get their turn. */
+  pause(): void {
+    if (this.#host.isWhole) return
+    this.#host.change.touch()
+    throw new Unfinished()
   }
 
   /** For a command that is too large for one commit anyway. Other clients then wait less for each of its steps. */
@@ -368,7 +387,8 @@ export class WriteTransaction implements MapView {
     this.#steps.push(step)
     for (const one of step.gone) this.#counts.count(one, -1)
     const { item } = step
-    this.#work += item === undefined ? 1 : ITEM_WORK
+    if (item !== undefined) this.#work += ITEM_WORK + step.gone.length
+    else this.#work += parseCell(step.gone[0]!.key) === undefined ? ITEM_WORK : 1
     this.#writing.heap += MUTATION_HEAP_BYTES + COPIES * (item?.key.length ?? 0)
     if (item !== undefined) {
       this.#counts.count(item, 1)

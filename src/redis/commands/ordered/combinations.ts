@@ -1,5 +1,11 @@
 /** Unions, intersections and differences of sorted sets. A set counts as one whose scores are 1. */
-import { cellName, compareRanked, kindOf, readCellOf } from '../../../core/data-types/index.ts'
+import {
+  cellName,
+  compareRanked,
+  kindOf,
+  readCellOf,
+  snapshotOfSet,
+} from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { Failure } from '../../resp/reply.ts'
@@ -17,6 +23,8 @@ interface Input {
   weight: number
   scoreOf(member: string): number | undefined
   members(): Iterable<Ranked>
+  /** The same, but later writes do not change it. */
+  snapshot(): Iterable<Ranked>
 }
 
 function inputAt(view: ReadView, key: string): Input {
@@ -28,6 +36,7 @@ function inputAt(view: ReadView, key: string): Input {
       *members() {
         for (const { field } of entriesAt(view, key, 'm', PART_BYTES)) yield { field, score: 1 }
       },
+      snapshot: () => withScore1(snapshotOfSet(view, key, view.wall)),
     }
   }
   const ranks = ranksAt(view, key, 'zset')
@@ -41,7 +50,12 @@ function inputAt(view: ReadView, key: string): Input {
         yield ranks.at(rank)!
       }
     },
+    snapshot: () => ranks.slice(0, ranks.size),
   }
+}
+
+function* withScore1(members: Iterable<string>): Generator<Ranked> {
+  for (const field of members) yield { field, score: 1 }
 }
 
 type Aggregate = (total: number, score: number) => number
@@ -55,25 +69,47 @@ const AGGREGATES = new Map<string, Aggregate>([
   ['MAX', (total, score) => (score > total ? score : total)],
 ])
 
-type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Iterable<Ranked>
+interface Combination {
+  view: ReadView
+  inputs: readonly Input[]
+  aggregate: Aggregate
+  /** 0 for none. */
+  limit: number
+}
+
+/** Later writes do not change the result. */
+type Combine = (combination: Combination) => Iterable<Ranked>
 
 /** Redis adds in this order, too, and a sum of doubles depends on it. */
 const smallestFirst = (inputs: readonly Input[]): Input[] =>
   inputs.toSorted((a, b) => a.size - b.size)
 
-function* union(inputs: readonly Input[], aggregate: Aggregate): Generator<Ranked> {
+function union({ view, inputs, aggregate }: Combination): Iterable<Ranked> {
+  view.reserve(PART_BYTES * inputs.reduce((all, { size }) => all + size, 0))
+  const others = smallestFirst(inputs)
+  const largest = others.pop()!
   const totals = new Map<string, number>()
-  for (const input of smallestFirst(inputs)) {
-    for (const { field, score } of input.members()) {
-      const [total, weighted] = [totals.get(field), orZero(score * input.weight)]
-      totals.set(field, total === undefined ? weighted : aggregate(total, weighted))
-    }
+  const totalWith = ({ field, score }: Ranked, { weight }: Input): number => {
+    const [total, weighted] = [totals.get(field), orZero(score * weight)]
+    return total === undefined ? weighted : aggregate(total, weighted)
   }
-  for (const [field, score] of totals) yield { field, score }
+  for (const input of others) {
+    for (const member of input.snapshot()) totals.set(member.field, totalWith(member, input))
+  }
+  // The largest input is the last term of each sum, so it is read only as the result is.
+  function* result(members: Iterable<Ranked>): Generator<Ranked> {
+    for (const member of members) {
+      yield { field: member.field, score: totalWith(member, largest) }
+      totals.delete(member.field)
+    }
+    for (const [field, score] of totals) yield { field, score }
+  }
+  return result(largest.snapshot())
 }
 
-function* intersection(inputs: readonly Input[], aggregate: Aggregate): Generator<Ranked> {
+function intersection({ inputs, aggregate, limit }: Combination): Ranked[] {
   const [smallest, ...others] = smallestFirst(inputs) as [Input, ...Input[]]
+  const found: Ranked[] = []
   for (const { field, score } of smallest.members()) {
     let total = orZero(score * smallest.weight)
     const isInAll = others.every((input) => {
@@ -81,14 +117,15 @@ function* intersection(inputs: readonly Input[], aggregate: Aggregate): Generato
       if (other !== undefined) total = aggregate(total, other * input.weight)
       return other !== undefined
     })
-    if (isInAll) yield { field, score: total }
+    if (isInAll && found.push({ field, score: total }) === limit) break
   }
+  return found
 }
 
-function* difference([first, ...others]: readonly Input[]): Generator<Ranked> {
-  for (const member of first!.members()) {
-    if (others.every((input) => input.scoreOf(member.field) === undefined)) yield member
-  }
+function difference({ inputs: [first, ...others] }: Combination): Ranked[] {
+  return [...first!.members()].filter(({ field }) =>
+    others.every((input) => input.scoreOf(field) === undefined),
+  )
 }
 
 type Option = 'WEIGHTS' | 'AGGREGATE' | 'WITHSCORES' | 'LIMIT'
@@ -106,7 +143,7 @@ function combined(
   view: ReadView,
   args: Arguments,
   { name, combine, countAt, options }: Form,
-): { members: Ranked[]; withScores: boolean } {
+): { members: Iterable<Ranked>; withScores: boolean } {
   const count = args.integer(countAt)
   if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${name}' command`)
   if (countAt + count >= args.length) throw new Failure(SYNTAX)
@@ -127,9 +164,7 @@ function combined(
     else throw new Failure(SYNTAX)
     if (aggregate === undefined) throw new Failure(SYNTAX)
   }
-  const members: Ranked[] = []
-  for (const member of combine(inputs, aggregate)) if (members.push(member) === limit) break
-  return { members, withScores }
+  return { members: combine({ view, inputs, aggregate, limit }), withScores }
 }
 
 /** The command that replies with the result, and the one that stores it. */
@@ -140,7 +175,7 @@ function combining(name: string, combine: Combine, options: readonly Option[]): 
     -3,
     (view, args) => {
       const { members, withScores } = combined(view, args, replied)
-      return membersReply(members.sort(compareRanked), withScores)
+      return membersReply([...members].sort(compareRanked), withScores)
     },
     NO_KEYS,
   )
@@ -163,6 +198,6 @@ export const COMBINATIONS: Commands = {
   ...combining('zdiff', difference, []),
   zintercard: withKeyCount(
     1,
-    read(-3, (view, args) => combined(view, args, COUNTED).members.length, NO_KEYS),
+    read(-3, (view, args) => [...combined(view, args, COUNTED).members].length, NO_KEYS),
   ),
 }

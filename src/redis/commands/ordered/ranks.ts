@@ -1,8 +1,9 @@
 /** What sorted sets and lists share: ranks, pops, and writes that take several commits. */
 import {
+  cellName,
+  clearCell,
   kindOf,
   ranksOf,
-  removeCell,
   STEP_MUTATIONS_MAX,
   Unfinished,
 } from '../../../core/data-types/index.ts'
@@ -22,6 +23,9 @@ type Ordered = 'zset' | 'list'
 
 /** A command with no more parts than this is atomic, however full the commit is that it shares with others. */
 const STEP = STEP_MUTATIONS_MAX
+
+/** A larger pop asks after so many whether its commit is full. */
+const SHORT_STEP = 25
 
 /** Heap of a part in a result: a member with its score, or an element. */
 export const PART_BYTES = 250
@@ -84,17 +88,21 @@ export function popping<T>(
   notify: Notify,
 ): (txn: WriteTransaction) => T[] {
   const popped: T[] = []
+  let isLarge = false
   return (txn) => {
     // An error in a later step would lose what was taken.
     while (popped.length === 0 || kindOf(txn, key, txn.wall) === kind) {
       const ranks = ranksAt(txn, key, kind)
       const { size } = ranks
-      const some = Math.min(count - popped.length, size, STEP)
+      const left = Math.min(count - popped.length, size)
+      isLarge ||= left > STEP
+      if (isLarge) txn.shortenSteps()
+      const some = isLarge ? Math.min(left, SHORT_STEP) : left
       const first = isLast ? size - some : 0
       const parts = sliceOf(txn, ranks, first, first + some)
       for (const part of isLast ? parts.reverse() : parts) {
         popped.push(read(txn, key, part))
-        removeCell(txn, key, COLLECTIONS[kind].tag, part.field)
+        clearCell(txn, key, cellName(key, COLLECTIONS[kind].tag, part.field))
       }
       if (popped.length === count || some === size) break
       if (txn.isFull) throw new Unfinished()

@@ -1,15 +1,15 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
-import { removeKey, setScore } from '../../../core/data-types/index.ts'
-import type { Ranked, WriteTransaction } from '../../../core/data-types/index.ts'
+import { setScore } from '../../../core/data-types/index.ts'
+import type { Ranked } from '../../../core/data-types/index.ts'
 import { scoreOfText, scoreText } from '../../../core/data-types/table.ts'
-import { isThere } from '../../db/values.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure, Scalar } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { NOT_A_FLOAT } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import type { Write } from '../command.ts'
-import { inSteps } from './ranks.ts'
+import { storing } from '../copying.ts'
+import type { Result } from '../copying.ts'
 
 export function scoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
   const score = scoreOfText(args.text(at))
@@ -35,26 +35,18 @@ export function membersReply(members: readonly Ranked[], withScores: boolean): R
 /** Replaces a key by the members that `choose` gives at the start. Replies with their number. */
 export function storingScores(
   key: string,
-  choose: (txn: WriteTransaction) => readonly Ranked[],
+  choose: Result<Ranked>['read'],
   event: string,
   notify: Notify,
 ): Write {
-  let plan: { size: number; wasThere: boolean; put: (txn: WriteTransaction) => void } | undefined
-  let isEmpty = false
-  return (txn) => {
-    if (plan === undefined) {
+  const result: Result<Ranked> = {
+    read: (txn) => {
       const members = choose(txn)
       // Before the key is deleted, which can take several commits.
-      if (members.length > 0) txn.needFormat2('sorted sets')
-      const put = inSteps(members, (now, some) => {
-        for (const { field, score } of some) setScore(now, key, field, score)
-      })
-      plan = { size: members.length, wasThere: isThere(txn, key), put }
-    }
-    if (!isEmpty) removeKey(txn, key)
-    isEmpty = true
-    plan.put(txn)
-    notify(plan.size > 0 ? event : plan.wasThere ? 'del' : undefined, key)
-    return plan.size
+      if (txn.format === 1 && [...members].length > 0) txn.needFormat2('sorted sets')
+      return members
+    },
+    put: (txn, { field, score }) => setScore(txn, key, field, score),
   }
+  return storing(key, result, event, notify)
 }
