@@ -44,8 +44,7 @@ const TRIES = 3
 function cliffOf({ cost }: Row, small: Usage, large: Usage): string | undefined {
   const mayGrow = cost === 'flat' || cost === 'session' ? 1 : SIZES[1] / SIZES[0]
   if (large.cpuMs > GROWTH_MAX * mayGrow * Math.max(small.cpuMs, CPU_MS_MIN)) return 'CLIFF'
-  const mayStall = cost === 'linear' || cost === 'combining'
-  return !mayStall && large.stallMs > STALL_MS_MAX ? 'STALL' : undefined
+  return cost !== 'linear' && large.stallMs > STALL_MS_MAX ? 'STALL' : undefined
 }
 
 function columns(name: string, where: string, cells: string[], remark = ''): string {

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import path from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import type { Fleet, TestDaemon } from '../../support/daemons.ts'
 import { until } from '../../support/daemons.ts'
 import { encodeCommand } from '../../support/redis.ts'
@@ -31,6 +32,9 @@ const FILL_STEP = 1000
 /** A cheap row is repeated, up to this many calls or this much time. */
 const CALLS_MAX = 100
 const CALLS_MS = 100
+/** A daemon is idle if it takes less CPU time in such a period. */
+const QUIET = { ms: 100, cpuMs: 10 }
+const SETTLE_MS_MAX = 5_000
 
 export class Pair {
   readonly #size: number
@@ -60,8 +64,10 @@ export class Pair {
 
   async measure(row: Row, mode: Mode): Promise<Cost> {
     const fixtures = fixturesOf(row)
+    const isFilling = fixtures.some((name) => !this.#filled.has(name))
     for (const name of fixtures) await this.#fill(name)
     if (isBulk(row)) await this.#send([['DEL', 'copy']], true)
+    if (isBulk(row) || isFilling) await this.#settle()
     const first = await this.#run(row, mode, 1)
     if (isBulk(row)) this.#forget(row)
     if (isBulk(row) || row.cost === 'linear' || row.line === 'QUIT') return first
@@ -109,14 +115,23 @@ export class Pair {
   /** Of the fixtures that a row has used up. */
   #forget(row: Row): void {
     if (row.line === 'FLUSHALL') this.#filled.clear()
-    if (row.cost === 'combining' || row.line.startsWith('COPY')) return
+    if (row.cost === 'copying') return
     for (const name of fixturesOf(row)) this.#filled.delete(name)
   }
 
-  #usage(): Promise<Usage[]> {
+  /** So that a row does not pay for the garbage of the set-up, or for the compaction of what that wrote. */
+  async #settle(): Promise<void> {
+    await this.#usage('collect')
+    for (let waited = 0; waited < SETTLE_MS_MAX; waited += QUIET.ms) {
+      await setTimeout(QUIET.ms)
+      if ((await this.#usage()).every(({ cpuMs }) => cpuMs < QUIET.cpuMs)) return
+    }
+  }
+
+  #usage(request = 'usage'): Promise<Usage[]> {
     return Promise.all(
       this.#probes.map(async (probe) => {
-        probe.write('?')
+        probe.write(request)
         const [answer] = (await once(probe, 'data')) as [Buffer]
         return JSON.parse(String(answer)) as Usage
       }),

@@ -34,9 +34,9 @@ export interface Row {
    * - `session`: the same, for commands that belong neither into a transaction nor into a script
    * - `linear`: reads all elements at once, and may stall the daemon meanwhile
    * - `bulk`: writes all elements in steps. It runs once, and not inside a transaction, which would be too large
-   * - `combining`: reads as `linear`, then writes as `bulk`
+   * - `copying`: as `bulk`, but it leaves its fixtures as they are
    */
-  cost: 'flat' | 'session' | 'linear' | 'bulk' | 'combining'
+  cost: 'flat' | 'session' | 'linear' | 'bulk' | 'copying'
   /** A fixture that must be there although the line does not name it. */
   beside: string | undefined
 }
@@ -48,9 +48,9 @@ const flat = rowOf('flat')
 const session = rowOf('session')
 const linear = rowOf('linear')
 const bulk = rowOf('bulk')
-const combining = rowOf('combining')
+const copying = rowOf('copying')
 
-export const isBulk = ({ cost }: Row): boolean => cost === 'bulk' || cost === 'combining'
+export const isBulk = ({ cost }: Row): boolean => cost === 'bulk' || cost === 'copying'
 
 /** Of the script `return(1)`. */
 const SHA = '930269f31393d0be681588b6ab08dccee7d6bb67'
@@ -161,16 +161,16 @@ export const ROWS: readonly Row[] = [
   session('QUIT'),
 
   // Last, because they use up their fixtures.
-  combining('SUNIONSTORE copy set small'),
-  bulk('COPY set copy'),
+  copying('SUNIONSTORE copy set small'),
+  copying('COPY set copy'),
   bulk('DEL set'),
   bulk('RENAME hash copy'),
   bulk('DEL counts'),
-  combining('ZUNIONSTORE copy 2 zset few'),
+  copying('ZUNIONSTORE copy 2 zset few'),
   bulk('ZREMRANGEBYSCORE zset -inf +inf'),
   bulk('ZPOPMIN board 1000000'),
   bulk('DEL names'),
-  bulk('COPY list copy'),
+  copying('COPY list copy'),
   bulk('LTRIM list 0 0'),
   bulk('FLUSHDB', 'ttl:#'),
   bulk('FLUSHALL', 'key:#'),
