@@ -23,6 +23,7 @@ import { GenerationIndex } from '../expiry/generation-index.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
 import { compareDots, compareStamps, isOfFormat2, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
+import { sortedByKey } from './key-sort.ts'
 import { MemoryBound } from './memory-bound.ts'
 import { RangeIndex } from './range-index.ts'
 import type { Cursor, RangeIndexOptions, Sum } from './range-index.ts'
@@ -253,7 +254,7 @@ export class Replica {
       if (isOfKinds(item)) this.#ofKinds++
     }
     this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
-    const byKey = items.toSorted(BY_KEY.compare)
+    const byKey = sortedByKey(items)
     this.#byKey = RangeIndex.fromSorted(byKey, BY_KEY)
     this.#byOrder = RangeIndex.fromSorted(items.toSorted(compareOrder), BY_ORDER)
     for (const [index, item] of byKey.entries()) {

@@ -1,0 +1,67 @@
+/**
+ * Sorts by key, with a radix sort that begins at the first character. A sort that compares would visit each of a million
+ * keys twenty times in random order, and wait for memory every time. This one sorts numbers, and visits a key a few times.
+ */
+interface Keyed {
+  /** A binary string. */
+  readonly key: string
+}
+
+/** A digit has this many characters, each of them a byte or the end of the key. */
+const DIGIT_CHARACTERS = 3
+const CHARACTER_VALUES = 257
+/** A number is a digit times this, plus a position in the input. That fits into the 53 bits of a double. */
+const POSITIONS = 2 ** 28
+
+/** Stable: items with the same key keep their order. */
+export function sortedByKey<T extends Keyed>(items: readonly T[]): T[] {
+  const keys = items.map(({ key }) => key)
+  // Keys that contain a time or a serial number are often written in their order.
+  if (keys.every((key, at) => at === 0 || keys[at - 1]! <= key)) return [...items]
+  const numbers = new Float64Array(items.length).map((_, position) => position)
+  const keyAt = (at: number): string => keys[positionIn(numbers[at]!)]!
+
+  /** The keys of this range have their first `depth` characters in common. */
+  function sort(from: number, to: number, depth: number): void {
+    const first = keyAt(from)
+    let common = first.length
+    for (let at = from + 1; at < to && common > depth; at++) {
+      common = commonLength(first, keyAt(at), depth, common)
+    }
+    for (let at = from; at < to; at++) {
+      numbers[at] = digitOf(keyAt(at), common) * POSITIONS + positionIn(numbers[at]!)
+    }
+    numbers.subarray(from, to).sort()
+    for (let start = from, end = from; start < to; start = end) {
+      const digit = digitIn(numbers[start]!)
+      while (end < to && digitIn(numbers[end]!) === digit) end++
+      const haveEnded = digit % CHARACTER_VALUES === 0
+      if (end - start > 1 && !haveEnded) sort(start, end, common + DIGIT_CHARACTERS)
+    }
+  }
+
+  sort(0, items.length, 0)
+  return items.map((_, at) => items[positionIn(numbers[at]!)]!)
+}
+
+function commonLength(a: string, b: string, min: number, max: number): number {
+  let length = min
+  while (length < max && a.charCodeAt(length) === b.charCodeAt(length)) length++
+  return length
+}
+
+function digitOf(key: string, from: number): number {
+  let digit = 0
+  for (let at = from; at < from + DIGIT_CHARACTERS; at++) {
+    digit = digit * CHARACTER_VALUES + (at < key.length ? key.charCodeAt(at) + 1 : 0)
+  }
+  return digit
+}
+
+function digitIn(number: number): number {
+  return Math.floor(number / POSITIONS)
+}
+
+function positionIn(number: number): number {
+  return number & (POSITIONS - 1)
+}
