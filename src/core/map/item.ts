@@ -31,7 +31,8 @@ export const VALUE_BYTES_MAX = 16 * 1024 * 1024
 export const ENVELOPE_BYTES_MAX = VALUE_BYTES_MAX + 8192
 
 const MS_MAX = 2 ** 48 - 1
-const TICK_MAX = 2 ** 16 - 1
+const TICKS = 2 ** 16
+const TICK_MAX = TICKS - 1
 
 export const KIND_REGISTER = 1
 /** A part of a counter: its shards, or the tombstone of a reset (`data-types/counter/shards.ts`). */
@@ -94,8 +95,9 @@ export class Item implements Dot, Stamp {
   readonly field: string
   actor: ActorId
   readonly counter: number
-  readonly ms: number
-  readonly tick: number
+  /** The 64 bits of the timestamp, as small integers. Milliseconds as a number would be one more object on the heap. */
+  readonly #stampHigh: number
+  readonly #stampLow: number
   /** When every replica drops it by itself (R12): a TTL of format 1, or the expiry of a tombstone. Wall-clock milliseconds; 0 for never. */
   readonly expiry: number
   /** Undefined in format 1. */
@@ -122,8 +124,8 @@ export class Item implements Dot, Stamp {
       fields.kind * FLAGS +
       (fields.tallies === undefined ? 0 : HAS_COUNTS) +
       (fields.deadline === 0 ? 0 : HAS_DEADLINE)
-    this.ms = fields.ms
-    this.tick = fields.tick
+    this.#stampHigh = (fields.ms / TICKS) | 0
+    this.#stampLow = (fields.ms << 16) | fields.tick
     this.expiry = fields.expiry
     this.generation = fields.generation && toBinary(fields.generation)
     this.lane0 = lane(hash, 0)
@@ -131,6 +133,14 @@ export class Item implements Dot, Stamp {
     this.lane2 = lane(hash, 8)
     this.lane3 = lane(hash, 12)
     this.#envelope = envelope
+  }
+
+  get ms(): number {
+    return (this.#stampHigh >>> 0) * TICKS + (this.#stampLow >>> 16)
+  }
+
+  get tick(): number {
+    return this.#stampLow & TICK_MAX
   }
 
   get kind(): number {
