@@ -1,8 +1,8 @@
 /** `hearsayd`: the daemon as a program. */
 import '../with-resolvers.ts'
-import './hearsayd/engine-flags.ts'
+import { setFlagsAfterStart } from './hearsayd/engine-flags.ts'
 import { runDaemon } from './hearsayd/run-daemon.ts'
 
 // The daemon must continue when its terminal or log reader closes.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
-process.exit(await runDaemon())
+process.exit(await runDaemon(setFlagsAfterStart))

@@ -40,9 +40,9 @@ const INTERRUPT_BUDGET_BYTES = 300_000
 const AMPLE_MEMORY_BYTES = 2 * 1024 ** 3
 
 // Node 20. Later versions count calls instead, and wait longer by themselves. They did not collect so often in tests.
-if (process.versions.v8.startsWith('11.')) {
+const isNode20 = process.versions.v8.startsWith('11.')
+if (isNode20) {
   setFlagsFromString(`--interrupt-budget=${INTERRUPT_BUDGET_BYTES}`)
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`)
 }
 
 // Node 24. Node 20 collects young objects, and the arrays that they hold, so often that it hardly ever reaches this limit.
@@ -51,7 +51,8 @@ if (process.versions.v8.startsWith('13.')) {
 }
 
 const limit = cgroupLimit()
-if (limit < memorySeenByNode() && /^1[123]\./.test(process.versions.v8)) {
+const isTight = limit < memorySeenByNode() && /^1[123]\./.test(process.versions.v8)
+if (isTight) {
   setFlagsFromString(`--heap-growing-percent=${TIGHT_GROWING_PERCENT}`)
   if (limit < AMPLE_MEMORY_BYTES && process.versions.v8.startsWith('13.')) {
     setFlagsFromString('--semi-space-growth-factor=1')
@@ -59,3 +60,11 @@ if (limit < memorySeenByNode() && /^1[123]\./.test(process.versions.v8)) {
 }
 
 if (availableParallelism() === 1) setFlagsFromString('--no-parallel-scavenge')
+
+/**
+ * Called when the map is loaded. Until then nearly every old object stays alive, and V8 by itself lets the heap grow faster:
+ * a million keys need 5 full collections instead of 13.
+ */
+export function setFlagsAfterStart(): void {
+  if (isNode20 && !isTight) setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`)
+}

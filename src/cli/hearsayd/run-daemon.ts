@@ -159,7 +159,7 @@ function exitOnUncaughtErrors(log: Logger): void {
 }
 
 /** @returns the exit code */
-export async function runDaemon(): Promise<number> {
+export async function runDaemon(onStarted?: () => void): Promise<number> {
   let warnings: string[] = []
   try {
     const command = daemonCommand().parse()
@@ -175,6 +175,7 @@ export async function runDaemon(): Promise<number> {
     const daemon = await start(config, log, onLeft).catch((error: unknown) => {
       throw withSocketOrigin(error, config, command.opts())
     })
+    onStarted?.()
     if (!process.stdout.isTTY) reloadOnHangup(daemon, log)
     await announce(config, daemon, log)
     await serve(daemon, log, Promise.race([stopAsked, left]), manager)

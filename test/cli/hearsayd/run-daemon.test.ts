@@ -125,13 +125,13 @@ describe('a run of hearsayd', () => {
     own.on('newListener', (event) => {
       if (event === 'SIGTERM') process.nextTick(() => own.emit(event))
     })
-    assert.equal(await own.during(runDaemon), 0)
+    assert.equal(await own.during(() => runDaemon()), 0)
     assert.match(own.stdout.text, /hearsayd is ready[^]*stopping; press[^]*"stopped"/)
   })
 
   it('ends with 2 at wrong usage', async () => {
     process.argv.push('--colour')
-    assert.equal(await own.during(runDaemon), 2)
+    assert.equal(await own.during(() => runDaemon()), 2)
     assert.equal(
       own.stderr.text,
       "hearsayd: unknown option '--colour'\n(--help explains, with examples)\n",
@@ -140,7 +140,7 @@ describe('a run of hearsayd', () => {
 
   it('ends with 1 at a wrong setting, after the warnings that may explain it', async () => {
     Object.assign(process.env, { HEARSAY_NAMEE: 'a', HEARSAY_FIRST: 'maybe' })
-    assert.equal(await own.during(runDaemon), 1)
+    assert.equal(await own.during(() => runDaemon()), 1)
     assert.match(
       own.stderr.text,
       /^hearsayd: warning: the variable HEARSAY_NAMEE .*\nhearsayd: HEARSAY_FIRST: .* \(BAD_CONFIG\)\n$/,
@@ -155,7 +155,7 @@ describe('a run of hearsayd', () => {
       else process.argv.push('--config', file)
       const other = createServer()
       await once(other.listen(socket), 'listening')
-      assert.equal(await own.during(runDaemon).finally(() => other.close()), 1)
+      assert.equal(await own.during(() => runDaemon()).finally(() => other.close()), 1)
       const said = `comes from ${origin}, .* ${data}/hearsay.sock \\(SOCKET_IN_USE\\)`
       assert.match(own.stderr.text, RegExp(said))
     })
@@ -169,13 +169,13 @@ describe('a run of hearsayd', () => {
     await serve()
     delete process.env['HEARSAY_NETWORK_KEY']
     own = new PretendedProcess('pipes')
-    assert.equal(await own.during(runDaemon), 1)
+    assert.equal(await own.during(() => runDaemon()), 1)
     assert.match(own.stderr.text, /this daemon has none: name the key file with --network-key/)
   })
 
   it('blames the data directory, not the socket in it, if it cannot be made', async () => {
     writeFileSync(data, '')
-    assert.equal(await own.during(runDaemon), 1)
+    assert.equal(await own.during(() => runDaemon()), 1)
     assert.match(own.stderr.text, /\(DATA_DIR_UNUSABLE\)\n$/)
   })
 })
