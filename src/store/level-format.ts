@@ -7,10 +7,10 @@ export function masked(crc: number): number {
 }
 
 export class Cursor {
-  readonly #bytes: Buffer
+  readonly #bytes: Uint8Array
   #at = 0
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Uint8Array) {
     this.#bytes = bytes
   }
 
@@ -25,7 +25,11 @@ export class Cursor {
     return value
   }
 
-  skip(bytes: number): Buffer {
+  byte(): number {
+    return this.#bytes[this.#at++]!
+  }
+
+  skip(bytes: number): Uint8Array {
     const from = this.#at
     this.#at += bytes
     return this.#bytes.subarray(from, this.#at)

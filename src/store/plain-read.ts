@@ -2,7 +2,7 @@
  * Reads the files of a store as plain bytes before LevelDB reads its tables through a memory mapping. There, a sector that
  * the disk cannot read, or a table that became shorter, kills the process with a signal. Here it is an error that can be
  * reported. A damaged table may abort the process as well, so the checksums of the tables are checked, too
- * (`table-check.ts`).
+ * (`level-table.ts`).
  *
  * After that the files are in the page cache, so the next reading does not need the disk.
  */
@@ -10,7 +10,8 @@ import { readdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { codeOf } from './durable-files.ts'
 import { tablesIn } from './level-manifest.ts'
-import { tableFault } from './table-check.ts'
+import type { ListedTable } from './level-manifest.ts'
+import { tableFault } from './level-table.ts'
 
 const TABLE = /^(\d+)\.(?:ldb|sst)$/
 const READ_BY_LEVELDB = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+|CURRENT)$/
@@ -34,7 +35,7 @@ export async function* readRawFiles(
   for (const name of await readdir(directory)) {
     if (!READ_BY_LEVELDB.test(name)) continue
     const number = TABLE.exec(name)?.[1]
-    const size = number === undefined ? undefined : listed?.get(Number(number))
+    const size = number === undefined ? undefined : listed?.get(Number(number))?.size
     if (number !== undefined && listed !== undefined && size === undefined) continue
     let bytes: Buffer
     try {
@@ -56,13 +57,13 @@ export async function* readRawFiles(
 }
 
 /**
- * The size of each table of the store, by its number. Undefined if the list is missing or damaged: then LevelDB rebuilds
+ * Each table of the store, by its number. Undefined if the list is missing or damaged: then LevelDB rebuilds
  * the store from everything that it finds.
  */
 async function listedTables(
   directory: string,
   listener: ReadListener,
-): Promise<ReadonlyMap<number, number> | undefined> {
+): Promise<ReadonlyMap<number, ListedTable> | undefined> {
   let name = 'CURRENT'
   try {
     name = (await readFile(path.join(directory, name), 'utf8')).trimEnd()

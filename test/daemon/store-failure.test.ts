@@ -59,10 +59,13 @@ class Failing implements DataDirectory {
     const fails = this.failNext
     this.failNext = false
     const failure = new HearsayError('STORE_FAILED', 'the disk failed')
+    const wasRead = (): void => this.wasRead()
     return {
-      load: (damaged) => store.load(damaged),
+      async *load(damaged) {
+        yield* store.load(damaged)
+        wasRead()
+      },
       inspect: (...args) => store.inspect(...args),
-      releaseMemory: () => store.releaseMemory().then(() => this.wasRead()),
       sizeBytes: () => store.sizeBytes(),
       close: () => store.close(),
       commit: (...args) => (fails ? Promise.reject(failure) : store.commit(...args)),
