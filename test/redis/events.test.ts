@@ -53,7 +53,7 @@ describe('keyspace events', () => {
       90000000 ms later           (nothing)`,
     'tell the steps of a delete that takes several commits': `
       SADD s ${MANY}  :2500  sadd s
-      DEL s           :1     srem s, srem s, srem s, del s`,
+      DEL s           :1     srem s, srem s, del s`,
     'tell each own command, also when a later one in the same commit undoes it': `
       SET a 1; GETDEL a                +OK; "1"             set a, del a
       INCR n; EXPIRE n 0               :1; :1               incrby n, del n

@@ -18,12 +18,12 @@ describe('Redis: large commands in steps', () => {
     [ZADD, 'ZREMRANGEBYRANK big 0 -1', ':0'],
     [`RPUSH big ${words(String)}`, 'LTRIM big 1 0', ':0'],
   ] as const) {
-    it(`${command} changes at most 500 parts in a commit`, async () => {
+    it(`${command} changes at most 750 parts in a commit`, async () => {
       const client = redis.client()
       await client.say(fill)
       const before = redis.commits
       await client.say(command)
-      assert.ok(redis.commits - before >= NUMBERS.length / 500)
+      assert.ok(redis.commits - before >= NUMBERS.length / 750)
       assert.equal(await client.say('EXISTS big copy'), left)
     })
   }

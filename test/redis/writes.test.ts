@@ -180,7 +180,7 @@ describe('writes of a Redis client', () => {
       const before = redis.commits
       await client.say(command)
       const commits = redis.commits - before
-      assert.ok(commits >= 2 && commits <= 10, `${commits} commits`)
+      assert.ok(commits >= 2 && commits <= 5, `${commits} commits`)
     })
   }
 })

@@ -31,7 +31,7 @@ import { bytesAt, endOf, isThere } from '../db/values.ts'
 type Step = (txn: WriteTransaction) => void
 
 /** Parts that are read at a time. */
-const PAGE = 200
+const PAGE = 256
 /** A moved item has a new dot and timestamp, whose encoding can be longer. */
 const MOVE_GROWTH_MAX = 32
 

@@ -34,6 +34,7 @@ import type { CountChange } from '../../expiry/generation.ts'
 import type { Emptiness, MapView } from '../cells/map-view.ts'
 import { COLLECTIONS, PART_TAGS } from '../table.ts'
 import type { Collection } from '../table.ts'
+import { SHORT_STEP_WORK, workOf } from './step-work.ts'
 import { peerOf } from '../counter/shards.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -42,13 +43,6 @@ import type { Counts } from '../counter/shards.ts'
 export const STEP_MUTATIONS_MAX = 1_000
 /** The same in bytes of new items. */
 const STEP_BYTES_MAX = 4 * 1024 * 1024
-/**
- * The work of a step of a large command, in removals of parts. That is some 5 ms: while V8 marks the heap, each allocation
- * helps with that, and a step takes several times as long.
- */
-const SHORT_STEP_WORK = 500
-/** A new item, or the removal of a whole key, takes about as long as this many. */
-const ITEM_WORK = 3
 /** Heap for a mutation until it is stored and sent, besides its name. */
 const MUTATION_HEAP_BYTES = 1_000
 /** Of a name or an item at that time: in the map, in the batch of the store, and in a message. */
@@ -145,7 +139,7 @@ export class WriteTransaction implements MapView {
   /** What its mutations take until the commit has ended, and what its commands have read. */
   readonly #writing: Footprint = { heap: 0, external: 0 }
   #reading: Footprint = { heap: 0, external: 0 }
-  /** The time that its mutations take, in removals. */
+  /** The time that its mutations take (`step-work.ts`). */
   #work = 0
   #hasShortSteps = false
   #mutationsMax = WRITE_MUTATIONS_MAX
@@ -387,8 +381,7 @@ export class WriteTransaction implements MapView {
     this.#steps.push(step)
     for (const one of step.gone) this.#counts.count(one, -1)
     const { item } = step
-    if (item !== undefined) this.#work += ITEM_WORK + step.gone.length
-    else this.#work += parseCell(step.gone[0]!.key) === undefined ? ITEM_WORK : 1
+    this.#work += workOf(step)
     this.#writing.heap += MUTATION_HEAP_BYTES + COPIES * (item?.key.length ?? 0)
     if (item !== undefined) {
       this.#counts.count(item, 1)

@@ -137,7 +137,12 @@ function pop(end: PopEnd<Reply[]>): WriteCommand {
     if (args.length > 3) throw new Failure(SYNTAX)
     const [key, count] = [args.target(1), popCount(args)]
     const take = popping(end, key, count ?? 1, notify)
-    return (txn) => (count === undefined ? take(txn).flat() : aggregate('pairs', take(txn).flat()))
+    return (txn) => {
+      // `flat` takes several times as long.
+      const items: Reply[] = []
+      for (const pair of take(txn)) items.push(...pair)
+      return count === undefined ? items : aggregate('pairs', items)
+    }
   })
 }
 
