@@ -29,7 +29,7 @@ export class RecentItems {
     if (this.#places.length < Math.min(items * PLACES_PER_ITEM, PLACES_MAX)) {
       this.#places = placesFor(items)
     }
-    const place = this.#happyEyeballs(item.key)
+    const place = this.#firstPlace(item.key)
     this.#places[this.#places[place] === undefined ? place : place ^ 1] = item
   }
 
@@ -47,11 +47,11 @@ export class RecentItems {
 
   /** Where the item of a key is, if it is there. */
   #placeOf(key: string): number {
-    const place = this.#happyEyeballs(key)
+    const place = this.#firstPlace(key)
     return this.#places[place]?.key === key ? place : place ^ 1
   }
 
-  #happyEyeballs(key: string): number {
+  #firstPlace(key: string): number {
     let hash = 0
     for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
     return (hash ^ (hash >>> 15)) & (this.#places.length - 1)
