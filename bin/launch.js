@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 /** Packages with machine code: the build contains all others, except Lua, which only scripts need. */
-const PACKAGES = ['classic-level', '@node-rs/crc32', 'snappy']
+const PACKAGES = ['classic-level', '@node-rs/crc32']
 
 function missing(program) {
   try {

@@ -11,7 +11,7 @@
  * comments are left out, and licences are in files of their own. Names stay, and lines are short, for stack traces.
  *
  * What is imported dynamically stays in separate files, and is loaded when it is needed. Machine code cannot be bundled:
- * classic-level, crc32, snappy and Lua come from `node_modules`. Programs that use hearsay as a library load `dist/src` and their own
+ * classic-level, crc32 and Lua come from `node_modules`. Programs that use hearsay as a library load `dist/src` and their own
  * packages.
  */
 import { readdir, rm } from 'node:fs/promises'
@@ -44,7 +44,7 @@ const { metafile } = await build({
   target: 'node20.19',
   // Many packages contain both forms, and only ES modules can be reduced to the parts that are used.
   mainFields: ['module', 'main'],
-  external: ['classic-level', '@node-rs/crc32', 'snappy', 'lua-redis-wasm'],
+  external: ['classic-level', '@node-rs/crc32', 'lua-redis-wasm'],
   banner: { js: REQUIRE },
   minifyWhitespace: true,
   lineLimit: 120,

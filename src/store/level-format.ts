@@ -7,10 +7,10 @@ export function masked(crc: number): number {
 }
 
 export class Cursor {
-  readonly #bytes: Uint8Array
+  readonly #bytes: Buffer
   #at = 0
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Buffer) {
     this.#bytes = bytes
   }
 
@@ -25,11 +25,7 @@ export class Cursor {
     return value
   }
 
-  byte(): number {
-    return this.#bytes[this.#at++]!
-  }
-
-  skip(bytes: number): Uint8Array {
+  skip(bytes: number): Buffer {
     const from = this.#at
     this.#at += bytes
     return this.#bytes.subarray(from, this.#at)

@@ -27,15 +27,9 @@ const EditTag = {
   previousLogNumber: 9,
 } as const
 
-export interface ListedTable {
-  size: number
-  /** With its version (`level-scan.ts`). */
-  firstKey: Uint8Array
-}
-
-/** Each table, by its number. Throws if the manifest is damaged. An incomplete edit at the end counts as not made. */
-export function tablesIn(manifest: Buffer): Map<number, ListedTable> {
-  const tables = new Map<number, ListedTable>()
+/** The size of each table, by its number. Throws if the manifest is damaged. An incomplete edit at the end counts as not made. */
+export function tablesIn(manifest: Buffer): Map<number, number> {
+  const tables = new Map<number, number>()
   for (const edit of recordsOf(manifest)) applyEdit(tables, new Cursor(edit))
   return tables
 }
@@ -65,7 +59,7 @@ function* recordsOf(log: Buffer): Generator<Buffer> {
   }
 }
 
-function applyEdit(tables: Map<number, ListedTable>, edit: Cursor): void {
+function applyEdit(tables: Map<number, number>, edit: Cursor): void {
   while (!edit.atEnd) {
     const tag = edit.varint()
     switch (tag) {
@@ -89,7 +83,8 @@ function applyEdit(tables: Map<number, ListedTable>, edit: Cursor): void {
       case EditTag.newFile: {
         edit.varint()
         const number = edit.varint()
-        tables.set(number, { size: edit.varint(), firstKey: edit.skip(edit.varint()) })
+        tables.set(number, edit.varint())
+        skipText(edit)
         skipText(edit)
         break
       }

@@ -8,7 +8,7 @@
  *
  * Three things are added to LevelDB, because it checks less than its name suggests. Its binding does not check the
  * checksums of table blocks, and it silently skips a damaged block of its log and reads on after it. So the **tables** are
- * checked before LevelDB opens them (`level-table.ts`). Every record has its own **checksum** over key and value. And
+ * checked before LevelDB opens them (`table-check.ts`). Every record has its own **checksum** over key and value. And
  * every commit writes a new link and removes the previous one: the **chain**. If no commit is missing in the middle, there
  * is exactly one link; otherwise there are more. An incomplete last commit, which was never acknowledged, also leaves one.
  * Commits that are lost from the *end* cannot be noticed from inside: the store is then in the state before them, and

@@ -16,10 +16,6 @@
  *
  * After a failed commit LevelDB may continue behind an incomplete record. This store does not (guarantee 4).
  *
- * ## Loading
- *
- * Until its first commit an intact store is read directly from its tables (`level-scan.ts`), later through LevelDB.
- *
  * ## Damage
  *
  * Records with a wrong checksum and blocks that LevelDB cannot read are reported and skipped. A store that was
@@ -33,7 +29,7 @@
  * only when it is opened, but `inspect` reads them, too. Tables that are in no list do not belong to the store, and do not
  * count as damage (`level-manifest.ts`).
  *
- * LevelDB reads tables through a memory mapping. If the disk cannot read a part of one, a signal kills the process. So every
+ * Tables are read through a memory mapping. If the disk cannot read a part of one, a signal kills the process. So every
  * file is first read as plain bytes (`plain-read.ts`): at opening, which then refuses the store, and by `inspect`.
  *
  * ## Locks
@@ -48,7 +44,6 @@
 import { statSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import path from 'node:path'
-import { setImmediate } from 'node:timers/promises'
 import type { ChainedBatch } from 'classic-level'
 import { HearsayError } from '../errors.ts'
 import { codeOf, makeDirectory, syncDirectory } from './durable-files.ts'
@@ -63,11 +58,11 @@ import {
 } from './level-errors.ts'
 import type { Level } from './level-open.ts'
 import {
-  CHAIN,
   chainKey,
   checksum,
   CRC_BYTES,
   CRC_RESIDUE,
+  firstKeys,
   RECORD,
   recordKey,
   seal,
@@ -75,19 +70,23 @@ import {
 } from './level-records.ts'
 import { damageOf, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
-import { scanTables } from './level-scan.ts'
-import type { Entry } from './level-scan.ts'
 import { readRawFiles } from './plain-read.ts'
-import type { Store, StoreBatch, StoreRecord } from './store.ts'
+import type { LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
 
 type Batch = ChainedBatch<Level, Uint8Array, Uint8Array>
 
 const KiB = 1024
+const MiB = 1024 * KiB
 
 /** The fastest of the sizes from 256 KiB to 16 MiB. */
 const LOAD_SLICE_RECORDS_MAX = 1024
 /** A slice ends with the record that exceeds this, so it may be longer by one record. */
 const LOAD_SLICE_BYTES_MAX = 256 * KiB
+
+/** Opening a store again takes some milliseconds. It is not worth it for less memory than this. */
+const RELEASE_BYTES_MIN = 8 * MiB
+/** An exclusive load releases memory after about 64 MiB. Otherwise all tables would be mapped beside the whole map. */
+const RELEASE_SLICES = 256
 
 /**
  * The clock of a file system may advance in steps of up to 10 ms. If there are two changes within one step, the time does
@@ -142,7 +141,6 @@ class LevelStore implements Store {
   readonly #release: () => void
   /** Number of the latest commit that was given to LevelDB. */
   #head: number
-  readonly #headAtOpening: number
   /** Settles when every commit that was requested so far has settled. Never rejects. */
   #tail: Promise<void> = Promise.resolve()
   #failure: HearsayError | undefined
@@ -154,49 +152,37 @@ class LevelStore implements Store {
     this.#directory = directory
     this.#level = level
     this.#head = head
-    this.#headAtOpening = head
     this.#damage = damage
     this.#release = release
     if (damage.length > 0) this.#failure = damaged(directory, damage.join('; '))
   }
 
-  async *load(onDamage: (what: string) => void): AsyncIterable<StoreRecord[]> {
+  async *load(
+    onDamage: (what: string) => void,
+    { isExclusive = false }: LoadOptions = {},
+  ): AsyncIterable<StoreRecord[]> {
     this.#refuseClosed()
     for (const what of this.#damage) onDamage(what)
-    // Only LevelDB has the commits since the opening, and only it can read on behind damage.
-    const isInTables = this.#head === this.#headAtOpening && this.#damage.length === 0
-    const scan = isInTables ? scanTables(this.#directory) : undefined
+    // Opening a damaged store again may begin a compaction that aborts the process.
+    const slicesMax = isExclusive && this.#failure === undefined ? RELEASE_SLICES : Infinity
     let last: Uint8Array | undefined
-    try {
-      for await (const entries of scan
-        ? this.#slicesOf(scan)
-        : this.#read(LOAD_SLICE_RECORDS_MAX)) {
-        last = entries.at(-1)?.[0]
-        yield this.#wholeOf(entries, onDamage)
+    for (;;) {
+      let slices = 0
+      try {
+        for await (const entries of this.#read(LOAD_SLICE_RECORDS_MAX, last)) {
+          last = entries.at(-1)?.[0]
+          yield this.#wholeOf(entries, onDamage)
+          if (++slices === slicesMax) break
+        }
+      } catch (error) {
+        this.#refuseClosed()
+        onDamage(reasonText(error))
+        yield* this.#loadRest(last, onDamage)
+        return
       }
-    } catch (error) {
-      this.#refuseClosed()
-      onDamage(reasonText(error))
-      yield* this.#loadRest(last, onDamage)
+      if (slices < slicesMax) return
+      await this.releaseMemory()
     }
-  }
-
-  /** Other work can run between two slices. */
-  async *#slicesOf(scan: Iterable<Entry>): AsyncIterable<Entry[]> {
-    let slice: Entry[] = []
-    let bytes = 0
-    for (const entry of scan) {
-      if (entry[0][0] === CHAIN) continue
-      slice.push(entry)
-      bytes += entry[0].length + entry[1].length
-      if (slice.length < LOAD_SLICE_RECORDS_MAX && bytes <= LOAD_SLICE_BYTES_MAX) continue
-      yield slice
-      slice = []
-      bytes = 0
-      await setImmediate()
-      this.#refuseClosed()
-    }
-    if (slice.length > 0) yield slice
   }
 
   /**
@@ -215,7 +201,7 @@ class LevelStore implements Store {
   }
 
   /** Entries after the key `after`, in slices of at most `records`. */
-  async *#read(records: number, after?: Uint8Array): AsyncIterable<Entry[]> {
+  async *#read(records: number, after?: Uint8Array): AsyncIterable<[Uint8Array, Uint8Array][]> {
     const iterator = this.#level.iterator({
       ...(after === undefined ? { gte: Uint8Array.of(RECORD) } : { gt: after }),
       fillCache: false,
@@ -236,7 +222,7 @@ class LevelStore implements Store {
     }
   }
 
-  #wholeOf(entries: Entry[], report: (what: string) => void): StoreRecord[] {
+  #wholeOf(entries: [Uint8Array, Uint8Array][], report: (what: string) => void): StoreRecord[] {
     const records: StoreRecord[] = []
     for (const [key, sealed] of entries) {
       if (sealed.length >= CRC_BYTES && checksum(key, sealed) === CRC_RESIDUE) {
@@ -257,6 +243,26 @@ class LevelStore implements Store {
       unreadable: damaged,
       damaged: (name, fault) => damaged(`${name}: ${fault}`),
     })
+  }
+
+  /**
+   * LevelDB keeps tables mapped after reading them, until it is closed. With a large map that is a third of the memory, for
+   * data that is never read again. So the store is closed and opened again. Its lock is free for a moment, so changes by
+   * another process must be noticed.
+   */
+  async releaseMemory(): Promise<void> {
+    this.#refuseClosed()
+    if ((await this.sizeBytes()) < RELEASE_BYTES_MIN) return
+    try {
+      await this.#level.close()
+      await this.#level.open()
+    } catch (error) {
+      throw openFailed(this.#directory, error)
+    }
+    const [link] = await firstKeys(this.#level)
+    if (link === undefined || Buffer.compare(link, chainKey(this.#head)) !== 0) {
+      throw locked(this.#directory, 'another process, which has changed it in the meantime')
+    }
   }
 
   /** Always synced: see the beginning of this file. */

@@ -2,7 +2,7 @@
  * Reads the files of a store as plain bytes before LevelDB reads its tables through a memory mapping. There, a sector that
  * the disk cannot read, or a table that became shorter, kills the process with a signal. Here it is an error that can be
  * reported. A damaged table may abort the process as well, so the checksums of the tables are checked, too
- * (`level-table.ts`).
+ * (`table-check.ts`).
  *
  * After that the files are in the page cache, so the next reading does not need the disk.
  */
@@ -10,8 +10,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { codeOf } from './durable-files.ts'
 import { tablesIn } from './level-manifest.ts'
-import type { ListedTable } from './level-manifest.ts'
-import { tableFault } from './level-table.ts'
+import { tableFault } from './table-check.ts'
 
 const TABLE = /^(\d+)\.(?:ldb|sst)$/
 const READ_BY_LEVELDB = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+|CURRENT)$/
@@ -35,7 +34,7 @@ export async function* readRawFiles(
   for (const name of await readdir(directory)) {
     if (!READ_BY_LEVELDB.test(name)) continue
     const number = TABLE.exec(name)?.[1]
-    const size = number === undefined ? undefined : listed?.get(Number(number))?.size
+    const size = number === undefined ? undefined : listed?.get(Number(number))
     if (number !== undefined && listed !== undefined && size === undefined) continue
     let bytes: Buffer
     try {
@@ -57,13 +56,13 @@ export async function* readRawFiles(
 }
 
 /**
- * Each table of the store, by its number. Undefined if the list is missing or damaged: then LevelDB rebuilds
+ * The size of each table of the store, by its number. Undefined if the list is missing or damaged: then LevelDB rebuilds
  * the store from everything that it finds.
  */
 async function listedTables(
   directory: string,
   listener: ReadListener,
-): Promise<ReadonlyMap<number, ListedTable> | undefined> {
+): Promise<ReadonlyMap<number, number> | undefined> {
   let name = 'CURRENT'
   try {
     name = (await readFile(path.join(directory, name), 'utf8')).trimEnd()

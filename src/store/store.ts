@@ -32,18 +32,26 @@ export interface StoreBatch {
   deletes: Uint8Array[]
 }
 
+export interface LoadOptions {
+  isExclusive?: boolean
+}
+
 export interface Store {
   /**
    * Every intact record, in ascending byte order of the keys, in slices of limited size. `damaged` is called for each
    * damaged place, with a human-readable description. The caller must notice records that are silently missing.
+   *
+   * `isExclusive`: nothing else uses the store until the end, so it may release memory on the way.
    */
-  load(damaged: (what: string) => void): AsyncIterable<StoreRecord[]>
+  load(damaged: (what: string) => void, options?: LoadOptions): AsyncIterable<StoreRecord[]>
   /**
    * To check the disk while the store is in use; called before `load`. It moves to the disk what `load` would otherwise
    * read from memory, and reads the files as plain bytes. It yields the number of bytes read. If it calls `damaged`, do not
    * call `load`: that may abort the process.
    */
   inspect(damaged: (what: string) => void): AsyncIterable<number>
+  /** Releases the memory that `load` used. Wait for it after a load, before the first commit. */
+  releaseMemory(): Promise<void>
   commit(batch: StoreBatch, options: { sync: boolean }): Promise<void>
   /** Bytes on the disk now; 0 for a store without a disk. */
   sizeBytes(): Promise<number>

@@ -57,10 +57,11 @@ export function storeContract(
       assert.deepEqual(await contentOf(store), [])
     })
 
-    it('is the same store after a load', async () => {
+    it('is the same store after it has released the memory of a load', async () => {
       await store.commit(put(['a', 'one'], ['b', 'two']), { sync: true })
       await reopen()
       const content = await contentOf(store)
+      await store.releaseMemory()
       assert.deepEqual(await contentOf(store), content)
       await store.commit(put(['b', 'three']), { sync: true })
       await reopen()

@@ -13,6 +13,7 @@ import { dataWith, engineOptions } from '../support/driver.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { NOW } from '../support/status-fixture.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
+import { turns } from '../support/turns.ts'
 
 function optionsOf({ map, hash, local }: Cluster): EngineOptions {
   return { ...engineOptions(), map, hash, keyless: local, hasPeers: false }
@@ -58,9 +59,12 @@ describe('reading the map from its store', () => {
     )
   })
 
-  it('leaves an intact store as it is', async () => {
+  it('leaves an intact store as it is, and frees the memory of the reading', async () => {
     const data = await dataWith(['a', 'b'])
+    let isFreed = false
+    data.store.releaseMemory = () => turns().then(() => void (isFreed = true))
     const { engine, loss } = await load(data)
+    assert.ok(isFreed)
     await loadEngine(data, engineOptions(), log.logger, engine)
     assert.deepEqual([engine.replica.keys, loss, data.kept, log.text()], [2, undefined, [], ''])
   })

@@ -59,13 +59,10 @@ class Failing implements DataDirectory {
     const fails = this.failNext
     this.failNext = false
     const failure = new HearsayError('STORE_FAILED', 'the disk failed')
-    const wasRead = (): void => this.wasRead()
     return {
-      async *load(damaged) {
-        yield* store.load(damaged)
-        wasRead()
-      },
+      load: (damaged) => store.load(damaged),
       inspect: (...args) => store.inspect(...args),
+      releaseMemory: () => store.releaseMemory().then(() => this.wasRead()),
       sizeBytes: () => store.sizeBytes(),
       close: () => store.close(),
       commit: (...args) => (fails ? Promise.reject(failure) : store.commit(...args)),

@@ -4,7 +4,7 @@ import { execFile, spawn, spawnSync } from 'node:child_process'
 import type { ChildProcessByStdio } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtemp, readFile, readdir, rm, symlink } from 'node:fs/promises'
+import { cp, mkdtemp, readFile, readdir, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Readable } from 'node:stream'
@@ -113,7 +113,7 @@ describe('level store', () => {
     assert.equal(logs, 2, 'no kill came when there were two logs')
   })
 
-  describe('a large store that was loaded', () => {
+  describe('a large store whose memory is released', () => {
     beforeEach(async () => {
       const store = await openLevelStore(directory)
       for (let i = 0; i < 10; i++) {
@@ -130,6 +130,8 @@ describe('level store', () => {
       if (process.platform !== 'linux') this.skip()
       const store = await openLevelStore(directory)
       await contentOf(store)
+      assert.ok((await tablesResidentKiB(directory)) > 4096, 'there is nothing to release')
+      await store.releaseMemory()
       const kept = await tablesResidentKiB(directory)
       assert.ok(kept < 1024, `${kept} KiB`)
       const child = spawnSync(process.execPath, [CHILD, 'write', directory], { encoding: 'utf8' })
@@ -139,6 +141,19 @@ describe('level store', () => {
       const again = await openLevelStore(directory)
       assert.equal((await contentOf(again)).length, 2561)
       await again.close()
+    })
+
+    it('is refused if another process has changed it meanwhile', async () => {
+      const copy = path.join(parent, 'copy')
+      await cp(directory, copy, { recursive: true })
+      const store = await openLevelStore(copy)
+      const other = await openLevelStore(directory)
+      await other.commit(put(['x', 'y']), { sync: true })
+      await other.close()
+      await rm(copy, { recursive: true })
+      await cp(directory, copy, { recursive: true })
+      await assert.rejects(store.releaseMemory(), isCode('DATA_DIR_LOCKED', 'another process'))
+      await store.close()
     })
   })
 

@@ -23,14 +23,10 @@ function tablesOf(level: ClassicLevel): Map<number, number> {
 const sorted = (tables: Map<number, number>): [number, number][] =>
   [...tables].toSorted(([a], [b]) => a - b)
 
-function sizesIn(manifest: Buffer): Map<number, number> {
-  return new Map([...tablesIn(manifest)].map(([number, { size }]) => [number, size]))
-}
-
 /** Undefined if it is damaged. */
 function listIn(manifest: Buffer): string | undefined {
   try {
-    return JSON.stringify(sorted(sizesIn(manifest)))
+    return JSON.stringify(sorted(tablesIn(manifest)))
   } catch {
     return undefined
   }
@@ -40,7 +36,7 @@ function listIn(manifest: Buffer): string | undefined {
 function listsOfPrefixes(manifest: Buffer): Set<string> {
   const lists = new Set<string>()
   for (let length = 0; length < manifest.length + STEP; length += STEP) {
-    lists.add(JSON.stringify(sorted(sizesIn(manifest.subarray(0, length)))))
+    lists.add(JSON.stringify(sorted(tablesIn(manifest.subarray(0, length)))))
   }
   return lists
 }
@@ -71,7 +67,7 @@ describe('manifest', () => {
   it('lists the tables that LevelDB has', () => {
     assert.ok(manifest.length > 2 * 32 * KiB, `${manifest.length} bytes`)
     assert.ok(tables.size > 0)
-    assert.deepEqual(sorted(sizesIn(manifest)), sorted(tables))
+    assert.deepEqual(sorted(tablesIn(manifest)), sorted(tables))
   })
 
   it('lists the tables of an earlier moment if it is incomplete', () => {
@@ -146,7 +142,7 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
     'space that was never written': [filler(100), Buffer.alloc(100), five],
   }
   for (const [what, parts] of Object.entries(withTableFive)) {
-    it(`may have ${what}`, () => assert.deepEqual([...sizesIn(Buffer.concat(parts))], [[5, 100]]))
+    it(`may have ${what}`, () => assert.deepEqual([...tablesIn(Buffer.concat(parts))], [[5, 100]]))
   }
 
   const damaged: Record<string, Buffer[]> = {

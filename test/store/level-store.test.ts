@@ -1,7 +1,9 @@
 /** The durable store while it is open: what it syncs, what it inspects, and what it does when the disk fails. */
 import assert from 'node:assert/strict'
 import {
+  cpSync,
   readFileSync,
+  rmSync,
   statSync,
   symlinkSync,
   truncateSync,
@@ -32,6 +34,11 @@ describe('an open level store', () => {
     const found = { bytes: 0, damage: [] as string[] }
     for await (const bytes of store.inspect((what) => found.damage.push(what))) found.bytes += bytes
     return found
+  }
+
+  async function growTo(bytes: number): Promise<void> {
+    writeFileSync(disk.at('store/ballast'), '')
+    truncateSync(disk.at('store/ballast'), bytes - (await store.sizeBytes()))
   }
 
   it('syncs its directory after a change, until the clock of the disk would show another one', async () => {
@@ -88,7 +95,12 @@ describe('an open level store', () => {
     const closeWhileLoading = async (): Promise<void> => {
       for await (const _slice of store.load(undamaged)) await store.close()
     }
-    for (const use of [closeWhileLoading, inspect, () => commit('a')]) {
+    for (const use of [
+      closeWhileLoading,
+      inspect,
+      () => store.releaseMemory(),
+      () => commit('a'),
+    ]) {
       await assert.rejects(use, isCode('STORE_FAILED', 'is closed'))
     }
   })
@@ -107,34 +119,6 @@ describe('an open level store', () => {
       isCode('STORE_FAILED', 'the disk is full'),
     )
     await (await openLevelStore(disk.at('other'))).close()
-  })
-
-  describe('that has had no commit since its opening', () => {
-    const keys = Array.from({ length: 3000 }, (_, i) => String(1000 + i))
-
-    beforeEach(async () => {
-      await store.commit(put(...keys.map((key): [string, string] => [key, key])), { sync: true })
-      await store.close()
-      store = await openLevelStore(disk.at('store'))
-    })
-
-    it('stops a load when it is closed', async () => {
-      await assert.rejects(
-        async () => {
-          for await (const _slice of store.load(undamaged)) await store.close()
-        },
-        isCode('STORE_FAILED', 'is closed'),
-      )
-    })
-
-    it('reports a block that was damaged after the opening, and returns what follows it', async () => {
-      const table = disk.at('store', files(/ldb$/).sort().at(-1)!)
-      writeFileSync(table, readFileSync(table).fill(0xff, 0, 4), { flag: 'r+' })
-      const damage: string[] = []
-      const content = await contentOf(store, (what) => damage.push(what))
-      assert.deepEqual(damage, ['the checksum of the block at 0 is wrong'])
-      assert.deepEqual(content.at(-1), ['3999', '3999'])
-    })
   })
 
   describe('that is inspected', () => {
@@ -165,6 +149,55 @@ describe('an open level store', () => {
         `${list}: the checksum of the record at 0 is wrong`,
         `${table}: its footer is damaged`,
       ])
+    })
+  })
+
+  describe('that releases its memory', () => {
+    const LARGE = 8 * 1024 * 1024
+
+    it('is opened again only if it is large, and then accepts commits', async () => {
+      await commit('a')
+      await growTo(LARGE - 1)
+      disk.steps(/./)
+      await store.releaseMemory()
+      assert.deepEqual(disk.steps(/^level/), [])
+      await growTo(LARGE)
+      await store.releaseMemory()
+      assert.deepEqual(disk.steps(/^level/), ['level close store', 'level open store'])
+      await commit('b')
+    })
+
+    it('is opened again in the middle of an exclusive load, which returns every record once', async () => {
+      const value = 'v'.repeat(256 * 1024)
+      const keys = Array.from({ length: 300 }, (_, n) => String(1000 + n))
+      await store.commit(put(...keys.map((key): [string, string] => [key, value])), { sync: true })
+      await growTo(20 * LARGE)
+      for (const isExclusive of [false, true]) {
+        disk.steps(/./)
+        const found: string[] = []
+        for await (const slice of store.load(undamaged, { isExclusive })) {
+          found.push(...slice.map(({ key }) => Buffer.from(key).toString()))
+        }
+        assert.deepEqual(found, keys)
+        assert.equal(disk.steps(/^level open/).length, isExclusive ? 1 : 0)
+      }
+    })
+
+    it('says why it cannot be opened again', async () => {
+      await growTo(LARGE)
+      disk.fail(/^level open/, 'ENOSPC')
+      await assert.rejects(store.releaseMemory(), isCode('STORE_FAILED', 'the disk is full'))
+    })
+
+    it('notices that it was replaced while its lock was free', async () => {
+      await (await openLevelStore(disk.at('other'))).close()
+      await commit('a')
+      await growTo(LARGE)
+      disk.before(/^level open/, () => {
+        rmSync(disk.at('store'), { recursive: true })
+        cpSync(disk.at('other'), disk.at('store'), { recursive: true })
+      })
+      await assert.rejects(store.releaseMemory(), isCode('DATA_DIR_LOCKED', 'has changed it'))
     })
   })
 })

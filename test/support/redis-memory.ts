@@ -130,6 +130,7 @@ export class MemoryRedis {
     this.log = new CollectedLog()
     const store = {
       async *load() {},
+      async releaseMemory() {},
       commit: async () => {
         this.commits++
         await this.#heldDisk

@@ -48,7 +48,9 @@ export async function loadEngine(
 ): Promise<{ engine: Engine; loss: Loss | undefined }> {
   const loader = new Loader(options.hash)
   const guard = new LoadGuard(data.path)
-  for await (const records of data.store.load((what) => loader.damaged(what))) {
+  // Later, a backup or a check may be reading the store, too.
+  const isExclusive = memory === undefined
+  for await (const records of data.store.load((what) => loader.damaged(what), { isExclusive })) {
     loader.add(records)
     guard.check()
   }
@@ -68,6 +70,7 @@ export async function loadEngine(
     return { engine: new Engine(options, memory.replica, memory.meta, now), loss: undefined }
   }
   if (loaded.damage.length === 0) {
+    await data.store.releaseMemory()
     if (map === undefined) {
       if (!data.isNew && options.isFirstJoin !== true)
         log.warn({ code: 'STORE_MISSING' }, missing(data.path))

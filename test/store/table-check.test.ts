@@ -4,7 +4,7 @@ import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { openLevelStore } from '../../src/store/level-store.ts'
-import { tableFault } from '../../src/store/level-table.ts'
+import { tableFault } from '../../src/store/table-check.ts'
 import { put } from '../contract/store-model.ts'
 
 const FOOTER_BYTES = 48
