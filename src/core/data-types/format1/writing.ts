@@ -189,7 +189,8 @@ export function setExpiry(
   until: number,
   progress: Progress,
 ): boolean {
-  if (kindOf(txn, key, txn.wall) === undefined) return false
+  // If it has begun, the key was there, and may have reached its new end since.
+  if (kindOf(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
     for (const item of visible(txn, key)) renew(txn, key, item, { expiry: until })
     return true
