@@ -17,8 +17,8 @@ import type { WriteTransaction } from '../write/transaction.ts'
 export type Until = number | 'keep'
 
 /**
- * SET: a register that replaces everything, also what has expired (E4). It is written first, and hides the rest of a large hash or
- * set.
+ * SET: a register that replaces everything, also what has expired (E4). It is written first, and hides the rest of a large
+ * collection. With a TTL it is written last: after a crash between the commits, that rest would show again when the string expires.
  */
 export function setString(
   txn: WriteTransaction,
@@ -27,6 +27,12 @@ export function setString(
   until: Until,
   progress: Progress,
 ): void {
+  if (txn.format > 1 && txn.hasKinds && until !== 0 && until !== 'keep') {
+    txn.checkValue(value)
+    clearCells(txn, key)
+    progress.written = replaceString(txn, key, value, until)
+    return
+  }
   progress.written ??= replaceString(txn, key, value, until)
   // In a map of plain strings there is nothing to look for.
   if (!txn.hasKinds) return
