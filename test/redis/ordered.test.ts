@@ -67,15 +67,15 @@ describe('sorted sets, lists and float counters of a daemon', () => {
       ZINCRBY z 1 b; RPUSH l c; TTL z                 "1"; :1; :-1`,
   })
 
-  it('write very many parts in several commits', async () => {
+  it('change very many parts in several commits', async () => {
     const client = redis.client()
     const all = numbers(2500)
     const reversed = `*[${all.map((at) => `"${2499 - at}"`).join(' ')}]`
+    const fill = `ZADD z ${all.map((at) => `${at} m${at}`).join(' ')}; LPUSH l ${all.join(' ')}`
+    assert.equal(await client.say(fill), ':2500; :2500')
     for (const [line, expected] of [
-      [`ZADD z ${all.map((at) => `${at} m${at}`).join(' ')}`, ':2500'],
       ['ZUNIONSTORE z 2 z z; ZSCORE z m2499', ':2500; "4998"'],
       ['ZREMRANGEBYSCORE z 2 +inf; ZRANGE z 0 -1', ':2499; *["m0"]'],
-      [`LPUSH l ${all.join(' ')}`, ':2500'],
       ['RENAME l m; LRANGE m 0 -1', `+OK; ${reversed}`],
       ['LPOP m 9999; EXISTS m', `${reversed}; :0`],
     ] as const) {

@@ -16,15 +16,7 @@ import { SYNTAX, wrongNumber } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { read, write } from '../command.ts'
 import type { Commands, WriteCommand } from '../command.ts'
-import {
-  inSteps,
-  notifyRemoval,
-  popCount,
-  popping,
-  poppingFirst,
-  ranksAt,
-  sliceOf,
-} from './ranks.ts'
+import { notifyRemoval, popCount, popping, poppingFirst, ranksAt, sliceOf } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 
 const valueOf = (view: ReadView, key: string, part: Ranked): Uint8Array =>
@@ -36,13 +28,9 @@ const TAIL: PopEnd<Uint8Array> = { kind: 'list', isLast: true, event: 'rpop', re
 function push(end: End, { needsKey = false } = {}): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.target(1)
-    let length = 0
-    const pushAll = inSteps(args.all.slice(2), (txn, values) => {
-      length = pushElements(txn, key, end, values)
-    })
     return (txn) => {
-      if (needsKey && length === 0 && !isKind(txn, key, 'list')) return 0
-      pushAll(txn)
+      if (needsKey && !isKind(txn, key, 'list')) return 0
+      const length = pushElements(txn, key, end, args.all.slice(2))
       notify(end === 'left' ? 'lpush' : 'rpush', key)
       return length
     }

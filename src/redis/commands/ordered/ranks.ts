@@ -50,21 +50,6 @@ export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number
   return ranks.slice(start, end)
 }
 
-/** Writes all items, some at a time. Called again if it throws `Unfinished`. */
-export function inSteps<T>(
-  items: readonly T[],
-  step: (txn: WriteTransaction, some: readonly T[]) => void,
-): (txn: WriteTransaction) => void {
-  let at = 0
-  return (txn) => {
-    while (at < items.length) {
-      step(txn, items.slice(at, at + STEP))
-      at += STEP
-      if (at < items.length && txn.isFull) throw new Unfinished()
-    }
-  }
-}
-
 /** After a removal. A collection ends with its last part. */
 export function notifyRemoval(txn: ReadView, notify: Notify, event: string, key: string): void {
   notify(event, key)

@@ -18,15 +18,7 @@ import type { Arguments } from '../arguments.ts'
 import { COUNT_OUT_OF_RANGE, DRAWN_MAX, scanEntries } from '../collections.ts'
 import { read, scanCommand, write } from '../command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from '../command.ts'
-import {
-  inSteps,
-  notifyRemoval,
-  PART_BYTES,
-  popCount,
-  popping,
-  poppingFirst,
-  ranksAt,
-} from './ranks.ts'
+import { notifyRemoval, PART_BYTES, popCount, popping, poppingFirst, ranksAt } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 import { membersReply, pairOf, scoreArgument, scoreReply } from './scores.ts'
 
@@ -66,18 +58,15 @@ function scoreIn(view: ReadView, key: string, member: string): number | undefine
 function adding(key: string, { flags, members }: Addition, notify: Notify): Write {
   const keep = flags.has('GT') ? 'greater' : flags.has('LT') ? 'less' : undefined
   const isConditional = flags.has('NX') || flags.has('XX')
-  let added = 0
-  let changed = 0
-  const addAll = inSteps(members, (txn, some) => {
-    for (const { field, score } of some) {
+  return (txn) => {
+    let added = 0
+    let changed = 0
+    for (const { field, score } of members) {
       if (isConditional && (scoreIn(txn, key, field) === undefined) === flags.has('XX')) continue
       const { before, after } = setScore(txn, key, field, score, keep)
       if (before === undefined) added++
       if (before !== after) changed++
     }
-  })
-  return (txn) => {
-    addAll(txn)
     notify(changed > 0 ? 'zadd' : undefined, key)
     return flags.has('CH') ? changed : added
   }
@@ -108,12 +97,10 @@ function zadd(arity: number, ...implied: string[]): WriteCommand {
 
 function zrem(args: Arguments, notify: Notify): Write {
   const key = args.target(1)
-  let removed = 0
-  const removeAll = inSteps(args.texts(2), (txn, members) => {
-    for (const member of members) if (removeCell(txn, key, 'score', member)) removed++
-  })
+  const members = args.texts(2)
   return (txn) => {
-    removeAll(txn)
+    let removed = 0
+    for (const member of members) if (removeCell(txn, key, 'score', member)) removed++
     if (removed > 0) notifyRemoval(txn, notify, 'zrem', key)
     return removed
   }
