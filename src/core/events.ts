@@ -11,7 +11,7 @@ import type {
   Target,
 } from './answers.ts'
 import type { WatchPosition } from './map/change-log/missed.ts'
-import type { Command } from './data-types/write/transaction.ts'
+import type { WriteRequest } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/records/raw-batch.ts'
 import type { Receipt } from './anti-entropy/receipt.ts'
@@ -23,20 +23,10 @@ import type { Delta } from './map/delta.ts'
 export type CoreEvent =
   /** A timer that the shell set for `Engine.deadline` has fired. */
   | { type: 'tick' }
-  /** Writes and commands with the same `stream` apply in their order, even if one takes several commits. */
+  /** Puts and deletes as data, applied atomically; answered by `written`. */
   | { type: 'write'; id: number; mutations: LocalMutation[]; stream?: object | undefined }
-  /**
-   * Any write of a client, as one atomic step; answered by `commanded`. `isWhole`: these are several
-   * commands that are applied atomically.
-   */
-  | {
-      type: 'command'
-      id: number
-      run: Command<unknown>
-      bytes: number
-      isWhole: boolean
-      stream?: object | undefined
-    }
+  /** Any write of a client; answered by `commanded`. */
+  | ({ type: 'command'; id: number } & WriteRequest)
   /** A client reads. It is enough to report this every 100 ms. It only changes who is served first. */
   | { type: 'read' }
   | { type: 'committed' }

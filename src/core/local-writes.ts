@@ -14,13 +14,14 @@ import { attempt } from './data-types/write/attempt.ts'
 import type { Attempt } from './data-types/write/attempt.ts'
 import { Operations } from './data-types/write/operations.ts'
 import type { LocalMutation } from './data-types/write/put-delete.ts'
-import type { Command, Mutated } from './data-types/write/transaction.ts'
+import type { Command, Mutated, WriteRequest } from './data-types/write/transaction.ts'
 import type { Change } from './map/change.ts'
 import type { Replica } from './map/replica.ts'
 import type { Now } from './now.ts'
 import type { EngineOptions } from './settings.ts'
 import { barrier, MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { Work } from './work.ts'
+import { WriteLocks } from './write-locks.ts'
 
 /**
  * An actor id has 8 random bytes and 8 bytes that name the peer. The random ones come first: the first byte decides the
@@ -48,15 +49,8 @@ interface LocalWritesHost {
   broadcast(deltas: readonly Delta[]): void
 }
 
-interface Request {
-  run: Command<unknown>
-  bytes: number
-  isWhole: boolean
-  stream?: object | undefined
-}
-
 /** A command from its arrival until its answer. */
-interface Write extends Request {
+interface Write extends WriteRequest {
   /** What it has done in its commits so far. */
   mutated: Mutated | undefined
   finish(outcome: CommandOutcome): void
@@ -74,8 +68,7 @@ export class LocalWrites {
   #isExclusive = false
   /** Writes that wait for a commit, or are in one. */
   #submitted = 0
-  /** By stream: its write that takes several commits, and then its later writes, which wait for the end of that one. */
-  readonly #blocked = new Map<object, Write[]>()
+  readonly #locks = new WriteLocks<Write>()
 
   constructor(host: LocalWritesHost) {
     this.#host = host
@@ -86,7 +79,7 @@ export class LocalWrites {
   }
 
   /** One command, or several that are applied atomically (`isWhole`). */
-  command(id: number, request: Request): void {
+  command(id: number, request: WriteRequest): void {
     this.#accept(request, (outcome) => this.#host.emit({ type: 'commanded', id, outcome }))
   }
 
@@ -97,8 +90,7 @@ export class LocalWrites {
     const operations = new Operations(mutations)
     const refusal = operations.refusal(this.#host.options.settings.limits)
     if (refusal !== undefined) return answer({ ok: false, refusal })
-    const { run, bytes, isWhole } = operations
-    this.#accept({ run, bytes, isWhole, stream }, (done) =>
+    this.#accept(operations.request(stream), (done) =>
       answer(done.ok ? { ok: true, results: operations.results(done) } : done),
     )
   }
@@ -138,11 +130,14 @@ export class LocalWrites {
     }
   }
 
-  #accept({ run, bytes: size, isWhole, stream }: Request, finish: Write['finish']): void {
+  #accept(
+    { run, bytes: size, isWhole, stream, keys }: WriteRequest,
+    finish: Write['finish'],
+  ): void {
     const bytes = size + MUTATION_OVERHEAD_BYTES
     const refusal = this.#refuse(bytes)
     if (refusal !== undefined) return finish({ ok: false, refusal })
-    const write = { run, bytes, isWhole, stream, mutated: undefined, finish }
+    const write = { run, bytes, isWhole, stream, keys, mutated: undefined, finish }
     const waits =
       this.#isExclusive || this.#held.length > 0 || this.#host.waitsForMemory(this.#bytes + bytes)
     if (!waits) return this.#submit(write)
@@ -187,10 +182,10 @@ export class LocalWrites {
       bytes: write.bytes,
       durable: true,
       run: (change) => {
-        isBlocked = this.#waitsForStream(write)
+        isBlocked = this.#locks.waits(write)
         if (isBlocked) return
         part = this.#attempt(change, write)
-        if ('isDone' in part && !part.isDone) this.#blockStream(write)
+        if ('isDone' in part && !part.isDone) this.#locks.acquire(write)
       },
       done: (committed) => {
         this.#bytes -= write.bytes
@@ -214,24 +209,9 @@ export class LocalWrites {
   }
 
   #finish(write: Write, outcome: CommandOutcome): void {
-    const line = write.stream && this.#blocked.get(write.stream)
-    if (line?.[0] === write) {
-      this.#blocked.delete(write.stream!)
-      this.#host.submitFirst(line.slice(1).map((next) => this.#work(next)))
-    }
+    const waiting = this.#locks.release(write)
+    if (waiting !== undefined) this.#host.submitFirst(waiting.map((next) => this.#work(next)))
     write.finish(outcome)
-  }
-
-  #blockStream(write: Write): void {
-    const { stream } = write
-    if (stream !== undefined && !this.#blocked.has(stream)) this.#blocked.set(stream, [write])
-  }
-
-  #waitsForStream(write: Write): boolean {
-    const line = write.stream && this.#blocked.get(write.stream)
-    if (line === undefined || line[0] === write) return false
-    line.push(write)
-    return true
   }
 
   #attempt(change: Change, { run, isWhole }: Write): Attempt<unknown> {
@@ -284,7 +264,7 @@ export class LocalWrites {
 function ownWrite<T>(run: Command<T>, done?: (value: T | undefined) => void): Write {
   // The value is what `run` has returned.
   const finish: Write['finish'] = (outcome) => done?.(outcome.ok ? (outcome.value as T) : undefined)
-  return { run, bytes: 0, isWhole: false, stream: undefined, mutated: undefined, finish }
+  return { run, bytes: 0, isWhole: false, mutated: undefined, finish }
 }
 
 function mutatedBy(

@@ -164,10 +164,10 @@ describe('writes of clients', () => {
     await write(HSET, { op: 'sadd', key: utf8('a set'), member: utf8('four') })
     await write(COUNT)
     assert.deepEqual(
-      command.mock.calls.map((call) => call.arguments[1]),
+      command.mock.calls.map(({ arguments: [, request] }) => [request?.bytes, request?.isWhole]),
       [
-        { bytes: 12 + MUTATION_OVERHEAD_BYTES, isWhole: true, stream: undefined },
-        { bytes: 5, isWhole: false, stream: undefined },
+        [12 + MUTATION_OVERHEAD_BYTES, true],
+        [5, false],
       ],
     )
   })

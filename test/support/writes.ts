@@ -15,7 +15,8 @@ export async function writeTo(
   mutations: readonly LocalMutation[],
 ): Promise<LocalResult[]> {
   const operations = new Operations(mutations)
-  return operations.results(await driver.command(operations.run, operations))
+  const request = operations.request()
+  return operations.results(await driver.command(request.run, request))
 }
 
 /** Adds one atomic write to a change. */
@@ -29,7 +30,10 @@ export function applyWrite(
 ): { results: LocalResult[]; deltas: readonly Delta[] } | Refusal {
   const operations = new Operations(mutations)
   const clock = { wall, latest: wall, clockInDoubt: false }
-  const done = attempt({ ...clock, change, writer, hash, limits, isWhole: true }, operations.run)
+  const done = attempt(
+    { ...clock, change, writer, hash, limits, isWhole: true },
+    operations.request().run,
+  )
   if ('refusal' in done) return done.refusal
   const { deltas, removed } = done
   return { results: operations.results({ dots: deltas.map(({ dot }) => dot), removed }), deltas }

@@ -1,4 +1,8 @@
-/** The source of this run's dots. */
+/**
+ * The source of this run's dots.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
 import type { ActorId } from './bytes.ts'
 
 export interface Writer {

@@ -24,10 +24,8 @@ export async function writeAll(
   const operations = new Operations(local)
   const refusal = operations.refusal(limits)
   if (refusal !== undefined) throw new HearsayError(refusal.code, refusal.message)
-  const { run, bytes, isWhole } = operations
-  const done = await waits.tokens.inTurn(local, stream, () =>
-    driver.command(run, { bytes, isWhole, stream }),
-  )
+  const request = operations.request(stream)
+  const done = await waits.tokens.inTurn(local, stream, () => driver.command(request.run, request))
   const target = { dots: done.dots, gone: done.removed }
   return operations.results(done).map((result, index) => {
     const written = writtenView(local[index]!.key, result)

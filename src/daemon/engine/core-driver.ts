@@ -149,10 +149,7 @@ export class CoreDriver {
     return this.map
   }
 
-  /**
-   * One step on the data types (`core/data-types/`), after all that was written before it; `isWhole`: several that
-   * are applied atomically. `bytes` is what its keys and values take while it waits.
-   */
+  /** One step on the data types (`core/data-types/`), after all that was written before it. */
   command<T>(run: Command<T>, options: CommandOptions = {}): Promise<Commanded<T>> {
     return this.#requests.command(run, options)
   }
@@ -219,6 +216,9 @@ export class CoreDriver {
         return transport.disconnect(effect.peer, effect.reason, effect.retryMs)
       case 'commanded':
         return this.#requests.done(effect)
+      case 'written':
+        // A daemon sends only commands.
+        return undefined
       case 'greeted':
       case 'repaired':
       case 'convergence':

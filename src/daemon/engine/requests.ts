@@ -2,7 +2,7 @@
 import type { Answer, Question } from '../../core/asking.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
-import type { Command } from '../../core/data-types/index.ts'
+import type { Command, WriteRequest } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { HearsayError } from '../../errors.ts'
 
@@ -23,11 +23,7 @@ export interface RequestsHost {
   refused(refusal: Refusal): HearsayError
 }
 
-export interface CommandOptions {
-  bytes?: number
-  isWhole?: boolean
-  stream?: object | undefined
-}
+export type CommandOptions = Partial<Omit<WriteRequest, 'run'>>
 
 interface Waiting<R> {
   take(reply: R): void
@@ -54,7 +50,7 @@ export class Requests {
 
   command<T>(
     run: Command<T>,
-    { bytes = 0, isWhole = false, stream }: CommandOptions,
+    { bytes = 0, isWhole = false, stream, keys }: CommandOptions,
   ): Promise<Commanded<T>> {
     return new Promise((resolve, reject) => {
       if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
@@ -75,7 +71,7 @@ export class Requests {
         }
       }
       const id = this.#waitForWrite({ take, fail: reject })
-      this.#host.write({ type: 'command', id, run: refusing, bytes, isWhole, stream })
+      this.#host.write({ type: 'command', id, run: refusing, bytes, isWhole, stream, keys })
     })
   }
 

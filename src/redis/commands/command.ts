@@ -3,6 +3,7 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Daemon } from '../../api/daemon.ts'
 import type { AccessEvents } from '../pubsub/access-events.ts'
 import type { Arguments } from './arguments.ts'
+import type { KeySpec } from './keys.ts'
 import type { Cursors } from '../db/cursors.ts'
 import type { KeyspaceEvents, Notify } from '../pubsub/keyspace-events.ts'
 import type { IndexedView } from '../db/read-view.ts'
@@ -94,13 +95,9 @@ export interface Caller {
   setReplies(mode: 'ON' | 'OFF' | 'SKIP'): void
 }
 
-interface Common {
+interface Common extends KeySpec {
   /** Counted as in Redis: including the command's own name; a negative number means at least this many. */
   readonly arity: number
-  /** Positions of its keys: the first, the last (negative: from the end), and the step. */
-  readonly keys: readonly [first: number, last: number, step: number]
-  /** Position of a word that says how many further keys follow it. */
-  readonly keyCountAt?: number
 }
 
 export interface ReadCommand extends Common {

@@ -12,6 +12,7 @@ import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
 import type { Call } from '../monitoring/command-stats.ts'
 import { hasArity } from '../commands/command.ts'
+import { keysOf } from '../commands/keys.ts'
 import type { Command, ScanCommand, ScriptCommand } from '../commands/command.ts'
 import type { ServerState } from '../server-state.ts'
 import { failureOrThrow } from './failures.ts'
@@ -315,7 +316,9 @@ function commit(client: Client): Reply | Promise<Reply> {
       return reply
     })
   }
-  return client.writes.whole(run, bytes).then((value) => {
+  const keys = (): string[] =>
+    queue.flatMap(({ command, args }) => keysOf(command, new Arguments(args, database)))
+  return client.writes.whole(run, bytes, keys).then((value) => {
     transaction.release()
     const isDone = !(value instanceof Failure)
     if (isDone) write.done()
@@ -333,11 +336,12 @@ async function runScript(client: Client, command: ScriptCommand, args: Arguments
   const events = client.shared.events.begin()
   let write: AtomicWrite
   let reply: Reply = null
-  const refusal = await client.writes.whole((txn) => {
+  const run = (txn: WriteTransaction): null => {
     write = new AtomicWrite(client, txn, events.notify)
     reply = orFailure(() => reserveReply(txn, evaluate(write, command, args)))
     return null
-  }, args.bytesOfAll)
+  }
+  const refusal = await client.writes.whole(run, args.bytesOfAll, () => keysOf(command, args))
   if (refusal === null) write!.done()
   events.end(refusal === null)
   if (refusal !== null) return refusal

@@ -1,6 +1,7 @@
 /** Commands of a client that wait for a commit: writes, and reads that must see them. */
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from '../commands/arguments.ts'
+import { keysOf } from '../commands/keys.ts'
 import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/command.ts'
 import { Creations } from '../pubsub/creations.ts'
 import type { PendingEvents } from '../pubsub/keyspace-events.ts'
@@ -46,6 +47,10 @@ export class PendingWrite implements Pending {
     return this.#args.bytesOfAll
   }
 
+  keys(): string[] {
+    return keysOf(this.#command, this.#args)
+  }
+
   run(txn: WriteTransaction): Reply {
     return this.#write(txn)
   }
@@ -79,6 +84,10 @@ export class PendingRead implements Pending {
 
   get bytes(): number {
     return this.#args.bytesOfAll
+  }
+
+  keys(): string[] {
+    return keysOf(this.#command, this.#args)
   }
 
   run(txn: WriteTransaction): Reply {

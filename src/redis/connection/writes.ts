@@ -5,7 +5,7 @@
  * If one of them is refused halfway, the transaction is rolled back, and each of them gets its own transaction.
  */
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
-import type { Command, WriteTransaction } from '../../core/data-types/index.ts'
+import type { Command, WriteRequest, WriteTransaction } from '../../core/data-types/index.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
 import type { Dot } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
@@ -17,6 +17,7 @@ import type { Failure, Reply } from '../resp/reply.ts'
 export interface Pending {
   /** Memory of its words while it waits. */
   readonly bytes: number
+  keys(): string[]
   run(txn: WriteTransaction): Reply
   /** Forgets what it has done, because that was not kept. */
   reset(): void
@@ -46,22 +47,26 @@ export class Writes {
     if (this.#pending.length === 0) return
     const together = new Together(this.#pending)
     this.#pending = []
-    void this.#submit((txn) => together.run(txn), together.bytes, false).then((refusal) =>
+    const options = { bytes: together.bytes, isWhole: false, keys: () => together.keys() }
+    void this.#submit((txn) => together.run(txn), options).then((refusal) =>
       together.answer(refusal),
     )
   }
 
   /** Atomic. */
-  async whole(run: Command<Reply>, bytes: number): Promise<Reply> {
+  async whole(run: Command<Reply>, bytes: number, keys: () => string[]): Promise<Reply> {
     this.#send()
     let reply: Reply = null
-    const refusal = await this.#submit((txn) => (reply = run(txn)), bytes, true)
+    const refusal = await this.#submit((txn) => (reply = run(txn)), { bytes, isWhole: true, keys })
     return refusal ?? reply
   }
 
   /** Never rejects for anything that a client can do: a refusal is an answer. */
-  #submit(run: Command<unknown>, bytes: number, isWhole: boolean): Promise<Failure | undefined> {
-    return this.#map.command(run, { bytes, isWhole, stream: this }).then(
+  #submit(
+    run: Command<unknown>,
+    { bytes, isWhole, keys }: Omit<WriteRequest, 'run'>,
+  ): Promise<Failure | undefined> {
+    return this.#map.command(run, { bytes, isWhole, keys, stream: this }).then(
       ({ dots, removed }) => {
         this.#done(dots, removed)
         return undefined
@@ -90,6 +95,10 @@ class Together {
     let bytes = (this.#all.length - 1) * MUTATION_OVERHEAD_BYTES
     for (const one of this.#all) bytes += one.bytes
     return bytes
+  }
+
+  keys(): string[] {
+    return this.#all.flatMap((one) => one.keys())
   }
 
   run(txn: WriteTransaction): void {

@@ -1,4 +1,6 @@
 /** What INFO counts, since the start of the daemon. */
+import { keyPositions } from '../commands/keys.ts'
+import type { KeySpec } from '../commands/keys.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import { CommandStats } from './command-stats.ts'
 import type { IndexedView } from '../db/read-view.ts'
@@ -6,25 +8,8 @@ import type { Reply } from '../resp/reply.ts'
 import { isThere } from '../db/values.ts'
 
 /** What is needed of a `ReadCommand`. */
-interface Read {
-  readonly keys: readonly [first: number, last: number, step: number]
-  readonly keyCountAt?: number
+interface Read extends KeySpec {
   readonly run: (view: IndexedView, args: Arguments) => Reply
-}
-
-export function keyPositions(
-  { keys: [first, last, step], keyCountAt }: Pick<Read, 'keys' | 'keyCountAt'>,
-  args: Arguments,
-): number[] {
-  const positions: number[] = []
-  const end = last < 0 ? args.length + last : last
-  if (first > 0) for (let at = first; at <= end; at += step) positions.push(at)
-  if (keyCountAt === undefined) return positions
-  const lastCounted = keyCountAt + Number(args.text(keyCountAt))
-  // Then the command fails, and reads no key.
-  if (lastCounted >= args.length) return positions
-  for (let at = keyCountAt + 1; at <= lastCounted; at++) positions.push(at)
-  return positions
 }
 
 /** Keys that reading commands found, and did not find. */

@@ -1,7 +1,7 @@
 /** Finds the keys that writes create, where that matters: for the event `new`, and for SET NX. */
 import type { Arguments } from '../commands/arguments.ts'
 import type { Shared, Write, WriteCommand } from '../commands/command.ts'
-import { keyPositions } from '../monitoring/stats.ts'
+import { keyPositions } from '../commands/keys.ts'
 import { STRINGS } from '../commands/strings.ts'
 import { isThere } from '../db/values.ts'
 

@@ -6,7 +6,7 @@ import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 function script(given: ScriptCommand['given'], { isReadOnly = false } = {}): ScriptCommand {
-  return { does: 'script', arity: -3, keys: [0, 0, 0], given, isReadOnly }
+  return { does: 'script', arity: -3, keys: [0, 0, 0], keyCountAt: 2, given, isReadOnly }
 }
 
 function flush({ shared }: Caller, args: Arguments): Reply {

@@ -304,7 +304,7 @@ describe('a key that has expired', () => {
       fleet.pass(1.1 * MINUTE_MS)
       const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
       const write = new Operations([observed ? { ...put, observed } : put])
-      fleet.command(node, write.run)
+      fleet.command(node, write.request().run)
       fleet.pass(1_000)
       const [{ actor, counter }] = node.live.replica.siblings(KEY) as [Item]
       assert.deepEqual(write.results({ dots: [], removed: [] })[0]?.dot, { actor, counter })
@@ -332,7 +332,7 @@ describe('a key that has expired', () => {
     fleet.command(node, (txn) => setString(txn, KEY, Buffer.from('x'), until, {}))
     fleet.pass(1_000)
     const observed = node.live.replica.siblings(KEY)
-    fleet.command(node, new Operations([{ op: 'delete', key: KEY, observed }]).run)
+    fleet.command(node, new Operations([{ op: 'delete', key: KEY, observed }]).request().run)
     fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(2 * MINUTE_MS)
     assert.deepEqual(membersOf(fleet, node), ['new'])

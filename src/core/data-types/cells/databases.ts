@@ -23,3 +23,8 @@ export function databaseOf(key: string): number {
 export function isOfDatabase(database: number, key: string): boolean {
   return database === 0 ? !isCell(key) : key.startsWith(prefixOf(database))
 }
+
+/** The name that clients use for a key of the core. */
+export function nameInDatabase(key: string): string {
+  return key.startsWith(DATABASES) ? key.slice(DATABASES.length + 1) : key
+}

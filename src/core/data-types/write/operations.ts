@@ -14,7 +14,7 @@ import type { Progress } from './key-writes.ts'
 import { putOrDelete } from './put-delete.ts'
 import type { LocalMutation } from './put-delete.ts'
 import { RefusedWrite } from './transaction.ts'
-import type { Mutated, WriteTransaction } from './transaction.ts'
+import type { Mutated, WriteRequest, WriteTransaction } from './transaction.ts'
 
 export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
 
@@ -38,18 +38,25 @@ interface Done {
 
 /** Several are atomic: if one of them is refused, all are. One alone may take several commits. */
 export class Operations {
-  readonly isWhole: boolean
-  /** Of its keys and values, while it waits for the disk. */
-  readonly bytes: number
   readonly #all: readonly LocalOperation[]
   readonly #done: Done[] = []
   #progress: Progress = {}
 
   constructor(all: readonly LocalOperation[]) {
     this.#all = all
-    this.isWhole = all.length > 1
-    this.bytes = (all.length - 1) * MUTATION_OVERHEAD_BYTES
-    for (const one of all) this.bytes += bytesOf(one)
+  }
+
+  /** For the queue of local writes. */
+  request(stream?: object): WriteRequest<void> {
+    const all = this.#all
+    let bytes = (all.length - 1) * MUTATION_OVERHEAD_BYTES
+    for (const one of all) bytes += bytesOf(one)
+    const keys = (): string[] => all.map(({ key }) => key)
+    return { run: (txn) => this.run(txn), bytes, isWhole: this.#isWhole, stream, keys }
+  }
+
+  get #isWhole(): boolean {
+    return this.#all.length > 1
   }
 
   /** The checks that do not read the map, so that the caller need not wait for a commit. */
@@ -61,7 +68,7 @@ export class Operations {
     return undefined
   }
 
-  readonly run = (txn: WriteTransaction): void => {
+  run(txn: WriteTransaction): void {
     try {
       while (this.#done.length < this.#all.length) this.#runNext(txn)
     } catch (error) {
@@ -88,7 +95,7 @@ export class Operations {
       progress,
       held,
       outcome,
-      mutated: this.isWhole ? txn.since(mark) : undefined,
+      mutated: this.#isWhole ? txn.since(mark) : undefined,
     })
     this.#progress = {}
   }
@@ -106,7 +113,7 @@ export class Operations {
   }
 
   #numbered(refusal: Refusal, at: number): Refusal {
-    if (!this.isWhole) return refusal
+    if (!this.#isWhole) return refusal
     return { ...refusal, message: `write ${at + 1} of ${this.#all.length}: ${refusal.message}` }
   }
 }

@@ -71,6 +71,19 @@ export class Again extends Error {}
 /** Called again if it throws `Unfinished`, so it must keep its state outside of this function. */
 export type Command<T> = (txn: WriteTransaction) => T
 
+/** A client's command, and what the queue of local writes must know of it. */
+export interface WriteRequest<T = unknown> {
+  run: Command<T>
+  /** What its keys and values take while it waits. */
+  bytes: number
+  /** Whether these are several commands that are applied atomically. */
+  isWhole: boolean
+  /** Requests of one stream apply in their order, even if one takes several commits. */
+  stream?: object | undefined
+  /** The keys that it reads or writes, for `core/write-locks.ts`. */
+  keys?: (() => Iterable<string>) | undefined
+}
+
 export interface TransactionHost {
   change: Change
   writer: Writer
