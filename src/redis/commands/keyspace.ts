@@ -33,7 +33,7 @@ import { isThere, stringAt } from '../db/values.ts'
 const KEY_REPLY_BYTES = 48
 /** Parts that MEMORY USAGE reads. */
 const SAMPLES_MAX = 100
-/** Keys that a flush lists in one step. Other clients write fewer in a commit, so it ends. */
+/** Keys that a flush lists in one step. */
 const LISTED_MAX = 5_000
 
 function typeAt(view: ReadView, key: string): string {
