@@ -383,14 +383,15 @@ export class RunningDaemon implements Daemon {
   }
 
   #closeRedis(): Promise<void> {
-    return (this.#redisClosed ??= this.#redis?.close() ?? Promise.resolve())
+    return (this.#redisClosed ??=
+      this.#redis?.close(() => this.#driver.isWriting) ?? Promise.resolve())
   }
 
   async #stop(): Promise<void> {
     const { data, transport } = this.#parts
     this.#endSearch()
     await this.#checker.stop()
-    await Promise.all([this.#control?.close(), this.#closeRedis()])
+    await Promise.all([this.#control?.close(() => this.#driver.isWriting), this.#closeRedis()])
     this.#watchers.close()
     // A daemon that must not run has nothing to say to its peers.
     if (this.#isStarted && this.#failure === undefined) await this.#drain()

@@ -17,8 +17,8 @@ export async function startHttpSockets(
 ): Promise<ControlServer> {
   const { path: socketPath, ...rights } = config.socket
   const servers: ControlServer[] = []
-  const close = async (): Promise<void> => {
-    await Promise.all(servers.map((server) => server.close()))
+  const close = async (isWriting?: () => boolean): Promise<void> => {
+    await Promise.all(servers.map((server) => server.close(isWriting)))
   }
   try {
     for (const socket of [...extraSocketsOf(config, 'http'), { socketPath, ...rights }]) {

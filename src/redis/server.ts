@@ -56,7 +56,8 @@ export interface RedisServer {
   met(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
   reloadPassword(): void
-  close(): Promise<void>
+  /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
+  close(isWriting?: () => boolean): Promise<void>
 }
 
 /** Throws if the settings ask for something impossible. */
@@ -113,10 +114,11 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     })
   }
   const servers: Server[] = []
-  const close = async (): Promise<void> => {
+  const close = async (isWriting?: () => boolean): Promise<void> => {
     const closed = servers.map((server) => new Promise((resolve) => server.close(resolve)))
     for (const connection of connections.values()) connection.end()
     const forceClose = setTimeout(() => {
+      if (isWriting?.() === true) return void forceClose.refresh()
       for (const socket of [...connections.keys(), ...wires]) socket.destroy()
     }, CLOSE_GRACE_MS)
     await Promise.all(closed)

@@ -117,6 +117,19 @@ describe('the server for Redis clients', () => {
     })
   })
 
+  it('keeps a client whose write is in progress when it closes, however long that takes', async () => {
+    const open = await start()
+    const client = world.client(open.socket!)
+    memory.holdDisk()
+    const reply = client.say('INCR n')
+    while (!memory.driver.isWriting) await memory.settle()
+    const closed = open.close(() => memory.driver.isWriting)
+    await memory.clock.tickAsync(5 * CLOSE_GRACE_MS)
+    memory.releaseDisk()
+    assert.equal(await reply, ':1')
+    await closed
+  })
+
   it('gives a command in progress some time when it closes, and then disconnects', async () => {
     const open = await start()
     const client = world.client(open.socket!)

@@ -60,7 +60,7 @@ export const SCAN_KEYS_MAX = 256
  */
 export const WATCH_HEARTBEAT_MS = 10_000
 
-/** How long a closing server waits for streams to end before it closes them, milliseconds. */
+/** How long a closing server waits for streams to end before it closes them, milliseconds. It waits longer for writes in progress. */
 export const CLOSE_GRACE_MS = 2_000
 
 /** Longest path of a socket, bytes: `sun_path` without its final zero. The kernel would silently shorten a longer one. */

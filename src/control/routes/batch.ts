@@ -18,6 +18,8 @@ import { reserveBody } from '../server/request-body.ts'
 /** Heap for one write, from its line to its answer. */
 const WRITE_HEAP_BYTES = 2_000
 
+export const BATCH_ROUTE = '/v1/batch'
+
 const sent = named('Mutation')
 
 export function batchRoute(app: App, context: ControlContext): void {
@@ -29,7 +31,7 @@ export function batchRoute(app: App, context: ControlContext): void {
     (_request, body, done) => done(null, body),
   )
   app.post(
-    '/v1/batch',
+    BATCH_ROUTE,
     {
       onRequest: (request, reply, done) =>
         done(reserveBody(context, request, reply, LINE_BYTES_MAX)),

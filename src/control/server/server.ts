@@ -34,12 +34,13 @@ import {
   HEADER_BYTES_MAX,
   JSON_BODY_BYTES_MAX,
   REQUESTS_MAX,
+  LINE_BYTES_MAX,
   SNAPSHOT_READ_TIMEOUT_MS,
   VALUE_BYTES_MAX,
   WATCH_HEARTBEAT_MS,
 } from '../format/limits.ts'
 import { readOnlyRefusal } from './read-only.ts'
-import { batchRoute } from '../routes/batch.ts'
+import { BATCH_ROUTE, batchRoute } from '../routes/batch.ts'
 import { convergedRoutes } from '../routes/converged.ts'
 import { keyReadRoute } from '../routes/key-read.ts'
 import { keyWriteRoutes } from '../routes/key-write.ts'
@@ -74,7 +75,8 @@ export interface ControlServerOptions {
 
 export interface ControlServer {
   /** Ends every stream, answers the requests in progress, and removes the socket file. */
-  close(): Promise<void>
+  /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
+  close(isWriting?: () => boolean): Promise<void>
 }
 
 /** Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
@@ -103,12 +105,19 @@ export async function startControlServer(options: ControlServerOptions): Promise
     throw error
   }
   log.info({ socket: socketPath }, `${options.isReadOnly ? 'read-only' : 'control'} socket open`)
-  return { close: () => close(app, context) }
+  return { close: (isWriting) => close(app, context, isWriting) }
 }
 
-async function close(app: FastifyInstance, context: ControlContext): Promise<void> {
+async function close(
+  app: FastifyInstance,
+  context: ControlContext,
+  isWriting?: () => boolean,
+): Promise<void> {
   context.closing = true
-  const forceClose = setTimeout(() => app.server.closeAllConnections(), CLOSE_GRACE_MS)
+  const forceClose = setTimeout(() => {
+    if (isWriting?.() === true) forceClose.refresh()
+    else app.server.closeAllConnections()
+  }, CLOSE_GRACE_MS)
   const closed = app.close()
   context.endStreams()
   await closed
@@ -227,6 +236,10 @@ function sendError(reply: FastifyReply, error: unknown): { status: number } {
 
 function tooLarge(error: unknown, request: FastifyRequest): unknown {
   if ((error as { code?: string }).code !== 'FST_ERR_CTP_BODY_TOO_LARGE') return error
+  if (request.routeOptions.url === BATCH_ROUTE) {
+    const message = `the batch is larger than ${LINE_BYTES_MAX} bytes: send several smaller ones, or use POST /v1/write`
+    return Object.assign(error as Error, { message })
+  }
   if (request.routeOptions.url !== KEY_ROUTE) return error
   return new HearsayError('VALUE_TOO_LARGE', `the value is larger than ${VALUE_BYTES_MAX} bytes`, {
     cause: error,

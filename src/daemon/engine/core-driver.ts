@@ -158,6 +158,11 @@ export class CoreDriver {
     return this.#requests.ask(question)
   }
 
+  /** Whether a client waits for the answer to a write. */
+  get isWriting(): boolean {
+    return this.#requests.isWriting
+  }
+
   /** Refuses further writes with STOPPING. Resolves when the earlier ones have their answers. */
   endWrites(): Promise<void> {
     return this.#requests.endWrites(stopping())

@@ -97,13 +97,17 @@ export class Requests {
     this.#writes[reply.id] = undefined
     this.#free.push(reply.id)
     waiting.take(reply)
-    if (this.#free.length === this.#writes.length) this.#allWritten?.()
+    if (!this.isWriting) this.#allWritten?.()
+  }
+
+  get isWriting(): boolean {
+    return this.#free.length < this.#writes.length
   }
 
   /** Fails writes that come later. Resolves when the earlier ones have their answers. */
   async endWrites(error: HearsayError): Promise<void> {
     this.#endOfWrites = error
-    if (this.#free.length === this.#writes.length) return
+    if (!this.isWriting) return
     await new Promise<void>((resolve) => (this.#allWritten = resolve))
   }
 
