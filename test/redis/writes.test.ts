@@ -150,6 +150,44 @@ describe('writes of a Redis client', () => {
       assert.equal(await client.say('COPY feed copy REPLACE; LLEN copy'), ':1; :2500')
     })
 
+    it('finish if other writes take the room meanwhile', async () => {
+      const client = await filled(1.2)
+      redis.holdDisk()
+      await client.say('COPY feed copy REPLACE')
+      await redis.client().say(`SET other ${'v'.repeat(redis.driver.map.bytes / 2)}`)
+      redis.releaseDisk()
+      assert.deepEqual(await client.received(), [':1'])
+      assert.equal(await client.say('LLEN copy; EXISTS other'), ':2500; :1')
+    })
+
+    for (const [add, store, size] of [
+      [`SADD s ${MEMBERS}`, 'SUNIONSTORE # s', 'SCARD'],
+      [`ZADD s 1 ${NAMES.join(' 1 ')}`, 'ZUNIONSTORE # 1 s WEIGHTS 0.5', 'ZCARD'],
+    ] as const) {
+      it(`store all of a result or nothing: ${store}`, async () => {
+        const client = redis.client()
+        await client.say(`${add}; SET t old`)
+        const { memory, bytes } = redis.driver.map
+        const set = memory.set.bind(memory)
+        memory.set = () => undefined
+        set({ writes: 1.6 * bytes, peers: Infinity })
+        assert.match(await client.say(store.replace('#', 't')), /^-OOM /)
+        assert.equal(await client.say('GET t'), '"old"')
+        set({ writes: bytes / 2, peers: bytes / 2 })
+        assert.match(await client.say(store.replace('#', 's')), /^-OOM /)
+        assert.equal(await client.say(`${size} s`), `:${COUNT}`)
+      })
+    }
+
+    it('store a smaller result in a full memory', async () => {
+      const client = redis.client()
+      await client.say(`SADD s ${MEMBERS} ${NAMES.join('+ ')}; SADD t ${MEMBERS}`)
+      const { memory } = redis.driver.map
+      memory.set({ writes: 1, peers: 1 })
+      memory.set = () => undefined
+      assert.equal(await client.say('SINTERSTORE s s t; SCARD s'), `:${COUNT}; :${COUNT}`)
+    })
+
     it('rename it whole in a full memory', async () => {
       const client = await filled(-0.1)
       assert.equal(await client.say('RENAME feed past'), '+OK')

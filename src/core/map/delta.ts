@@ -12,7 +12,7 @@ export const SUPERSEDES_MAX = 256
 /** `item` is absent for a delete and for an announcement. */
 export interface Delta {
   dot: Dot
-  item?: Item
+  item?: Item | undefined
   supersedes: readonly Dot[]
   /** Size of the envelope of an announced item, bytes; 0 if nothing is announced. */
   announcedBytes: number

@@ -70,6 +70,11 @@ export class MemoryBound {
     return this.#bounds.writes
   }
 
+  /** How large writes of peers may make it. */
+  get capacityForPeers(): number {
+    return this.#bounds.peers
+  }
+
   /** Whether items of peers are skipped now. */
   get leavesOut(): boolean {
     return this.#fullAt !== undefined

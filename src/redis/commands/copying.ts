@@ -1,5 +1,5 @@
 /** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
-import { COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
+import { BY_TAG, COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
 import type { PartTag } from '../../core/data-types/table.ts'
 import {
   cellPrefix,
@@ -7,6 +7,7 @@ import {
   isTombstone,
   kindOf,
   MODULES,
+  RANKED_BYTES,
   removeCell,
   removeKey,
   setExpiry,
@@ -15,7 +16,7 @@ import {
   Unfinished,
 } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
-import { sizeOf } from '../../core/map/item.ts'
+import { ITEM_BYTES, sizeOf } from '../../core/map/item.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { write } from './command.ts'
@@ -34,6 +35,29 @@ type Step = (txn: WriteTransaction) => void
 const PAGE = 256
 /** A moved item has a new dot and timestamp, whose encoding can be longer. */
 const MOVE_GROWTH_MAX = 32
+/** At most what a stored member takes in memory, besides its name. */
+const PART_BYTES = ITEM_BYTES + 100
+
+/**
+ * A command that has passed `needRoomAhead` must not stop half done because the map is full. So its later steps may take back what
+ * it has freed, and use the reserve for writes of peers. That is the reserve at its start: its own garbage lowers the limits.
+ */
+function finishing<T>(step: (txn: WriteTransaction) => T): (txn: WriteTransaction) => T {
+  let capacity: number | undefined
+  let total = 0
+  return (txn) => {
+    const mark = txn.mark()
+    try {
+      return step(txn)
+    } finally {
+      const { memory, bytes } = txn.committed
+      const growth = txn.growthSince(mark)
+      total += growth
+      if (capacity === undefined) capacity = memory.capacityForPeers
+      else if (total <= 0 || bytes + growth <= capacity) txn.excuseGrowth(mark, growth)
+    }
+  }
+}
 
 /** Deletes a key once: what is put in its place must stay when the command is called again. */
 function emptying(key: string): Step {
@@ -52,7 +76,7 @@ function transferring(from: string, to: string, takesAway: boolean): Step {
   const empty = emptying(to)
   let cells: Step | undefined
   let hasRoom = false
-  return (txn) => {
+  return finishing((txn) => {
     if (!hasRoom) needRoom(txn, from, to, takesAway)
     hasRoom = true
     empty(txn)
@@ -62,7 +86,7 @@ function transferring(from: string, to: string, takesAway: boolean): Step {
     if (value === null) return
     setString(txn, to, value, endOf(txn, from), {})
     if (takesAway) removeKey(txn, from)
-  }
+  })
 }
 
 /** Refuses a collection that would not fit, before either key is changed. */
@@ -82,12 +106,17 @@ function needRoom(txn: WriteTransaction, from: string, to: string, takesAway: bo
 /** Linear, so it is asked only where the memory may be short. */
 function memoryOf(txn: WriteTransaction, key: string): number {
   let bytes = 0
-  const add = (name: string): void => {
-    for (const item of txn.siblings(name)) if (!isTombstone(item)) bytes += sizeOf(item)
+  const add = (name: string, indexBytes: number): void => {
+    for (const item of txn.siblings(name))
+      if (!isTombstone(item)) bytes += sizeOf(item) + indexBytes
   }
-  add(key)
-  for (const tag of PART_TAGS) for (const name of txn.cells(key, tag)) add(name)
+  add(key, 0)
+  for (const tag of PART_TAGS) for (const name of txn.cells(key, tag)) add(name, indexBytesOf(tag))
   return bytes
+}
+
+function indexBytesOf(tag: PartTag): number {
+  return BY_TAG[tag].order === undefined ? 0 : RANKED_BYTES
 }
 
 /** Undefined if the key has none. */
@@ -158,26 +187,23 @@ function take<T>(from: Iterator<T>, count: number): T[] {
 export interface Result<T> {
   /** Called once, before the first write. What it gives may be read in later commits, so it must not depend on the map. */
   read: (txn: WriteTransaction) => Iterable<T>
+  tag: PartTag
+  name: (part: T) => string
   put: (txn: WriteTransaction, part: T) => void
 }
 
 /** Replaces a key by a result, and replies with its size. A small one is written in one commit. */
-export function storing<T>(
-  key: string,
-  { read, put }: Result<T>,
-  event: string,
-  notify: Notify,
-): Write {
+export function storing<T>(key: string, result: Result<T>, event: string, notify: Notify): Write {
   const empty = emptying(key)
   let rest: Iterator<T> | undefined
   let page: T[] = []
   let at = 0
   let size = 0
   let wasThere = false
-  return (txn) => {
+  return finishing((txn) => {
     if (rest === undefined) {
       if (txn.isFull) throw new Unfinished()
-      rest = read(txn)[Symbol.iterator]()
+      rest = readIfRoom(txn, key, result)[Symbol.iterator]()
       page = take(rest, STEP_MUTATIONS_MAX + 1)
       wasThere = isThere(txn, key)
     }
@@ -187,12 +213,27 @@ export function storing<T>(
     for (; page.length > 0; page = take(rest, PAGE), at = 0) {
       for (; at < page.length; at++, size++) {
         if (isLarge && txn.isFull) throw new Unfinished()
-        put(txn, page[at]!)
+        result.put(txn, page[at]!)
       }
     }
     notify(size > 0 ? event : wasThere ? 'del' : undefined, key)
     return size
-  }
+  })
+}
+
+/** Refuses a result that would not fit, before the key is deleted. It is read at once only where the memory may be short. */
+function readIfRoom<T>(txn: WriteTransaction, key: string, result: Result<T>): Iterable<T> {
+  let parts = result.read(txn)
+  const { bytes, size } = txn.committed
+  // An item has its name twice: as text, and in its envelope.
+  const each = PART_BYTES + indexBytesOf(result.tag) + 2 * key.length
+  txn.needRoomAhead(bytes + size * each, () => {
+    const all = [...parts]
+    parts = all
+    const needed = all.reduce((sum, part) => sum + each + 2 * result.name(part).length, 0)
+    return needed - memoryOf(txn, key)
+  })
+  return parts
 }
 
 function renaming(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {

@@ -75,6 +75,8 @@ function storing(combine: Combine, event: string): WriteCommand {
       const [target, keys] = [args.target(1), args.keys(2)]
       const result: Result<string> = {
         read: (txn) => combine(txn, setsAt(txn, keys)),
+        tag: 'm',
+        name: (member) => member,
         put: (txn, member) => addMember(txn, target, member),
       }
       return storingResult(target, result, event, notify)

@@ -8,7 +8,7 @@ import type { PartTag } from '../table.ts'
 import { parseCell, prefixOfCell } from './cells.ts'
 
 /** What a part takes in an index, about. */
-const RANKED_BYTES = 130
+export const RANKED_BYTES = 130
 
 /** A visible part. The elements of a list all have the score 0, so their names decide. */
 export interface Ranked {

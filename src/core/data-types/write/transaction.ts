@@ -127,8 +127,6 @@ const NO_BYTES = new Uint8Array(0)
 
 export class WriteTransaction implements MapView {
   readonly actor: ActorId
-  /** The part of an actor id that names this daemon. */
-  readonly peer: string
   readonly wall: number
   readonly clockInDoubt: boolean
   readonly latest: number
@@ -161,12 +159,16 @@ export class WriteTransaction implements MapView {
   constructor(host: TransactionHost) {
     this.#host = host
     this.actor = host.writer.actor
-    this.peer = peerOf(this.actor)
     this.wall = host.wall
     this.clockInDoubt = host.clockInDoubt
     this.latest = host.latest
     this.format = host.change.format
     this.#head = host.writer.head
+  }
+
+  /** The part of an actor id that names this daemon. */
+  get peer(): string {
+    return peerOf(this.actor)
   }
 
   siblings(name: string): readonly Item[] {
@@ -334,7 +336,7 @@ export class WriteTransaction implements MapView {
     }
     if (isCell(name) || item?.hasCounts === true) this.#hasKinds = true
     this.#names.add(name)
-    const all = item === undefined ? kept : [...kept, item]
+    const all = item === undefined ? kept : kept.concat(item)
     this.#cells.set(name, all.length > 1 ? all.toSorted(winnerFirst) : all)
   }
 
@@ -436,41 +438,37 @@ export class WriteTransaction implements MapView {
       if (item === undefined) change.see(dot.actor, dot.counter)
       else change.add(item)
       const supersedes = gone.map(dotOf)
-      for (const one of gone) {
+      for (let at = 0; at < gone.length; at++) {
+        const one = gone[at]!
         if (item === undefined) change.log(dot, one)
         change.remove(one)
         change.removedLocally.add(one)
+        removed.push(supersedes[at]!)
       }
-      for (const one of supersedes) removed.push(one)
-      const delta: Delta = { dot, supersedes, announcedBytes: 0 }
-      if (item !== undefined) delta.item = item
-      deltas.push(delta)
+      deltas.push({ dot, item, supersedes, announcedBytes: 0 })
     }
     writer.head = this.#head
-    for (const [name, counter] of this.#counted ?? []) rememberCount(writer, name, counter)
+    this.#counted?.forEach((counter, name) => rememberCount(writer, name, counter))
     return { deltas, removed }
   }
 
   /** Refuses the write if it would make the map too large. */
   checkMemory(): void {
-    this.#needRoom(this.#bytes, () => this.#growthSince(0) - this.#excused)
+    this.#needRoom(this.#bytes, () => this.growthSince(0) - this.#excused)
   }
 
   /** Before the first step of a large command: a refusal between its commits would leave it half done. */
   needRoomAhead(growthAtMost: number, growth: () => number): void {
     if (this.#host.isWhole) return
-    this.#needRoom(
-      this.#bytes + growthAtMost,
-      () => this.#growthSince(0) - this.#excused + growth(),
-    )
+    this.#needRoom(this.#bytes + growthAtMost, () => this.growthSince(0) - this.#excused + growth())
   }
 
   /** A full map does not refuse the growth since a mark, up to `bytesMax`. */
   excuseGrowth(mark: number, bytesMax: number): void {
-    this.#excused += Math.min(bytesMax, Math.max(0, this.#growthSince(mark)))
+    this.#excused += Math.min(bytesMax, Math.max(0, this.growthSince(mark)))
   }
 
-  #growthSince(mark: number): number {
+  growthSince(mark: number): number {
     let bytes = 0
     for (const { item, gone } of this.#steps.slice(mark)) {
       if (item !== undefined && item.kind !== KIND_RECORD) bytes += sizeOf(item)

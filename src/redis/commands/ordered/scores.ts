@@ -46,6 +46,8 @@ export function storingScores(
       if (txn.format === 1 && [...members].length > 0) txn.needFormat2('sorted sets')
       return members
     },
+    tag: 'score',
+    name: ({ field }) => field,
     put: (txn, { field, score }) => setScore(txn, key, field, score),
   }
   return storing(key, result, event, notify)
