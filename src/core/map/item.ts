@@ -143,6 +143,12 @@ export class Item implements Dot, Stamp {
     return this.#stampLow & TICK_MAX
   }
 
+  /** As `compareStamps`, without making numbers of the two halves. */
+  compareStamp(other: Item): number {
+    const high = (this.#stampHigh >>> 0) - (other.#stampHigh >>> 0)
+    return high || (this.#stampLow >>> 0) - (other.#stampLow >>> 0)
+  }
+
   get kind(): number {
     return Math.floor(this.#kind / FLAGS)
   }

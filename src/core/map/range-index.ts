@@ -30,6 +30,8 @@ export interface Sum {
 
 export interface RangeIndexOptions<T> {
   compare: (a: T, b: T) => number
+  /** Most items are inserted at the end, so an insert looks there first. */
+  isMostlyAppended?: boolean
   /** Keep sums of the items' lanes. */
   lanes?: T extends Laned ? boolean : false
 }
@@ -105,11 +107,13 @@ export class Cursor<T> implements IterableIterator<T> {
 export class RangeIndex<T> implements Iterable<T> {
   readonly #compare: (a: T, b: T) => number
   readonly #lanes: boolean
+  readonly #isMostlyAppended: boolean
   /** Not private, so that the tests can walk the tree. */
   private root: Node<T> = new Node<T>([], undefined, 0)
 
   constructor(options: RangeIndexOptions<T>) {
     this.#compare = options.compare
+    this.#isMostlyAppended = options.isMostlyAppended === true
     this.#lanes = options.lanes ?? false
   }
 
@@ -292,7 +296,10 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   #insert(node: Node<T>, item: T, meet: ((neighbour: T) => void) | undefined): boolean {
-    const found = this.#search(node, item)
+    const { slots, length } = node
+    const isLast =
+      this.#isMostlyAppended && length > 0 && this.#compare(slots[length - 1]!, item) < 0
+    const found = isLast ? ~length : this.#search(node, item)
     if (node.children === undefined) {
       if (found >= 0) return false
       if (meet !== undefined) meetAt(node, ~found, meet)

@@ -62,7 +62,7 @@ export function compareBounds(a: Bound, b: Bound): number {
 
 function compareOrder(a: Item, b: Item): number {
   if (a.expiry === 0) {
-    return b.expiry === 0 ? compareStamps(a, b) || compareDots(a, b) : -1
+    return b.expiry === 0 ? a.compareStamp(b) || compareDots(a, b) : -1
   }
   return b.expiry === 0 ? 1 : a.expiry - b.expiry || compareDots(a, b)
 }
@@ -87,8 +87,12 @@ function compareText(a: string, b: string): number {
 const BY_KEY: RangeIndexOptions<Item> = {
   compare: (a, b) => compareText(a.key, b.key) || compareDots(a, b),
 }
-const BY_DOT: RangeIndexOptions<Item> = { compare: compareDots }
-const BY_ORDER: RangeIndexOptions<Item> = { compare: compareOrder, lanes: true }
+const BY_DOT: RangeIndexOptions<Item> = { compare: compareDots, isMostlyAppended: true }
+const BY_ORDER: RangeIndexOptions<Item> = {
+  compare: compareOrder,
+  lanes: true,
+  isMostlyAppended: true,
+}
 
 export class Replica {
   readonly context: Context

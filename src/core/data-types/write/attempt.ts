@@ -21,7 +21,8 @@ export function attempt<T>(host: TransactionHost, command: Command<T>): Attempt<
   const txn = new WriteTransaction(host)
   try {
     const value = command(txn)
-    return { isDone: true, value, ...txn.apply() }
+    const { deltas, removed } = txn.apply()
+    return { isDone: true, value, deltas, removed }
   } catch (error) {
     return after(error, txn)
   }
