@@ -233,10 +233,10 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'the index of a deleted key stays',
     world: 'expiry',
     file: 'data-types/read/ordered.js',
-    find: `if (heldItems(replica, prefix) <= UNINDEXED_MAX)`,
-    replace: `if (heldItems(replica, prefix) === 0)
+    find: `if (replica.ranksWith(prefix).count <= UNINDEXED_MAX)`,
+    replace: `if (replica.ranksWith(prefix).count === 0)
             continue;
-        if (heldItems(replica, prefix) <= UNINDEXED_MAX)`,
+        if (replica.ranksWith(prefix).count <= UNINDEXED_MAX)`,
   },
   {
     name: 'K15',

@@ -212,6 +212,13 @@ export class Replica {
     return this.#byKey.rank((entry) => (entry.key < name ? -1 : 1))
   }
 
+  /** The ranks of the held items whose names begin with `prefix`. */
+  ranksWith(prefix: string): { first: number; count: number } {
+    const first = this.rankOfName(prefix)
+    // Names have one byte in each character, so this sorts after all of them.
+    return { first, count: this.rankOfName(`${prefix}\u0100`) - first }
+  }
+
   nameAtRank(rank: number): string | undefined {
     return this.#byKey.at(rank)?.key
   }

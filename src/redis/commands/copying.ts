@@ -166,8 +166,8 @@ function transferringCells(
 function lastField(txn: WriteTransaction, key: string, tag: PartTag): string {
   const { committed } = txn
   const prefix = cellPrefix(key, tag)
-  const held = committed.nameAtRank(committed.rankOfName(`${prefix}\u0100`) - 1)
-  let last = held?.startsWith(prefix) ? held : prefix
+  const { first, count } = committed.ranksWith(prefix)
+  let last = count > 0 ? committed.nameAtRank(first + count - 1)! : prefix
   for (const names of txn.changed(key, tag)) for (const name of names) if (name > last) last = name
   return last.slice(prefix.length)
 }

@@ -13,8 +13,6 @@ import { isThere } from './values.ts'
 /** Draws that may fail, and further ones for each entry that is wanted. */
 const MISSES_MAX = 64
 const MISSES_EACH = 4
-/** Sorts after every name with the same prefix: names have one byte in each character. */
-const AFTER = '\u0100'
 const CELLS = cellPrefix('').slice(0, 2)
 
 /** Heap of an `Entry`. */
@@ -31,11 +29,6 @@ interface Ranks {
   count: number
 }
 
-function ranksOf(replica: Replica, prefix: string): Ranks {
-  const first = replica.rankOfName(prefix)
-  return { first, count: replica.rankOfName(prefix + AFTER) - first }
-}
-
 const below = (count: number): number => Math.floor(Math.random() * count)
 
 /** `count` visible entries of a collection, each as likely as any other. Undefined if it is better to read all. */
@@ -46,7 +39,7 @@ export function sampleEntries(
   { count, mayRepeat }: { count: number; mayRepeat: boolean },
 ): Entry[] | undefined {
   const prefix = cellPrefix(key, tag)
-  const ranks = ranksOf(view.committed, prefix)
+  const ranks = view.committed.ranksWith(prefix)
   if (ranks.count < MISSES_MAX + MISSES_EACH * count) return undefined
   view.reserve(count * ENTRY_BYTES)
   const entries: Entry[] = []
@@ -93,10 +86,10 @@ function drawName(
 export function sampleKey(view: ReadView, database: number): string | undefined {
   const { committed } = view
   const prefix = prefixOf(database)
-  const cells = ranksOf(committed, cellPrefix(prefix).slice(0, -1))
-  const all = ranksOf(committed, prefix)
+  const cells = committed.ranksWith(cellPrefix(prefix).slice(0, -1))
+  const all = committed.ranksWith(prefix)
   // In database 0, the cells and the other databases stand in the middle of the strings.
-  const between = database === 0 ? ranksOf(committed, CELLS) : { first: Infinity, count: 0 }
+  const between = database === 0 ? committed.ranksWith(CELLS) : { first: Infinity, count: 0 }
   const strings = all.count - between.count
   const keys = strings + Math.min(cells.count, committed.cellCounts.keys)
   if (keys === 0) return undefined

@@ -145,7 +145,7 @@ export function snapshotOfSet(view: MapView, key: string, wallMs: number): Itera
   // Items never change, so they are read later. To collect them takes a small part of that time.
   const { committed } = view
   const prefix = cellPrefix(key, 'm')
-  let left = committed.rankOfName(cellPrefix(key, 'n')) - committed.rankOfName(prefix)
+  let left = committed.ranksWith(prefix).count
   const items: Item[] = []
   for (const item of committed.fromKey(prefix)) {
     if (left-- === 0) break

@@ -21,8 +21,6 @@ import { scoreOf } from './scores.ts'
 
 /** A key with no more items than this keeps no index: it would take more memory than the items. */
 const UNINDEXED_MAX = 8
-/** Sorts after every name with the same prefix: names have one byte in each character. */
-const AFTER = '\u0100'
 
 /** The visible parts of a key, also where another type is shown. */
 export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number): Ranks {
@@ -42,7 +40,10 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
     if ([...alive.values()].includes(true)) {
       for (const name of cellsWith(view, { key, tag }, isUnexpired)) read(order, name)
     }
-    const items = logs.reduce((sum, { length }) => sum + length, heldItems(view.committed, prefix))
+    const items = logs.reduce(
+      (sum, { length }) => sum + length,
+      view.committed.ranksWith(prefix).count,
+    )
     if (items > UNINDEXED_MAX) orders.kept.set(prefix, order)
     else orders.kept.delete(prefix)
     // The write may be refused, and leave a small key.
@@ -88,16 +89,12 @@ function markChanged({ stale, included }: Order, logs: readonly (readonly string
   }
 }
 
-function heldItems(replica: Replica, prefix: string): number {
-  return replica.rankOfName(prefix + AFTER) - replica.rankOfName(prefix)
-}
-
 /** After a commit and after loading. So no reader has to build an index, and none is kept for a key that is gone. */
 export function updateOrders(replica: Replica, wallMs: number): void {
   const { kept, touched } = replica.orders
   if (touched.size === 0) return
   for (const [prefix, { key, tag }] of touched) {
-    if (heldItems(replica, prefix) <= UNINDEXED_MAX) kept.delete(prefix)
+    if (replica.ranksWith(prefix).count <= UNINDEXED_MAX) kept.delete(prefix)
     else ranksOf(viewOf(replica), key, tag, wallMs)
   }
   touched.clear()
