@@ -100,6 +100,14 @@ describe('writes of clients', () => {
     })
   }
 
+  it('answer a plain put with the token of a read, and one beside a counter with what it replaced', async () => {
+    await write(PUT)
+    const second = await write(PUT)
+    assert.equal(second.token, entry()?.token)
+    const { token } = await write(PUT, COUNT)
+    assert.deepEqual(readToken('k', token).gone.map(dotView), [second.dot])
+  })
+
   it('answer a change of a set with a token that names it', async () => {
     const added = await write(add('m'))
     const remove = { op: 'srem', key, member: utf8('m') } as const

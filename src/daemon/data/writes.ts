@@ -27,8 +27,9 @@ export async function writeAll(
   const request = operations.request(stream)
   const done = await waits.tokens.inTurn(local, stream, () => driver.command(request.run, request))
   const target = { dots: done.dots, gone: done.removed }
+  const hasTyped = local.some(({ op }) => op === 'typed')
   return operations.results(done).map((result, index) => {
-    const written = writtenView(local[index]!.key, result)
+    const written = writtenView(tokenOf(local[index]!.key, result, hasTyped), result)
     // Several were one commit, so whoever waits for one of them waits for all.
     waits.remember(written, target)
     const one = requested[index]!
@@ -52,9 +53,7 @@ function localOperation(operation: Operation): LocalOperation {
   return { op: 'put', key, value, expiry: Math.floor(expiresAt ?? 0), anySiblings, observed }
 }
 
-function writtenView(key: string, result: LocalResult): Written {
-  const { dot, superseded, outcome } = result
-  const token = tokenOf(key, result)
+function writtenView(token: string, { dot, superseded, outcome }: LocalResult): Written {
   const written =
     dot === undefined ? { token, superseded } : { dot: dotView(dot), token, superseded }
   if (outcome === undefined || outcome.foundNothing === true) return written
@@ -75,9 +74,16 @@ function elementView(element: Uint8Array): Pick<Written, 'value' | 'valueBase64'
   return isUtf8(bytes) ? { value: bytes.toString() } : { valueBase64: bytes.toString('base64') }
 }
 
-/** If the new value does not stand for the whole write, the token also names what must be gone before it is seen elsewhere. */
-function tokenOf(key: string, { dot, dots, held, removed }: LocalResult): string {
+/**
+ * The token of a plain put is that of a read after it. Every other one also names what must be gone before the write is seen
+ * elsewhere. `hasTyped`: it was written together with an operation of a data type.
+ */
+function tokenOf(
+  key: string,
+  { dot, dots, held, removed }: LocalResult,
+  hasTyped: boolean,
+): string {
   const isHeld = held.some((one) => one.actor === dot?.actor && one.counter === dot.counter)
-  if (dot === undefined || (isHeld && dots.length === 1)) return encodeToken(key, held)
+  if (dot === undefined || (isHeld && dots.length === 1 && !hasTyped)) return encodeToken(key, held)
   return encodeToken(key, held, { made: dot, gone: removed })
 }

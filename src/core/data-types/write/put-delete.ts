@@ -10,7 +10,7 @@
 import { toHex } from '../../dots/bytes.ts'
 import { unexpired, unexpiredIn } from '../../expiry/expiring.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
-import type { Dot } from '../../map/item.ts'
+import type { Dot, Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { isCounted, together } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/expiry-writes.ts'
@@ -47,11 +47,19 @@ export function putOrDelete(
 ): void {
   const { op, key, value = NO_BYTES, expiry = 0, observed } = mutation
   if (observed !== undefined) writeObserved(txn, mutation, observed, progress)
-  else if (op === 'put') setString(txn, key, value, expiry, progress)
+  else if (txn.siblings(key).some(isOfLaterVersion) && isOnlyString(txn, key)) {
+    const known = txn.siblings(key).filter((item) => !isOfLaterVersion(item))
+    writeObserved(txn, { ...mutation, anySiblings: true }, known, progress)
+  } else if (op === 'put') setString(txn, key, value, expiry, progress)
   else {
     progress.foundNothing ??= txn.format > 1 && kindOf(txn, key, txn.wall) === undefined
     removeKey(txn, key)
   }
+}
+
+/** No release writes this field of an envelope. A later one may, for a part of a key: that stays unless a token names it. */
+function isOfLaterVersion({ field }: Item): boolean {
+  return field !== ''
 }
 
 /** If the key was a counter before, what was reset of that goes on in the new value (K1). */
