@@ -118,8 +118,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     const closed = servers.map((server) => new Promise((resolve) => server.close(resolve)))
     for (const connection of connections.values()) connection.end()
     const forceClose = setTimeout(() => {
-      if (isWriting?.() === true) return void forceClose.refresh()
-      for (const socket of [...connections.keys(), ...wires]) socket.destroy()
+      if (isWriting?.() === true) forceClose.refresh()
+      else for (const socket of [...connections.keys(), ...wires]) socket.destroy()
     }, CLOSE_GRACE_MS)
     await Promise.all(closed)
     clearTimeout(forceClose)

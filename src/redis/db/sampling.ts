@@ -5,7 +5,6 @@
 import type { PartTag } from '../../core/data-types/table.ts'
 import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.ts'
 import type { CellValue } from '../../core/data-types/index.ts'
-import type { Replica } from '../../core/map/replica.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 import type { ReadView } from './read-view.ts'
 import { isThere } from './values.ts'
