@@ -28,14 +28,14 @@ export async function writeAll(
   const done = await waits.tokens.inTurn(local, stream, () => driver.command(request.run, request))
   const target = { dots: done.dots, gone: done.removed }
   const hasTyped = local.some(({ op }) => op === 'typed')
+  const objection = driver.view.clockObjection(nowOfProcess())
   return operations.results(done).map((result, index) => {
     const written = writtenView(tokenOf(local[index]!.key, result, hasTyped), result)
     // Several were one commit, so whoever waits for one of them waits for all.
     waits.remember(written, target)
     const one = requested[index]!
-    const objection =
-      'expiresAt' in one && (one.expiresAt ?? 0) > 0 && driver.view.clockObjection(nowOfProcess())
-    if (objection) written.clockDoubt = objection
+    const hasTtl = 'expiresAt' in one && (one.expiresAt ?? 0) > 0
+    if (hasTtl && objection !== undefined) written.clockDoubt = objection
     return written
   })
 }
