@@ -74,8 +74,10 @@ export interface ControlServerOptions {
 }
 
 export interface ControlServer {
-  /** Ends every stream, answers the requests in progress, and removes the socket file. */
-  /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
+  /**
+   * Ends every stream, answers the requests in progress, and removes the socket file. Clients stay connected while `isWriting`:
+   * they could not know whether their writes were applied.
+   */
   close(isWriting?: () => boolean): Promise<void>
 }
 

@@ -44,4 +44,4 @@ export {
   Unfinished,
   WriteTransaction,
 } from './write/transaction.ts'
-export type { Command, WriteRequest } from './write/transaction.ts'
+export type { Command, Mutated, WriteRequest } from './write/transaction.ts'

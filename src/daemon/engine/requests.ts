@@ -2,18 +2,15 @@
 import type { Answer, Question } from '../../core/asking.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
-import type { Command, WriteRequest } from '../../core/data-types/index.ts'
-import type { Dot } from '../../core/map/item.ts'
+import type { Command, Mutated, WriteRequest } from '../../core/data-types/index.ts'
 import type { HearsayError } from '../../errors.ts'
 
 type CommandDone = Extract<CoreEffect, { type: 'commanded' }>
 type Refusal = Extract<WriteOutcome, { ok: false }>['refusal']
 
-/** The result of a command; `dots` are those of its mutations, `removed` what these took the place of. */
-export interface Commanded<T> {
+/** The result of a command. */
+export interface Commanded<T> extends Mutated {
   value: T
-  dots: Dot[]
-  removed: Dot[]
 }
 
 export interface RequestsHost {

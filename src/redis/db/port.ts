@@ -1,15 +1,11 @@
 /** What the Redis server needs of the map. */
 import type { Answer, Question } from '../../core/asking.ts'
-import type { Command, WriteRequest } from '../../core/data-types/index.ts'
-import type { Dot } from '../../core/map/item.ts'
+import type { Command, Mutated, WriteRequest } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
 
 export interface Commands {
   /** One step, after all that was written before it. */
-  command<T>(
-    run: Command<T>,
-    options: Omit<WriteRequest, 'run'>,
-  ): Promise<{ value: T; dots: Dot[]; removed: Dot[] }>
+  command<T>(run: Command<T>, options: Omit<WriteRequest, 'run'>): Promise<{ value: T } & Mutated>
 }
 
 export interface Questions {

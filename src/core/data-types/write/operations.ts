@@ -86,7 +86,7 @@ export class Operations {
     let outcome: Outcome | undefined
     if (one.op === 'typed') outcome = operate(txn, one.key, one.write, progress)
     else {
-      // Their number has never had a limit of its own: the work is no larger than the request.
+      // Puts and deletes do not count for the limit: their work is no larger than the request.
       txn.allowOneMore()
       putOrDelete(txn, one, progress)
       held = txn.siblings(one.key).map(dotOf)
