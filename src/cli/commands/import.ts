@@ -3,10 +3,11 @@ import { Command, Option } from 'commander'
 import type { Status } from '../../api/daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import { formatKey, parseKey } from '../options/bytes.ts'
+import { formatKey, formatValue, parseKey } from '../options/bytes.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import type { ReadOptions } from '../import/file-key.ts'
+import { FORMATS } from '../import/file-key.ts'
+import type { FileKey, ReadOptions } from '../import/file-key.ts'
 import { Import } from '../import/import-run.ts'
 import type { ServerFlags } from '../import/redis/server-address.ts'
 import { checkSizes } from '../import/sizes.ts'
@@ -16,8 +17,11 @@ import { LineWriter, printJson, say } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { count } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, ServerFlags, Omit<ReadOptions, 'prefix' | 'onChecked'> {
+interface Options
+  extends GlobalOptions, ServerFlags, Omit<ReadOptions, 'prefix' | 'document' | 'onChecked'> {
   dryRun?: boolean
+  values?: boolean
+  document?: string
   fromLine?: string
   prefix?: string
 }
@@ -29,18 +33,16 @@ export function importCommand(): Command {
     )
     .argument('<file>', 'a file, a directory or a URL, as below; "-" reads standard input')
     .option('--dry-run', 'print the keys of the file, but write nothing')
+    .option('--values', 'with --dry-run: print the values, too')
     .option('--prefix <prefix>', 'add this prefix to each key')
     .option('--from-line <n>', 'start at this line, to resume an import')
-    .addOption(
-      new Option('--format <format>', 'if it is not recognised').choices([
-        'json',
-        'yaml',
-        'csv',
-        'env',
-      ]),
-    )
+    .addOption(new Option('--format <format>', 'instead of recognising it').choices(FORMATS))
     .option('--encoding <name>', 'of text that is not UTF-8, such as windows-1252')
-    .option('--key <column>', 'CSV: each row becomes a hash under this column')
+    .option(
+      '--key <column>',
+      'CSV, JSON: each row becomes a hash under this column, or under several: A,B',
+    )
+    .option('--document <n>', 'YAML: which of several documents, from 1')
     .option('--literal', '.env: take ${VAR} and the like literally')
     .option('--empty-values', 'etcd: take an export in which all values are empty')
     .option('--user <name>', 'Redis server: the ACL user')
@@ -62,13 +64,16 @@ Reads what "export" writes, with all concurrent values, and:
   JSON or YAML settings     nested names become paths, such as db/host; an
                             array stays JSON text
   [{"name": K, "value": V}] a list, as Kubernetes and AWS have it
-  Consul                    consul kv export
+  Consul                    consul kv export; a file without "flags" needs
+                            --format consul
   etcd                      etcdctl get --prefix "" --write-out=json
   Redis, Valkey             a server (redis://, rediss://, a unix socket),
                             dump.rdb, the append-only directory or file, or
                             commands as people type them: SET greeting hello
   .env                      NAME=value
+  Java properties           a file called *.properties, or --format properties
   CSV                       the columns key and value; or any, with --key
+  a JSON list of objects    with --key
 The file may be compressed with gzip. The output names the format that was
 recognised, and counts what was left out. --dry-run needs no daemon.
 
@@ -81,27 +86,28 @@ skipped. An error ends the import with exit code 1, and says what was written.`,
     'hearsay import redis://cache.internal:6379 --password-file redis.password',
     'hearsay import settings.yaml --prefix shop/',
     'hearsay import products.csv --key sku --prefix products/',
-    'consul kv export | hearsay import - --dry-run',
+    'consul kv export | hearsay import - --dry-run --values',
     `echo '{"key": "greeting", "value": "hello"}' | hearsay import -`,
     'hearsay --socket A export | hearsay --socket B import -',
   ])
 }
 
 async function runImport(file: string, options: Options): Promise<void> {
-  const { fromLine, prefix, ...flags } = options
+  const { fromLine, prefix, document, ...flags } = options
   checkFlags(options)
   // Loaded only here, because its parsers would slow down the start of every command.
   const { Source } = await import('../import/source.ts')
   const source = new Source(file, {
     ...flags,
     fromLine: fromLine === undefined ? 1 : parseCount(fromLine, '--from-line'),
+    ...(document === undefined ? {} : { document: parseCount(document, '--document') }),
     ...(prefix === undefined ? {} : { prefix: parseKey(prefix, 'text', '--prefix') }),
   })
   let keys: number
   try {
     keys =
       options.dryRun === true
-        ? await show(source, options.json !== true)
+        ? await show(source, options)
         : await withClient(options, (client) => importTo(client, source))
   } finally {
     source.close()
@@ -116,9 +122,17 @@ async function runImport(file: string, options: Options): Promise<void> {
   say(`${done} ${count(keys, 'key')}, read as ${form}`)
 }
 
-function checkFlags({ key, format = 'csv', encoding = 'utf-8' }: Options): void {
-  if (key !== undefined && (key === '' || format !== 'csv')) {
-    throw new HearsayError('BAD_ARGUMENT', '--key: expected the name of a column of a CSV file')
+function checkFlags(options: Options): void {
+  const { key, document, format, encoding = 'utf-8' } = options
+  const refuse = (message: string) => new HearsayError('BAD_ARGUMENT', message)
+  if (key === '' || (key !== undefined && !['csv', 'json'].includes(format ?? 'csv'))) {
+    throw refuse('--key: expected the name of a column of CSV, or of a field of JSON objects')
+  }
+  if (document !== undefined && (key !== undefined || (format ?? 'yaml') !== 'yaml')) {
+    throw refuse('--document is only for YAML')
+  }
+  if (options.values === true && (options.dryRun !== true || options.json === true)) {
+    throw refuse('--values needs --dry-run, without --json')
   }
   try {
     new TextDecoder(encoding).decode()
@@ -158,17 +172,18 @@ async function importTo(client: ControlClient, source: Source): Promise<number> 
   }
 }
 
-/** Counts the keys, and prints them if the user asked for it. */
-async function show(source: Source, print: boolean): Promise<number> {
+/** Counts the keys, and prints them unless the user asked for JSON. */
+async function show(source: Source, { json = false, values = false }: Options): Promise<number> {
   await open(source)
   const lines = new LineWriter()
   let found = 0
   try {
     for await (const { line, key } of source.keys()) {
       checkSizes({ line, key })
+      if (values) for (const one of linesWithValues(key)) await lines.write(one)
       if (key.continued === true) continue
       found++
-      if (print) await lines.write(formatKey(key.key, 'text'))
+      if (!json && !values) await lines.write(formatKey(key.key, 'text'))
     }
   } catch (error) {
     throw source.explained(error, `before it: ${count(found, 'key')}`)
@@ -176,4 +191,19 @@ async function show(source: Source, print: boolean): Promise<number> {
     await lines.flush()
   }
   return found
+}
+
+/** One for each value, field, member or element, with the key before it. */
+function linesWithValues({ key, siblings, operations }: FileKey['key']): string[] {
+  const shown = (bytes: Uint8Array): string => formatValue(bytes, 'text')
+  const rows =
+    operations?.map((one) => [
+      ...('field' in one ? [shown(one.field)] : []),
+      ...('member' in one ? [shown(one.member)] : []),
+      ...('value' in one ? [shown(one.value)] : []),
+      ...('score' in one ? [String(one.score)] : []),
+    ]) ?? siblings.map(({ value }) => [shown(value)])
+  return rows
+    .filter((row) => row.length > 0)
+    .map((row) => [formatKey(key, 'text'), ...row].join('\t'))
 }

@@ -2,6 +2,9 @@
  * Consul: the output of `consul kv export`, and the answer of its API, `GET /v1/kv/?recurse`. Both have values in base64.
  * In the second, a key without a value has null.
  */
+import { isUtf8 } from 'node:buffer'
+
+import type { JsonObject } from '../../control/format/json.ts'
 import { badFile } from './file-key.ts'
 import type { JsonForm } from './file-key.ts'
 import { base64Field, onlyFields, textField } from './json-fields.ts'
@@ -30,13 +33,39 @@ export const consul: JsonForm = {
     const [known, key, value, flags] =
       'Key' in object ? [ANSWERED, 'Key', 'Value', 'Flags'] : [EXPORTED, 'key', 'value', 'flags']
     onlyFields(object, known)
-    if (typeof object[flags] !== 'number') throw badFile(`"${flags}" of Consul must be a number`)
-    if ((object['Session'] ?? '') !== '' || LOCK_FLAGS.includes(object[flags])) {
+    const bits = object[flags]
+    if (bits === undefined)
+      throw badFile(`"${flags}" is missing; if all values are base64, add --format consul`)
+    if (typeof bits !== 'number') throw badFile(`"${flags}" of Consul must be a number`)
+    if ((object['Session'] ?? '') !== '' || LOCK_FLAGS.includes(bits)) {
       leftOut.add('key', ' of a Consul lock or session, which would never be released here')
       return { key: textField(object, key), siblings: [] }
     }
-    if (object[flags] !== 0) leftOut.add('Consul flag')
+    if (bits !== 0) leftOut.add('Consul flag')
     const bytes = object[value] === null ? new Uint8Array(0) : base64Field(object, value)
     return { key: textField(object, key), siblings: [{ value: bytes }] }
   },
+}
+
+/** A file for `consul kv import` may leave out flags and values. */
+export const namedConsul: JsonForm = {
+  ...consul,
+  read(object, leftOut) {
+    const defaults = 'Key' in object ? { Flags: 0, Value: null } : { flags: 0, value: null }
+    return consul.read({ ...defaults, ...object }, leftOut)
+  },
+}
+
+/** Without flags, a list for Consul has the same fields as one of plain keys and values. Only its values can tell. */
+export function mayBeConsul(list: readonly JsonObject[]): boolean {
+  let isTelling = false
+  for (const { key, value, ...others } of list) {
+    if (key === undefined || typeof value !== 'string' || Object.keys(others).length > 0)
+      return false
+    const bytes = Buffer.from(value, 'base64')
+    if (bytes.toString('base64') !== value) return false
+    // Any word of four letters is base64, but few are that of a text.
+    isTelling ||= value.endsWith('=') || (value !== '' && isUtf8(bytes))
+  }
+  return isTelling
 }

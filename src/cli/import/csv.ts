@@ -1,15 +1,15 @@
 /**
- * CSV as spreadsheets save it (RFC 4180): the two columns key and value, or any columns of which the user names one as the key.
+ * CSV as spreadsheets save it (RFC 4180): the two columns key and value, or any columns of which the user names some as the key.
  *
  * The header is the first line that names these columns. It also shows the separator, and whether spaces follow it. The text
- * of a cell is taken unchanged, with its spaces and line breaks.
+ * of a cell is taken unchanged, with its spaces and line breaks. A quotation mark is text, unless it encloses the whole cell.
  */
 import { CsvError, parse } from 'csv-parse/sync'
 
-import { restoreOperations } from '../../control/format/restore-operations.ts'
 import { count } from '../../text/quantities.ts'
 import { BadLine, badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
+import { hashOfRow, indexOf, keyColumns, listed } from './rows.ts'
 
 const SEPARATORS = [',', ';', '\t', '|']
 
@@ -21,9 +21,6 @@ const HEADER_LINES_MAX = 10
 
 /** Most spaces after a separator that count as layout. */
 const PADDING_MAX = 200
-
-/** How many columns one message names. */
-const SHOWN_MAX = 20
 
 interface Header {
   line: number
@@ -75,10 +72,19 @@ function headersOf(text: string): Header[] {
   for (const { 1: content = '', index: at } of text.matchAll(/([^\r\n]*)(?:\r\n?|\n|$)/g)) {
     line++
     if (/^[\s,;|"]*$/.test(content) || isSeparatorLine(content)) continue
+    // With the wrong separator, the marks around a name would pass for text.
+    const hasBareMarks = SEPARATORS.every((one) => namesOf(text, at, one, false).length === 0)
     const ofLine = SEPARATORS.map((separator) => {
       const first = content.indexOf(separator)
       const isPadded = first !== -1 && content[first + 1] === ' '
-      return { line, at, titles, separator, isPadded, names: namesOf(text, at, separator) }
+      return {
+        line,
+        at,
+        titles,
+        separator,
+        isPadded,
+        names: namesOf(text, at, separator, hasBareMarks),
+      }
     })
     const wider = ofLine.filter((one) =>
       headers.every((above) => above.separator !== one.separator || mayBeTitle(above, one)),
@@ -101,10 +107,10 @@ function width({ names }: Header): number {
 }
 
 function headerWith(column: string, candidates: Header[], text: string): Header | undefined {
-  const naming = candidates.filter(({ names }) => indexOf(names, column) !== -1)
+  const naming = candidates.filter(({ names }) => keyColumns(names, column) !== undefined)
   if (naming.length > 0) return naming.find((one) => fitsNextRow(one, text)) ?? naming[0]
   const likely = likelyHeader(candidates, text)
-  return indexOf(columnNames(likely?.names ?? []), column) === -1 ? undefined : likely
+  return keyColumns(columnNames(likely?.names ?? []), column) === undefined ? undefined : likely
 }
 
 /** If no line has the names that are looked for. */
@@ -117,7 +123,7 @@ function likelyHeader(candidates: readonly Header[], text: string): Header | und
 
 /** Otherwise it is a title, or the file has a mistake in that row. */
 function fitsNextRow({ at, separator, names }: Header, text: string): boolean {
-  const [, cells] = firstRows(text, at, separator, 2)
+  const [, cells] = firstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
   return cells !== undefined && fits(cells, names)
 }
 
@@ -138,31 +144,28 @@ const LINE_ENDS = ['\r\n', '\n', '\r']
 const HEADER_CHARACTERS_MAX = 64 * 1024
 
 /** None if the row that begins here is no CSV with this separator. */
-function namesOf(text: string, at: number, delimiter: string): string[] {
-  const [names = []] = firstRows(text, at, delimiter, 1)
+function namesOf(text: string, at: number, delimiter: string, hasBareMarks: boolean): string[] {
+  const [names = []] = firstRows(text, at, { delimiter, to: 1, relax_quotes: hasBareMarks })
   return names.map((name) => name.trim())
 }
 
-function firstRows(text: string, at: number, delimiter: string, to: number): string[][] {
+function firstRows(
+  text: string,
+  at: number,
+  options: { delimiter: string; to: number; relax_quotes: boolean },
+): string[][] {
   try {
     return parse(text.slice(at, at + HEADER_CHARACTERS_MAX), {
-      delimiter,
+      ...options,
       record_delimiter: LINE_ENDS,
       relax_column_count: true,
       skip_empty_lines: true,
       trim: true,
-      to,
     })
   } catch (error) {
     if (error instanceof CsvError) return []
     throw error
   }
-}
-
-/** A name in the same case wins. */
-function indexOf(names: readonly string[], wanted: string): number {
-  if (names.includes(wanted)) return names.indexOf(wanted)
-  return names.findIndex((name) => name.toLowerCase() === wanted.toLowerCase())
 }
 
 function pairColumns(names: readonly string[]): { key: number; value: number } | undefined {
@@ -173,25 +176,25 @@ function pairColumns(names: readonly string[]): { key: number; value: number } |
 
 const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
 
-function listed(names: readonly string[]): string {
-  const shown = columnNames(names.slice(0, cellsNeeded(names))).map((name) => JSON.stringify(name))
-  const more = shown.length > SHOWN_MAX ? ` and ${shown.length - SHOWN_MAX} more` : ''
-  return shown.slice(0, SHOWN_MAX).join(', ') + more
+function columnList(names: readonly string[]): string {
+  return listed(columnNames(names.slice(0, cellsNeeded(names))))
 }
 
 function noHeader(text: string, candidates: readonly Header[], keyColumn?: string): Error {
   const likely = likelyHeader(candidates, text)
   const names = likely?.names ?? []
   if (keyColumn !== undefined) {
-    if (names.length === 0 || /^\s*(?:\{|\[\s*[{["])/.test(text)) {
-      return badFile('--key is only for CSV, and this file is not CSV with a header')
+    if (names.length === 0) {
+      return badFile(
+        '--key is for CSV with a header and for JSON objects, and this file is neither',
+      )
     }
     return badFile(
-      `it has no column ${JSON.stringify(keyColumn)}; its columns are ${listed(names)}`,
+      `it has no column ${JSON.stringify(keyColumn)}; its columns are ${columnList(names)}`,
     )
   }
   if (cellsNeeded(names) > 2) {
-    return badFile(`it is CSV with the columns ${listed(names)}: ${AS_HASHES}`)
+    return badFile(`it is CSV with the columns ${columnList(names)}: ${AS_HASHES}`)
   }
   // Not shown: two cells may as well be a key and its secret value.
   return badFile(
@@ -212,23 +215,51 @@ function rowsOf(text: string, { at, line: first, separator, isPadded }: Header):
   let line = first
   let from = 0
   const take = (cells: string[], { bytes: to }: { bytes: number }): undefined => {
+    const written = bytes.toString('utf8', from, to)
+    if (written.includes('"') && !isUnambiguous(written, cells, delimiter)) throw badQuotes(line)
     const isBlank = cells.length === 1 ? cells[0]!.trim() === '' : cells.every((one) => one === '')
     if (from > 0 && !isBlank) rows.push({ line, cells })
     // The library counts a CRLF inside a cell as two lines.
-    line += bytes.toString('latin1', from, to).split(/\r\n?|\n/).length - 1
+    line += written.split(/\r\n?|\n/).length - 1
     from = to
   }
   try {
     const options = { delimiter, record_delimiter: LINE_ENDS, relax_column_count: true }
-    parse(bytes, { ...options, on_record: take })
+    parse(bytes, { ...options, relax_quotes: true, on_record: take })
   } catch (error) {
     if (!(error instanceof CsvError)) throw error
-    throw new BadLine(
-      line,
-      'a quotation mark is not closed, or is inside a cell; put the whole cell in quotation marks, and double the ones inside',
-    )
+    throw badQuotes(line)
   }
   return rows
+}
+
+/**
+ * Whether each cell is either quoted as a whole or written as it is. Otherwise a mark that is not closed could take the rows up
+ * to the next mark for one cell.
+ */
+function isUnambiguous(
+  written: string,
+  cells: readonly string[],
+  delimiters: readonly string[],
+): boolean {
+  const separator = delimiters.at(-1)!
+  let at = 0
+  return cells.every((cell) => {
+    const quoted = `"${cell.replaceAll('"', '""')}"`
+    const mayBeBare = !cell.includes(separator) && !/[\r\n]|^\s+"/.test(cell)
+    if (written.startsWith(quoted, at)) at += quoted.length
+    else if (mayBeBare && written.startsWith(cell, at)) at += cell.length
+    else return false
+    at += delimiters.find((one) => written.startsWith(one, at))?.length ?? 0
+    return true
+  })
+}
+
+function badQuotes(line: number): BadLine {
+  return new BadLine(
+    line,
+    'a quotation mark is not closed, or encloses only a part of a cell; put the whole cell in quotation marks, and double the ones inside',
+  )
 }
 
 function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
@@ -236,7 +267,7 @@ function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
   const other = names.find((name, at) => name !== '' && at !== keyAt && at !== valueAt)
   if (other !== undefined) {
     throw badFile(
-      `the CSV column ${JSON.stringify(other)} is neither key nor value. The columns are ${listed(names)}: remove the others, or ${AS_HASHES}`,
+      `the CSV column ${JSON.stringify(other)} is neither key nor value. The columns are ${columnList(names)}: remove the others, or ${AS_HASHES}`,
     )
   }
   return rows.map(({ line, cells }) => {
@@ -250,7 +281,7 @@ function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
 /** A column without a name becomes a field only if it has any value. */
 function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): FileKey[] {
   const { names } = header
-  const keyAt = indexOf(indexOf(names, keyColumn) === -1 ? columnNames(names) : names, keyColumn)
+  const keyAt = keyColumns(names, keyColumn) ?? keyColumns(columnNames(names), keyColumn)!
   const columns = columnNames(names)
     .map((name, at) => ({ name, at }))
     .filter(({ at }) => names[at] !== '' || rows.some(({ cells }) => (cells[at] ?? '') !== ''))
@@ -260,27 +291,21 @@ function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): File
   }
   const needed = cellsNeeded(names)
   const fieldNames = columns.map(({ name }) => Buffer.from(name))
-  const value = new Uint8Array(0)
   return rows.map(({ line, cells }) => {
     if (!fits(cells, names)) {
       throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${needed}`)
     }
-    const keyCell = cells[keyAt] ?? ''
-    const key = Buffer.from(keyCell.trim() === '' ? '' : keyCell)
-    // Made when the row is written: for all rows at once they would take many times the memory of the file.
+    const fields = () =>
+      columns.map(({ at }, index) => ({
+        field: fieldNames[index]!,
+        value: Buffer.from(cells[at] ?? ''),
+      }))
     return {
       line,
-      key: {
-        key,
-        siblings: [{ value }],
-        get operations() {
-          const fields = columns.map(({ at }, index) => ({
-            field: fieldNames[index]!,
-            value: Buffer.from(cells[at] ?? ''),
-          }))
-          return restoreOperations(key, { kind: 'hash', value, parts: fields, continued: false })!
-        },
-      },
+      key: hashOfRow(
+        keyAt.map((at) => cells[at] ?? ''),
+        fields,
+      ),
     }
   })
 }

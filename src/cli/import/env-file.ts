@@ -16,6 +16,8 @@ const VARIABLE = /\$(?:[A-Za-z_{]|\$[\d(])/
 /** Compose expands these inside double quotes, and dotenv does not. Both expand \n and \r, and keep all others. */
 const DISPUTED_ESCAPE = /\\(?:[abftv0\\"$]|$)/
 
+const NOT_ENV_BUT_ESCAPES = 'not NAME=value; for Java properties, add --format properties'
+
 export function looksLikeEnvFile(line: string): boolean {
   return /^(?:export[ \t]+)?[\w.-]+[ \t]*=/.test(line)
 }
@@ -31,7 +33,8 @@ export function readEnvFile(content: string, leftOut: LeftOut, literal: boolean)
     const blank = match(COMMENT, text, at)
     if (blank === undefined) {
       const [found, name = '', space] = match(ASSIGNMENT, text, at) ?? []
-      if (found === undefined) throw new BadLine(line, 'not NAME=value')
+      if (found === undefined)
+        throw new BadLine(line, text.includes('\\') ? NOT_ENV_BUT_ESCAPES : 'not NAME=value')
       const value = valueAt(text, at + found.length, space !== '')
       if (value.dispute !== undefined && !literal) {
         throw new BadLine(

@@ -14,19 +14,35 @@ export interface FileKeys {
   /** For people: "read as FORM". */
   form: string
   keys: AsyncIterable<FileKey> | Iterable<FileKey>
+  /** The file may be meant as another format. */
+  warning?: string
   /** Only for a source without lines: about how many positions it has. */
   positions?: number
   /** Releases the files or the connection. */
   close?: () => void
 }
 
-export type Format = 'json' | 'yaml' | 'csv' | 'env'
+export const FORMATS = [
+  'hearsay',
+  'json',
+  'pairs',
+  'yaml',
+  'csv',
+  'env',
+  'properties',
+  'consul',
+  'etcd',
+  'redis',
+] as const
+export type Format = (typeof FORMATS)[number]
 
 export interface ReadOptions {
-  /** Instead of recognising it. `json` is one object of settings. */
+  /** Instead of recognising it. `json` is one object of settings, or with `key` a list of objects. */
   format?: Format
-  /** CSV: the column that has the keys. */
+  /** CSV and JSON: the column that has the keys, or several with commas between them. */
   key?: string
+  /** YAML: which document, from 1. Empty ones do not count. */
+  document?: number
   /** Of text that is not UTF-8 and has no byte-order mark. */
   encoding?: string
   /** `.env`: takes values that programs read differently literally. */

@@ -4,7 +4,7 @@ import type { ImportedKey } from '../../control/format/import-json.ts'
 import type { JsonObject } from '../../control/format/json.ts'
 import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'
-import { consul } from './consul.ts'
+import { consul, mayBeConsul } from './consul.ts'
 import { etcd, isEtcdAnswer, keysOfEtcdAnswer } from './etcd.ts'
 import { badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, JsonForm, LeftOut } from './file-key.ts'
@@ -32,13 +32,18 @@ export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): Impo
       /^(?:unknown field|"(?:key|value)" must be a string)/.test(error.message)
     throw mayBeSettings
       ? badFile(
-          `${error.message}${error.message.endsWith('?') ? ' For' : '; for'} one object of settings, add --format json`,
+          `${error.message}${error.message.endsWith('?') ? ' For' : '; for'} one object of settings, add --format json; for a list of records, --key FIELD`,
         )
       : error
   }
 }
 
-export function readDocument(text: string, leftOut: LeftOut): { form: string; keys: FileKey[] } {
+/** `named`: the form that the user has given. `namedValues` also stands for a list of pairs. */
+export function readDocument(
+  text: string,
+  leftOut: LeftOut,
+  named?: JsonForm,
+): { form: string; keys: FileKey[]; warning?: string } {
   const values = Array.from(jsonValues(text), ({ line, column, text: one }) => ({
     line,
     value: onLine(line, () => parseJson(one, { line, column })),
@@ -46,29 +51,41 @@ export function readDocument(text: string, leftOut: LeftOut): { form: string; ke
   const [first] = values
   if (first === undefined) return { form: 'an empty list', keys: [] }
   const { line, value } = first
-  const alone = values.length === 1 && !/^\s*\[/.test(text)
+  const each = (read: (value: unknown) => ImportedKey): FileKey[] =>
+    values.map((one) => ({ line: one.line, key: onLine(one.line, () => read(one.value)) }))
+  const mayBe = (form: JsonForm): boolean => (named ?? form) === form
+  const isList = /^\s*\[/.test(text)
+  const alone = values.length === 1 && !isList
   if (alone && isObject(value) && jsonFormOf(value) === undefined && !isMisspelt(value)) {
-    if (!isEtcdAnswer(value)) return readObject(value, { text, line }, leftOut)
-    const keys = onLine(line, () =>
-      keysOfEtcdAnswer(value, leftOut).map((one) => ({ line, key: readWith(etcd, one, leftOut) })),
-    )
-    return { form: etcd.name, keys }
+    if (mayBe(etcd) && isEtcdAnswer(value)) {
+      const keys = onLine(line, () =>
+        keysOfEtcdAnswer(value, leftOut).map((one) => ({
+          line,
+          key: readWith(etcd, one, leftOut),
+        })),
+      )
+      return { form: etcd.name, keys }
+    }
+    if (named === undefined) return readObject(value, { text, line }, leftOut)
   }
-  if (Array.isArray(value)) {
-    const keys = values.map((one) => ({
-      line: one.line,
-      key: onLine(one.line, () => pairOf(one.value)),
-    }))
-    return { form: 'a JSON list of pairs', keys }
-  }
+  if (Array.isArray(value) && mayBe(namedValues))
+    return { form: 'a JSON list of pairs', keys: each(pairOf) }
+  const objects = values.map((one) => one.value).filter(isObject)
+  const form = named ?? formOfObjects(objects, alone)
+  const read = { form: form.name, keys: each((one) => readWith(form, one, leftOut)) }
+  if (named !== undefined || !isList || !mayBeConsul(objects)) return read
+  const warning =
+    'all values look like base64, as in a file for Consul, and are taken as they are. ' +
+    '--format consul decodes them; --format hearsay ends this warning'
+  return { ...read, warning }
+}
+
+function formOfObjects(objects: readonly JsonObject[], alone: boolean): JsonForm {
+  const [first = {}] = objects
   // Alone, such an object may as well be two settings, called name and value.
-  const named = !alone && isObject(value) && namedValues.matches(value)
-  const form = named ? namedValues : (jsonFormOf(value) ?? hearsay)
-  const keys = values.map((one) => ({
-    line: one.line,
-    key: onLine(one.line, () => readWith(form, one.value, leftOut)),
-  }))
-  return { form: form.name, keys }
+  if (!alone && namedValues.matches(first)) return namedValues
+  const form = jsonFormOf(first) ?? hearsay
+  return form === hearsay && objects.some((one) => consul.matches(one)) ? consul : form
 }
 
 /** {"Key":"a","Val":"b"} is one key with a value, not two keys. */

@@ -5,23 +5,28 @@
  * the first key is returned: if a part of it cannot be read, nothing is imported.
  */
 import { isUtf8 } from 'node:buffer'
+import { Readable } from 'node:stream'
+import { isDeepStrictEqual } from 'node:util'
 
 import { parseJson } from '../../control/format/json.ts'
 import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
 import { LineSplitter } from '../../control/format/lines.ts'
 import type { Line } from '../../control/format/lines.ts'
 import type { HearsayError } from '../../errors.ts'
-import { consul } from './consul.ts'
+import { consul, namedConsul } from './consul.ts'
 import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
 import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
 import { etcd, withValues } from './etcd.ts'
-import { BadLine, badFile, onLine } from './file-key.ts'
-import type { FileKey, FileKeys, Format, JsonForm, LeftOut, ReadOptions } from './file-key.ts'
+import { BadLine, badFile, LeftOut, onLine } from './file-key.ts'
+import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { jsonFormOf, readDocument, readWith } from './json-document.ts'
+import { readJsonRows } from './json-rows.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
 import { readLongLine } from './long-line.ts'
-import { commandFormOf } from './redis/command-file.ts'
+import { namedValues } from './named-values.ts'
+import { hasJavaEscapes, readProperties } from './properties.ts'
+import { commandFormOf, TYPED } from './redis/command-file.ts'
 import { readPipedSnapshot } from './redis/files.ts'
 import { loadCommands } from './redis/load.ts'
 import { isRdb } from './redis/rdb.ts'
@@ -58,23 +63,27 @@ export async function readKeys(
   )
   if (isRdb(head)) return readPipedSnapshot(all, leftOut, options)
   const [, line = '', end] = FIRST_CONTENT.exec(head.toString('utf8')) ?? []
-  const asText = async (format: Format) => readText(await textOf(all), format, leftOut, options)
-  const chosen = options.format ?? (options.key === undefined ? undefined : 'csv')
+  const asText = async (format: TextFormat) => readText(await textOf(all), format, leftOut, options)
+  const chosen = chosenFormat(options, head)
   const isBlank = line === '' || (line.startsWith('#') && end === undefined)
   if (isBlank && head.length < HEAD_BYTES_MAX) return { form: 'an empty file', keys: [] }
-  if (chosen !== undefined) return asText(chosen)
-  if (isBlank) {
-    throw badFile(`its first ${HEAD_BYTES_MAX} bytes are blank or comments: give --format`)
-  }
   const whole = end !== undefined || head.length < HEAD_BYTES_MAX
-  if (/^(?:\{|\[(?![\w .-]+\]\s*$))/.test(line)) {
+  const asJson = async (named?: JsonForm): Promise<FileKeys> => {
     // Old programs of the Mac end lines with a single carriage return. JSON has none inside its strings.
     const text =
       head.includes(0x0a) || !/\r[^]/.test(head.toString('latin1')) ? all : withLineFeeds(all)
-    const read = await readJson(text, whole ? formOfLine(line) : formOfFields(line), leftOut)
+    const ofLines = whole ? formOfLine(line) : formOfFields(line)
+    const read = await readJson(text, leftOut, { ofLines, named })
     if (read.form !== etcd.name || options.emptyValues === true) return read
     return { ...read, keys: withValues(read.keys) }
   }
+  if (chosen === 'redis') return loadCommands(all, commandFormOf(line) ?? TYPED, leftOut, options)
+  if (chosen !== undefined)
+    return isJsonFormat(chosen) ? asJson(JSON_FORMATS[chosen]) : asText(chosen)
+  if (isBlank) {
+    throw badFile(`its first ${HEAD_BYTES_MAX} bytes are blank or comments: give --format`)
+  }
+  if (/^(?:\{|\[(?![\w .-]+\]\s*$))/.test(line)) return asJson()
   const commands = commandFormOf(line)
   if (commands !== undefined) return loadCommands(all, commands, leftOut, options)
   if (/^file \S+ seq \d+ type \w/.test(line)) {
@@ -89,37 +98,108 @@ export async function readKeys(
   return readText(await textOf(more.all), 'csv', leftOut, options)
 }
 
-/** Without `form`, the file is one document. */
-async function readJson(
-  text: Chunks,
-  form: JsonForm | undefined,
+/**
+ * A file that is called `*.properties`. Shells and other programs read such files, too, and earlier releases took them for `.env`
+ * or YAML. So where that works and the file has no escape of Java, it still counts, with a warning if Java would disagree.
+ */
+export async function readNamedProperties(
+  input: Chunks,
   leftOut: LeftOut,
+  options: ReadOptions,
 ): Promise<FileKeys> {
-  if (form !== undefined) return { form: form.name, keys: keysOfLines(text, form, leftOut) }
-  const { form: name, keys } = readDocument(await textOf(text), leftOut)
-  return { form: name, keys: distinct(keys) }
+  if ((options.format ?? options.key ?? options.document ?? options.literal) !== undefined) {
+    return readKeys(input, leftOut, options)
+  }
+  const text = await textOf(utf8Of(input, options.encoding))
+  const recognised = (counts: LeftOut) => readKeys(Readable.from([Buffer.from(text)]), counts)
+  const agreement = async (): Promise<boolean> => {
+    const plain = ({ key }: FileKey) => key
+    const { keys } = await recognised(new LeftOut())
+    return (
+      !Array.isArray(keys) ||
+      isDeepStrictEqual(keys.map(plain), readProperties(text, new LeftOut()).map(plain))
+    )
+  }
+  const agrees = hasJavaEscapes(text) ? undefined : await agreement().catch(() => undefined)
+  if (agrees === undefined) return readText(text, 'properties', leftOut, options)
+  const read = await recognised(leftOut)
+  if (agrees) return read
+  const warning = `Java reads its quotation marks, comments or backslashes differently; --format properties does as Java does`
+  return { ...read, warning }
 }
 
-function readText(text: string, format: Format, leftOut: LeftOut, options: ReadOptions): FileKeys {
+const JSON_FORMATS = { hearsay, consul: namedConsul, etcd, pairs: namedValues }
+type JsonFormat = keyof typeof JSON_FORMATS
+type TextFormat = Exclude<Format, JsonFormat | 'redis'>
+
+function isJsonFormat(format: Format): format is JsonFormat {
+  return format in JSON_FORMATS
+}
+
+/** The format that the options name or imply. */
+function chosenFormat({ format, key, document }: ReadOptions, head: Buffer): Format | undefined {
+  if (format !== undefined) return format
+  if (document !== undefined) return 'yaml'
+  if (key === undefined) return undefined
+  return /^\s*(?:\{\s*"|\[\s*(?:[{["\]]|$))|^\s*\{\s*$/.test(head.toString('latin1'))
+    ? 'json'
+    : 'csv'
+}
+
+/** `ofLines`: the form of the first line. Without it, the file is one document. */
+async function readJson(
+  text: Chunks,
+  leftOut: LeftOut,
+  { ofLines, named }: Record<'ofLines' | 'named', JsonForm | undefined>,
+): Promise<FileKeys> {
+  if (ofLines !== undefined) {
+    const form = named ?? ofLines
+    return { form: form.name, keys: keysOfLines(text, form, leftOut) }
+  }
+  const read = readDocument(await textOf(text), leftOut, named)
+  return { ...read, keys: distinct(read.keys) }
+}
+
+function readText(
+  text: string,
+  format: TextFormat,
+  leftOut: LeftOut,
+  options: ReadOptions,
+): FileKeys {
+  const { key, document, literal = false } = options
+  const ofRows =
+    key === undefined ? undefined : `${KEEP_ONE}, or make the key of several columns: --key A,B`
+  if (format === 'json' && key !== undefined) {
+    return { form: 'JSON objects', keys: distinct(readJsonRows(text, leftOut, key), ofRows) }
+  }
   if (format === 'json')
     return { form: JSON_SETTINGS, keys: distinct(readJsonSettings(text, leftOut)) }
-  if (format === 'yaml') return { form: 'YAML', keys: distinct(readYamlSettings(text, leftOut)) }
-  if (format === 'csv') return { form: 'CSV', keys: distinct(readCsv(text, leftOut, options.key)) }
-  return { form: 'a .env file', keys: readEnvFile(text, leftOut, options.literal === true) }
+  if (format === 'yaml')
+    return { form: 'YAML', keys: distinct(readYamlSettings(text, leftOut, document)) }
+  if (format === 'csv') return { form: 'CSV', keys: distinct(readCsv(text, leftOut, key), ofRows) }
+  if (format === 'properties')
+    return { form: 'Java properties', keys: distinct(readProperties(text, leftOut)) }
+  const read = { form: 'a .env file', keys: readEnvFile(text, leftOut, literal) }
+  if (options.format !== undefined || !hasJavaEscapes(text)) return read
+  const warning =
+    'it has escapes of Java properties, which are taken as they are. ' +
+    '--format properties expands them; --format env ends this warning'
+  return { ...read, warning }
 }
 
 function unknownKind(line: string): HearsayError {
   return badFile(
-    `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, CSV, ` +
+    `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, Java properties, CSV, ` +
       'exports of Consul and etcd, and snapshots and commands of Redis. --format names the format',
   )
 }
 
 /** How many more lines with an empty or a repeated key one message names. */
 const SHOWN_LINES_MAX = 10
+const KEEP_ONE = 'keep one of them'
 
 /** If a key has two values, nobody can tell which one is right. */
-function distinct(keys: FileKey[]): FileKey[] {
+function distinct(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
   const lines = new Map<string, number>()
   const faults: { line: number; name: string }[] = []
   for (const { line, key } of keys) {
@@ -133,7 +213,7 @@ function distinct(keys: FileKey[]): FileKey[] {
   const reason =
     first.name === ''
       ? 'the key is empty'
-      : `the key ${shown} is already on line ${lines.get(first.name)}; keep one of them`
+      : `the key ${shown} is already on line ${lines.get(first.name)}; ${remedy}`
   const more = others
     .slice(0, SHOWN_LINES_MAX)
     .map(

@@ -12,7 +12,7 @@ import { codeOf } from '../../store/durable-files.ts'
 import { say } from '../output/output.ts'
 import { BadLine, LeftOut } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
-import { readKeys } from './read-file.ts'
+import { readKeys, readNamedProperties } from './read-file.ts'
 import { isAppendOnlyPart, manifestIn } from './redis/files.ts'
 import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
 import { isServerUrl, serverAddress } from './redis/server-address.ts'
@@ -54,6 +54,7 @@ export class Source {
     } catch (error) {
       throw this.explained(error, 'nothing was imported')
     }
+    if (this.#read.warning !== undefined) say(`warning: ${this.name}: ${this.#read.warning}`)
     if (this.hasLines || this.#options.fromLine === 1) return
     throw new HearsayError(
       'BAD_ARGUMENT',
@@ -123,7 +124,8 @@ export class Source {
   /** Throws if there is nothing to read, before anything is read. */
   async #reader(options: SourceOptions): Promise<() => Promise<FileKeys>> {
     const [argument, leftOut] = [this.#argument, this.leftOut]
-    const text = () => readKeys(this.#chunks(), leftOut, options)
+    const isNamed = /\.properties(?:\.gz)?$/i.test(argument)
+    const text = () => (isNamed ? readNamedProperties : readKeys)(this.#chunks(), leftOut, options)
     if (argument === '-') return text
     const found = isServerUrl(argument) ? undefined : await this.#stat()
     // Standard input can be a socket, too, but no server listens there.

@@ -1,7 +1,8 @@
 /** One YAML document of settings. Scalars stay as they were written: 1.10, 007 and `no`. Messages never show a value. */
 import { isAlias, isMap, isScalar, LineCounter, parseAllDocuments } from 'yaml'
-import type { ParsedNode, Scalar, YAMLMap } from 'yaml'
+import type { Document, ParsedNode, Scalar, YAMLMap } from 'yaml'
 
+import { count } from '../../text/quantities.ts'
 import { BadLine, badFile } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
 import { DEPTH_MAX, keysOfSettings, stringSetting, tooDeep } from './settings.ts'
@@ -21,33 +22,40 @@ export function looksLikeYaml(line: string): boolean {
   return /^(?:---(?:\s|$)|%YAML |- |[^\s,;=<][^,;=\t]*:(?:\s|$))/.test(line)
 }
 
-export function readYamlSettings(content: string, leftOut: LeftOut): FileKey[] {
+/** `chosen` counts the documents that are not empty, from 1. Without it there must be only one. */
+export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: number): FileKey[] {
   if (content.length > CHARACTERS_MAX) {
     throw badFile(`YAML of more than ${CHARACTERS_MAX} characters: convert it to JSON`)
   }
   const lineCounter = new LineCounter()
   // The library's own check for duplicate keys takes quadratic time.
   const options = { lineCounter, uniqueKeys: false, prettyErrors: false }
-  const documents = parseAllDocuments(content.replaceAll(/\r\n?/g, '\n'), options)
-  const reader = new NodeReader(lineCounter)
-  let root: Members | undefined
-  for (const { errors, contents, range } of documents) {
-    const [error] = errors
-    if (error !== undefined) {
-      const { line, col } = lineCounter.linePos(error.pos[0])
-      const reason = error.code.toLowerCase().replaceAll('_', ' ')
-      throw new BadLine(line, `not YAML: ${reason} at column ${col}`)
-    }
-    const { line } = lineCounter.linePos(range[0])
-    const setting = reader.read(contents, 1)
-    if (setting.type === 'null') continue
-    if (root !== undefined) {
-      throw new BadLine(line, 'a second YAML document begins here: import each by itself')
-    }
-    if (setting.type !== 'object') throw new BadLine(line, 'YAML settings must be "name: value"')
-    root = setting.members
+  const documents = parseAllDocuments(content.replaceAll(/\r\n?/g, '\n'), options).filter(
+    ({ errors, contents }) =>
+      errors.length > 0 || !(contents === null || (isScalar(contents) && contents.value === null)),
+  )
+  const lineOf = ({ range }: Document.Parsed): number => lineCounter.linePos(range[0]).line
+  const all = count(documents.length, 'YAML document')
+  const document = documents[(chosen ?? 1) - 1]
+  if (document === undefined) {
+    if (chosen === undefined) return []
+    throw badFile(`--document ${chosen}: it has only ${all}`)
   }
-  return root === undefined ? [] : keysOfSettings(root, leftOut)
+  const [error] = document.errors
+  if (error !== undefined) {
+    const { line, col } = lineCounter.linePos(error.pos[0])
+    const reason = error.code.toLowerCase().replaceAll('_', ' ')
+    throw new BadLine(line, `not YAML: ${reason} at column ${col}`)
+  }
+  if (chosen === undefined && documents.length > 1) {
+    const reason = `a second YAML document begins here: choose one with --document 1 to ${documents.length}`
+    throw new BadLine(lineOf(documents[1]!), reason)
+  }
+  const root = new NodeReader(lineCounter).read(document.contents, 1)
+  if (root.type !== 'object')
+    throw new BadLine(lineOf(document), 'YAML settings must be "name: value"')
+  if (documents.length > 1) leftOut.add('other YAML document', '', documents.length - 1)
+  return keysOfSettings(root.members, leftOut)
 }
 
 class NodeReader {

@@ -63,7 +63,14 @@ describe('hearsay import', () => {
     assert.deepEqual([(await hearsay('import ~/file --empty-values')).code, map()], [0, { a: '' }])
   })
 
-  for (const flags of ['--encoding klingon', '--key a --format yaml', '--format xml']) {
+  for (const flags of [
+    '--encoding klingon',
+    '--key a --format yaml',
+    '--format xml',
+    '--values',
+    '--document 1 --format csv',
+    '--document 0',
+  ]) {
     it(`refuses ${flags}`, async () => {
       file(A)
       assert.deepEqual([(await hearsay(`import ~/file ${flags}`)).code, map()], [2, {}])

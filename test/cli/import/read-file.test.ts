@@ -238,7 +238,7 @@ describe('import: files', () => {
       /the key "color" has a lease.*jq/,
     ],
     [json([{ ...CONSUL[0], value: SECRET + '!' }]), 1, /"value" is not base64/],
-    [json([...CONSUL, { key: 'a', value: SECRET }]), 1, /"flags" of Consul must be a number/],
+    [json([...CONSUL, { key: 'a', value: SECRET }]), 1, /"flags" is missing/],
     [
       Buffer.from(`${LINES}{"key":"a","value":"é${SECRET}"}`, 'latin1').subarray(0),
       2,

@@ -57,6 +57,11 @@ describe('import: Redis commands', () => {
       { l: ['0:1', '1:2'], m: ['0:1'], z: ['a:1'] },
       ['1 stream', '1 key written by SETBIT'],
     ],
+    [
+      ['SET a 1', 'GET a', 'PUBLISH a b', 'CLUSTER INFO', 'FT.CREATE i', 'FT.DROPINDEX i'],
+      { a: '1' },
+    ],
+    [['SELECT 1', 'RESET', 'SET a 1'], { a: '1' }],
     [['SET a abc', 'SETRANGE a 1 x', 'SETRANGE b 2 x'], { a: 'axc', b: '\0\0x' }],
     [
       ['SADD a 1 2', 'SADD b 2 3', 'SUNIONSTORE u a b', 'SINTERSTORE i a b', 'SDIFFSTORE i b b'],
@@ -292,7 +297,16 @@ describe('import: Redis commands', () => {
     ['SET a 1\nMULTI\nSADD a 1\nEXEC\n', /^3: WRONGTYPE/],
     ['INCR a 5\n', /^1: wrong number of arguments for 'incr'/],
     ['MSETEX 3 a 1\n', /^1: syntax error/],
-    ['*2\r\n$6\r\nnewcmd\r\n$1\r\na\r\n', /^1: import does not know the command NEWCMD$/],
+    [
+      '*2\r\n$6\r\nnewcmd\r\n$1\r\na\r\n',
+      /^1: import does not know the command NEWCMD: start a server/,
+    ],
+    [
+      inProtocol(['SET a 1', 'cluster flushslot 15495 sync']).toString(),
+      /^8: .* CLUSTER FLUSHSLOT: start a server/,
+    ],
+    ['SET a 1\nFT.DROPINDEX products DD\n', /^2: import does not know/],
+    ['SET a 1\nFT.DEL products a\n', /^2: import does not know/],
     ['SET a 1\nSET b \xff\n', /^2: not UTF-8 text: write other bytes as/],
     ['SET a 1 EX 0\n', /^1: invalid expire time/],
     ['*1\r\n$x\r\n', /^1: invalid bulk length: the file is damaged/],

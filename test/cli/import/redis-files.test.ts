@@ -120,6 +120,26 @@ describe('import: Redis snapshots', () => {
     await assert.rejects(read(handMade('\x63\x01k')), /REDIS0012.*unknown type 99 at byte 9/)
   })
 
+  it('calls a hash of Redis 2.4 too old', async () => {
+    await assert.rejects(read(Buffer.from('REDIS0002\x09\x01k')), /REDIS0002\) is too old/)
+  })
+
+  for (const backLength of ['00ffff', '7fff']) {
+    it(`reads a listpack entry of 16,383 bytes that ends with ${backLength}`, async () => {
+      const member = 'm'.repeat(16_378)
+      const listpack = Buffer.concat([
+        Buffer.from('000000000200f0fa3f0000', 'hex'),
+        Buffer.from(member),
+        Buffer.from(`${backLength}0701ff`, 'hex'),
+      ])
+      listpack.writeUInt32LE(listpack.length)
+      const { found } = await read(
+        handMade('\x12\x01l\x01\x02', length32(listpack.length), listpack),
+      )
+      assert.deepEqual(found, { l: [`0:${member}`, '1:7'] })
+    })
+  }
+
   it('counts keys that hearsay cannot hold', async () => {
     const tooLarge = [length32(2 ** 24 + 1), Buffer.alloc(2 ** 24 + 1)]
     const { found, leftOut } = await read(

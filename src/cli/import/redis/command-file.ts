@@ -56,7 +56,7 @@ export async function readCommands(
       for (const one of steps) atLine(one.line, () => run(one.step, one.line))
     } else {
       const step = atLine(line, () => stepOf(words, now))
-      if (step === undefined) throw new BadLine(line, unknownCommand(words[0]!, form))
+      if (step === undefined) throw new BadLine(line, unknownCommand(words, form))
       if (transaction === undefined) atLine(line, () => run(step, line))
       else transaction.steps.push({ step, line })
     }
@@ -75,10 +75,12 @@ function atLine<T>(line: number, task: () => T): T {
 }
 
 /** A typed line may be the rest of a secret value, so its first word is not shown. */
-function unknownCommand(word: Uint8Array, form: CommandForm): string {
-  const name = latin1Of(word)
-  const isShown = form === IN_PROTOCOL && /^[a-z][a-z_-]{1,30}$/i.test(name)
-  return `import does not know ${isShown ? `the command ${name.toUpperCase()}` : 'this command'}`
+function unknownCommand(words: readonly Uint8Array[], form: CommandForm): string {
+  if (form === TYPED) return 'import does not know this command'
+  const [first = '', second = ''] = words.slice(0, 2).map((word) => latin1Of(word).toUpperCase())
+  const name = first === 'CLUSTER' ? `${first} ${second}` : first
+  const shown = /^[A-Z][A-Z_. -]{1,30}$/.test(name) ? `the command ${name}` : 'this command'
+  return `import does not know ${shown}: start a server on this file, and import from that server`
 }
 
 async function readTyped(chunks: Chunks, take: (command: Command) => void): Promise<undefined> {

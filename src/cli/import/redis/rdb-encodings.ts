@@ -77,7 +77,7 @@ export function decodeListpack(bytes: Buffer): Buffer[] {
   for (let first = cursor.byte(); first !== END; first = cursor.byte()) {
     const start = cursor.at - 1
     elements.push(listpackElement(cursor, first))
-    cursor.take(backLengthBytes(cursor.at - start))
+    skipBackLength(cursor, cursor.at - start)
   }
   cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
   cursor.check([UNCOUNTED, elements.length].includes(header.readUInt16LE(4)))
@@ -98,12 +98,14 @@ function listpackElement(cursor: Cursor, first: number): Buffer {
   return cursor.integer(width!)
 }
 
-/** Each element ends with its own length, seven bits a byte. From two bytes on, Redis changes one length early. */
-function backLengthBytes(length: number): number {
-  if (length < 2 ** 7) return 1
-  if (length < 2 ** 14 - 1) return 2
-  if (length < 2 ** 21 - 1) return 3
-  return length < 2 ** 28 - 1 ? 4 : 5
+/**
+ * Each element ends with its own length, seven bits a byte. Older servers write a leading zero
+ * byte if all these bits are ones, as in 16,383.
+ */
+function skipBackLength(cursor: Cursor, length: number): void {
+  const bytes = Math.ceil((32 - Math.clz32(length)) / 7)
+  const isPadded = cursor.byte() === 0 && length === 2 ** (7 * bytes) - 1
+  cursor.take(isPadded ? bytes : bytes - 1)
 }
 
 export function decodeZiplist(bytes: Buffer): Buffer[] {

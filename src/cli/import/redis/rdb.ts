@@ -100,7 +100,22 @@ export class RdbParser {
   }
 }
 
+/** Layouts that only these servers wrote. */
+const RETIRED_TYPES: Readonly<Record<number, string>> = {
+  6: 'a module value of a release candidate of Redis 4.0',
+  9: 'a hash of Redis 2.4 or earlier',
+  22: 'a hash of a release candidate of Redis 7.4',
+  23: 'a hash of a release candidate of Redis 7.4',
+  246: 'a function of a release candidate of Redis 7.0',
+}
+
 function unknownType(type: number, header: string, at: number): Error {
+  const retired = header.startsWith('REDIS') ? RETIRED_TYPES[type] : undefined
+  if (retired !== undefined) {
+    return badFile(
+      `the snapshot (${header}) is too old: at byte ${at} it has ${retired}. Start a server on it, and import from that server`,
+    )
+  }
   return badFile(
     `the snapshot (${header}) has the unknown type ${type} at byte ${at}: it is damaged, or from a newer server. ` +
       'If a server can load it, import from that server',

@@ -200,6 +200,7 @@ class Server {
 
 const HINTS: readonly [RegExp, string][] = [
   [/NOAUTH/, 'give the password with --password-file or REDISCLI_AUTH'],
+  [/NOPERM/, 'the user needs ~* +@read +@connection +info +select'],
   [/SELF_SIGNED|UNABLE_TO_(?:VERIFY|GET_ISSUER)/, 'give the certificate of its CA with --tls-ca'],
   [/certificate required/, 'give a client certificate with --tls-cert and --tls-key'],
   [/Protocol error|Unknown RESP type/, 'this is no Redis server'],

@@ -68,7 +68,7 @@ export function isRedisWrite(word: string): boolean {
 }
 
 /**
- * Throws a `Failure` if the command is wrong. Undefined if nobody knows it.
+ * Throws a `Failure` if the command is wrong. Undefined if import does not know what it does to the keys.
  *
  * @param now relative TTLs count from here
  */
@@ -80,17 +80,38 @@ export function stepOf(words: readonly Uint8Array[], now: number): Step | undefi
     if (words.length < rule.wordsMin) throw wrongNumber(name)
     return rule.step(args, now)
   }
+  if (name === 'reset') return { is: 'select', database: 0 }
+  if (/^ft\.(?!sug)/.test(name)) {
+    const deletesDocuments = name.includes('drop') && optionAt(args, 2, ['DD']) !== -1
+    return HARMLESS_SEARCH.test(name) && !deletesDocuments ? NOTHING : undefined
+  }
   // Commands of modules have a dot in their names. They write only values of their own types.
   if (/^\w+\.\w+$/.test(name) && !Object.hasOwn(COMMANDS, name)) {
-    return name.startsWith('ft.') ? NOTHING : skip(MODULE_VALUE, words.slice(1, 2))
+    return skip(MODULE_VALUE, words.slice(1, 2))
   }
   const found = commandOf(words)
   if (found instanceof Failure) return undefined
   const { arity, does } = found.command
   if (words.length < Math.abs(arity)) throw wrongNumber(name)
-  if (does !== 'write') return NOTHING
+  if (does === 'read' || does === 'scan') return NOTHING
+  if (does !== 'write') return isHarmless(name, args) ? NOTHING : undefined
   if (arity > 0 && words.length > arity) throw wrongNumber(name)
   return { is: 'write', calls: [withAbsoluteTtl({ name, words }, now)] }
+}
+
+/** Besides reads, only these are known to change no key on any server. */
+const HARMLESS = new Set(
+  `ping echo auth hello quit time wait info command watch unwatch client config slowlog latency module eval_ro evalsha_ro
+   subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe publish spublish pubsub
+   hearsay.status hearsay.converged`.split(/\s+/),
+)
+const HARMLESS_CLUSTER = /^(?:INFO|NODES|SLOTS|SHARDS|MYID|KEYSLOT)$/
+/** These change or read an index of the search module, which is no key. */
+const HARMLESS_SEARCH =
+  /^ft\._?(?:create|alter|alias|config|dict|syn|dropindex|dropifx|internal|search|aggregate|explain|info|list)/
+
+function isHarmless(name: string, args: Arguments): boolean {
+  return name === 'cluster' ? HARMLESS_CLUSTER.test(args.word(1)) : HARMLESS.has(name)
 }
 
 function skip(value: Skipped, keys: readonly Uint8Array[]): Step {
