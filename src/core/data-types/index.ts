@@ -22,7 +22,7 @@ export {
   readCellOf,
 } from './read/reading.ts'
 export type { CellValue, KeyKind } from './read/reading.ts'
-export { scoreOf } from './read/scores.ts'
+export { encodeScore, scoreOf } from './read/scores.ts'
 export { shownOf, shownOfCell } from './read/shown.ts'
 export type { Shown } from './read/shown.ts'
 export { MODULES } from './types/all.ts'
@@ -37,6 +37,7 @@ export type { Until } from './types/string.ts'
 export { Operations } from './write/operations.ts'
 export type { LocalOperation, LocalResult } from './write/operations.ts'
 export { clearCell, removeCell, removeKey, removeRanked, setExpiry } from './write/key-writes.ts'
+export { Replacement } from './write/replacement.ts'
 export {
   Again,
   RefusedWrite,

@@ -2,6 +2,7 @@
 import { BY_TAG, COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
 import type { PartTag } from '../../core/data-types/table.ts'
 import {
+  cellName,
   cellPrefix,
   entriesInOrder,
   isTombstone,
@@ -10,6 +11,7 @@ import {
   RANKED_BYTES,
   removeCell,
   removeKey,
+  Replacement,
   setExpiry,
   setString,
   STEP_MUTATIONS_MAX,
@@ -59,27 +61,19 @@ function finishing<T>(step: (txn: WriteTransaction) => T): (txn: WriteTransactio
   }
 }
 
-/** Deletes a key once: what is put in its place must stay when the command is called again. */
-function emptying(key: string): Step {
-  let isEmpty = false
-  return (txn) => {
-    if (!isEmpty) removeKey(txn, key)
-    isEmpty = true
-  }
-}
-
 /**
  * Each field or member is read when its turn comes, and a RENAME takes it away in the same commit. So nothing is lost that others
  * write to the old key between the commits: it stays there, or moves with the rest.
  */
 function transferring(from: string, to: string, takesAway: boolean): Step {
-  const empty = emptying(to)
+  let isEmpty = false
   let cells: Step | undefined
   let hasRoom = false
   return finishing((txn) => {
     if (!hasRoom) needRoom(txn, from, to, takesAway)
     hasRoom = true
-    empty(txn)
+    if (!isEmpty) removeKey(txn, to)
+    isEmpty = true
     cells ??= transferringCells(txn, from, to, takesAway)
     if (cells !== undefined) return cells(txn)
     const value = bytesAt(txn, from)
@@ -105,13 +99,16 @@ function needRoom(txn: WriteTransaction, from: string, to: string, takesAway: bo
 
 /** Linear, so it is asked only where the memory may be short. */
 function memoryOf(txn: WriteTransaction, key: string): number {
-  let bytes = 0
-  const add = (name: string, indexBytes: number): void => {
-    for (const item of txn.siblings(name))
-      if (!isTombstone(item)) bytes += sizeOf(item) + indexBytes
+  let bytes = memoryOfCell(txn, key)
+  for (const tag of PART_TAGS) {
+    for (const name of txn.cells(key, tag)) bytes += memoryOfCell(txn, name, indexBytesOf(tag))
   }
-  add(key, 0)
-  for (const tag of PART_TAGS) for (const name of txn.cells(key, tag)) add(name, indexBytesOf(tag))
+  return bytes
+}
+
+function memoryOfCell(txn: WriteTransaction, name: string, indexBytes = 0): number {
+  let bytes = 0
+  for (const item of txn.siblings(name)) if (!isTombstone(item)) bytes += sizeOf(item) + indexBytes
   return bytes
 }
 
@@ -183,57 +180,69 @@ function take<T>(from: Iterator<T>, count: number): T[] {
   return taken
 }
 
-/** The parts of a new collection. */
+/** The members of a new set or sorted set. */
 export interface Result<T> {
   /** Called once, before the first write. What it gives may be read in later commits, so it must not depend on the map. */
   read: (txn: WriteTransaction) => Iterable<T>
   tag: PartTag
   name: (part: T) => string
-  put: (txn: WriteTransaction, part: T) => void
+  value?: (part: T) => Uint8Array
 }
 
-/** Replaces a key by a result, and replies with its size. A small one is written in one commit. */
+/** Replaces a key by a result, and replies with its size. A small one replaces a small key in one commit. */
 export function storing<T>(key: string, result: Result<T>, event: string, notify: Notify): Write {
-  const empty = emptying(key)
-  let rest: Iterator<T> | undefined
+  let replacement: Replacement | undefined
+  let rest: Iterator<T>
   let page: T[] = []
   let at = 0
   let size = 0
   let wasThere = false
   return finishing((txn) => {
-    if (rest === undefined) {
+    if (replacement === undefined) {
       if (txn.isFull) throw new Unfinished()
-      rest = readIfRoom(txn, key, result)[Symbol.iterator]()
+      const { parts, names } = readIfRoom(txn, key, result)
+      rest = parts[Symbol.iterator]()
       page = take(rest, STEP_MUTATIONS_MAX + 1)
       wasThere = isThere(txn, key)
+      const isLarge = page.length > STEP_MUTATIONS_MAX
+      replacement = new Replacement(txn, { key, tag: result.tag, isLarge }, names)
     }
-    const isLarge = size - at + page.length > STEP_MUTATIONS_MAX
-    if (isLarge) txn.shortenSteps()
-    empty(txn)
+    replacement.begin(txn)
     for (; page.length > 0; page = take(rest, PAGE), at = 0) {
       for (; at < page.length; at++, size++) {
-        if (isLarge && txn.isFull) throw new Unfinished()
-        result.put(txn, page[at]!)
+        replacement.put(txn, result.name(page[at]!), result.value?.(page[at]!))
       }
     }
+    replacement.end(txn)
     notify(size > 0 ? event : wasThere ? 'del' : undefined, key)
     return size
   })
 }
 
-/** Refuses a result that would not fit, before the key is deleted. It is read at once only where the memory may be short. */
-function readIfRoom<T>(txn: WriteTransaction, key: string, result: Result<T>): Iterable<T> {
+/** Refuses a result that would not fit, before the key is changed. It is read at once, with `names`, only where memory may be short. */
+function readIfRoom<T>(
+  txn: WriteTransaction,
+  key: string,
+  result: Result<T>,
+): { parts: Iterable<T>; names: Set<string> | undefined } {
   let parts = result.read(txn)
+  let names: Set<string> | undefined
   const { bytes, size } = txn.committed
   // An item has its name twice: as text, and in its envelope.
   const each = PART_BYTES + indexBytesOf(result.tag) + 2 * key.length
   txn.needRoomAhead(bytes + size * each, () => {
     const all = [...parts]
     parts = all
-    const needed = all.reduce((sum, part) => sum + each + 2 * result.name(part).length, 0)
+    names = new Set(all.map(result.name))
+    let needed = 0
+    for (const name of names) {
+      needed += each + 2 * name.length
+      // The members of a set stay until its sorted set is whole.
+      if (result.tag !== 'm') needed += memoryOfCell(txn, cellName(key, 'm', name))
+    }
     return needed - memoryOf(txn, key)
   })
-  return parts
+  return { parts, names }
 }
 
 function renaming(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {

@@ -77,7 +77,6 @@ function storing(combine: Combine, event: string): WriteCommand {
         read: (txn) => combine(txn, setsAt(txn, keys)),
         tag: 'm',
         name: (member) => member,
-        put: (txn, member) => addMember(txn, target, member),
       }
       return storingResult(target, result, event, notify)
     },

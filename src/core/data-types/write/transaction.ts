@@ -261,6 +261,11 @@ export class WriteTransaction implements MapView {
     this.#counted.set(name, this.next)
   }
 
+  /** Whether it is written in one commit, however large it is. */
+  get isWhole(): boolean {
+    return this.#host.isWhole
+  }
+
   /** Whether a step that may continue in the next commit has done enough for this one. */
   get isFull(): boolean {
     if (this.#host.isWhole) return false

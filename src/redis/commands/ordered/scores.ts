@@ -1,5 +1,5 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
-import { setScore } from '../../../core/data-types/index.ts'
+import { encodeScore } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
 import { scoreOfText, scoreText } from '../../../core/data-types/table.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
@@ -42,13 +42,12 @@ export function storingScores(
   const result: Result<Ranked> = {
     read: (txn) => {
       const members = choose(txn)
-      // Before the key is deleted, which can take several commits.
       if (txn.format === 1 && [...members].length > 0) txn.needFormat2('sorted sets')
       return members
     },
     tag: 'score',
     name: ({ field }) => field,
-    put: (txn, { field, score }) => setScore(txn, key, field, score),
+    value: ({ score }) => encodeScore(score),
   }
   return storing(key, result, event, notify)
 }

@@ -1,0 +1,144 @@
+/**
+ * Puts a new set or sorted set in the place of what a key has, in several commits if need be.
+ *
+ * The key may be the source of its own result. So no commit lacks a member that the key has before and after: the new members are
+ * written first, and the rest is removed last (K17). They begin a generation, so no TTL of the old key applies to them (E1).
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { cellGenerations } from '../../expiry/expiring.ts'
+import { generationOf } from '../../expiry/generation.ts'
+import { newLifetime, OWN_GENERATION } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { cellName, cellPrefix } from '../cells/cells.ts'
+import { cellsInOrder } from '../cells/map-view.ts'
+import { isTombstone } from '../counter/item-counts.ts'
+import { leaveTombstones } from '../counter/resets.ts'
+import { removeKeyTtl } from '../format1/expiry-writes.ts'
+import * as format1 from '../format1/writing.ts'
+import { expiryOf, kindOf } from '../read/reading.ts'
+import { PART_TAGS } from '../table.ts'
+import type { PartTag } from '../table.ts'
+import { clearCell, removeKey, setExpiry } from './key-writes.ts'
+import type { Progress } from './key-writes.ts'
+import { STEP_MUTATIONS_MAX, Unfinished } from './transaction.ts'
+import type { Command, WriteTransaction } from './transaction.ts'
+
+/** Cells that one commit looks at. */
+const VISITED_MAX = 5_000
+
+/** Call `begin`, `put` for each member, and `end`. Each is called again if it throws `Unfinished`. */
+export class Replacement {
+  readonly #key: string
+  readonly #tag: PartTag
+  readonly #prepare: Command<void>
+  readonly #makeRoom: Command<void> | undefined
+  readonly #removeRest = this.#removing(() => false)
+  #isOld: ((item: Item) => boolean) | undefined
+  #lifetime = newLifetime(0)
+  /** Only a large one may stop between two removals. */
+  #isLarge: boolean
+
+  /** `names`: all members of the result, where memory is short. The others are then removed first. */
+  constructor(
+    txn: WriteTransaction,
+    { key, tag, isLarge }: { key: string; tag: PartTag; isLarge: boolean },
+    names?: ReadonlySet<string>,
+  ) {
+    this.#key = key
+    this.#tag = tag
+    const held = cellGenerations(txn, key).reduce(
+      (n, { counts }) => n + counts.parts + counts.old,
+      0,
+    )
+    this.#isLarge = isLarge || held > STEP_MUTATIONS_MAX
+    this.#prepare = txn.format === 1 ? withoutTtl(txn, key) : () => undefined
+    this.#makeRoom = names && this.#removing((of, name) => isSource(of, tag) && names.has(name))
+  }
+
+  begin(txn: WriteTransaction): void {
+    if (this.#isLarge) txn.shortenSteps()
+    if (this.#isOld === undefined) {
+      this.#prepare(txn)
+      this.#isOld = heldNow(txn, this.#key)
+    }
+    this.#makeRoom?.(txn)
+  }
+
+  put(txn: WriteTransaction, member: string, value?: Uint8Array): void {
+    if (this.#isLarge && txn.isFull) throw new Unfinished()
+    const key = this.#key
+    const name = cellName(key, this.#tag, member)
+    if (txn.format === 1) return void format1.addMember(txn, key, name)
+    const gone = leaveTombstones(txn, key, name, txn.siblings(name))
+    const lifetime = this.#lifetime
+    txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
+    if (lifetime.generation !== OWN_GENERATION) return
+    const first = txn.siblings(name).find((item) => !isTombstone(item))!
+    this.#lifetime = { ...lifetime, generation: generationOf(first) }
+  }
+
+  end(txn: WriteTransaction): void {
+    this.#removeRest(txn)
+    if (txn.format > 1) removeKeyTtl(txn, this.#key)
+  }
+
+  /** Removes what the key had at the start. What a peer has added since then stays: the result could not include it. */
+  #removing(isSpared: (tag: PartTag, member: string) => boolean): Command<void> {
+    let at = 0
+    let after: string | undefined
+    return (txn) => {
+      const key = this.#key
+      let visited = 0
+      for (; at < PART_TAGS.length; at++, after = undefined) {
+        const tag = PART_TAGS[at]!
+        if (!this.#hasOthers(txn, tag)) continue
+        const start = cellPrefix(key, tag).length
+        for (const name of cellsInOrder(txn, { key, tag, after }, () => true)) {
+          if (this.#isLarge && txn.isFull) throw new Unfinished()
+          if (this.#isLarge && ++visited > VISITED_MAX) txn.pause()
+          if (!isSpared(tag, name.slice(start))) this.#removeOld(txn, name)
+          after = name
+        }
+      }
+      // Last, because a string hides the rest.
+      this.#removeOld(txn, key)
+    }
+  }
+
+  #hasOthers(txn: WriteTransaction, tag: PartTag): boolean {
+    return cellGenerations(txn, this.#key).some(
+      ({ id, counts }) => id !== this.#lifetime.generation && counts.byTag[tag] + counts.old > 0,
+    )
+  }
+
+  #removeOld(txn: WriteTransaction, name: string): void {
+    const items = txn.siblings(name)
+    const old = items.filter(this.#isOld!)
+    if (old.every(isTombstone)) return
+    if (txn.format > 1) clearCell(txn, this.#key, name, old)
+    else if (old.length === items.length) format1.removeCell(txn, this.#key, name)
+  }
+}
+
+/** Whether a key with parts of this tag can be an input of a result with that one. */
+function isSource(tag: PartTag, result: PartTag): boolean {
+  return tag === result || tag === 'm'
+}
+
+/** In format 1 a new member takes the TTL of its key. A key that is no set is no input, and an atomic write shows no step. */
+function withoutTtl(start: WriteTransaction, key: string): Command<unknown> {
+  if (start.isWhole || kindOf(start, key, start.wall) !== 'set') return (txn) => removeKey(txn, key)
+  if (expiryOf(start, key, start.wall) === 0) return () => undefined
+  const progress: Progress = {}
+  return (txn) => setExpiry(txn, key, 0, progress)
+}
+
+/** Selects the items that the key has now, also in later commits. */
+function heldNow(txn: WriteTransaction, key: string): (item: Item) => boolean {
+  const { committed } = txn
+  const seen = committed.cellCounts.of(key) === undefined ? undefined : committed.context.snapshot()
+  const changed = PART_TAGS.flatMap((tag) => txn.changed(key, tag)).flatMap((names) => [...names])
+  const others = new Set([key, ...changed].flatMap((name) => txn.siblings(name)))
+  return (item) => others.has(item) || seen?.covers(item.actor, item.counter) === true
+}
