@@ -15,10 +15,16 @@ import type { Source } from '../import/source.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { LineWriter, printJson, say } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
+import { wholeMapWait, withWholeMapOptions } from '../whole-map.ts'
+import type { WholeMapOptions } from '../whole-map.ts'
 import { count } from '../../text/quantities.ts'
 
 interface Options
-  extends GlobalOptions, ServerFlags, Omit<ReadOptions, 'prefix' | 'document' | 'onChecked'> {
+  extends
+    GlobalOptions,
+    ServerFlags,
+    WholeMapOptions,
+    Omit<ReadOptions, 'prefix' | 'document' | 'onChecked'> {
   dryRun?: boolean
   values?: boolean
   document?: string
@@ -78,9 +84,11 @@ The file may be compressed with gzip. The output names the format that was
 recognised, and counts what was left out. --dry-run needs no daemon.
 
 Imported keys replace existing ones. Other keys stay, and expired values are
-skipped. An error ends the import with exit code 1, and says what was written.`,
+skipped. An error ends the import with exit code 1, and says what was written.
+A counter or a collection waits for a daemon that is syncing, because it would
+merge with the one that arrives later; after --timeout the exit code is 5.`,
     )
-  return withExamples(command, [
+  return withExamples(withWholeMapOptions(command), [
     'hearsay import backup.ndjson.gz',
     'hearsay import appendonlydir',
     'hearsay import redis://cache.internal:6379 --password-file redis.password',
@@ -95,6 +103,7 @@ skipped. An error ends the import with exit code 1, and says what was written.`,
 async function runImport(file: string, options: Options): Promise<void> {
   const { fromLine, prefix, document, ...flags } = options
   checkFlags(options)
+  const awaitWholeMap = wholeMapWait(options)
   // Loaded only here, because its parsers would slow down the start of every command.
   const { Source } = await import('../import/source.ts')
   const source = new Source(file, {
@@ -108,7 +117,9 @@ async function runImport(file: string, options: Options): Promise<void> {
     keys =
       options.dryRun === true
         ? await show(source, options)
-        : await withClient(options, (client) => importTo(client, source))
+        : await withClient(options, (client) =>
+            importTo(client, source, () => awaitWholeMap(client)),
+          )
   } finally {
     source.close()
   }
@@ -154,7 +165,11 @@ async function open(source: Source, isFormat1 = false): Promise<void> {
   }
 }
 
-async function importTo(client: ControlClient, source: Source): Promise<number> {
+async function importTo(
+  client: ControlClient,
+  source: Source,
+  awaitWholeMap: () => Promise<void>,
+): Promise<number> {
   await client.ready()
   let run: Import | undefined
   let progress: Progress | undefined
@@ -165,10 +180,27 @@ async function importTo(client: ControlClient, source: Source): Promise<number> 
     await open(source, format?.active !== 2)
     run = new Import(client, source.name, { lines: source.hasLines })
     progress = new Progress('importing', source.progress.total)
-    return await run.run(source.keys(), (keys) => progress?.at(source.progress.done, keys))
+    return await run.run(waitingOnce(source.keys(), awaitWholeMap), (keys) =>
+      progress?.at(source.progress.done, keys),
+    )
   } finally {
     progress?.stop()
     forget()
+  }
+}
+
+/** Waits before the first key that is no string. A string need not: it is shown in the place of an older one that arrives later. */
+async function* waitingOnce(
+  keys: AsyncIterable<FileKey>,
+  wait: () => Promise<void>,
+): AsyncGenerator<FileKey> {
+  let hasWaited = false
+  for await (const one of keys) {
+    if (!hasWaited && one.key.operations !== undefined) {
+      await wait()
+      hasWaited = true
+    }
+    yield one
   }
 }
 

@@ -8,9 +8,11 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
+import { withWholeMapOptions } from '../whole-map.ts'
+import type { WholeMapOptions } from '../whole-map.ts'
 import type { Forecast } from '../restore/forecast.ts'
 
-interface Options extends GlobalOptions, FormOptions {
+interface Options extends GlobalOptions, FormOptions, WholeMapOptions {
   data?: string
   withIdentity?: boolean
   dryRun?: boolean
@@ -54,12 +56,14 @@ REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
 exist are skipped, unless you add --overwrite. Expired values are skipped.
 Of a key with several types, only the one that "get" shows is written.
---revive needs a running daemon, and no data directory.
+--revive needs a running daemon, and no data directory. It waits for a daemon
+that is syncing, and refuses one that is cut off and older than the backup: a
+key that is missing there may not be deleted. The exit code is then 5.
 
 A damaged backup is refused. The backup is not changed, and may be on a
 read-only disk.`,
     )
-  return withExamples(withFormOptions(command), [
+  return withExamples(withFormOptions(withWholeMapOptions(command)), [
     'hearsay restore /backup/2026-01-02 --dry-run',
     'hearsay restore /backup/2026-01-02 --data /var/lib/hearsay',
     'hearsay restore /backup/2026-01-02 --revive users/',
@@ -67,8 +71,9 @@ read-only disk.`,
 }
 
 async function restore(dir: string, options: Options): Promise<void> {
-  if (options.overwrite === true && options.revive === undefined) {
-    throw new HearsayError('BAD_ARGUMENT', '--overwrite goes with --revive')
+  const flag = (['overwrite', 'timeout', 'force'] as const).find((name) => name in options)
+  if (flag !== undefined && options.revive === undefined) {
+    throw new HearsayError('BAD_ARGUMENT', `--${flag} goes with --revive`)
   }
   // Loaded only here and below: no other command opens a store.
   if (options.revive !== undefined) {
@@ -76,7 +81,9 @@ async function restore(dir: string, options: Options): Promise<void> {
     const text = options.revive === true ? '' : options.revive
     const prefix = parseKey(text, formOf(options), '--revive')
     const overwrite = options.overwrite === true
-    const done = await withClient(options, (client) => revive(client, dir, { prefix, overwrite }))
+    const done = await withClient(options, (client) =>
+      revive(client, dir, { ...options, prefix, overwrite }),
+    )
     if (options.json === true) return printJson(done)
     return say(
       `${count(done.keys, 'key')} written again; ${count(done.present, 'key')} skipped because ${done.present === 1 ? 'it exists' : 'they exist'}; ` +

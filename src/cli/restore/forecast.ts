@@ -35,43 +35,48 @@ export function forecast(client: ControlClient, directory: string): Promise<Fore
   return withBackup(directory, async (backup) => {
     const { cluster } = await client.id()
     refuseOther(backup, cluster.id)
-    const ours = new Contents(backup.records())
-    const theirs = new Contents(snapshotRecords(client))
-    const found: Forecast = {
-      items: 0,
-      held: 0,
-      replaced: 0,
-      deleted: [],
-      unknown: 0,
-      newer: 0,
-    }
-    const removed: string[] = []
-    const keysNow = new Set<string>()
-    let [mine, other] = [await ours.next(), await theirs.next()]
-    while (mine !== undefined || other !== undefined) {
-      const order = mine === undefined ? 1 : other === undefined ? -1 : compareDots(mine, other)
-      if (order >= 0 && other !== undefined) keysNow.add(other.key)
-      if (order <= 0 && mine !== undefined) {
-        found.items++
-        if (order === 0) found.held++
-        else if (theirs.hasSeen(mine)) removed.push(mine.key)
-        else found.unknown++
-      } else found.newer++
-      if (order <= 0) mine = await ours.next()
-      if (order >= 0) other = await theirs.next()
-    }
-    const reported = new Set<string>()
-    for (const name of removed) {
-      const key = keyOfCell(name)
-      if (keysNow.has(name)) found.replaced++
-      else if (key === name || !reported.has(key)) {
-        // Once for all the fields of a hash or the members of a set.
-        reported.add(key)
-        found.deleted.push(formatKey(fromBinary(key), 'text'))
-      }
-    }
-    return found
+    return compare(client, backup)
   })
+}
+
+/** `backup` is of the daemon's fleet. */
+export async function compare(client: ControlClient, backup: Backup): Promise<Forecast> {
+  const ours = new Contents(backup.records())
+  const theirs = new Contents(snapshotRecords(client))
+  const found: Forecast = {
+    items: 0,
+    held: 0,
+    replaced: 0,
+    deleted: [],
+    unknown: 0,
+    newer: 0,
+  }
+  const removed: string[] = []
+  const keysNow = new Set<string>()
+  let [mine, other] = [await ours.next(), await theirs.next()]
+  while (mine !== undefined || other !== undefined) {
+    const order = mine === undefined ? 1 : other === undefined ? -1 : compareDots(mine, other)
+    if (order >= 0 && other !== undefined) keysNow.add(other.key)
+    if (order <= 0 && mine !== undefined) {
+      found.items++
+      if (order === 0) found.held++
+      else if (theirs.hasSeen(mine)) removed.push(mine.key)
+      else found.unknown++
+    } else found.newer++
+    if (order <= 0) mine = await ours.next()
+    if (order >= 0) other = await theirs.next()
+  }
+  const reported = new Set<string>()
+  for (const name of removed) {
+    const key = keyOfCell(name)
+    if (keysNow.has(name)) found.replaced++
+    else if (key === name || !reported.has(key)) {
+      // Once for all the fields of a hash or the members of a set.
+      reported.add(key)
+      found.deleted.push(formatKey(fromBinary(key), 'text'))
+    }
+  }
+  return found
 }
 
 async function* snapshotRecords(client: ControlClient): AsyncGenerator<StoreRecord[]> {

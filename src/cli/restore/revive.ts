@@ -23,6 +23,10 @@ import type { FileKey } from '../import/file-key.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { say } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
+import { count } from '../../text/quantities.ts'
+import { wholeMapWait } from '../whole-map.ts'
+import type { WholeMapOptions } from '../whole-map.ts'
+import { compare } from './forecast.ts'
 import { withBackup } from './with-backup.ts'
 
 export interface Revived {
@@ -36,11 +40,14 @@ export interface Revived {
 export function revive(
   client: ControlClient,
   directory: string,
-  { prefix, overwrite }: { prefix: Uint8Array; overwrite: boolean },
+  { prefix, overwrite, ...options }: { prefix: Uint8Array; overwrite: boolean } & WholeMapOptions,
 ): Promise<Revived> {
+  const awaitWholeMap = wholeMapWait(options)
   return withBackup(directory, async (backup) => {
     await client.ready()
     const { replica, expired } = await readMap(backup, toBinary(prefix))
+    await awaitWholeMap(client)
+    if (options.force !== true) await refuseIfBehind(client, backup)
     const keys = new Set(keysUnder(replica, toBinary(prefix)))
     const before = keys.size
     if (!overwrite) {
@@ -61,6 +68,18 @@ export function revive(
       forget()
     }
   })
+}
+
+/** A daemon that is cut off may have missed writes that the backup has. Their keys are absent here, and were not deleted. */
+async function refuseIfBehind(client: ControlClient, backup: Backup): Promise<void> {
+  if ((await client.ready()).completeness.state === 'complete') return
+  if ((await client.id()).cluster.id !== backup.manifest.cluster) return
+  const { unknown } = await compare(client, backup)
+  if (unknown === 0) return
+  throw new HearsayError(
+    'NOT_HERE_YET',
+    `this daemon has not caught up with a peer, and has never seen ${count(unknown, 'value')} of the backup, which the fleet may still have: nothing was written. Try again when it has, or add --force`,
+  )
 }
 
 /** The whole backup is read and checked before the first value is written. */

@@ -112,7 +112,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   TOO_FEW_PEERS:
     'The write is durable here, but too few other daemons confirmed it in time. It will still reach them, so do not write again. The message names those that have it.',
   NOT_HERE_YET:
-    'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind. "render" and "watch --exec" say the same if the daemon is still syncing after --timeout.',
+    'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind. "render", "watch --exec", "import" and "restore --revive" say the same if the daemon is still syncing after --timeout.',
   TOO_STALE:
     'The data here may be older than you allowed. The message names the peers whose writes may be missing. If one of them will not return: "hearsay forget --fleet NAME".',
   NOT_CONVERGED:

@@ -70,6 +70,33 @@ describe('hearsay restore --revive', () => {
     assert.deepEqual(map(), {})
   })
 
+  it('writes nothing on a daemon that is syncing, unless it is forced', async () => {
+    await backUp('a')
+    control().daemon.completenessNow = { state: 'syncing' }
+    for (const flags of ['', ' --overwrite']) {
+      const { code, err } = await hearsay(`${REVIVE}${flags} --timeout 1ms`)
+      assert.deepEqual([code, map()], [5, {}])
+      assert.match(err, /still syncing/)
+    }
+    assert.equal((await hearsay(`${REVIVE} --force`)).code, 0)
+    assert.deepEqual(map(), { a: '1' })
+  })
+
+  it('waits for the first sync, and skips the keys that it brings', async () => {
+    await backUp('a', 'b')
+    const { daemon } = control()
+    let asked = 0
+    daemon.completenessNow = { state: 'syncing' }
+    const completeness = daemon.completeness.bind(daemon)
+    daemon.completeness = () => (asked++, completeness())
+    const revived = hearsay(REVIVE)
+    await until('it has asked again and again', () => asked > 5)
+    await daemon.put(utf8('a'), utf8('new'))
+    daemon.completenessNow = { state: 'complete' }
+    assert.match((await revived).err, /waiting for the daemon to finish syncing/)
+    assert.deepEqual(map(), { a: 'new', b: '2' })
+  })
+
   it('shows its progress on a terminal', async () => {
     await backUp('a', 'b')
     assert.match(
@@ -153,5 +180,49 @@ describe('hearsay restore --revive of a key with two types', () => {
     printed(await hearsay(`backup ${backup} --json`))
     printed(await hearsay(`restore ${backup} --revive --overwrite --json`))
     assert.deepEqual(kinds(), ['register'])
+  })
+})
+
+describe('hearsay restore --revive and import on a daemon that lacks a part of the map', () => {
+  const [daemons, key] = [new EmbeddedDaemons(), utf8('visits')]
+  const at = (name: string) => typingAt(daemons.path(name, 'hearsay.sock'))
+  afterEach(() => daemons.end())
+
+  it('takes a backup that the daemon has seen, and refuses a newer one', async () => {
+    const a = await daemons.start('a', { drainTimeout: 0 })
+    await a.put(utf8('deleted'), utf8('v'))
+    printed(await at('a')(`backup ${daemons.path('older')} --json`))
+    await a.delete(utf8('deleted'))
+    const ofB = { drainTimeout: 0, bootstrap: (await a.status()).addresses.slice(0, 1) }
+    const b = await daemons.start('b', ofB)
+    await until('b has the map', () => b.completeness().state === 'complete')
+    await b.stop()
+    await a.write([{ op: 'incr', key, by: 5n }])
+    printed(await at('a')(`backup ${daemons.path('newer')} --json`))
+    await a.stop()
+    const again = await daemons.start('b', ofB)
+    const revive = (name: string) => at('b')(`restore ${daemons.path(name)} --revive --timeout 1ms`)
+    const { code, err } = await revive('newer')
+    assert.match(err, /has never seen 1 value of the backup/)
+    assert.deepEqual([code, again.get(key)], [5, undefined])
+    assert.match((await revive('older')).err, /1 key written again/)
+  })
+
+  it('imports a string while it is syncing, and a counter only if it is forced', async () => {
+    const a = await daemons.start('a', { drainTimeout: 0 })
+    await a.write([
+      { op: 'put', key: utf8('color'), value: utf8('blue') },
+      { op: 'incr', key, by: 5n },
+    ])
+    const file = daemons.path('export.ndjson')
+    await at('a')(`export ${file}`)
+    const bootstrap = (await a.status()).addresses.slice(0, 1)
+    await a.stop()
+    const b = await daemons.start('b', { drainTimeout: 0, bootstrap })
+    const { code, err } = await at('b')(`import ${file} --timeout 1ms`)
+    assert.match(err, /still syncing.*imported until then: 1 key/)
+    assert.deepEqual([code, b.get(key)], [5, undefined])
+    assert.equal((await at('b')(`import ${file} --force`)).code, 0)
+    assert.notEqual(b.get(key), undefined)
   })
 })

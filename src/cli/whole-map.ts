@@ -1,0 +1,33 @@
+/**
+ * For commands that take a missing key for a deleted one. On a daemon that lacks a part of the map, a counter that they write would
+ * add to the one that arrives later, and a collection would merge with it.
+ */
+import type { Command } from 'commander'
+import type { ControlClient } from '../control/client/client.ts'
+import { CompleteReader } from './act/complete-reader.ts'
+import { parseDurationFlag } from './options/durations.ts'
+
+const TIMEOUT_MS = 60_000
+
+export interface WholeMapOptions {
+  timeout?: string
+  force?: boolean
+}
+
+export function withWholeMapOptions(command: Command): Command {
+  return command
+    .option('--timeout <duration>', 'how long to wait for a daemon that is syncing (1m)')
+    .option('--force', 'write at once, even if the daemon lacks a part of the map')
+}
+
+/** Checks the flags now. The result waits until the daemon has the map, or throws NOT_HERE_YET. */
+export function wholeMapWait({
+  timeout,
+  force,
+}: WholeMapOptions): (client: ControlClient) => Promise<void> {
+  const timeoutMs =
+    timeout === undefined ? TIMEOUT_MS : parseDurationFlag('--timeout', timeout, { like: '90s' })
+  return async (client) => {
+    if (force !== true) await new CompleteReader(client, timeoutMs).read(() => Promise.resolve())
+  }
+}
