@@ -9,10 +9,11 @@ import { HearsayError } from '../errors.ts'
 /** Healthy unless it returns false, throws, or is still running when `signal` aborts. */
 export type HealthCheck = (signal: AbortSignal) => boolean | void | Promise<boolean | void>
 
-/** `what` names the option. Throws BAD_ARGUMENT. */
-export function checkOfUrl(text: string | URL, what: string): HealthCheck {
+/** `what` names the option. `ca` has the certificates that an `https:` URL trusts. Throws BAD_ARGUMENT. */
+export function checkOfUrl(text: string | URL, what: string, ca?: Buffer): HealthCheck {
   const url = URL.canParse(String(text)) ? new URL(text) : undefined
-  if (url?.protocol === 'http:' || url?.protocol === 'https:') return (signal) => get(url, signal)
+  if (url?.protocol === 'http:' || url?.protocol === 'https:')
+    return (signal) => get(url, signal, ca)
   if (url?.protocol === 'tcp:' && url.port !== '') return (signal) => dial(url, signal)
   throw new HearsayError(
     'BAD_ARGUMENT',
@@ -20,11 +21,11 @@ export function checkOfUrl(text: string | URL, what: string): HealthCheck {
   )
 }
 
-async function get(url: URL, signal: AbortSignal): Promise<void> {
+async function get(url: URL, signal: AbortSignal, ca: Buffer | undefined): Promise<void> {
   const send = url.protocol === 'https:' ? (await import('node:https')).get : getHttp
   // A new connection each time: a kept one may still work when the listener has closed.
   const { statusCode = 0 } = await new Promise<IncomingMessage>((resolve, reject) => {
-    const request = send(url, { agent: false, signal }, (response) => {
+    const request = send(url, { agent: false, signal, ca }, (response) => {
       resolve(response)
       request.destroy()
     }).on('error', reject)

@@ -37,6 +37,8 @@ export interface LeaseOptions {
    * 400, and a `tcp:` URL must accept a connection.
    */
   check?: string | URL | HealthCheck
+  /** So many failed checks in a row leave a held key in place. 0 if absent. */
+  toleratedFailures?: number
   /** Called when the key is written for the first time or again, and when the reason why it is not changes. */
   onStatus?: (status: LeaseStatus) => void
 }
@@ -58,6 +60,9 @@ export class LeaseKeeper implements Lease {
   readonly #ttlMs: number
   readonly #intervalMs: number
   readonly #check: HealthCheck | undefined
+  readonly #toleratedFailures: number
+  /** Failed checks since the last that passed. Before the first pass none is tolerated. */
+  #failures = Infinity
   readonly #onStatus: LeaseOptions['onStatus']
   readonly #released = new AbortController()
   #status: LeaseStatus | undefined
@@ -67,8 +72,13 @@ export class LeaseKeeper implements Lease {
 
   /** Writes nothing yet. Throws for a key, a value or an option that can never work. */
   constructor(control: ControlClient, key: Uint8Array, value: Uint8Array, options: LeaseOptions) {
-    const { ttlMs = LEASE_TTL_MS.usual, check, onStatus } = options
+    const { ttlMs = LEASE_TTL_MS.usual, check, toleratedFailures = 0, onStatus } = options
     refuseImpossible(key, value, ttlMs)
+    if (!Number.isSafeInteger(toleratedFailures) || toleratedFailures < 0) {
+      const message = `toleratedFailures: expected an integer from 0, found ${toleratedFailures}`
+      throw new HearsayError('BAD_ARGUMENT', message)
+    }
+    this.#toleratedFailures = toleratedFailures
     this.#control = control
     this.#key = key
     this.#value = value
@@ -129,10 +139,13 @@ export class LeaseKeeper implements Lease {
   async #attempt(): Promise<LeaseStatus> {
     try {
       await this.#runCheck()
+      this.#failures = 0
     } catch (cause) {
-      await this.#withdraw()
-      const error = new Error(`the health check failed: ${reasonOf(cause)}`, { cause })
-      return { held: false, error }
+      if (++this.#failures > this.#toleratedFailures) {
+        await this.#withdraw()
+        const error = new Error(`the health check failed: ${reasonOf(cause)}`, { cause })
+        return { held: false, error }
+      }
     }
     try {
       const ttlMs = this.#ttlMs

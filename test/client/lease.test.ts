@@ -55,6 +55,18 @@ describe('a lease', function () {
     await until('all to be deleted', async () => (await map.list('many/').next()).done === true)
   })
 
+  it('tolerates failed checks only in a row, and only after one has passed', async () => {
+    const results = [false, true, false, false, true, false, false, false]
+    const held: boolean[] = []
+    const check = (): boolean => {
+      held.push(statuses.at(-1) === 'held')
+      return results.shift() ?? false
+    }
+    await lease('tolerant', { ttlMs: 150, check, toleratedFailures: 2 })
+    await until('all checks', () => held.length > 8)
+    assert.deepEqual(held.slice(1, 9), [false, true, true, true, true, true, true, false])
+  })
+
   it('does not delete the value of its successor', async () => {
     const one = await lease('b', { ttlMs: 600_000 })
     await map.put('b', 'successor')

@@ -1,6 +1,6 @@
 /** `watch --exec`, `render` and `register` as processes, with real commands. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
   chmodSync,
@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createServer } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 
@@ -168,6 +169,40 @@ describe('acting on changes', function () {
       )
     })
 
+    it('--check sees the new file, and one that it refuses replaces nothing', async () => {
+      writeFileSync(home.path('t'), '{{ "port" | get }}')
+      writeFileSync(home.path('out'), 'old')
+      await map.put('port', 'bad')
+      const args = ['render', 't', 'out', '--check', "grep -qx '[0-9]*' {}"]
+      const single = start(...args, '--', 'cat', 'out')
+      const watch = start(...args, '--watch', '--', 'cat', 'out')
+      assert.deepEqual(await single.exit, [1, null])
+      await watch.says('the check exited with code 1')
+      assert.equal(read('out'), 'old')
+      await map.put('port', '80')
+      await watch.prints('80')
+      assert.deepEqual([single.seen.out, watch.seen.out], ['', '80'])
+      assert.ok(!readdirSync(home.dir).some((name) => name.endsWith('.part')))
+    })
+
+    it('--command-timeout ends a command with its children', async () => {
+      writeFileSync(home.path('t'), 'text')
+      const render = start(
+        'render',
+        't',
+        'out',
+        '--command-timeout',
+        '200ms',
+        '--',
+        'sh',
+        '-c',
+        'sleep 600; :',
+      )
+      // The output closes only when `sleep` has ended, too.
+      assert.deepEqual(await render.exit, [124, null])
+      assert.match(render.seen.err, /sh was ended after 200 ?ms/)
+    })
+
     it('--watch runs the command that had failed before its restart', async () => {
       writeFileSync(home.path('t'), 'text')
       const failing = start('render', 't', 'out', '--watch', '--', 'false')
@@ -239,6 +274,33 @@ describe('acting on changes', function () {
       assert.deepEqual(await service.exit, [42, null])
       assert.equal(service.seen.err, 'hearsay: registered k\n')
       await holds(undefined)
+    })
+
+    it('needs no command, takes one as its check, and deletes the key when it is stopped', async () => {
+      const service = start('register', 'k', 'v', '--ttl', '1h', '--check-command', 'test -e up')
+      await service.says('its command exited with code 1')
+      writeFileSync(home.path('up'), '')
+      await holds('v')
+      service.child.kill('SIGTERM')
+      assert.deepEqual(await service.exit, [null, 'SIGTERM'])
+      assert.equal(await map.get('k'), undefined)
+    })
+
+    it('trusts the CA that it is given', async () => {
+      const request =
+        'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert -subj /CN=a -addext subjectAltName=IP:127.0.0.1'
+      execFileSync('openssl', request.split(' '), { cwd: home.dir, stdio: 'ignore' })
+      const server = createTlsServer(
+        { key: read('key'), cert: read('cert') },
+        (_request, response) => response.end(),
+      )
+      await once(server.listen(0, '127.0.0.1').unref(), 'listening')
+      const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/`
+      await Promise.all([
+        start('register', 'other', 'v', '--check', url).says('self-signed certificate'),
+        start('register', 'k', 'v', '--check', url, '--check-ca', 'cert').says('registered k'),
+      ])
+      server.close()
     })
 
     it('starts without a daemon, follows the check, and dies by the signal of its command', async () => {

@@ -35,9 +35,20 @@ export function debounceOption(): Option {
   )
 }
 
+export function commandTimeoutOption(): Option {
+  return new Option('--command-timeout <duration>', 'end a command that runs for longer')
+}
+
 /** Without a timeout it waits forever. Throws BAD_ARGUMENT. */
-export function timingOf(debounce: string, timeout: string | undefined): Timing {
+export function timingOf(
+  { debounce, commandTimeout }: { debounce: string; commandTimeout?: string },
+  timeout: string | undefined,
+): Timing {
+  const limits = { like: '30s or 5m', least: 1, most: 86_400_000 }
   return {
+    ...(commandTimeout === undefined
+      ? {}
+      : { commandTimeoutMs: parseDurationFlag('--command-timeout', commandTimeout, limits) }),
     debounceMs: parseDurationFlag('--debounce', debounce, { like: '200ms or 5s', most: 3_600_000 }),
     timeoutMs:
       timeout === undefined

@@ -1,10 +1,14 @@
 /** The user's command after `--`. It runs without a shell, and gets the signals that this process gets. */
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 
+import type { HealthCheck } from '../../client/health-check.ts'
+import { span } from '../../text/quantities.ts'
+import { say } from '../output/output.ts'
 import { printable } from '../options/bytes.ts'
 
 /** These ask a process to exit. */
@@ -14,6 +18,13 @@ const PASSED: readonly NodeJS.Signals[] = [...STOPS, 'SIGUSR1', 'SIGUSR2', 'SIGW
 const OF_TERMINAL: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGWINCH']
 /** These end Node without a core dump. */
 const RAISED: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL']
+
+/** A step that runs this long is reported, because every later change waits for it. */
+const SLOW_MS = 30_000
+/** From SIGTERM to SIGKILL, after the time limit. */
+const GRACE_MS = 5000
+/** As that of the program `timeout`. */
+const TIMED_OUT_CODE = 124
 
 export interface Outcome {
   /** As a shell reports it: 126 or 127 if the command could not start, 128 + N after signal N. */
@@ -31,32 +42,52 @@ interface RunOptions {
   /** Its standard input; that of this process if absent. */
   input?: Iterable<string>
   onStart?: () => void
+  /** With a limit it has a process group of its own, so that its children end with it. */
+  limitMs?: number | undefined
+  /** For messages; the program if absent. */
+  name?: string | undefined
   /** Signals cannot interrupt it. */
   cleanUp?: () => Promise<void>
 }
 
 /** Resolves when the command has exited. */
 export async function runChild(words: readonly string[], options: RunOptions): Promise<Outcome> {
-  const { input, onStart, cleanUp } = options
+  const { input, onStart, limitMs, cleanUp } = options
   const [program = '', ...args] = words
+  const name = options.name ?? printable(program)
+  const detached = limitMs !== undefined
+  const timers: NodeJS.Timeout[] = []
+  let isLate = false
   let stopped: Pick<Outcome, 'stoppedBy'> = {}
   let child: ReturnType<typeof spawn> | undefined
   const pass = (signal: NodeJS.Signals): void => {
     if (STOPS.includes(signal)) stopped = { stoppedBy: signal }
     // Without a pid, kill() would signal the whole process group.
     if (child?.pid === undefined) return
-    if (!OF_TERMINAL.includes(signal) || !isInForeground()) child.kill(signal)
+    if (detached) killGroup(child.pid, signal)
+    else if (!OF_TERMINAL.includes(signal) || !isInForeground()) child.kill(signal)
   }
   for (const signal of PASSED) process.on(signal, pass)
   try {
     const outcome = await new Promise<Outcome>((resolve, reject) => {
       const stdin = input === undefined ? 'inherit' : 'pipe'
-      const own = spawn(program, args, { stdio: [stdin, 'inherit', 'inherit'] })
+      const own = spawn(program, args, { stdio: [stdin, 'inherit', 'inherit'], detached })
       child = own
       own.on('error', (error) => own.pid === undefined && reject(error))
-      own.once('exit', (code, signal) => resolve(exited(program, code, signal)))
+      own.once('exit', (code, signal) => {
+        if (!isLate) return resolve(exited(name, code, signal))
+        killGroup(own.pid!, 'SIGKILL')
+        const problem = `${name} was ended after ${span(limitMs!)}`
+        resolve({ code: TIMED_OUT_CODE, problem, started: true })
+      })
       own.once('spawn', () => {
         onStart?.()
+        const end = (): void => {
+          isLate = true
+          killGroup(own.pid!, 'SIGTERM')
+          timers.push(setTimeout(() => killGroup(own.pid!, 'SIGKILL'), GRACE_MS))
+        }
+        if (detached) timers.push(setTimeout(end, limitMs))
         // A command need not read its input.
         if (input !== undefined) pipeline(Readable.from(input), own.stdin!).catch(() => undefined)
       })
@@ -64,16 +95,67 @@ export async function runChild(words: readonly string[], options: RunOptions): P
     await cleanUp?.()
     return { ...outcome, ...stopped }
   } finally {
+    timers.forEach(clearTimeout)
     for (const signal of PASSED) process.off(signal, pass)
   }
 }
 
 /** For a command that is one step of many: if this process was asked to exit meanwhile, it does so afterwards. */
-export async function runStep(words: readonly string[], input: Iterable<string>): Promise<Outcome> {
-  const outcome = await runChild(words, { input })
+export async function runStep(
+  words: readonly string[],
+  options: Pick<RunOptions, 'input' | 'limitMs' | 'name'>,
+): Promise<Outcome> {
+  const name = options.name ?? printable(words[0] ?? '')
+  const advice = options.limitMs === undefined ? '; --command-timeout sets a limit' : ''
+  const slow = setTimeout(
+    () => say(`${name} has run for ${span(SLOW_MS)}, and changes wait until it exits${advice}`),
+    SLOW_MS,
+  )
+  const outcome = await runChild(words, { input: [], ...options }).finally(() => clearTimeout(slow))
   const { stoppedBy: signal } = outcome
   if (signal !== undefined) exitLike({ code: codeOf(signal), signal })
   return outcome
+}
+
+/** Resolves with the signal that asks this process to exit, after `cleanUp`, which a second signal cannot interrupt. */
+export async function runUntilStopped({
+  onStart,
+  cleanUp,
+}: Pick<RunOptions, 'onStart' | 'cleanUp'>): Promise<Outcome> {
+  // A listener for signals does not keep the process running.
+  const alive = setInterval(() => undefined, 2 ** 30)
+  let stop: (signal: NodeJS.Signals) => void
+  const signal = await new Promise<NodeJS.Signals>((resolve) => {
+    stop = resolve
+    for (const one of STOPS) process.on(one, stop)
+    onStart?.()
+  })
+  await cleanUp?.()
+  clearInterval(alive)
+  for (const one of STOPS) process.off(one, stop!)
+  return { code: codeOf(signal), signal, started: true }
+}
+
+/** A health check that a shell runs, without input or output. */
+export function checkOfCommand(command: string): HealthCheck {
+  return async (signal) => {
+    const child = spawn('/bin/sh', ['-c', command], { stdio: 'ignore', detached: true })
+    const end = (): void => void (child.pid !== undefined && killGroup(child.pid, 'SIGKILL'))
+    signal.addEventListener('abort', end)
+    const [code, killedBy] = (await once(child, 'exit').finally(() =>
+      signal.removeEventListener('abort', end),
+    )) as [number | null, NodeJS.Signals | null]
+    const { problem } = exited('its command', code, killedBy)
+    if (problem !== undefined) throw new Error(problem)
+  }
+}
+
+function killGroup(leader: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(-leader, signal)
+  } catch {
+    // The group has ended already.
+  }
 }
 
 /** A supervisor sees the same exit code or signal as it would without this process in between. */
@@ -83,8 +165,7 @@ export function exitLike({ code, signal }: Pick<Outcome, 'code' | 'signal'>): ne
   process.exit(code)
 }
 
-function exited(program: string, code: number | null, signal: NodeJS.Signals | null): Outcome {
-  const name = printable(program)
+function exited(name: string, code: number | null, signal: NodeJS.Signals | null): Outcome {
   if (signal !== null) {
     return {
       code: codeOf(signal),

@@ -27,7 +27,10 @@ export function execOnChange(
       for (const piece of stateJson(items)) hash.update(piece)
       const digest = hash.digest('hex')
       if (digest === latest) return 'done'
-      const outcome = await runStep(command, stateJson(items))
+      const outcome = await runStep(command, {
+        input: stateJson(items),
+        limitMs: timing.commandTimeoutMs,
+      })
       // The command shares the output of this process, whose reader has gone: `watch --exec -- cat | head -1`.
       if (outcome.signal === 'SIGPIPE' && isPiped()) exitLike(outcome)
       if (outcome.problem !== undefined) say(outcome.problem)

@@ -21,6 +21,8 @@ export interface Timing {
   debounceMs: number
   /** How long to wait for a daemon that is absent or syncing. */
   timeoutMs: number
+  /** How long a command may run. */
+  commandTimeoutMs?: number
 }
 
 export interface Reaction<T> {

@@ -22,6 +22,8 @@ export interface Rendering extends Timing {
   file: string
   /** Empty if there is none. */
   command: readonly string[]
+  /** A line for the shell, in which `{}` stands for the new file. */
+  check: string | undefined
   json: boolean
 }
 
@@ -30,7 +32,7 @@ export async function renderOnce(client: ControlClient, rendering: Rendering): P
   const text = await new CompleteReader(client, timeoutMs).read(template)
   if (text instanceof HearsayError) throw text
   if (file === '-') return print(text)
-  const changed = await update(file, text)
+  const changed = await update(rendering, text)
   await report(file, changed, json)
   if (command.length === 0 || !(changed || (await hasFailedBefore(file)))) return
   const outcome = await runCommand(rendering)
@@ -52,7 +54,7 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
   }
   const write = async (text: string): Promise<boolean> => {
     try {
-      const changed = await update(file, text)
+      const changed = await update(rendering, text)
       if (changed || isFirst || problem !== undefined) await report(file, changed, json)
       if (changed || (isFirst && (await hasFailedBefore(file)))) isCommandDue = command.length > 0
       isFirst = false
@@ -60,7 +62,8 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
       return true
     } catch (error) {
       // At the start the path is probably wrong. Later the disk may be full for a while.
-      if (isFirst || !(error instanceof HearsayError)) throw error
+      if (!(error instanceof HearsayError) || (isFirst && error.code !== 'BAD_TEMPLATE'))
+        throw error
       keepOld(error)
       return false
     }
@@ -80,8 +83,8 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
 }
 
 /** Leaves a marker after a failure. Otherwise the next `render` would find the file up to date, and never reload. */
-async function runCommand({ file, command }: Rendering): Promise<Outcome> {
-  const outcome = await runStep(command, [])
+async function runCommand({ file, command, commandTimeoutMs }: Rendering): Promise<Outcome> {
+  const outcome = await runStep(command, { limitMs: commandTimeoutMs })
   const marker = await markerOf(file)
   if (marker === undefined) return outcome
   const hasFailed = outcome.problem !== undefined
@@ -107,15 +110,37 @@ async function markerOf(file: string): Promise<string | undefined> {
 }
 
 /** Whether the file had to be written. */
-async function update(file: string, text: string): Promise<boolean> {
+async function update(
+  { file, check, commandTimeoutMs }: Rendering,
+  text: string,
+): Promise<boolean> {
   const bytes = Buffer.from(text)
   const old = await stat(file).catch(() => undefined)
   if (old?.isFile() === true && old.size === bytes.length) {
     const content = await readFile(file).catch(() => undefined)
     if (content?.equals(bytes) === true) return false
   }
-  await writeOutputFile(file, (write) => write(bytes), { forOthers: true })
+  await writeOutputFile(file, (write) => write(bytes), {
+    forOthers: true,
+    ...(check === undefined
+      ? {}
+      : { check: (newFile) => runCheck(check, newFile, commandTimeoutMs) }),
+  })
   return true
+}
+
+/** Throws BAD_TEMPLATE. */
+async function runCheck(
+  check: string,
+  newFile: string,
+  limitMs: number | undefined,
+): Promise<void> {
+  // The shell never reads the path itself, which may have any character.
+  const line = check.replaceAll(/(["']?)\{\}\1/g, () => '"$1"')
+  const words = ['/bin/sh', '-c', line, 'sh', path.resolve(newFile)]
+  const { problem } = await runStep(words, { limitMs, name: 'the check' })
+  if (problem !== undefined)
+    throw new HearsayError('BAD_TEMPLATE', `the result is refused: ${problem}`)
 }
 
 async function report(file: string, changed: boolean, json: boolean): Promise<void> {

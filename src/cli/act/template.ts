@@ -1,7 +1,7 @@
-/** Liquid templates that read the map, with the filters `list`, `get` and `parse_json`. Values are data, never templates. */
+/** Liquid templates that read the map, with a few filters of their own. Values are data, never templates. */
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
-import { ForTag, Liquid, LiquidError, toValue } from 'liquidjs'
+import { LiquidError, toValue } from 'liquidjs'
 
 import { COLLECTIONS, columnsOf, isCollection } from '../../core/data-types/table.ts'
 import { textOf } from '../../client/text.ts'
@@ -9,44 +9,47 @@ import { reasonOf } from '../../config/yaml-file.ts'
 import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
+import { say } from '../output/output.ts'
+import { strictLiquid } from './strict-liquid.ts'
+import { booleanOf, Decimal, decimalOf, Flag, likeDefault } from './template-values.ts'
 import type { Item, View } from './view.ts'
 
-const RENDER_MS_MAX = 60_000
-/** Characters and array elements that one rendering may create. */
-const RENDER_MEMORY_MAX = 500_000_000
 /** In valid JSON. */
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** The text, or why this state of the map gives none. It throws if the daemon could not be read. */
 export type Template = (view: View) => Promise<string | HearsayError>
 
+/** Those of one rendering, by their digits. `uniq` and `group_by` need equal counters to be the same object. */
+type Counters = Map<string, Decimal>
+
 /** Throws BAD_TEMPLATE. A template renders one view at a time. */
 export async function loadTemplate(file: string): Promise<Template> {
   let view: View
-  const liquid = new Liquid({
-    // A misspelt name must not become an empty place in a configuration.
-    strictVariables: true,
-    strictFilters: true,
-    lenientIf: true,
-    // As in the original Liquid, `{%-` and `-%}` take all white space on their side.
-    greedy: true,
-    outputEscape: refuseObject,
-    renderLimit: RENDER_MS_MAX,
-    memoryLimit: RENDER_MEMORY_MAX,
+  let counters: Counters
+  const warned = new Set<string>()
+  const liquid = strictLiquid((message) => {
+    if (!warned.has(message)) say(`warning: ${file}: ${message}`)
+    warned.add(message)
   })
-  // A template is one file: the time limit does not stop one that includes itself.
-  for (const tag of ['include', 'render', 'layout']) delete liquid.tags[tag]
-  liquid.registerTag('for', StrictForTag)
-  liquid.registerFilter('list', (prefix: unknown) => list(view, bytesOf(prefix, 'list')))
+  liquid.registerFilter('list', (prefix: unknown) => list(view, bytesOf(prefix, 'list'), counters))
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
-    get(view, bytesOf(key, 'get'), fallback),
+    get(view, bytesOf(key, 'get'), fallback, counters),
   )
+  liquid.registerFilter('env', env)
   liquid.registerFilter('parse_json', parseJson)
+  liquid.registerFilter('to_boolean', toBoolean)
+  liquid.registerFilter('to_number', toNumber)
+  const daemon = {
+    get name() {
+      return view.daemonName()
+    },
+  }
   const bad = (cause: unknown): HearsayError => {
     const reason = cause instanceof LiquidError ? cause.message : reasonOf(cause)
     return new HearsayError('BAD_TEMPLATE', `${file}: ${reason}`, { cause })
   }
-  let parsed: ReturnType<Liquid['parse']>
+  let parsed: ReturnType<typeof liquid.parse>
   try {
     const source = await readFile(file)
     if (!isUtf8(source)) throw new Error('is not UTF-8 text')
@@ -56,8 +59,9 @@ export async function loadTemplate(file: string): Promise<Template> {
   }
   return async (current) => {
     view = current
+    counters = new Map()
     try {
-      return String(await liquid.render(parsed))
+      return String(await liquid.render(parsed, { daemon }))
     } catch (error) {
       const cause = error instanceof LiquidError ? error.originalError : undefined
       const isSyncing = cause instanceof HearsayError && cause.code === 'NOT_HERE_YET'
@@ -67,36 +71,14 @@ export async function loadTemplate(file: string): Promise<Template> {
   }
 }
 
-/** Liquid ignores a filter here, and would loop once over the prefix itself. */
-class StrictForTag extends ForTag {
-  constructor(...args: ConstructorParameters<typeof ForTag>) {
-    super(...args)
-    const { input, begin, end } = this.collection
-    const contentEnd = this.token.contentRange[1]
-    if (!input.slice(end, contentEnd).trimStart().startsWith('|')) return
-    const value = input.slice(begin, contentEnd).trim()
-    throw new Error(
-      `"for" takes no filter: write {% assign items = ${value} %}, and loop over items`,
-    )
-  }
-}
-
-/** Liquid would write "[object Object]". It makes the text of everything else itself. */
-function refuseObject(value: unknown): string {
-  if (Array.isArray(value)) value.forEach(refuseObject)
-  else if (value instanceof Object && Object.getPrototypeOf(value) === Object.prototype) {
-    throw new Error('an object has no text: name one of its fields, or add "| json"')
-  }
-  return value as string
-}
-
 function bytesOf(input: unknown, filter: string): Uint8Array {
-  const text: unknown = toValue(input)
+  const text: unknown =
+    input instanceof Decimal || input instanceof Flag ? String(input) : toValue(input)
   if (typeof text === 'string') return Buffer.from(text)
   throw new Error(`${filter} needs a text before it, as in "services/" | ${filter}`)
 }
 
-async function list(view: View, prefix: Uint8Array): Promise<object[]> {
+async function list(view: View, prefix: Uint8Array, counters: Counters): Promise<object[]> {
   const items = await view.list(prefix)
   return items
     .filter(({ key }) => isUtf8(key))
@@ -105,22 +87,32 @@ async function list(view: View, prefix: Uint8Array): Promise<object[]> {
       name: textOf(item.key.subarray(prefix.length)),
       // A binary value is an error only where it is used.
       get value() {
-        return valueOf(item)
+        return valueOf(item, counters)
       },
     }))
 }
 
-async function get(view: View, key: Uint8Array, fallback: unknown[]): Promise<unknown> {
+async function get(
+  view: View,
+  key: Uint8Array,
+  fallback: unknown[],
+  counters: Counters,
+): Promise<unknown> {
   const item = await view.get(key)
-  if (item !== undefined) return valueOf(item)
+  if (item !== undefined) return likeDefault(valueOf(item, counters), fallback[0])
   if (fallback.length > 0) return fallback[0]
   throw new Error(`${formatKey(key, 'text')} is not in the map ("get: DEFAULT" allows that)`)
 }
 
-function valueOf({ key, kind, value, parts = [] }: Item): unknown {
+function valueOf({ key, kind, value, parts = [] }: Item, counters: Counters): unknown {
   const text = (bytes: Uint8Array): string => {
     if (isUtf8(bytes)) return textOf(bytes)
     throw new Error(`the value of ${formatKey(key, 'text')} is not UTF-8 text`)
+  }
+  if (kind === 'counter') {
+    const digits = text(value)
+    if (!counters.has(digits)) counters.set(digits, new Decimal(digits))
+    return counters.get(digits)
   }
   if (!isCollection(kind)) return text(value)
   const columns = columnsOf(COLLECTIONS[kind])
@@ -133,8 +125,33 @@ function valueOf({ key, kind, value, parts = [] }: Item): unknown {
   return rows.map((row) => Object.fromEntries(columns.map((column, at) => [column, row[at]])))
 }
 
+function env(name: unknown, ...fallback: unknown[]): unknown {
+  const variable = textOf(bytesOf(name, 'env'))
+  if (Object.hasOwn(process.env, variable)) return likeDefault(process.env[variable], fallback[0])
+  if (fallback.length > 0) return fallback[0]
+  throw new Error(`the environment variable ${variable} is not set ("env: DEFAULT" allows that)`)
+}
+
+/** Messages never show a value, because it may be a password. */
+function toBoolean(input: unknown): boolean {
+  const value: unknown = toValue(input)
+  const result = ['string', 'number', 'boolean'].includes(typeof value)
+    ? booleanOf(String(value))
+    : undefined
+  if (result !== undefined) return result
+  throw new Error('to_boolean: the value is none of true, yes, on, 1, false, no, off, 0')
+}
+
+function toNumber(input: unknown): unknown {
+  const number = decimalOf(input instanceof Flag ? String(input) : toValue(input))
+  if (number === undefined) throw new Error('to_number: the value is no decimal number')
+  const exact = new Decimal(number.toFixed())
+  return typeof exact.valueOf() === 'number' ? exact.valueOf() : exact
+}
+
 function parseJson(text: unknown, ...fallback: unknown[]): unknown {
   try {
+    if (Array.isArray(text) && text.length > 1) throw new Error('a collection has no text')
     const json = String(toValue(text))
     const data: unknown = JSON.parse(json)
     return /\d{16}/.test(json) ? JSON.parse(json.replace(STRING_OR_NUMBER, keepDigits)) : data

@@ -28,6 +28,7 @@ export class View {
   readonly #lists = new Map<string, Map<string, Item>>()
   readonly #keys = new Map<string, Item | undefined>()
   #bytes = 0
+  #name: string | undefined
 
   constructor(client: ControlClient) {
     this.#client = client
@@ -72,6 +73,10 @@ export class View {
       this.#keys.set(name, item)
     }
     return this.#keys.get(name)
+  }
+
+  async daemonName(): Promise<string> {
+    return (this.#name ??= (await this.#client.id()).name)
   }
 
   /** Whether another reading could have another result after this change. */

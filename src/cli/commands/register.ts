@@ -1,14 +1,18 @@
-import { Command } from 'commander'
+import { X509Certificate } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { Command, Option } from 'commander'
 
 import { checkOfUrl } from '../../client/health-check.ts'
 import { LEASE_TTL_MS, LeaseKeeper } from '../../client/lease.ts'
-import type { LeaseStatus } from '../../client/lease.ts'
+import type { LeaseOptions, LeaseStatus } from '../../client/lease.ts'
 import { surroundings } from '../../config/config.ts'
 import { findSocket } from '../../config/find-socket.ts'
+import { reasonOf } from '../../config/yaml-file.ts'
+import { HearsayError } from '../../errors.ts'
 import { ControlClient } from '../../control/client/client.ts'
 import { checkSocketPath } from '../../control/server/socket-file.ts'
 import { splitAtDashes } from '../act/arguments.ts'
-import { exitLike, runChild } from '../act/child.ts'
+import { checkOfCommand, exitLike, runChild, runUntilStopped } from '../act/child.ts'
 import {
   formatKey,
   formOf,
@@ -18,19 +22,26 @@ import {
   withFormOptions,
 } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
-import { withExamples } from '../command.ts'
+import { parseCount, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { say, warnOfClock } from '../output/output.ts'
 import { span } from '../../text/quantities.ts'
 
-type Options = GlobalOptions & FormOptions & { ttl: string; check?: string }
+type Options = GlobalOptions &
+  FormOptions & {
+    ttl: string
+    check?: string
+    checkCommand?: string
+    checkCa?: string
+    tolerate?: string
+  }
 
-const USAGE = '<key> <value> [options] -- <command...>'
+const USAGE = '<key> <value> [options] [-- <command...>]'
 
 export function registerCommand(): Command {
   const command = new Command('register')
-    .description('keep a key while a command runs and is healthy')
+    .description('keep a key while a service runs and is healthy')
     .usage(USAGE)
     .argument('<key>')
     .argument('<value>')
@@ -41,12 +52,21 @@ export function registerCommand(): Command {
       span(LEASE_TTL_MS.usual),
     )
     .option('--check <url>', 'health check: http://…, https://… or tcp://HOST:PORT')
+    .addOption(
+      new Option(
+        '--check-command <command>',
+        'health check: a shell command that must exit with 0',
+      ).conflicts('check'),
+    )
+    .option('--check-ca <file>', 'https://: trust the certificates of this CA')
+    .option('--tolerate <n>', 'so many failed checks in a row leave the key in place (0)')
     .action(async (...all: unknown[]) => register(all.at(-1) as Command))
     .addHelpText(
       'after',
       `
 The key is written three times per TTL, and deleted when the command exits. If
-the whole machine fails, the key expires.
+the whole machine fails, the key expires. Without a command, "register" stands
+beside a service that runs by itself, and deletes the key when it is stopped.
 
 The check runs before each write, and at least every 10 seconds. It passes with
 an HTTP status below 400, or an accepted TCP connection. While it fails, the key
@@ -58,13 +78,14 @@ there is one.`,
     )
   return withExamples(withFormOptions(command), [
     'hearsay register workers/$HOSTNAME idle -- ./worker',
+    'hearsay register services/db/a 10.0.0.5:5432 --check-command pg_isready --tolerate 2',
     'hearsay register services/web/a 10.0.0.5:8080 --ttl 10s --check http://127.0.0.1:8080/health -- node server.js',
   ])
 }
 
 async function register(self: Command): Promise<void> {
   const options = self.optsWithGlobals<Options>()
-  const expected = { usage: USAGE, least: 2, most: 2, needsCommand: true }
+  const expected = { usage: USAGE, least: 2, most: 2, needsCommand: false }
   const { own, command } = splitAtDashes(self, expected)
   const form = formOf(options)
   const key = parseKey(own[0]!, form, 'KEY')
@@ -74,17 +95,55 @@ async function register(self: Command): Promise<void> {
   const value = parseBytes(own[1]!, form, 'VALUE')
   const lease = new LeaseKeeper(new ControlClient({ socketPath }), key, value, {
     ttlMs: parseDurationFlag('--ttl', options.ttl, { like: '15s or 2m', ...LEASE_TTL_MS }),
-    ...(options.check === undefined ? {} : { check: checkOfUrl(options.check, '--check') }),
+    ...(await checkOf(options)),
     onStatus: (status) => report(name, status),
   })
   // A log reader that has gone must not end the renewals, or leave the command without its parent.
   process.stderr.removeAllListeners('error').on('error', () => undefined)
-  const outcome = await runChild(command, {
-    onStart: () => void lease.start().catch(() => say(`giving up on ${name}`)),
-    cleanUp: () => lease.release(),
-  })
+  const giveUp = (): void => {
+    say(`giving up on ${name}`)
+    if (command.length === 0) exitLike({ code: 1 })
+  }
+  const hooks = { onStart: () => void lease.start().catch(giveUp), cleanUp: () => lease.release() }
+  const outcome = await (command.length === 0 ? runUntilStopped(hooks) : runChild(command, hooks))
   if (!outcome.started) say(outcome.problem!)
   exitLike(outcome)
+}
+
+async function checkOf({
+  check: url,
+  checkCommand,
+  checkCa,
+  tolerate,
+}: Options): Promise<LeaseOptions> {
+  const refuse = (message: string) => new HearsayError('BAD_ARGUMENT', message)
+  if (checkCa !== undefined && !/^https:/i.test(url ?? ''))
+    throw refuse('--check-ca needs --check https://…')
+  if (checkCommand?.trim() === '') throw refuse('--check-command: the command is empty')
+  const toleratedFailures =
+    tolerate === undefined || tolerate === '0' ? 0 : parseCount(tolerate, '--tolerate')
+  if (checkCommand !== undefined) return { check: checkOfCommand(checkCommand), toleratedFailures }
+  if (url !== undefined) {
+    const ca = checkCa === undefined ? undefined : await readCertificates(checkCa)
+    return { check: checkOfUrl(url, '--check', ca), toleratedFailures }
+  }
+  if (tolerate !== undefined) throw refuse('--tolerate needs --check or --check-command')
+  return {}
+}
+
+async function readCertificates(file: string): Promise<Buffer> {
+  const refuse = (reason: string, cause: unknown) =>
+    new HearsayError('BAD_ARGUMENT', `--check-ca: ${file}: ${reason}`, { cause })
+  const pem = await readFile(file).catch((cause: unknown) => {
+    throw refuse(reasonOf(cause), cause)
+  })
+  try {
+    // TLS would ignore a file without a certificate, and fail every check.
+    void new X509Certificate(pem.toString())
+  } catch (cause) {
+    throw refuse('it has no certificate in PEM format', cause)
+  }
+  return pem
 }
 
 function report(name: string, status: LeaseStatus): void {

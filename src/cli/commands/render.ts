@@ -2,12 +2,18 @@ import { stat } from 'node:fs/promises'
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
+import { commandTimeoutOption, debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
 import { renderOnce, renderOnChange } from '../act/render.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 
-type Options = GlobalOptions & { watch?: boolean; debounce: string; timeout?: string }
+type Options = GlobalOptions & {
+  watch?: boolean
+  debounce: string
+  timeout?: string
+  check?: string
+  commandTimeout?: string
+}
 
 const USAGE = '<template> <file> [options] [-- <command...>]'
 
@@ -19,6 +25,8 @@ export function renderCommand(): Command {
     .argument('<file>', 'where the result goes; "-" prints it')
     .argument('[command...]', 'runs after the file has changed, without a shell')
     .option('--watch', 'keep the file up to date; Ctrl-C stops it')
+    .option('--check <command>', 'a shell command that must accept the new file, which is {} in it')
+    .addOption(commandTimeoutOption())
     .addOption(debounceOption())
     .option(
       '--timeout <duration>',
@@ -29,20 +37,26 @@ export function renderCommand(): Command {
       'after',
       `
 The file is replaced atomically, only if the result differs, and never while the
-daemon is syncing. It keeps its mode. If the template fails, the old file stays.
+daemon is syncing. It keeps its mode. If the template or --check fails, the old
+file stays.
 With --watch, a command that fails runs again with backoff. Without it, the
 command's exit code is that of "render". After a failure, the next "render" runs
 the command although the file is up to date.
 
-A template is one file, without includes. It has three more filters:
+A template is one file, without includes. It has these filters, too:
 
   "PREFIX" | list      the keys in order, each with .key, .value and .name (the
                        key without the prefix)
   "KEY" | get          the value; an error if the key is missing
   "KEY" | get: 80      the same with a default
   TEXT | parse_json    the data in a JSON text; it takes a default, too
+  "NAME" | env         an environment variable; it takes a default, too
+  TEXT | to_boolean    true, yes, on, 1, or false, no, off, 0; or an error
+  TEXT | to_number     a decimal number, or an error
 
-A hash is an object and a set is an array. For example:
+daemon.name is the name of the daemon. A counter is a number, a hash an object
+and a set an array. Every text is true, also "false", unless it is read with a
+boolean default: get: false. For example:
 
   {% assign backends = "services/web/" | list -%}
   upstream web {
@@ -56,6 +70,7 @@ A hash is an object and a set is an array. For example:
   return withExamples(command, [
     'hearsay render upstreams.liquid -',
     'hearsay render upstreams.liquid upstreams.conf --watch -- nginx -s reload',
+    "hearsay render nginx.liquid nginx.conf --check 'nginx -t -c {}'",
   ])
 }
 
@@ -64,17 +79,22 @@ async function render(self: Command): Promise<void> {
   const expected = { usage: USAGE, least: 2, most: 2, needsCommand: false }
   const { own, command } = splitAtDashes(self, expected)
   const [source = '', file = ''] = own
-  const { watch = false, json = false } = options
-  const timing = timingOf(options.debounce, options.timeout ?? (watch ? undefined : '1m'))
-  if (file === '-' && (watch || command.length > 0)) {
-    throw new HearsayError('BAD_ARGUMENT', '--watch and a command need a file, not "-"')
+  const { watch = false, json = false, check } = options
+  const timing = timingOf(options, options.timeout ?? (watch ? undefined : '1m'))
+  if (file === '-' && (watch || check !== undefined || command.length > 0)) {
+    throw new HearsayError('BAD_ARGUMENT', '--watch, --check and a command need a file, not "-"')
+  }
+  if (check?.includes('{}') === false) {
+    const message =
+      "--check runs before the file is replaced, so it would test the old one: name the new one with {}, as in 'nginx -t -c {}'"
+    throw new HearsayError('BAD_ARGUMENT', message)
   }
   if (await isSameFile(source, file)) {
     throw new HearsayError('BAD_ARGUMENT', `${file} is the template, which would be overwritten`)
   }
   // Loaded only here, so that other commands start without the template engine.
   const { loadTemplate } = await import('../act/template.ts')
-  const rendering = { ...timing, template: await loadTemplate(source), file, command, json }
+  const rendering = { ...timing, template: await loadTemplate(source), file, command, check, json }
   await withClient(options, (client) => (watch ? renderOnChange : renderOnce)(client, rendering))
 }
 

@@ -4,7 +4,7 @@ import { parseDuration } from '../../config/units.ts'
 import type { FollowEvent } from '../../control/client/client.ts'
 import { changeJsonPieces } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
-import { debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
+import { commandTimeoutOption, debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
 import { execOnChange } from '../act/exec.ts'
 import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
@@ -14,7 +14,13 @@ import { print, printLine, say, styleFor, warnIfIncomplete } from '../output/out
 import { valueText } from '../output/printed-value.ts'
 
 type Options = GlobalOptions &
-  FormOptions & { after?: string; timeout: string; exec?: boolean; debounce: string }
+  FormOptions & {
+    after?: string
+    timeout: string
+    exec?: boolean
+    debounce: string
+    commandTimeout?: string
+  }
 
 const EXEC_USAGE = '[prefix] --exec -- <command...>'
 
@@ -29,15 +35,21 @@ export function watchCommand(): Command {
       ),
     )
     .addOption(debounceOption())
+    .addOption(commandTimeoutOption())
     .option('--after <cursor>', 'first print what has changed since this cursor')
     .option('--timeout <duration>', 'how long to wait for a daemon that is being restarted', '1m')
     .action(
       async (prefix: string | undefined, command: string[], _options: unknown, self: Command) => {
         const options = self.optsWithGlobals<Options>()
         if (options.exec === true) return exec(self, options)
-        if (command.length > 0 || self.getOptionValueSource('debounce') === 'cli') {
+        const flag = self.options.find(
+          (one) =>
+            /^(?:debounce|command-timeout)$/.test(one.name()) &&
+            self.getOptionValueSource(one.attributeName()) === 'cli',
+        )
+        if (command.length > 0 || flag !== undefined) {
           const problem =
-            command.length > 0 ? 'too many arguments; a command needs' : '--debounce needs'
+            command.length > 0 ? 'too many arguments; a command needs' : `${flag!.long} needs`
           throw new HearsayError('BAD_ARGUMENT', `${problem} --exec: hearsay watch ${EXEC_USAGE}`)
         }
         return watch(prefix ?? '', options)
@@ -81,7 +93,7 @@ async function exec(self: Command, options: Options): Promise<void> {
   const { own, command } = splitAtDashes(self, expected)
   const prefix = parseKey(own[0] ?? '', formOf(options), 'PREFIX')
   const isLimited = self.getOptionValueSource('timeout') === 'cli'
-  const timing = timingOf(options.debounce, isLimited ? options.timeout : undefined)
+  const timing = timingOf(options, isLimited ? options.timeout : undefined)
   await withClient(options, (client) => execOnChange(client, prefix, command, timing))
 }
 

@@ -18,19 +18,31 @@ import { whenInterrupted } from '../interrupt.ts'
 
 export type Write = (bytes: string | Uint8Array) => Promise<void>
 
+interface OutputOptions {
+  forOthers?: boolean
+  check?: (newFile: string) => Promise<void>
+}
+
 /**
  * Returns what `fill` returns. Throws BAD_REQUEST when the file cannot be written.
  *
  * `forOthers`: other programs read the file. It keeps its mode and owner, and a new one follows the umask.
+ * `check`: gets the path of the complete new file, and throws to keep the old one.
  */
 export async function writeOutputFile<T>(
   file: string,
   fill: (write: Write) => Promise<T>,
-  { forOthers = false } = {},
+  options: OutputOptions = {},
 ): Promise<T> {
   try {
     const { target, regular } = await find(file)
-    return await (regular ? writeWhole(target, fill, forOthers) : writeInto(target, fill))
+    if (!regular && options.check !== undefined) {
+      throw new HearsayError(
+        'BAD_REQUEST',
+        `${file}: only a regular file can be checked before it is replaced`,
+      )
+    }
+    return await (regular ? writeWhole(target, fill, options) : writeInto(target, fill))
   } catch (error) {
     if (error instanceof HearsayError) throw error
     throw new HearsayError('BAD_REQUEST', `${file}: ${reasonOf(error)}`, { cause: error })
@@ -56,7 +68,7 @@ async function find(file: string): Promise<{ target: string; regular: boolean }>
 async function writeWhole<T>(
   target: string,
   fill: (write: Write) => Promise<T>,
-  forOthers: boolean,
+  { forOthers = false, check }: OutputOptions,
 ): Promise<T> {
   // Hidden from a reader that includes `DIRECTORY/*`, and not shared with a second writer.
   const hidden = `${path.dirname(target)}/.hearsay-${randomBytes(6).toString('hex')}.part`
@@ -70,6 +82,7 @@ async function writeWhole<T>(
     if (old !== undefined) await inherit(handle, old)
     const result = await fill((bytes) => handle.appendFile(bytes))
     await handle.sync()
+    await check?.(part)
     await rename(part, target)
     // The file is whole. Not every directory can be read, and not every file system can do this.
     await syncDirectory(path.dirname(target)).catch(() => undefined)

@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
+import FakeTimers from '@sinonjs/fake-timers'
 
+import { runStep } from '../../../src/cli/act/child.ts'
 import { CompleteReader } from '../../../src/cli/act/complete-reader.ts'
 import { react } from '../../../src/cli/act/react.ts'
 import { loadTemplate } from '../../../src/cli/act/template.ts'
@@ -32,6 +34,12 @@ describe('acting on changes', function () {
       { op: 'sadd', key: bytes('set'), member: bytes('ben') },
       { op: 'sadd', key: bytes('set'), member: bytes('anna') },
       { op: 'incr', key: bytes('counter'), by: 7n },
+      { op: 'incr', key: bytes('n/nine'), by: 9n },
+      { op: 'incr', key: bytes('n/ten'), by: 10n },
+      { op: 'incr', key: bytes('n/ten2'), by: 10n },
+      { op: 'incr', key: bytes('huge'), by: 2n ** 62n + 1n },
+      { op: 'put', key: bytes('off'), value: bytes('off') },
+      { op: 'put', key: bytes('false'), value: bytes('false') },
     ])
   })
   after(() => daemons.end())
@@ -44,7 +52,7 @@ describe('acting on changes', function () {
   it('a template reads every kind of key, and takes values for data', async () => {
     for (const [source, expected] of [
       ['{{ "s/" | list | map: "name" | join: "," }}', 'a,b'],
-      ['{{ "bin" | list | map: "key" }}', 'binary'],
+      ['{{ "bin" | list | map: "key" | join }}', 'binary'],
       ['{{ "s/b" | get }}', '{{ 1 | plus: 1 }} <&>'],
       ['{% assign a = "s/a" | get | parse_json %}{{ a.port }} {{ a.host | default: "h" }}', '80 h'],
       ['{{ "s/b" | get | parse_json: "none" }} {{ "absent" | get: 8080 }}', 'none 8080'],
@@ -61,6 +69,74 @@ describe('acting on changes', function () {
     }
   })
 
+  const condition = (value: string, test = 'x'): string =>
+    `{% assign x = ${value} %}{% if ${test} %}yes{% else %}no{% endif %}`
+
+  it('a template has numbers and booleans, which still print and compare as their text', async () => {
+    const nine = '{% assign nine = "n/nine" | get %}'
+    for (const [source, expected] of [
+      [nine + condition('"n/ten" | get', 'x > nine and x == 10 and x == "10" and 11 > x'), 'yes'],
+      ['{{ "n/" | list | sort: "value" | map: "value" | uniq | join: "," }}', '9,10'],
+      ['{{ "n/" | list | where: "value", 10 | size }} {{ "n/" | list | sum: "value" }}', '2 29'],
+      ['{{ "n/ten" | get | plus: 1 }} {{ "n/ten" | get | json }}', '11 10'],
+      [
+        nine +
+          '{% for i in (8..nine) %}{{ i }}{% endfor %}{% case nine %}{% when "9" %}!{% endcase %}',
+        '89!',
+      ],
+      [
+        '{{ "huge" | get }} {{ "huge" | get | to_number | append: "" }}',
+        '4611686018427387905 4611686018427387905',
+      ],
+      [condition('"huge" | get', 'x > "4611686018427387904"'), 'yes'],
+      [condition('"false" | get: false'), 'no'],
+      [condition('"off" | get: true'), 'no'],
+      [condition('"off" | get | default: true'), 'no'],
+      [condition('"off" | get: true', 'x == false and x == "off" and not x'), 'yes'],
+      [condition('"s/a" | get: false'), 'yes'],
+      [
+        '{{ "off" | get: true }} {% echo "off" | get: true %} {{ "off" | get: true | upcase }}',
+        'off off OFF',
+      ],
+      [
+        '{{ "off" | get: true | json }} {{ " Yes" | to_boolean }} {{ "+1.50" | to_number | json }}',
+        'false true 1.5',
+      ],
+      ['{{ "PATH" | env }} {{ "HEARSAY_UNSET" | env: "none" }}', `${process.env['PATH']} none`],
+      ['{{ daemon.name }}', (await client.id()).name],
+    ] as const) {
+      assert.equal(await rendered(source), expected, source)
+    }
+  })
+
+  it('a template that is probably wrong keeps its result, and is warned of once', async () => {
+    let said: string[] = []
+    replace(process.stderr, 'write', (text: unknown) => said.push(String(text)) > 0)
+    for (const [source, expected, warning] of [
+      [condition('"false" | get'), 'yes', /"false" counts as true/],
+      [condition('"off" | get', 'x and true'), 'yes', /"off" counts as true/],
+      ['{% unless "0" %}no{% endunless %}', '', /"0" counts as true/],
+      [condition('"10"', 'x < "9"'), 'yes', /compares two texts/],
+      ['{{ "ten" | plus: 1 }}', '1', /no number for 0/],
+      ['{{ "bin" | list | map: "key" }}', 'binary', /fails once it has two elements/],
+    ] as const) {
+      said = []
+      assert.equal(await rendered(source + source), expected + expected, source)
+      assert.equal(said.length, 1, source)
+      assert.match(said[0]!, warning)
+    }
+  })
+
+  it('reports a command that hangs', async () => {
+    const clock = FakeTimers.install({ toFake: ['setTimeout', 'clearTimeout'] })
+    let said = ''
+    replace(process.stderr, 'write', (text: unknown) => (said += String(text)) !== '')
+    const running = runStep(['true'], {})
+    clock.tick(60_000)
+    await running.finally(() => clock.uninstall())
+    assert.match(said, /true has run for .*--command-timeout/)
+  })
+
   it('a template that fails names the cause and the place', async () => {
     for (const [source, cause] of [
       ['\n{{ prot }}', /undefined variable: prot, line:2/],
@@ -70,6 +146,20 @@ describe('acting on changes', function () {
       ['{{ 1 | list }}', /list needs a text/],
       ['\n{{ "hash" | get }}', /an object has no text: .*"\| json".*line:2/],
       ['{% echo "s/" | list %}', /an object has no text/],
+      ['{{ "set" | get }}', /a collection has no text/],
+      ['{{ "set" | get | raw }}', /a collection has no text/],
+      ['{{ "set" | get | upcase }}', /a collection has no text/],
+      ['{% assign s = "set" | get %}{{ "a" | append: s }}', /a collection has no text/],
+      [
+        '{% assign h = "hash" | get %}{% for pair in h %}{{ pair }}{% endfor %}',
+        /a collection has/,
+      ],
+      ['{{ "hash" | get | plus: 1 }}', /an object has no text/],
+      ['{{ "s/" | list | join: "," }}', /an object has no text/],
+      ['{{ "maybe" | to_boolean }}', /to_boolean: the value is none of/],
+      ['{{ "" | to_number }}', /no decimal number/],
+      ['{{ "1,5" | to_number }}', /no decimal number/],
+      ['{{ "HEARSAY_UNSET" | env }}', /HEARSAY_UNSET is not set/],
     ] as const) {
       const error = await rendered(source)
       assert.ok(error instanceof Error, source)
@@ -173,7 +263,12 @@ describe('acting on changes', function () {
       ['watch --debounce 5 --exec -- cat', /--debounce: .*lacks a unit/],
       ['register k -- sleep 1', /an argument is missing before --/],
       ['register k v python3 -m http.server', /your command goes after --/],
-      ['register k v', /the command is missing/],
+      ['register k v --', /the command is missing/],
+      ['register k v --tolerate 2', /--tolerate needs --check/],
+      [`register k v --check tcp://127.0.0.1:1 --check-ca ${template}`, /needs --check https/],
+      [`register k v --check https://127.0.0.1:1 --check-ca ${template}`, /no certificate/],
+      ['watch a/ --command-timeout 1s', /--command-timeout needs --exec/],
+      [`render ${template} ${template}.out --check true`, /would test the old one/],
       ['register k v --ttl 1ms -- true', /--ttl: expected a duration from 100ms/],
       ['register k v --check localhost:80 -- true', /--check: expected a URL/],
       [`render ${template} - --watch`, /need a file/],

@@ -1,0 +1,106 @@
+/**
+ * Numbers and booleans in templates. The map holds text, and released templates print and compare it as text. So these values
+ * keep their text beside their meaning.
+ */
+import { Big } from 'big.js'
+import { Drop, toValue } from 'liquidjs'
+
+const DECIMAL = /^-?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d{1,3})?$/i
+
+export function booleanOf(text: string): boolean | undefined {
+  if (/^(?:true|yes|on|1)$/i.test(text.trim())) return true
+  return /^(?:false|no|off|0)$/i.test(text.trim()) ? false : undefined
+}
+
+/** Exact, whatever the number of digits. */
+export function decimalOf(value: unknown): Big | undefined {
+  if (typeof value !== 'string' && typeof value !== 'number') return undefined
+  const text = String(value).trim().replace(/^\+/, '')
+  return DECIMAL.test(text) ? new Big(text) : undefined
+}
+
+/** Liquid compares a value by these methods if it has all five. */
+abstract class Compared extends Drop {
+  /** NaN if the two cannot be compared. */
+  protected abstract compare(other: unknown): number
+
+  equals(other: unknown): boolean {
+    return this.compare(other) === 0
+  }
+
+  gt(other: unknown): boolean {
+    return this.compare(other) > 0
+  }
+
+  geq(other: unknown): boolean {
+    return this.compare(other) >= 0
+  }
+
+  lt(other: unknown): boolean {
+    return this.compare(other) < 0
+  }
+
+  leq(other: unknown): boolean {
+    return this.compare(other) <= 0
+  }
+
+  toJSON(): unknown {
+    return this.valueOf()
+  }
+}
+
+/** A counter, or the result of `to_number`. It keeps all digits, also those that a JavaScript number would round. */
+export class Decimal extends Compared {
+  readonly #digits: string
+
+  constructor(digits: string) {
+    super()
+    this.#digits = digits
+  }
+
+  protected compare(other: unknown): number {
+    const number = decimalOf(toValue(other))
+    return number === undefined ? Number.NaN : new Big(this.#digits).cmp(number)
+  }
+
+  override valueOf(): number | string {
+    return String(Number(this.#digits)) === this.#digits ? Number(this.#digits) : this.#digits
+  }
+
+  /** `sort` compares with the operators of JavaScript, and `join` asks for a string. */
+  [Symbol.toPrimitive](hint: string): number | string {
+    return hint === 'string' ? this.#digits : Number(this.#digits)
+  }
+}
+
+/** A text such as `off` that was read with a boolean default. It is a boolean in conditions, and is printed as it is stored. */
+export class Flag extends Compared {
+  readonly #text: string
+
+  constructor(text: string) {
+    super()
+    this.#text = text
+  }
+
+  protected compare(other: unknown): number {
+    const value: unknown = toValue(other)
+    if (typeof value === 'boolean') return value === this.valueOf() ? 0 : Number.NaN
+    if (typeof value === 'number') return Number(this.#text) - value
+    return value === this.#text ? 0 : Number.NaN
+  }
+
+  override valueOf(): boolean {
+    return booleanOf(this.#text) === true
+  }
+
+  override toString(): string {
+    return this.#text
+  }
+}
+
+/** Other text stays text, because `get: false` may also stand for "a path, or none". */
+export function likeDefault(value: unknown, fallback: unknown): unknown {
+  const isFlag =
+    typeof fallback === 'boolean' && typeof value === 'string' && booleanOf(value) !== undefined
+  return isFlag ? new Flag(value) : value
+}
