@@ -7,6 +7,7 @@ import type { ControlClient } from '../control/client/client.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { SiblingView, Written } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
+import { checkArgumentsOf, METHODS } from './arguments.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { operationOf } from './operations.ts'
 import type { Write } from './operations.ts'
@@ -101,14 +102,18 @@ export interface WatchOptions {
 
 /** A misspelt one would be ignored, and a value kept forever that was meant to expire. */
 const PUT_FIELDS = new Set(['ttlMs', 'wait', 'timeoutMs'])
-const LEASE_FIELDS = new Set(['ttlMs', 'check', 'onStatus'])
+const LEASE_FIELDS = new Set(['ttlMs', 'check', 'toleratedFailures', 'onStatus'])
 
 /**
- * Every method rejects with a `HearsayError`, whose `code` is for programs. There is nothing to close.
+ * Every method rejects with a `HearsayError`, whose `code` is for programs, or with a `TypeError` for a wrong argument. There is nothing to close.
  *
  * Keys that are not UTF-8 are left out of `list` and `watch`.
  */
 export class Client {
+  static {
+    checkArgumentsOf(Client.prototype, METHODS)
+  }
+
   /** Path of the daemon's socket. */
   readonly socket: string
   readonly #control: ControlClient

@@ -4,6 +4,7 @@ import { awaitReady } from '../control/client/await-ready.ts'
 import { notReady } from '../control/client/http.ts'
 import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
+import { checked, CONNECT } from './arguments.ts'
 import { Client } from './client.ts'
 import { retrying } from './restarts.ts'
 
@@ -30,7 +31,9 @@ export interface ConnectOptions {
 }
 
 /** The map of the daemon on this machine. Throws NO_DAEMON if none runs. */
-export async function connect(options: ConnectOptions = {}): Promise<Client> {
+export function connect(options?: ConnectOptions): Promise<Client>
+export async function connect(...args: unknown[]): Promise<Client> {
+  const [options = {}] = checked('connect', CONNECT, args) as [ConnectOptions?]
   const { socket: named, waitForReady = false, readyTimeoutMs = Infinity } = options
   const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs
   if (named === '') {

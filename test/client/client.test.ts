@@ -3,10 +3,12 @@ import assert from 'node:assert/strict'
 import { connect, type Client } from '../../src/client/index.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { daemonWorld, type ControlWorld } from '../support/control-worlds.ts'
+import { useReplacements } from '../support/replacements.ts'
 
 describe('the small client', () => {
   let world: ControlWorld
   let map: Client
+  const replace = useReplacements()
   before(async () => {
     world = await daemonWorld({ bootstrap: [] })
     map = await connect({ socket: world.socketPath })
@@ -57,6 +59,62 @@ describe('the small client', () => {
     await map.persist('lease')
     assert.equal(expiry(), undefined)
     await assert.rejects(map.put('lease', 'v', { ttl: 5 } as object), /did you mean "ttlMs"/)
+  })
+
+  describe('in a program without types', () => {
+    type Loose = Record<keyof Client, (...args: unknown[]) => Promise<unknown>>
+    const loose = () => map as unknown as Loose
+    const wrong: [method: keyof Client, ...args: unknown[]][] = [
+      ['put', 'loose', 'v', 60_000],
+      ['put', 'loose', 'v', 'EX', 60],
+      ['put', 'loose', 'v', {}, 1],
+      ['lrange', 'loose', 0, 0],
+      ['lpop', 'loose', 2],
+      ['hset', 'loose', 'field', 'v'],
+      ['hset', 'loose', new Map([['field', 'v']])],
+      ['hdel', 'loose', 'a', 'b'],
+      ['zadd', 'loose', 1, 'member'],
+      ['delete', 'loose', 'other'],
+      ['get', 'loose', { as: 'buffer' }],
+      ['ready', 5000],
+      ['ready', { waitMs: '5s' }],
+      ['lease', 'loose', 'v', { onStatus: true }],
+    ]
+    for (const [method, ...args] of wrong) {
+      it(`refuses ${method}(${JSON.stringify(args).slice(1, -1)})`, async () => {
+        await assert.rejects(loose()[method](...args), TypeError)
+        assert.equal(world.daemon.get(utf8('loose')), undefined)
+      })
+    }
+
+    it('refuses a path as the options of connect, and what list and lrange cannot do', async () => {
+      await assert.rejects(connect(world.socketPath as never), TypeError)
+      await assert.rejects(collect(map.list('', 10 as never)), TypeError)
+      await assert.rejects(collect(map.list('', { reverse: true } as object)), /cannot reverse/)
+      await assert.rejects(loose().lrange('loose', { count: 1 }), { code: 'BAD_REQUEST' })
+    })
+
+    it('obeys numbers as text, and works as the callback of an array', async () => {
+      await loose().put('digits', 'v', { ttlMs: '600000' }, undefined)
+      assert.notEqual(world.daemon.get(utf8('digits'))?.siblings[0]?.expiresAt, undefined)
+      assert.deepEqual(await Promise.all(['none', 'digits'].map(loose().get, map)), [
+        undefined,
+        'v',
+      ])
+    })
+
+    it('warns once of an unknown option, and goes on', async () => {
+      const warnings: string[] = []
+      replace(process, 'emitWarning', (message: unknown) => void warnings.push(String(message)))
+      for (const expected of [1, 2]) {
+        assert.equal(await loose().incr('warned', 1, { ttlMs: 5 }), expected)
+        await loose().get('warned', { stalems: 5 })
+      }
+      assert.deepEqual(warnings, [
+        'incr ignores the option ttlMs',
+        'get ignores the option stalems; did you mean staleMs?',
+      ])
+    })
   })
 
   it('lists and watches keys with their kinds, but no key that is not text', async () => {

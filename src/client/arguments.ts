@@ -1,0 +1,210 @@
+/**
+ * An argument is obeyed or refused, also in a program without types. Only an unknown option is let pass, with a warning,
+ * because released programs may give one.
+ */
+import { HearsayError, wrongType } from '../errors.ts'
+import { nearest } from '../nearest.ts'
+
+/** Returns the value as the client needs it. Throws if it cannot be obeyed. */
+type Reader = (value: unknown, name: string) => unknown
+
+export interface Signature {
+  /** How many arguments come before the options. */
+  before: number
+  options?: Readonly<Record<string, Reader>>
+  /** The method refuses unknown options itself. */
+  isStrict?: true
+  /** The second argument has names and their values. */
+  record?: string
+  /** The method is a generator, which throws when it is read. */
+  streams?: true
+}
+
+/** Settings from the environment are text. */
+const number: Reader = (value, name) => {
+  const isDigits = typeof value === 'string' && /^-?\d+$/.test(value)
+  if (isDigits || typeof value === 'bigint') return Number(value)
+  if (typeof value === 'number') return value
+  throw wrongType(name, 'a number', value)
+}
+
+const flag: Reader = (value, name) => {
+  if (([true, 'true', 1] as unknown[]).includes(value)) return true
+  if (([false, 'false', 0] as unknown[]).includes(value)) return false
+  throw wrongType(name, 'a boolean', value)
+}
+
+function accepting(wanted: string, test: (value: unknown) => boolean): Reader {
+  return (value, name) => {
+    if (test(value)) return value
+    throw wrongType(name, wanted, value)
+  }
+}
+
+const text = accepting('a string', (value) => typeof value === 'string')
+const signal = accepting('an AbortSignal', (value) => value instanceof Object && 'aborted' in value)
+const listener = accepting('a function', (value) => typeof value === 'function')
+const as: Reader = (value) => {
+  if (value === 'text' || value === 'bytes') return value
+  throw new TypeError("as must be 'text' or 'bytes'")
+}
+const noReverse: Reader = (value, name) => {
+  if (flag(value, name) === false) return false
+  throw new HearsayError(
+    'BAD_REQUEST',
+    'list cannot reverse: keys come in the order of their bytes',
+  )
+}
+
+const CONFIRM = { wait: number, timeoutMs: number }
+const GET: Signature = {
+  before: 1,
+  options: { as, after: text, staleMs: number, timeoutMs: number },
+}
+const WHOLE: Signature = { before: 1, options: { as } }
+const RANGE: Signature = {
+  before: 1,
+  options: { as, start: number, stop: number, reverse: flag },
+  isStrict: true,
+}
+const VARIADIC: Signature = { before: Infinity }
+
+export const CONNECT: Signature = {
+  before: 0,
+  options: {
+    socket: text,
+    retryTimeoutMs: number,
+    patienceMs: number,
+    waitForReady: flag,
+    readyTimeoutMs: number,
+  },
+}
+
+export const METHODS = {
+  ready: { before: 0, options: { waitMs: number, signal } },
+  get: GET,
+  getAll: GET,
+  put: { before: 2, options: { ...CONFIRM, ttlMs: number }, isStrict: true },
+  lease: { before: 2, options: { ttlMs: number, onStatus: listener }, isStrict: true },
+  delete: { before: 1, options: { ...CONFIRM, token: text } },
+  list: {
+    before: 1,
+    options: { as, after: text, limit: number, reverse: noReverse },
+    streams: true,
+  },
+  watch: { before: 1, options: { as, changesOnly: flag, signal }, streams: true },
+  batch: { before: 1, options: CONFIRM },
+  incr: { before: 2 },
+  expire: { before: 2 },
+  persist: { before: 1 },
+  hset: { before: 2, record: 'the fields' },
+  hget: { before: 2, options: { as } },
+  hgetall: WHOLE,
+  hdel: { before: 2 },
+  hincr: { before: 3 },
+  sadd: VARIADIC,
+  srem: VARIADIC,
+  smembers: WHOLE,
+  sismember: { before: 2 },
+  incrFloat: { before: 2 },
+  hincrFloat: { before: 3 },
+  zadd: { before: 2, record: 'the scores', options: { greater: flag, less: flag }, isStrict: true },
+  zincr: { before: 3 },
+  zrem: VARIADIC,
+  zscore: { before: 2 },
+  zrange: RANGE,
+  lpush: VARIADIC,
+  rpush: VARIADIC,
+  lrange: RANGE,
+  ltrim: { before: 3 },
+  lrem: { before: 3 },
+  lpop: WHOLE,
+  rpop: WHOLE,
+} satisfies Record<string, Signature>
+
+type Method = (this: unknown, ...args: unknown[]) => unknown
+
+/** Puts the check before each method. It compiles only if each has a signature. */
+export function checkArgumentsOf<T>(
+  prototype: T,
+  signatures: Record<Exclude<keyof T, 'socket'>, Signature>,
+): void {
+  const methods = prototype as Record<string, Method>
+  for (const [name, signature] of Object.entries<Signature>(signatures)) {
+    const method = methods[name]!
+    methods[name] = function (...args) {
+      try {
+        return method.apply(this, checked(name, signature, args))
+      } catch (error) {
+        return signature.streams === true ? failing(error) : Promise.reject(error)
+      }
+    }
+  }
+}
+
+async function* failing(error: unknown): AsyncGenerator<never> {
+  yield await Promise.reject(error)
+}
+
+/** The arguments as the method needs them. Throws a TypeError. */
+export function checked(method: string, signature: Signature, args: unknown[]): unknown[] {
+  const { before, options: known = {}, record } = signature
+  // As in keys.map(map.get, map), which adds an index and the array.
+  if (Array.isArray(args[2]) && typeof args[1] === 'number' && args[2][args[1]] === args[0])
+    return args
+  if (record !== undefined && !isRecord(args[1])) {
+    throw new TypeError(
+      `${record} of ${method} must be a plain object: ${method}(key, { name: value })`,
+    )
+  }
+  if (args.length <= before) return args
+  const [options, ...surplus] = args.slice(before)
+  const isGiven = options !== undefined && options !== null
+  if (isGiven && !isRecord(options) && signature.options !== undefined) {
+    throw wrongType(
+      `the options of ${method}`,
+      `an object such as { ${Object.keys(known).join(', ')} }`,
+      options,
+    )
+  }
+  if ((isGiven && !isRecord(options)) || surplus.some((one) => one !== undefined)) {
+    throw new TypeError(`${method} has too many arguments`)
+  }
+  return [
+    ...args.slice(0, before),
+    isGiven ? checkedOptions(method, signature, options as Record<string, unknown>) : undefined,
+  ]
+}
+
+function checkedOptions(
+  method: string,
+  signature: Signature,
+  given: Record<string, unknown>,
+): object {
+  const { options: known = {}, isStrict = false } = signature
+  const options = { ...given }
+  for (const [name, read] of Object.entries(known)) {
+    const value = given[name]
+    if (value !== undefined && value !== null) options[name] = read(value, name)
+  }
+  for (const [name, value] of isStrict ? [] : Object.entries(given)) {
+    if (value !== undefined && !Object.hasOwn(known, name)) warnOf(method, name, Object.keys(known))
+  }
+  return options
+}
+
+/** An array, a Map and the like have no names of their own that could be meant. */
+function isRecord(value: unknown): boolean {
+  return Object.prototype.toString.call(value) === '[object Object]'
+}
+
+const WARNINGS_MAX = 100
+const warned = new Set<string>()
+
+function warnOf(method: string, name: string, known: readonly string[]): void {
+  const meant = nearest(name, known)
+  const message = `${method} ignores the option ${name}${meant === undefined ? '' : `; did you mean ${meant}?`}`
+  if (warned.has(message) || warned.size >= WARNINGS_MAX) return
+  warned.add(message)
+  process.emitWarning(message, { type: 'HearsayWarning', code: 'HEARSAY_UNKNOWN_OPTION' })
+}
