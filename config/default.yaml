@@ -125,9 +125,10 @@ drainTimeout: 20s
 members:
   # true: every stop is a "hearsay leave", so the others do not wait for this daemon's return. For ephemeral disks.
   leaveOnStop: false
-  # How long a silent member is remembered. Until then it is missing, is dialled, and blocks reads with --max-staleness. After
-  # a longer partition the two sides meet again only through bootstrap addresses or mDNS. From 10s to 3650d.
-  forgetAfter: 14d
+  # How long a silent member is listed. Until then it is missing, is dialled, and blocks reads with --max-staleness. After a
+  # longer partition the two sides meet again only through a roster, bootstrap addresses or mDNS. From 10s to 3650d.
+  # Default: 14d, but a member of the roster stays listed; after 14d only garbage collection stops waiting for it.
+  forgetAfter:
 
 # The format of data and messages.
 upgrade:

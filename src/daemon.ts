@@ -121,14 +121,16 @@ async function assemble(
   // If there are two copies of a process, the core and the transport must tell the same one to stop.
   const nonce = startNonce()
   const self = { peer: peerId, name: config.name, release: VERSION }
-  const forgetAfterMs = config.members?.forgetAfter ?? FORGET_AFTER_MS
-  const listOptions = { self, hash: cluster.hash, forgetAfterMs }
+  const forgetAfter = config.members?.forgetAfter
+  const listOptions = {
+    self,
+    hash: cluster.hash,
+    forgetAfterMs: forgetAfter ?? FORGET_AFTER_MS,
+    roster,
+    keepsRoster: forgetAfter === undefined,
+  }
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
-  const listed = opened.state?.roster.members() ?? []
-  const hasPeers =
-    knowsPeers ||
-    expectsFleet ||
-    listed.some(({ peer }) => peer !== peerId && !members.isGone(peer))
+  const hasPeers = knowsPeers || expectsFleet || members.hasFleet()
   const engineOptions = {
     ...engineOptionsOf(config, cluster, peerId, hasPeers),
     nonce,

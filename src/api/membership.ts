@@ -69,6 +69,12 @@ export const MemberSummary = z.strictObject({
       'Those of version 0.1.0, at most a hundred. Absent if there are none, or if the map has no counter, hash or set.',
     )
     .exactOptional(),
+  silent: z
+    .array(Member)
+    .describe(
+      'Those that are no longer listed because they were silent for `members.forgetAfter`, at most a hundred. While there is one, a daemon without a peer is cut off, not alone. Absent if there are none.',
+    )
+    .exactOptional(),
 })
 export type MemberSummary = z.infer<typeof MemberSummary>
 

@@ -21,6 +21,11 @@ export const Drained = z.strictObject({
     ),
   peers: texts.describe('Those that have everything; after a timeout, those that were waited for.'),
   unconfirmed: count.describe('At most this many changes are only here.'),
+  hasFleet: flag
+    .describe(
+      'Present, and true, if no peer was connected although the daemon is not the last member of its fleet.',
+    )
+    .exactOptional(),
 })
 export type Drained = z.infer<typeof Drained>
 

@@ -90,7 +90,7 @@ export interface DaemonConfig extends CoreSettings {
   members?: {
     /** Whether every stop is a `leave`. */
     leaveOnStop?: boolean
-    /** How long a silent member is remembered. If absent, 14 days. */
+    /** How long a silent member is listed. If absent, 14 days, and a member of the roster for good. */
     forgetAfter?: number
   }
   upgrade?: {
@@ -226,7 +226,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     name: at.hostname,
     first: false,
     drainTimeout: DRAIN_TIMEOUT_MS,
-    members: { leaveOnStop: false, forgetAfter: FORGET_AFTER_MS },
+    members: { leaveOnStop: false },
     upgrade: { format: 'auto' },
     log: { level: 'info', pretty: 'auto' },
     repair: {

@@ -122,7 +122,7 @@ export class RunningDaemon implements Daemon {
     this.waits = new Waits({
       driver: () => this.#driver,
       members: () => parts.membership.members(),
-      expectsPeers: () => parts.config.bootstrap.length > 0 && !parts.membership.isLast(),
+      expectsPeers: () => parts.membership.expectsPeers(),
     })
     this.#hour = new HourSampler(parts.config.repair.interval, nowOfProcess())
     this.#views.knowPeer(this.peerId)
@@ -411,7 +411,7 @@ export class RunningDaemon implements Daemon {
     return (this.#draining ??= drain({
       driver: this.#driver,
       timeoutMs: config.drainTimeout ?? DRAIN_TIMEOUT_MS,
-      hasFleet: config.bootstrap.length > 0 || this.membership.members().length > 1,
+      hasFleet: this.membership.expectsPeers(),
       leaves,
       log: options.log,
     }))

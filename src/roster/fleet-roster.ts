@@ -119,6 +119,14 @@ export class FleetRoster implements RosterAdmin {
     }
   }
 
+  listed(): NamedPeer[] {
+    return this.#inForce()?.members() ?? []
+  }
+
+  lists(peer: PeerId): boolean {
+    return this.#inForce()?.standingOf(peer) === 'member'
+  }
+
   summary(): RosterSummary | undefined {
     const view = this.view()
     return view && summaryOf(view)

@@ -88,6 +88,7 @@ describe('config', () => {
       'allow',
       'name',
       'bootstrapExpect',
+      'members.forgetAfter',
       'limits.memory',
     ]
     const content: unknown = parse(readFileSync(file, 'utf8'))

@@ -25,7 +25,15 @@ function entry(
 ): MemberEntry {
   const record = makeRecord({ ...blankFields(peer), isProxy: false, ...fields }, quickHash)
   const times = { firstSeen: 0, lastSeen: LAST_SEEN, seenAt: 50, unreachableAt: 50 }
-  return { record, shortId: peer, isReachable: false, isForgotten: false, ...times, ...rest }
+  return {
+    record,
+    shortId: peer,
+    isReachable: false,
+    isForgotten: false,
+    isOverdue: false,
+    ...times,
+    ...rest,
+  }
 }
 
 const x = (rest: Partial<MemberEntry> = {}, fields: Partial<MemberFields> = {}): MemberEntry =>

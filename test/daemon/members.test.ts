@@ -7,6 +7,7 @@ import path from 'node:path'
 import { mock } from 'node:test'
 import type { LinkedMember } from '../../src/daemon/members/member-states.ts'
 import { Members } from '../../src/daemon/members/members.ts'
+import type { MembersOptions } from '../../src/daemon/members/members.ts'
 import { nowOfProcess } from '../../src/daemon/now.ts'
 import type { FleetTransport, PeerReport } from '../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
@@ -48,8 +49,11 @@ describe('what a daemon remembers of the members', () => {
   const remember = (members: object[]): Promise<void> =>
     writeFile(file, JSON.stringify({ version: 1, members }))
 
-  async function start(bootstrap: string[] = []): Promise<Members> {
-    const members = await Members.open(file, listOptions('me'), log.logger)
+  async function start(
+    bootstrap: string[] = [],
+    more: Partial<MembersOptions> = {},
+  ): Promise<Members> {
+    const members = await Members.open(file, { ...listOptions('me'), ...more }, log.logger)
     const transport: Partial<FleetTransport> = {
       self: 'me',
       addresses: () => [],
@@ -178,6 +182,73 @@ describe('what a daemon remembers of the members', () => {
       assert.deepEqual([...world.book], left)
     }
     await members.stop()
+  })
+
+  describe('after a long outage', () => {
+    const roster = {
+      listed: () => ['me', 'b'].map((peer) => ({ peer, name: peer })),
+      lists: (peer: string) => ['me', 'b'].includes(peer),
+    }
+
+    /** It has met `b`, has not heard of it for a month, and was restarted. */
+    async function cutOff(more: Partial<MembersOptions>): Promise<Members> {
+      const before = await start([], more)
+      link()
+      look(before)
+      world.linked = []
+      look(before)
+      time.tick(30 * DAY_MS)
+      look(before)
+      assert.deepEqual([before.hasFleet(), before.isLast()], [true, false])
+      await before.stop()
+      const members = await start([], more)
+      time.tick(MINUTE_MS)
+      return members
+    }
+
+    const kinds: [string, Partial<MembersOptions>, string[]][] = [
+      ['without a roster', {}, ['me self']],
+      ['with a roster', { roster, keepsRoster: true }, ['b away', 'me self']],
+      ['with a roster and forgetAfter', { roster }, ['me self']],
+    ]
+    for (const [kind, more, shown] of kinds) {
+      it(`has a fleet ${kind}, and expects the member again only when it returns`, async () => {
+        const members = await cutOff(more)
+        assert.deepEqual(look(members), shown)
+        assert.deepEqual([members.hasFleet(), members.isLast()], [true, false])
+        assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
+        link()
+        assert.deepEqual(look(members), ['b linked', 'me self'])
+        assert.deepEqual([members.list.expected().length, members.silent()], [1, []])
+        await members.stop()
+      })
+
+      for (const inFleet of [false, true]) {
+        it(`is alone for good ${kind} after forget${inFleet ? ' --fleet' : ''}`, async () => {
+          const members = await cutOff(more)
+          look(members)
+          members.forget('b', inFleet)
+          assert.deepEqual([look(members), members.isLast()], [['me self'], true])
+          time.tick(30 * DAY_MS)
+          look(members)
+          await members.stop()
+          const again = await start([], more)
+          assert.deepEqual([look(again), again.hasFleet()], [['me self'], false])
+          await again.stop()
+        })
+      }
+    }
+
+    it('has a fleet by its roster if the file is lost', async () => {
+      const members = await start([], { roster, keepsRoster: true })
+      assert.deepEqual(
+        members.summary(false).silent?.map(({ name }) => name),
+        ['b'],
+      )
+      members.forget('b', false)
+      assert.deepEqual([look(members), members.hasFleet()], [['me self'], false])
+      await members.stop()
+    })
   })
 
   it('has a replaced member for good, without its address, also when the successor is lost', async () => {

@@ -78,7 +78,7 @@ describe('a read of recent data', () => {
     )
     assert.match(
       await refusal([], { expectsPeers: true }),
-      /: no peer is connected, although some are configured$/,
+      /: no peer is connected, although some are configured or known$/,
     )
   })
 

@@ -10,6 +10,7 @@ import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
 import { defaultConfig } from '../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import { Home } from '../support/cli.ts'
 import { bytes, freePort, until } from '../support/daemons.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { WireClient } from '../support/redis.ts'
@@ -220,14 +221,37 @@ describe('a fleet that changes', function () {
       await assert.rejects(again.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
     })
 
-    it('forgets a silent member after the time of the setting', async () => {
-      const a = await daemons.start('a', { members: { forgetAfter: 3_000 } })
+    it('forgets a silent member after the time of the setting, but not that it had a fleet', async () => {
+      const settings = { members: { forgetAfter: 3_000 } }
+      let a = await daemons.start('a', settings)
       const b = await join('b', a)
       await sees(a, 'a self', 'b linked')
       await until('a to be complete', () => isReady(b))
       await b.stop()
       await sees(a, 'a self')
       assert.deepEqual(a.membership.known(), [])
+      await a.stop()
+
+      a = await daemons.start('a', settings)
+      const home = new Home()
+      const type = (...words: string[]) =>
+        home.run('hearsay', ['--socket', daemons.path('a', 'hearsay.sock'), ...words])
+      try {
+        assert.equal(a.completeness().state, 'complete-as-of')
+        assert.equal((await a.waits.converged(TIMEOUT)).reason, 'alone')
+        assert.equal((await a.waits.convergedFleet(TIMEOUT)).reason, 'alone')
+        await assert.rejects(a.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
+        assert.match((await type('doctor')).out, /b fell silent/)
+        assert.equal((await type('leave')).code, 5)
+        await a.stop()
+
+        a = await daemons.start('a', { ...settings, repair: QUICK })
+        assert.equal((await type('forget', '--fleet', '--away', '0s')).out, 'forgot b\n')
+        await isContentAlone(a)
+        assert.equal((await type('leave')).code, 0)
+      } finally {
+        await home.close()
+      }
     })
   })
 

@@ -25,7 +25,17 @@ export class MemberLists {
       record: entry.record.bytes,
       lastSeen: entry.isReachable ? now.wall : entry.lastSeen,
     }))
-    const list = new MemberList(listOptions(node.id, this.#forgetAfterMs), stored, now)
+    const silent = (this.#lists.get(node)?.silent() ?? []).map(({ record, ...times }) => ({
+      ...times,
+      peer: record.peer,
+      record: record.bytes,
+      isSilent: true,
+    }))
+    const list = new MemberList(
+      listOptions(node.id, this.#forgetAfterMs),
+      [...stored, ...silent],
+      now,
+    )
     this.#lists.set(node, list)
     return list
   }

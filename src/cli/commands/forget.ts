@@ -8,7 +8,7 @@ import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { memberNames } from '../output/member-lines.ts'
 import { printJson, printLine, say } from '../output/output.ts'
-import { peerNamed } from '../options/peer-argument.ts'
+import { findPeer, isPeerIdText } from '../options/peer-argument.ts'
 
 interface Options extends GlobalOptions {
   away?: string
@@ -36,10 +36,13 @@ export function forgetCommand(): Command {
       `
 For a machine that will not return: this daemon stops connecting to it, and no
 longer counts it as missing. With --fleet every member does, also one that is
-offline now. A daemon that is away for members.forgetAfter (14 days) is
-forgotten anyway. If it still runs, it comes back by itself: use "hearsay leave"
+offline now. If it still runs, it comes back by itself: use "hearsay leave"
 there, or keep it out with "hearsay allow". If its address is in the setting
-bootstrap, remove it there, too.`,
+bootstrap, remove it there, too.
+
+After members.forgetAfter a silent daemon is no longer listed, but it may still
+exist. So a daemon without a peer is not converged, fresh or drained until you
+forget the silent ones, too. "hearsay doctor" names them.`,
     )
   return withExamples(command, [
     'hearsay forget --fleet edge-7',
@@ -64,9 +67,12 @@ async function forget(
 
 async function forgetOne(text: string, options: Options): Promise<void> {
   const peer = await withClient(options, async (client) => {
-    const found = await peerNamed(client, text)
+    const isId = isPeerIdText(text)
     // A daemon of version 0.1.0 does not list its members.
-    const members = await client.members().catch(() => [])
+    const members = await (isId ? client.members().catch(() => []) : client.members())
+    // A listed daemon may have the name of a silent one.
+    const silent = members.some(({ name }) => name === text) || isId ? [] : await silentOf(client)
+    const found = isId ? text : findPeer([...members, ...silent], text)
     const member = members.find((one) => one.peer === found)
     await forget(client, found, options)
     if (member !== undefined) sayWhatIsDialled(member)
@@ -79,7 +85,7 @@ async function forgetOne(text: string, options: Options): Promise<void> {
 async function forgetAway(options: Options): Promise<void> {
   const awayMs = parseDurationFlag('--away', options.away ?? '', { like: '7d or 12h' })
   const [members, gone] = await withClient(options, async (client) => {
-    const all = await client.members()
+    const all = [...(await client.members()), ...(await silentOf(client))]
     const dead = all.filter((member) => isAway(member, awayMs))
     for (const { peer } of dead) await forget(client, peer, options)
     return [all, dead]
@@ -90,6 +96,10 @@ async function forgetAway(options: Options): Promise<void> {
     await printLine(`forgot ${memberNames(members)(member)}`)
     sayWhatIsDialled(member)
   }
+}
+
+async function silentOf(client: ControlClient): Promise<Member[]> {
+  return (await client.status()).members?.silent ?? []
 }
 
 function sayWhatIsDialled({ configuredAt = [] }: Member): void {

@@ -23,7 +23,8 @@ list it, dial it or wait for it. Its data directory stays: if it is started
 again, it joins with its data.
 
 Exit code 5: it has stopped, but no running peer confirmed within drainTimeout.
-Keep its disk, start it again, and repeat this when it is connected.
+Keep its disk, start it again, and repeat this when it is connected. That also
+holds if it has forgotten the other members because of their silence.
 
 The setting members.leaveOnStop does the same at every stop. For a machine that
 is dead already: "hearsay forget --fleet NAME" on any other one.`,
@@ -37,7 +38,7 @@ async function leave(options: GlobalOptions): Promise<void> {
     async (client) => [await client.members(), await client.leave()] as const,
     'a peer to store the last writes',
   )
-  const isAlone = members.length === 1
+  const isAlone = members.length === 1 && result.hasFleet !== true
   const peers = result.peers.map(namesOf(members)).join(', ')
   if (options.json === true) await printJson(result)
   if (result.outcome !== 'stored' && !(result.outcome === 'no-peer' && isAlone)) {

@@ -28,9 +28,10 @@ comparison.
   never reached    no daemon has answered yet at this configured address
   replaced         it is away, and a newer daemon has its name
 
-A daemon that has left is not listed. One that stays away is forgotten after
-members.forgetAfter (14 days); "hearsay forget --fleet" does it now. With --json
-the state "linked" means connected, and "unreached" means never reached.
+A daemon that has left is not listed. One that stays away is listed for
+members.forgetAfter: by default 14 days, or for as long as the roster has it.
+"hearsay forget --fleet" ends that now. With --json the state "linked" means
+connected, and "unreached" means never reached.
 
 With a roster, the last lines say who is invited or removed, and who has not
 confirmed a removal. "hearsay fleet status --json" has that for programs.`,

@@ -66,7 +66,7 @@ const members: Check = {
   },
   note(status, now) {
     const missing = missingOf(status).filter(({ state }) => state !== 'refused')
-    return missing.length === 0 ? undefined : absences(missing, status, now)
+    return missing.length === 0 ? cutOff(status) : absences(missing, status, now)
   },
   fine(status) {
     const { peers } = status
@@ -77,6 +77,16 @@ const members: Check = {
     const missing = refused === 0 ? 'none is missing' : `${refused} with another network key`
     return `${count(known, 'daemon')}, ${missing}; ${connected(peers)}`
   },
+}
+
+/** A note and no problem: `members.forgetAfter` ends the alarm about a silent member. */
+function cutOff(status: Status): string | undefined {
+  const silent = status.members?.silent ?? []
+  if (status.peers.length > 0 || silent.length === 0) return undefined
+  return (
+    `No other daemon is connected, and ${listed(silent, silent)} fell silent. So this daemon is not converged or fresh. ` +
+    'If it is the whole fleet now: "hearsay forget --fleet --away 0s".'
+  )
 }
 
 const versions: Check = {

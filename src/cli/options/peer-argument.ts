@@ -9,9 +9,13 @@ const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{40,}$/
 /** A shorter text is always taken as a name, not as the end of a peer id. */
 const ID_END_MIN = 6
 
+export function isPeerIdText(text: string): boolean {
+  return PEER_ID.test(text)
+}
+
 /** Throws UNKNOWN_PEER, or BAD_ARGUMENT if several daemons have the name. */
 export async function peerNamed(client: ControlClient, text: string): Promise<PeerId> {
-  return PEER_ID.test(text) ? text : findPeer(await client.members(), text)
+  return isPeerIdText(text) ? text : findPeer(await client.members(), text)
 }
 
 export function findPeer(members: readonly Member[], text: string): PeerId {

@@ -23,8 +23,8 @@ stay as siblings. Deleted keys stay deleted. To wait for all that:
 
   $ hearsay converged --fleet --wait 60
 
-After members.forgetAfter (14 days) the sides forget each other. Then they meet
-again only through bootstrap addresses or mDNS.
+After members.forgetAfter (14 days) the sides forget each other's addresses.
+Then they meet again only through a roster, bootstrap addresses or mDNS.
 
 SEE ALSO
   hearsay help consistency, crdt, siblings, repair

@@ -9,6 +9,9 @@
  * every real link has a path of named links, and every named link is real. Most links of a large fleet come and go
  * without any change of a record.
  *
+ * A member that is unreachable for `forgetAfterMs` is no longer expected. If the shell keeps it, it stays in the list as
+ * *overdue*. Otherwise it leaves the list, and is only noted as *silent*: silence is no proof that it is gone.
+ *
  * The list outlives an engine, and its shell stores it. `member-gossip.ts` exchanges it with peers.
  */
 import type { Hash } from '../map/item.ts'
@@ -18,6 +21,8 @@ import type { MemberFields, MemberRecord } from './record.ts'
 
 /** Other members detect the failure of a daemon within this time of the first one. */
 const NOTICED_WITHIN_MS = 60_000
+/** Silent members that are noted, the latest ones. One is enough to show that there is a fleet. */
+export const SILENT_MAX = 100
 
 export interface MemberEntry {
   record: MemberRecord
@@ -25,6 +30,8 @@ export interface MemberEntry {
   isReachable: boolean
   /** An operator has forgotten it on this daemon. */
   isForgotten: boolean
+  /** It has been unreachable for longer than `forgetAfterMs`, and is listed only because of `keeps`. */
+  isOverdue: boolean
   /** Wall clock. `lastSeen` is not kept up while it is reachable. */
   firstSeen: number
   lastSeen: number
@@ -38,6 +45,9 @@ export interface StoredMember extends About {
   peer: string
   record?: Uint8Array | undefined
   isForgotten?: boolean | undefined
+  isOverdue?: boolean | undefined
+  /** It is one of `silent()`, and not in the list. */
+  isSilent?: boolean | undefined
   firstSeen: number
   lastSeen: number
 }
@@ -63,9 +73,13 @@ export interface Neighbours {
 export interface MemberListOptions {
   self: { peer: string; name: string; release: string }
   hash: Hash
-  /** An unreachable member is removed after this time. */
+  /** An unreachable member is no longer expected after this time. */
   forgetAfterMs: number
+  /** Whether it stays in the list after that. `isDismissed`: it is gone, or an operator has forgotten it. */
+  keeps?: (peer: string, isDismissed: boolean) => boolean
 }
+
+export type SilentMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen'>
 
 interface Entry extends MemberEntry {
   /** When its link with this daemon was last heard, if that has ended; monotonic. */
@@ -78,6 +92,8 @@ export class MemberList {
   readonly #options: MemberListOptions
   readonly #entries = new Map<string, Entry>()
   readonly #self: Entry
+  /** The oldest first. They are not sent to peers. */
+  readonly #silent = new Map<string, SilentMember>()
   /** Members with a record that peers have not been sent yet. */
   readonly #changed = new Set<string>()
   /** Members with which released neighbours say that they are linked. */
@@ -90,16 +106,21 @@ export class MemberList {
   constructor(options: MemberListOptions, stored: readonly StoredMember[], now: Now) {
     this.#options = options
     const { self, hash } = options
-    const others = stored.filter(({ peer }) => peer !== self.peer)
+    for (const one of stored) {
+      const { firstSeen, lastSeen, isSilent = false } = one
+      if (isSilent) this.#noteSilent({ record: this.#recordOf(one), firstSeen, lastSeen })
+    }
+    const others = stored.filter(({ peer, isSilent }) => peer !== self.peer && isSilent !== true)
     // Times count from the latest entry, so a machine that was off for a month still knows its fleet.
     const latest = others.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
     for (const one of others.slice(-MEMBERS_MAX + 1)) {
       const entry = this.#add(this.#recordOf(one), now)
-      const { firstSeen, lastSeen, isForgotten = false } = one
+      const { firstSeen, lastSeen, isForgotten = false, isOverdue = false } = one
       Object.assign(entry, {
         firstSeen,
         lastSeen,
         isForgotten,
+        isOverdue,
         seenAt: now.mono - (latest - lastSeen),
       })
     }
@@ -125,22 +146,28 @@ export class MemberList {
     return this.#self
   }
 
-  /** Whether some other member is not gone. */
+  /** Whether some other member is neither gone nor overdue. */
   get hasOthers(): boolean {
-    return [...this.#entries.values()].some((entry) => entry !== this.#self && !entry.record.isGone)
+    return this.#recent().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
-  /** With this daemon, and with members that are gone. */
+  /** With this daemon, and with members that are gone. Overdue members do not count. */
   get size(): number {
-    return this.#entries.size
+    return this.#recent().length
   }
 
-  /** The other members that are running, or may return. */
+  /** The other members that are running, or may return soon. */
   expected(): Readonly<MemberEntry>[] {
-    return [...this.#entries.values()].filter(
-      (entry) =>
-        entry !== this.#self && (entry.isReachable || !(entry.record.isGone || entry.isForgotten)),
-    )
+    return this.#recent().filter((entry) => entry !== this.#self && !isDismissed(entry))
+  }
+
+  #recent(): Entry[] {
+    return [...this.#entries.values()].filter(({ isOverdue }) => !isOverdue)
+  }
+
+  /** Members that have left the list only because of their silence. */
+  silent(): SilentMember[] {
+    return [...this.#silent.values()]
   }
 
   get(peer: string): Readonly<MemberEntry> | undefined {
@@ -173,17 +200,22 @@ export class MemberList {
 
   /** Says for the whole fleet that a member is gone. If it is running, it refutes that. */
   retire(peer: string, now: Now, replacedBy?: string): void {
-    const entry = this.#entries.get(peer) ?? this.#addProxy(peer, {}, now)
+    const entry = this.#entries.get(peer) ?? this.#addUnlisted(peer, now)
     if (entry === undefined || entry === this.#self) return
     this.#rewrite(entry, { isGone: true, replacedBy, links: [], leaves: [] })
   }
 
   /** Hides an unreachable member on this daemon until it returns. Removed, it would come back with the next list of a peer. */
-  forget(peer: string, { mono }: Now): void {
-    const entry = this.#entries.get(peer)
+  forget(peer: string, now: Now): void {
+    let entry = this.#entries.get(peer)
+    if (entry === undefined && (this.#silent.has(peer) || this.#keeps(peer, true))) {
+      entry = this.#addUnlisted(peer, now)
+      // Peers must not take it for a member that was just seen.
+      if (entry !== undefined) this.#seen(entry, this.#options.forgetAfterMs + 1, now)
+    }
     if (entry === undefined) return
     entry.isForgotten = true
-    entry.forgottenAt = mono
+    entry.forgottenAt = now.mono
     this.revision++
   }
 
@@ -192,12 +224,26 @@ export class MemberList {
   merge(record: MemberRecord, { knownMs, silentMs }: Ages, now: Now): void {
     const entry = this.#entries.get(record.peer)
     if (entry === undefined) {
-      if (silentMs > this.#options.forgetAfterMs || !this.#makeRoom()) return
-      const times = { lastSeen: now.wall - silentMs, seenAt: now.mono - silentMs }
-      Object.assign(this.#add(record, now), times, { firstSeen: now.wall - knownMs })
+      const isOverdue = silentMs > this.#options.forgetAfterMs
+      if ((isOverdue && !this.#keeps(record.peer, record.isGone)) || !this.#makeRoom()) return
+      const added = this.#add(record, now)
+      added.firstSeen = now.wall - knownMs
+      this.#seen(added, silentMs, now)
     } else if (!isNewer(record, entry.record)) return
-    else if (entry !== this.#self) this.#set(entry, record)
-    else this.#rewrite(entry, {}, record.version)
+    else if (entry === this.#self) this.#rewrite(entry, {}, record.version)
+    else {
+      this.#set(entry, record)
+      // Members that are online in turn never reach each other, and still are not silent.
+      const isLater = !entry.isReachable && !record.isGone && now.mono - silentMs > entry.seenAt
+      if (isLater) this.#seen(entry, silentMs, now)
+    }
+  }
+
+  #seen(entry: Entry, silentMs: number, { wall, mono }: Now): void {
+    entry.lastSeen = wall - silentMs
+    entry.seenAt = mono - silentMs
+    entry.isOverdue = silentMs > this.#options.forgetAfterMs
+    this.revision++
   }
 
   /** Nothing has come from a neighbour since the monotonic time `heardAt`, and its link has ended. */
@@ -225,18 +271,27 @@ export class MemberList {
     this.isUnsettled ||= !isSame || ![...members].every(isNamed)
   }
 
-  /** Removes the members that have been unreachable for too long, and returns them. */
+  /** Stops expecting the members that have been unreachable for too long, and returns them. */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) {
       // It was running when it was forgotten, so its next absence must show.
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
-    const old = [...this.#entries.values()].filter(
+    const old = this.#recent().filter(
       ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
     )
-    for (const { record } of old) this.#remove(record.peer)
+    for (const entry of old) entry.isOverdue = true
+    this.revision += old.length
+    for (const entry of this.#entries.values()) {
+      if (entry.isOverdue && !this.#keeps(entry.record.peer, isDismissed(entry)))
+        this.#remove(entry)
+    }
     return old.map(({ record }) => record.peer)
+  }
+
+  #keeps(peer: string, dismissed: boolean): boolean {
+    return this.#options.keeps?.(peer, dismissed) === true
   }
 
   /** Brings the links of its own record up to date, and finds out who is reachable. */
@@ -286,6 +341,7 @@ export class MemberList {
     this.revision++
     if (isReachable) {
       entry.isForgotten = false
+      entry.isOverdue = false
       return
     }
     const { lost } = entry
@@ -318,18 +374,27 @@ export class MemberList {
     return this.#add(makeRecord({ ...blankFields(peer), name, release }, this.#options.hash), now)
   }
 
+  /** With its last record if that is known, so that a change of it has a higher version than those of peers. */
+  #addUnlisted(peer: string, now: Now): Entry | undefined {
+    const record = this.#silent.get(peer)?.record
+    if (record === undefined) return this.#addProxy(peer, {}, now)
+    return this.#makeRoom() ? this.#add(record, now) : undefined
+  }
+
   #add(record: MemberRecord, { wall, mono }: Now): Entry {
     const entry: Entry = {
       record,
       shortId: shortId(record.peer, this.#options.hash),
       isReachable: false,
       isForgotten: false,
+      isOverdue: false,
       firstSeen: wall,
       lastSeen: wall,
       seenAt: mono,
       unreachableAt: mono,
     }
     this.#entries.set(record.peer, entry)
+    this.#silent.delete(record.peer)
     this.#set(entry, record)
     this.revision++
     return entry
@@ -341,15 +406,28 @@ export class MemberList {
     const [oldest] = [...this.#entries.values()]
       .filter(({ isReachable }) => !isReachable)
       .sort((a, b) => +b.record.isGone - +a.record.isGone || a.seenAt - b.seenAt)
-    if (oldest !== undefined) this.#remove(oldest.record.peer)
+    if (oldest !== undefined) this.#remove(oldest)
     return oldest !== undefined
   }
 
-  #remove(peer: string): void {
-    this.#entries.delete(peer)
-    this.#changed.delete(peer)
+  #remove(entry: Entry): void {
+    const { record, firstSeen, lastSeen } = entry
+    this.#entries.delete(record.peer)
+    this.#changed.delete(record.peer)
+    if (!isDismissed(entry)) this.#noteSilent({ record, firstSeen, lastSeen })
     this.revision++
   }
+
+  #noteSilent(member: SilentMember): void {
+    this.#silent.set(member.record.peer, member)
+    const [oldest = ''] = this.#silent.keys()
+    if (this.#silent.size > SILENT_MAX) this.#silent.delete(oldest)
+  }
+}
+
+/** It has left, was replaced, or was forgotten by an operator, and has not returned. */
+export function isDismissed({ record, isReachable, isForgotten }: MemberEntry): boolean {
+  return !isReachable && (record.isGone || isForgotten)
 }
 
 /** What a record must name: what it named and still has, and of the rest each one to which nothing leads yet. */

@@ -8,7 +8,7 @@ const UNLINKED_NAMED_MAX = 100
 
 /**
  * @param known the other members
- * @param expected whether peers are configured
+ * @param expected whether peers are configured or remembered
  */
 export function convergedView(
   result: Convergence,

@@ -1,4 +1,5 @@
 /** Waits until other daemons have the data of a stopping one (`core/convergence/drain.ts`), and logs the result. */
+import type { Drained } from '../../api/daemon.ts'
 import type { DrainResult } from '../../core/answers.ts'
 import type { Log } from '../../log.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
@@ -9,7 +10,7 @@ const SLOW_MS = 1_000
 export interface DrainHost {
   driver: Pick<CoreDriver, 'endWrites' | 'ask'>
   timeoutMs: number
-  /** False for a daemon without a fleet: nobody is expected to have its data. */
+  /** False for a daemon without a fleet, and for the last member: nobody is expected to have its data. */
   hasFleet: boolean
   leaves: boolean
   log: Log
@@ -21,7 +22,7 @@ export async function drain({
   hasFleet,
   leaves,
   log,
-}: DrainHost): Promise<DrainResult> {
+}: DrainHost): Promise<Drained> {
   await driver.endWrites()
   const by = performance.now() + timeoutMs
   const slow = setTimeout(() => {
@@ -34,8 +35,9 @@ export async function drain({
   }
   const result = await ask()
   clearTimeout(slow)
-  if (hasFleet) report(result, leaves, log)
-  return result
+  if (!hasFleet) return result
+  report(result, leaves, log)
+  return result.outcome === 'no-peer' ? { ...result, hasFleet } : result
 }
 
 function report({ outcome, peers, unconfirmed }: DrainResult, leaves: boolean, log: Log): void {

@@ -24,7 +24,7 @@ import { DOTS_MAX, readToken } from './token.ts'
 export interface WaitsHost {
   driver(): CoreDriver
   members(): Member[]
-  /** Whether peers are configured. */
+  /** Whether peers are configured or remembered, also if `members` lists none. */
   expectsPeers(): boolean
 }
 
@@ -116,7 +116,8 @@ export class Waits {
       .filter(isMissing)
       .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
     if (away.length > 0) refuse([...stale, ...away], FORGET_HINT)
-    if (stale.length > 0 || (peers.length === 0 && this.#host.expectsPeers())) refuse(stale)
+    if (stale.length > 0) refuse(stale)
+    if (peers.length === 0 && this.#host.expectsPeers()) refuse([])
     const ageMs = Math.max(0, ...peers.map((one) => one.ageMs ?? 0))
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
@@ -170,7 +171,7 @@ function called(peer: PeerId, name: string | undefined): string {
 
 function tooStale(staleMs: number, reasons: readonly string[]): string {
   const why = reasons.slice(0, REASONS_MAX)
-  if (why.length === 0) why.push('no peer is connected, although some are configured')
+  if (why.length === 0) why.push('no peer is connected, although some are configured or known')
   if (reasons.length > REASONS_MAX) why.push(`and ${reasons.length - REASONS_MAX} more`)
   return `the data here may be older than ${staleMs} ms: ${why.join('; ')}`
 }

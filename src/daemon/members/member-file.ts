@@ -3,10 +3,11 @@
  * peers send the list again.
  *
  * Version 0.2.0 reads `members`, and refuses more than 1,024. So those that it must not list are under `others`: this
- * daemon, members that are gone or forgotten, and the rest of a longer list.
+ * daemon, members that are gone or forgotten, and the rest of a longer list. Releases up to 0.3.0 ignore `silent`.
  */
 import { readFile, rename } from 'node:fs/promises'
 import * as z from 'zod'
+import { SILENT_MAX } from '../../core/members/member-list.ts'
 import type { StoredMember } from '../../core/members/member-list.ts'
 import { MEMBERS_MAX } from '../../core/members/record.ts'
 import type { Log } from '../../log.ts'
@@ -24,6 +25,7 @@ const Remembered = z.object({
     .transform((text) => Buffer.from(text, 'base64'))
     .optional(),
   isForgotten: z.boolean().optional(),
+  isOverdue: z.boolean().optional(),
   firstSeen: z.number(),
   lastSeen: z.number(),
   dots: z.number().optional(),
@@ -33,6 +35,7 @@ const MemberFile = z.object({
   version: z.literal(1),
   members: z.array(Remembered).max(LISTED_MAX),
   others: z.array(Remembered).max(MEMBERS_MAX).optional(),
+  silent: z.array(Remembered).max(SILENT_MAX).optional(),
 })
 
 /** What only this daemon knows of a member. */
@@ -54,8 +57,8 @@ export async function readMembers(file: string, log: Log): Promise<Remembered[]>
     return []
   }
   try {
-    const { members, others = [] } = MemberFile.parse(JSON.parse(text))
-    return [...members, ...others]
+    const { members, others = [], silent = [] } = MemberFile.parse(JSON.parse(text))
+    return [...members, ...others, ...silent.map((one) => ({ ...one, isSilent: true }))]
   } catch (error) {
     await moveAside(file, 'damaged', error, log)
     return []
@@ -76,15 +79,27 @@ async function moveAside(
   await rename(file, aside).catch(() => undefined)
 }
 
+interface Lists {
+  listed: readonly Remembered[]
+  hidden: readonly Remembered[]
+  silent?: readonly Remembered[]
+}
+
 export async function writeMembers(
   file: string,
-  { listed, hidden }: Record<'listed' | 'hidden', readonly Remembered[]>,
+  { listed, hidden, silent = [] }: Lists,
   log: Log,
 ): Promise<void> {
   const members = listed.slice(0, LISTED_MAX).map(toJson)
   const others = [...listed.slice(LISTED_MAX), ...hidden].map(toJson)
+  const content = {
+    version: 1,
+    members,
+    others,
+    ...(silent.length > 0 && { silent: silent.map(toJson) }),
+  }
   try {
-    await writeFileAtomic(file, JSON.stringify({ version: 1, members, others }), FILE_MODE)
+    await writeFileAtomic(file, JSON.stringify(content), FILE_MODE)
   } catch (error) {
     log.warn({ file, err: error }, 'the list of members was not written')
   }

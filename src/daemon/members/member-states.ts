@@ -73,15 +73,16 @@ export function membersOf(knowledge: Knowledge): Member[] {
 }
 
 /** It has left or was forgotten, and has not returned. */
-export function isHidden({ record, isReachable, isForgotten }: MemberEntry): boolean {
-  return !isReachable && (isForgotten || (record.isGone && record.replacedBy === undefined))
+export function isHidden({ record, isReachable, isForgotten, isOverdue }: MemberEntry): boolean {
+  const showsReplaced = record.replacedBy !== undefined && !isOverdue
+  return !isReachable && (isForgotten || (record.isGone && !showsReplaced))
 }
 
 function goneOf({ entries }: Knowledge): PeerId[] {
   return entries.flatMap(({ record }) => (record.isGone ? [record.peer] : []))
 }
 
-export function aboutOf(entry: MemberEntry | undefined): About {
+export function aboutOf(entry: Pick<MemberEntry, 'record'> | undefined): About {
   const { name = '', release } = entry?.record ?? {}
   return { ...(name === '' ? {} : { name }), ...(release === undefined ? {} : { release }) }
 }
@@ -94,7 +95,11 @@ export function isMissing({ state }: Member): boolean {
 const NAMED_MAX = 100
 
 /** `hasKinds`: the map has counters, hashes or sets. */
-export function summaryOf(members: readonly Member[], hasKinds: boolean): MemberSummary {
+export function summaryOf(
+  members: readonly Member[],
+  hasKinds: boolean,
+  silent: readonly Member[] = [],
+): MemberSummary {
   const missing = members.filter(isMissing)
   const known = members.filter(({ state }) => state !== 'replaced')
   const tooOld = hasKinds ? known.filter(isOfFirstRelease).slice(0, NAMED_MAX) : []
@@ -103,6 +108,7 @@ export function summaryOf(members: readonly Member[], hasKinds: boolean): Member
     missing: missing.length,
     named: missing.slice(0, NAMED_MAX),
     ...(tooOld.length === 0 ? {} : { tooOld }),
+    ...(silent.length === 0 ? {} : { silent: silent.slice(0, NAMED_MAX) }),
   }
 }
 

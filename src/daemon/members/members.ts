@@ -2,9 +2,10 @@
  * The member list of a running daemon (`core/members/`): stores it, keeps the address book in step with it, and adds what
  * only this daemon knows. `member-states.ts` decides how each member is shown.
  */
-import { MemberList } from '../../core/members/member-list.ts'
+import { isDismissed, MemberList } from '../../core/members/member-list.ts'
 import type { MemberEntry, MemberListOptions } from '../../core/members/member-list.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
+import type { NamedPeer } from '../../api/roster.ts'
 import type { About, FleetTransport, MemberView } from '../../net/fleet-transport.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId } from '../../net/transport.ts'
@@ -34,9 +35,22 @@ export interface MembersHost {
   log: Log
 }
 
+/** Who is a member by the roster. Without one, nobody is. */
+export interface RosterListing {
+  listed(): NamedPeer[]
+  lists(peer: PeerId): boolean
+}
+
+export interface MembersOptions extends Omit<MemberListOptions, 'keeps'> {
+  roster?: RosterListing
+  /** Whether a member of the roster stays listed however long it is silent. */
+  keepsRoster?: boolean
+}
+
 export class Members implements MemberView {
   readonly list: MemberList
   readonly #file: string
+  readonly #roster: RosterListing | undefined
   readonly #notes = new Map<PeerId, Notes>()
   #host: MembersHost | undefined
   /** A fleet that leaves together needs its addresses to meet again. */
@@ -49,14 +63,19 @@ export class Members implements MemberView {
   #saved: { revision: number; at: number }
   #saving: Promise<void> = Promise.resolve()
 
-  private constructor(file: string, options: MemberListOptions, stored: readonly Remembered[]) {
+  private constructor(file: string, options: MembersOptions, stored: readonly Remembered[]) {
+    const { roster, keepsRoster = false } = options
     this.#file = file
-    this.list = new MemberList(options, stored, nowOfProcess())
+    this.#roster = roster
+    // The roster does not say who has left, so the list must.
+    const keeps = (peer: PeerId, dismissed: boolean): boolean =>
+      (keepsRoster || dismissed) && roster?.lists(peer) === true
+    this.list = new MemberList({ ...options, keeps }, stored, nowOfProcess())
     for (const { peer, dots, configuredAt } of stored) this.#notes.set(peer, { dots, configuredAt })
     this.#saved = { revision: -1, at: performance.now() }
   }
 
-  static async open(file: string, options: MemberListOptions, log: Log): Promise<Members> {
+  static async open(file: string, options: MembersOptions, log: Log): Promise<Members> {
     return new Members(file, options, await readMembers(file, log))
   }
 
@@ -97,13 +116,42 @@ export class Members implements MemberView {
     return this.list.get(peer)?.record.isGone === true
   }
 
+  /** Whether some other member may have data. Only an operator or the member itself ends that, never silence. */
+  hasFleet(): boolean {
+    const isOther = (entry: MemberEntry): boolean =>
+      entry !== this.list.self && !isDismissed(entry) && this.#allows(entry.record.peer)
+    return [...this.list.entries()].some(isOther) || this.silent().length > 0
+  }
+
+  /** Members that are not listed, although nobody has said that they are gone. */
+  silent(): Member[] {
+    const silent = new Map<PeerId, Pick<Member, 'name' | 'release' | 'lastSeen'>>()
+    for (const { peer, name } of this.#roster?.listed() ?? []) {
+      if (this.list.get(peer) === undefined) silent.set(peer, { name })
+    }
+    for (const one of this.list.silent()) {
+      silent.set(one.record.peer, { ...aboutOf(one), lastSeen: Math.round(one.lastSeen) })
+    }
+    return [...silent]
+      .filter(([peer]) => this.#allows(peer))
+      .map(([peer, about]) => ({ peer, ...about, addresses: [], state: 'away' }))
+  }
+
+  #allows(peer: PeerId): boolean {
+    return this.#host?.allows(peer) ?? true
+  }
+
+  get #hasOthers(): boolean {
+    return this.list.hasOthers || this.hasFleet()
+  }
+
   /**
    * Whether it is the whole fleet, and not partitioned from it. After a restart others may have returned, so then the
    * bootstrap addresses must lead only here.
    */
   isLast(): boolean {
     const transport = this.#host?.transport
-    if (transport === undefined || this.list.hasOthers || transport.neighbours().length > 0)
+    if (transport === undefined || this.#hasOthers || transport.neighbours().length > 0)
       return false
     const endpoints = transport.bootstrapped()
     return this.#isSurvivor || (endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn))
@@ -120,8 +168,8 @@ export class Members implements MemberView {
     this.#retireRemoved(host)
     this.#noteLast(host)
     this.#purge(transport, linked)
-    // After the purge: members that only fell silent make no survivor.
-    this.#hadOthers = this.list.hasOthers
+    // After the purge: a member that was forgotten only here makes no survivor when its record expires.
+    this.#hadOthers = this.#hasOthers
     const members = membersOf({
       self: transport.self,
       addresses: transport.addresses(),
@@ -147,7 +195,10 @@ export class Members implements MemberView {
   }
 
   summary(hasKinds: boolean): MemberSummary {
-    return summaryOf(this.all(), hasKinds)
+    const members = this.all()
+    const listed = new Set(members.map(({ peer }) => peer))
+    const silent = this.silent().filter(({ peer }) => !listed.has(peer))
+    return summaryOf(members, hasKinds, silent)
   }
 
   /** Here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */
@@ -185,7 +236,7 @@ export class Members implements MemberView {
   }
 
   #noteLast(host: MembersHost): void {
-    this.#isSurvivor = !this.list.hasOthers && (this.#isSurvivor || this.#hadOthers)
+    this.#isSurvivor = !this.#hasOthers && (this.#isSurvivor || this.#hadOthers)
     const isLast = this.isLast()
     // Repeated, because a store that is opened again brings a new engine.
     if (isLast || this.#wasLast) host.last(isLast)
@@ -214,16 +265,20 @@ export class Members implements MemberView {
       const isListed = entry !== this.list.self && !isHidden(entry) && !entry.record.isGone
       lists[isListed ? 'listed' : 'hidden'].push(this.#remembered(entry))
     }
-    this.#saving = this.#saving.then(() => writeMembers(this.#file, lists, log))
+    const silent = this.list
+      .silent()
+      .map(({ record, ...times }) => ({ peer: record.peer, record: record.bytes, ...times }))
+    this.#saving = this.#saving.then(() => writeMembers(this.#file, { ...lists, silent }, log))
   }
 
   #remembered(entry: MemberEntry): Remembered {
-    const { record, isReachable, isForgotten, firstSeen, lastSeen } = entry
+    const { record, isReachable, isForgotten, isOverdue, firstSeen, lastSeen } = entry
     return {
       peer: record.peer,
       ...aboutOf(entry),
       record: record.bytes,
       ...(isForgotten ? { isForgotten } : {}),
+      ...(isOverdue ? { isOverdue } : {}),
       firstSeen,
       lastSeen: isReachable ? Date.now() : lastSeen,
       ...this.#notes.get(record.peer),

@@ -37,6 +37,7 @@ export interface MembershipParts {
 export class FleetMembership implements Membership {
   readonly #parts: MembershipParts
   #changed: () => void = () => undefined
+  #hasBootstrap = false
 
   constructor(parts: MembershipParts) {
     this.#parts = parts
@@ -57,6 +58,7 @@ export class FleetMembership implements Membership {
   /** From now on it is noted who is there; the transport must run until `stop`. */
   start(bootstrap: readonly string[], driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>): void {
     const { members, allow, transport, log } = this.#parts
+    this.#hasBootstrap = bootstrap.length > 0
     this.#changed = () => driver.handle({ type: 'tick' })
     members.list.describe({ secrets: transport.labels() })
     members.start({
@@ -86,10 +88,14 @@ export class FleetMembership implements Membership {
     this.#parts.members.stopping(leaves)
   }
 
-  /** Whether this daemon is the whole fleet. */
-  isLast(): boolean {
-    this.members()
-    return this.#parts.members.isLast()
+  /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
+  expectsPeers(): boolean {
+    const { members } = this.#parts
+    // A peer of which only the address book knows is listed, too.
+    const isListed = this.members().some(
+      ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
+    )
+    return isListed || members.hasFleet() || (this.#hasBootstrap && !members.isLast())
   }
 
   /** The member list, with this daemon. */
@@ -120,7 +126,10 @@ export class FleetMembership implements Membership {
     }
     const entry = members.list.get(peer)
     // What was forgotten here may still be missed elsewhere.
-    const isListed = entry !== undefined && (fleet || !(entry.isForgotten || isHidden(entry)))
+    const isListed =
+      entry === undefined
+        ? members.silent().some((one) => one.peer === peer)
+        : fleet || !(entry.isForgotten || isHidden(entry))
     if (!transport.forget(peer) && !isListed) {
       throw new HearsayError('UNKNOWN_PEER', `peer ${peer} is not known; \`members\` lists who is`)
     }

@@ -180,6 +180,20 @@ describe('the member list', () => {
     assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
   })
 
+  it('expects an overdue member again when a peer has seen it, and passes overdue members on', () => {
+    const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
+    const open = (peer: string, hours: number) =>
+      new MemberList({ ...listOptions(peer, HOUR_MS), keeps: () => true }, [], at(hours))
+    const expected = (list: MemberList) => list.expected().map(({ record }) => record.peer)
+    const [a, fresh] = [open('a', 0), open('fresh', 2)]
+    a.merge(open('b', 0).self.record, { knownMs: 0, silentMs: 0 }, at(0))
+    assert.deepEqual([a.expire(at(2)), a.expire(at(2)), expected(a)], [['b'], [], []])
+    fresh.merge(a.get('b')!.record, a.agesOf(a.get('b')!, at(2)), at(2))
+    assert.deepEqual([fresh.get('b')?.lastSeen, expected(fresh)], [0, []])
+    a.merge(open('b', 3).self.record, { knownMs: 0, silentMs: HOUR_MS / 2 }, at(4))
+    assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
+  })
+
   it('has members of old releases, from their neighbours, and those that they report', () => {
     const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain }, [2, 3])
     const [a, b, c, d] = nodes
