@@ -88,7 +88,13 @@ groups:
 
       - alert: HearsayDaemonGone
         # For an hour. HearsayMemberMissing lasts for as long as another daemon runs.
-        expr: group without (version) (present_over_time(hearsay_build_info[1h])) unless group without (version) (hearsay_build_info)
+        # A pod of a StatefulSet returns under its name, with another address. One of a Deployment is replaced under another name.
+        # Both need the usual labels of Kubernetes targets: pod or kubernetes_pod_name, and pod_template_hash.
+        expr: >
+          group without (version) (present_over_time(hearsay_build_info{pod_template_hash=""}[1h]))
+          unless group without (version) (hearsay_build_info)
+          unless on (job, cluster, namespace, pod) hearsay_build_info{pod!=""}
+          unless on (job, cluster, kubernetes_namespace, kubernetes_pod_name) hearsay_build_info{kubernetes_pod_name!=""}
         for: 5m
         labels: { severity: page }
         annotations:

@@ -142,3 +142,27 @@ tests:
             exp_annotations:
               summary: The memory of b is nearly full
               description: *full
+
+  - name: a rollout is no death, but a pod that stays away is
+    interval: 1m
+    input_series:
+      - series: hearsay_build_info{instance="1", job="h", namespace="a", pod="hearsay-0", controller_revision_hash="x"}
+        values: 1x10
+      - series: hearsay_build_info{instance="2", job="h", namespace="a", pod="hearsay-0", controller_revision_hash="y"}
+        values: _x12 1x50
+      - series: hearsay_build_info{instance="3", job="h", kubernetes_pod_name="hearsay-1"}
+        values: 1x10
+      - series: hearsay_build_info{instance="4", job="h", kubernetes_pod_name="hearsay-1"}
+        values: _x12 1x50
+      - series: hearsay_build_info{instance="5", job="h", namespace="a", pod="app-x-1", pod_template_hash="x"}
+        values: 1x10
+      - series: hearsay_build_info{instance="6", job="h", namespace="b", pod="hearsay-0"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: HearsayDaemonGone
+        exp_alerts:
+          - exp_labels: { severity: page, instance: '6', job: h, namespace: b, pod: hearsay-0 }
+            exp_annotations:
+              summary: 6 no longer gives metrics
+              description: Check that the machine is on and that hearsayd runs there. If you removed it, this alert ends by itself.
