@@ -83,6 +83,11 @@ describe('a Lua script', function () {
       STOPPED,
     ],
     [
+      'nests its data too deeply',
+      "cjson.decode(('['):rep(999))",
+      /nothing was written: its calls or its data are nested too deeply/,
+    ],
+    [
       'writes too many bytes',
       `for i = 1, 99 do redis.pcall('setrange', 'big', 1e6, i) end`,
       /at most 67108864 bytes/,
@@ -116,6 +121,34 @@ describe('a Lua script', function () {
     assert.match(second!, /over its budget a moment ago/)
     const replies = await client.say(`MULTI; SET k 1; EVALSHA ${sha} 0; EXEC; GET k`)
     assert.match(replies, /QUEUED; -ERR the script was stopped.* 100 ms; \$-1$/)
+  })
+
+  it('draws other numbers than one on another daemon, also after both were given the same seed', async () => {
+    const other = redis.anotherServer({})
+    const drawn = new Set<string>()
+    for (const client of [redis.client(), redis.client(other)]) {
+      for (const before of ['return 1', 'math.randomseed(1)']) {
+        await evaluate(client, before)
+        drawn.add(await evaluate(client, "return math.random() .. ' ' .. math.random()"))
+      }
+    }
+    other.scripts.stop()
+    assert.equal(drawn.size, 4)
+  })
+
+  it('sees no internal text in an error', async () => {
+    const client = redis.client()
+    for (const call of [
+      'pcall()',
+      'coroutine.resume(1)',
+      "error('x', 3)",
+      'x = _G[{}]',
+      'struct.pack()',
+    ]) {
+      for (const script of [call, `return select(2, pcall(function() ${call} end))`]) {
+        assert.doesNotMatch(await evaluate(client, script), /hearsay:|RLUA|narrow/, script)
+      }
+    }
   })
 
   it('may return a table that contains itself', async () => {

@@ -43,6 +43,8 @@ export type FromLua =
   /** The engine cannot be used any more. */
   | { type: 'broken'; reason: string }
 
+export const TOO_DEEP = 'its calls or its data are nested too deeply'
+
 export interface ChannelPorts {
   port: MessagePort
   /** How many messages each side has sent. */

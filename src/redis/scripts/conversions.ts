@@ -47,18 +47,12 @@ export function replyOf(tokens: Tokens): Reply {
   return next()
 }
 
-const MISSING_GLOBAL = /__RLUA_E__:global-read:(.*)$/s
-
 /** The error of a script that has failed, with its line. */
 export function failureOfScript(
   [, text, line]: Tokens,
   { sha, source }: { sha: string; source: string },
 ): Failure {
-  const message = String(text).replace(
-    MISSING_GLOBAL,
-    "Script attempted to access nonexistent global variable '$1'",
-  )
-  return new Failure(`${message} script: ${sha}, on @user_script:${line ?? tailCallIn(source)}.`)
+  return new Failure(`${text} script: ${sha}, on @user_script:${line ?? tailCallIn(source)}.`)
 }
 
 /** Lua forgets the line of `return redis.call(…)`. It is known if the script has only one. */

@@ -1,9 +1,10 @@
 /**
  * The program of the Lua thread: Lua 5.1 of Redis, as WebAssembly with a fixed memory. Its only way out is the channel.
  */
+import { randomInt } from 'node:crypto'
 import { workerData } from 'node:worker_threads'
 import type { LuaEngine, ReplyValue } from 'lua-redis-wasm'
-import { Channel } from './channel.ts'
+import { Channel, TOO_DEEP } from './channel.ts'
 import type { CallReply, ChannelPorts, FromLua, Job, Tokens } from './channel.ts'
 import { ENTRY, PRELUDE } from './prelude.ts'
 
@@ -76,9 +77,11 @@ async function start(): Promise<LuaEngine> {
 function run(engine: LuaEngine): Tokens {
   const { source, keys, args, runs, bytesMax } = job
   protocol = 2
-  const words = [...args, source, runs ? 'run' : 'compile', String(bytesMax)]
+  // Each script has a seed of its own. Otherwise one call of `math.randomseed` would make all later scripts draw alike on every daemon.
+  const seed = randomInt(2 ** 48 - 1)
+  const words = [...args, source, runs ? 'run' : 'compile', String(bytesMax), String(seed)]
   const result = engine.evalWithArgs(ENTRY, keys.map(bytesOf), words.map(bytesOf))
-  if (!UNTOUCHED.equals(stackEnd)) throw new Error('its calls or its data are nested too deeply')
+  if (!UNTOUCHED.equals(stackEnd)) throw new Error(TOO_DEEP)
   if (!Array.isArray(result)) throw new Error(String((result as { err?: Buffer } | null)?.err))
   return result.map((one) => (Buffer.isBuffer(one) ? one.toString('latin1') : (one as number)))
 }

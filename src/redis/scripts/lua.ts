@@ -6,7 +6,7 @@
  */
 import { MessageChannel, Worker } from 'node:worker_threads'
 import { noMemoryFor } from '../../core/map/request-memory.ts'
-import { Channel } from './channel.ts'
+import { Channel, TOO_DEEP } from './channel.ts'
 import type { CallReply, FromLua, Job, Tokens } from './channel.ts'
 
 /** Fixed in the engine. */
@@ -85,6 +85,8 @@ export class Lua {
 
 function reasonOf(failure: string): string {
   if (failure.includes('OOM')) return `it needs more than ${MEMORY_MIB} MiB of memory`
+  // The C stack has grown beyond the start of the memory, or the thread's own stack is full.
+  if (failure === TOO_DEEP || /out of bounds|call stack size/.test(failure)) return TOO_DEEP
   return `the Lua engine failed: ${failure}`
 }
 

@@ -2,10 +2,10 @@
  * Lua that runs once, before the globals become read-only. It makes the engine behave like Redis 7.0 on a 64-bit machine.
  *
  * The engine alone keeps 14 digits of a number in `redis.call`, has a C `long` of 32 bits, loses errors that are tables,
- * compiles a script at each run, and overflows its stack on a deeply nested reply.
+ * draws the same random numbers on every machine, compiles a script at each run, and overflows its stack on a deeply nested reply.
  */
 
-/** Runs the job. Its source, whether it runs and its `bytesMax` are the last three of ARGV. */
+/** Runs the job. Its source, whether it runs, its `bytesMax` and a seed are the last four of ARGV. */
 export const ENTRY = 'return __hearsay()'
 
 export const PRELUDE = String.raw`
@@ -91,30 +91,83 @@ function redis.acl_check_cmd() return true end
 function redis.breakpoint() return false end
 function redis.debug() end
 
+-- Errors that a script catches or fails with show neither the markers of the engine nor the lines of this prelude.
+local function public(problem)
+  if type(problem) ~= 'string' then return problem end
+  problem = gsub(problem, '__RLUA_E__:global%-read:(.*)$', "Script attempted to access nonexistent global variable '%1'")
+  return (gsub(problem, '^hearsay:%d+: ', ''))
+end
+
+local function published(ok, ...)
+  if ok then return true, ... end
+  return false, public((...))
+end
+
+local resume = coroutine.resume
+function coroutine.resume(...) return published(resume(...)) end
+function _G.xpcall(run, handler)
+  return xpcall(run, function(problem) return handler(public(problem)) end)
+end
+
 local function caught(ok, ...)
   if not ok and type((...)) == 'table' and type(rawget(..., 'err')) == 'string' then
     return false, rawget(..., 'err')
   end
-  return ok, ...
+  return published(ok, ...)
 end
 function _G.pcall(...) return caught(pcall(...)) end
 
 -- Errors of a wrapped function name it, and the line of the script.
-local function checked(name, ok, result)
-  if not ok then error(gsub(result, "'%?'", "'" .. name .. "'"), 3) end
-  return result
+local function checked(name, ok, ...)
+  if not ok then error(gsub(..., "'%?'", "'" .. name .. "'"), 3) end
+  return ...
+end
+
+local function truncated(number) return number < 0 and ceil(number) or floor(number) end
+
+-- As Redis makes a C int of a number: it keeps the lowest 32 bits. The engine would give the nearest int.
+local function int32(number)
+  if not (number >= -INT64 and number < INT64) then return 0 end
+  return (truncated(number) % 2^32 + INT32) % 2^32 - INT32
+end
+
+-- The generator of Redis, rand48. Its state has two halves, so that each product is exact.
+local stateHigh, stateLow = 0, 0
+local function seed(state) stateHigh, stateLow = floor(state / 2^24), state % 2^24 end
+
+local function intArgument(name, at, ...)
+  local number = tonumber((select(at, ...)) or nil)
+  if number then return int32(number) end
+  local found = select('#', ...) < at and 'no value' or type((select(at, ...)))
+  error(format("bad argument #%d to '%s' (number expected, got %s)", at, name, found), 3)
+end
+
+function math.randomseed(...) seed(intArgument('randomseed', 1, ...) % 2^32 * 2^16 + 0x330E) end
+
+function math.random(...)
+  local low = stateLow * 0xECE66D + 11
+  stateHigh, stateLow = (stateHigh * 0xECE66D + stateLow * 0x5DE + floor(low / 2^24)) % 2^24, low % 2^24
+  local fraction, count = (stateHigh * 2^7 + floor(stateLow / 2^17)) % (INT32 - 1) / (INT32 - 1), select('#', ...)
+  if count == 0 then return fraction end
+  if count > 2 then error('wrong number of arguments', 2) end
+  local least, most = count == 2 and intArgument('random', 1, ...) or 1, intArgument('random', count, ...)
+  if least > most then error(format("bad argument #%d to 'random' (interval is empty)", count), 2) end
+  return floor(fraction * int32(most - least + 1)) + least
 end
 
 local function digits(number, letter)
   if letter == 'd' or letter == 'i' then return format('%.0f', number) end
   local high, low = floor(number / 2^32) % 2^32, number % 2^32
-  if letter == 'u' then return format('%.0f', high * 2^32 + low) end
-  if letter == 'o' then return format('%o%010o', high * 4 + floor(low / 2^30), low % 2^30) end
+  if letter == 'u' then
+    local rest = high * 967296 + low
+    return format('%.0f%06d', high * 4294 + floor(rest / 1e6), rest % 1e6)
+  end
+  if letter == 'o' then return format('%o%010o%010o', floor(high / 2^28), high % 2^28 * 4 + floor(low / 2^30), low % 2^30) end
   return format('%' .. letter .. '%08' .. letter, high, low)
 end
 
 local function wide(flags, width, precision, letter, number)
-  local text = digits(number < 0 and ceil(number) or floor(number), letter)
+  local text = digits(truncated(number), letter)
   local sign, rest = text:match('^(%-?)0*(.+)$')
   if letter == 'd' or letter == 'i' then
     if sign == '' then sign = flags:match('%+') or flags:match(' ') or '' end
@@ -130,7 +183,7 @@ function string.format(pattern, ...)
       if letter == '%' then return end
       at = at + 1
       local number = letter:find('[diuoxX]') and tonumber(values[at])
-      if not number or number > -1 and number < INT32 then return end
+      if not number or number > -1 and number < INT32 or #width > 2 or #precision > 3 then return end
       if not (number >= -INT64 and number < 2 * INT64) then number = -INT64 end
       values[at] = wide(flags, width, precision, letter, number)
       return '%s'
@@ -141,10 +194,13 @@ end
 
 function _G.tonumber(...)
   local number, text, base = checked('tonumber', pcall(tonumber, ...)), ...
-  if number ~= 2^32 - 1 or not base or base == 10 then return number end
-  number = 0
-  for digit in gsub(text, '^%s*0[xX]', ''):gmatch('%w') do number = number * base + tonumber(digit, base) end
-  return number
+  base = tonumber(base or 10)
+  if not number or base == 10 then return number end
+  -- Redis reads an unsigned integer of 64 bits.
+  number, text = 0, tostring(text)
+  for digit in gsub(text, base == 16 and '0[xX]' or '^$', '', 1):gmatch('%w') do number = number * base + tonumber(digit, base) end
+  if number >= 2 * INT64 then return 2 * INT64 end
+  return number > 0 and text:find('-', 1, true) and 2 * INT64 - number or number
 end
 
 for _, name in ipairs({ 'pack', 'unpack', 'size' }) do
@@ -153,7 +209,15 @@ for _, name in ipairs({ 'pack', 'unpack', 'size' }) do
     if type(layout) == 'string' and (layout:find('[lLT]') or layout:find('[iI][5-9]') or layout:find('[iI]%d%d')) then
       fail('struct has integers of at most 4 bytes here: use two of them, or a double (d)')
     end
-    return narrow(layout, ...)
+    local count, values, at = select('#', ...), { ... }, 0
+    if name == 'pack' and type(layout) == 'string' then
+      for letter in layout:gmatch('[bBhHiIfdcs]') do
+        at = at + 1
+        local number = letter:find('[bBhHiI]') and tonumber(values[at] or nil)
+        if number then values[at] = int32(number) end
+      end
+    end
+    return checked(name, pcall(narrow, layout, unpack(values, 1, count)))
   end
 end
 
@@ -204,7 +268,7 @@ end
 
 -- There is no debug library, but the function "error" tells the line of each level of the stack.
 local function located(problem)
-  local text = type(problem) == 'table' and (rawget(problem, 'err') or 'ERR unknown error') or 'ERR ' .. tostring(problem)
+  local text = type(problem) == 'table' and (rawget(problem, 'err') or 'ERR unknown error') or 'ERR ' .. tostring(public(problem))
   for level = 3, 12 do
     local line = select(2, pcall(error, '', level)):match('^user_script:(%d+):')
     if line then return { 'failed', tostring(text), line } end
@@ -224,7 +288,7 @@ local function run(source, runs)
   end
   if not runs then return { '_', 0 } end
   local ok, value = xpcall(script, located)
-  if not ok then return type(value) == 'table' and value or { 'failed', 'ERR ' .. tostring(value) } end
+  if not ok then return type(value) == 'table' and value or { 'failed', 'ERR ' .. tostring(public(value)) } end
   local out = {}
   flatten(value, out, 1)
   return out
@@ -232,6 +296,7 @@ end
 
 function __hearsay()
   if isRunning then fail('a script cannot run another one') end
+  seed(tonumber(table.remove(ARGV)))
   protocol, isRunning, bytesLeft = 2, true, tonumber(table.remove(ARGV))
   local runs = table.remove(ARGV) == 'run'
   local ok, out = pcall(run, table.remove(ARGV), runs)
@@ -239,6 +304,6 @@ function __hearsay()
   -- The next script gets nearly all of the memory, also if this one has stopped the collector.
   collectgarbage(collectgarbage('count') > 8192 and 'collect' or 'step')
   if bytesLeft < 0 then return { 'too large' } end
-  return ok and out or { 'failed', 'ERR ' .. tostring(out) }
+  return ok and out or { 'failed', 'ERR ' .. tostring(public(out)) }
 end
 `
