@@ -215,8 +215,11 @@ export interface Daemon {
       written: Written,
       options: WaitOptions & { peers: number },
     ): Promise<PeerId[]>
-    /** Resolves when the write that another daemon's token names can be read here. Throws BAD_TOKEN, NOT_HERE_YET. */
-    arrival(key: Uint8Array, token: string, options: WaitOptions): Promise<void>
+    /**
+     * Resolves when the write that another daemon's token names can be read here. The result is the number of changes that the token
+     * names: with 0, nothing was awaited. Throws BAD_TOKEN, NOT_HERE_YET.
+     */
+    arrival(key: Uint8Array, token: string, options: WaitOptions): Promise<number>
     /**
      * Resolves when this daemon has everything that every known peer had `staleMs` before this call, or later. Throws
      * TOO_STALE.

@@ -153,6 +153,7 @@ describe('control: routes', () => {
     control.daemon.completenessNow = { state: 'syncing' }
     daemon.waits.arrival = async () => {
       control.daemon.completenessNow = { state: 'complete' }
+      return 1
     }
     const { completeness } = await control.client.get(key, { after: 'TOKEN' })
     assert.deepEqual(completeness, { state: 'complete' })

@@ -76,7 +76,7 @@ describe('control: waiting for other daemons', () => {
     const path = `/v1/keys/k?all=true&parts=members&after=${token}`
     const leave = async (): Promise<void> => {
       let arrive: (() => void) | undefined
-      daemon.waits.arrival = () => new Promise((resolve) => (arrive = resolve))
+      daemon.waits.arrival = () => new Promise((resolve) => (arrive = () => resolve(1)))
       const sent = request({ socketPath, path, agent: false })
       sent.on('error', () => {}).end()
       await until('it waits', () => arrive !== undefined)

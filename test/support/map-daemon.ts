@@ -292,9 +292,9 @@ export class MapDaemon implements Daemon {
       return Promise.resolve({ converged: false, asOf: Date.now(), durationMs: 0, ...counted })
     },
     confirm: (): Promise<string[]> => Promise.resolve([...this.#links.keys()]),
-    arrival: (_key: Uint8Array, token: string): Promise<void> => {
+    arrival: (_key: Uint8Array, token: string): Promise<number> => {
       observedBy(token)
-      if (this.waits.missing === 0) return Promise.resolve()
+      if (this.waits.missing === 0) return Promise.resolve(1)
       return Promise.reject(new HearsayError('NOT_HERE_YET', `${this.waits.missing} are missing`))
     },
     freshen: ({ staleMs }: { staleMs: number }): Promise<Freshness> => {

@@ -7,6 +7,8 @@ import { HearsayError } from '../../errors.ts'
 export const VERSION_HEADER = 'hearsay-version'
 /** On every answer about the map. */
 export const COMPLETENESS_HEADER = 'hearsay-completeness'
+/** On a read with `after`: how many changes its token names. With 0, nothing was awaited. */
+export const AWAITED_HEADER = 'hearsay-awaited'
 /** How many siblings the key has. */
 export const SIBLINGS_HEADER = 'hearsay-siblings'
 /** The winner's timestamp: milliseconds, a dot, and the tick within that millisecond. */

@@ -83,7 +83,9 @@ export function keyReadRoute(app: App, context: ControlContext): void {
             .describe('rank 0 is the greatest score, or the last element')
             .exactOptional(),
           after: text
-            .describe('first wait until the write that gave this token has arrived here')
+            .describe(
+              'first wait until the write that gave this token has arrived here; Hearsay-Awaited counts its changes, and is 0 if nothing was awaited',
+            )
             .exactOptional(),
           'max-staleness': count
             .describe('answer only if the data is at most this old, milliseconds')
@@ -113,7 +115,10 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const { all, after, timeout: timeoutMs = WAIT_TIMEOUT_MS } = request.query
       const staleMs = request.query['max-staleness']
       const name = keyOf(request)
-      if (after !== undefined) await daemon.waits.arrival(name, after, { timeoutMs })
+      if (after !== undefined) {
+        const awaited = await daemon.waits.arrival(name, after, { timeoutMs })
+        void reply.header(header.AWAITED_HEADER, awaited)
+      }
       if (staleMs !== undefined) await daemon.waits.freshen({ staleMs, timeoutMs })
       const entry = daemon.get(name)
       // This header was made before the wait, so it is made again.

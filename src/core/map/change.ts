@@ -253,7 +253,10 @@ export class Change {
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)
     for (const item of this.#takenBack) this.replica.dropped.delete(item)
-    for (const removal of this.#removals) this.replica.removals.add(removal)
+    for (const removal of this.#removals) {
+      this.replica.removals.add(removal)
+      this.replica.cellCounts.removedBy(removal, removal.key, this.wall)
+    }
   }
 
   /** The string that takes the place of another one, if the key has no other item before or after this change. */

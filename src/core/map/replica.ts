@@ -373,6 +373,7 @@ export class Replica {
     const tombstones = this.#tombstones.get(key) ?? 0
     if (isTombstone(item)) {
       this.#tombstones.set(key, tombstones + 1)
+      this.cellCounts.removedBy(item, key, item.ms)
       return
     }
     const isFirst = before === tombstones

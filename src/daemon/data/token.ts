@@ -7,12 +7,17 @@
  *
  * The token of a delete (format 2) has more before these: the dot of the delete itself, the number of items that it removed
  * (varint), and their dots. None of these counts as seen, and a write with the token replaces none of them. They tell
- * another daemon what must have arrived before the delete can be seen there.
+ * another daemon what must have arrived before the delete can be seen there. A write that changed nothing has this format too, with
+ * the latest dot of its daemon in the place of its own.
+ *
+ * The token of a collection has each actor's latest change of it, in the place of the values.
  */
 import { hash } from 'node:crypto'
 import { toBinary } from '../../core/dots/bytes.ts'
 import { ACTOR_BYTES, isCounter } from '../../core/dots/dot.ts'
+import { compareDots } from '../../core/map/item.ts'
 import type { Dot } from '../../core/map/item.ts'
+import type { Replica } from '../../core/map/replica.ts'
 import { unpackNumbers } from '../../core/wire/numbers.ts'
 import { HearsayError } from '../../errors.ts'
 
@@ -41,6 +46,15 @@ export function encodeToken(
   const gone = deleted.gone.slice(0, DOTS_MAX)
   const head = encodeDots([deleted.made]) + varint(gone.length)
   return seal(FORMAT_OF_DELETE, key, head + encodeDots([...gone, ...dots]))
+}
+
+/** Of the parts of a key and of their TTL. They are sorted, so that daemons that know the same changes give the same token. */
+export function latestChanges(replica: Replica, key: string): Dot[] {
+  const ofParts: Dot[] = replica.cellCounts.of(key)?.latest ?? []
+  const records = [...replica.generations.withCells(key)].flatMap((generation) =>
+    generation.records > 0 ? replica.siblings(generation.name) : [],
+  )
+  return ofParts.concat(records).sort(compareDots)
 }
 
 /** What the reader had seen. Throws BAD_TOKEN. */

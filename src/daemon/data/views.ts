@@ -14,7 +14,7 @@ import {
   viewOf,
 } from '../../core/data-types/index.ts'
 import type { CellValue, Ranked, Shown } from '../../core/data-types/index.ts'
-import { COLLECTIONS, scoreText } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection, scoreText } from '../../core/data-types/table.ts'
 import type { Collection } from '../../core/data-types/table.ts'
 import { fromBinary, toBinary, toHex } from '../../core/dots/bytes.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
@@ -31,7 +31,7 @@ import type {
   SiblingView,
 } from '../../api/daemon.ts'
 import { peerHash } from '../engine/cluster.ts'
-import { encodeToken } from './token.ts'
+import { encodeToken, latestChanges } from './token.ts'
 
 /** Peers by the part of an actor id that names them. There is room for more than a fleet has; the oldest are forgotten first. */
 const WRITERS_MAX = 4096
@@ -52,10 +52,12 @@ export class Views {
   get(replica: Replica, key: string, wallMs: number): EntryView | undefined {
     const shown = shownOf(replica, key, wallMs)
     if (shown.length === 0) return undefined
+    const values: Dot[] = replica.siblings(key)
+    const hasParts = shown.some(({ kind }) => isCollection(kind))
     return {
       key: fromBinary(key),
       siblings: shown.map((one) => this.#sibling(one)),
-      token: encodeToken(key, replica.siblings(key)),
+      token: encodeToken(key, hasParts ? values.concat(latestChanges(replica, key)) : values),
     }
   }
 

@@ -85,14 +85,14 @@ export class Waits {
     return (await this.#host.driver().ask(asked)).peers
   }
 
-  /** Resolves when everything that the token names is here. Throws BAD_TOKEN, NOT_HERE_YET. */
-  async arrival(key: Uint8Array, token: string, { timeoutMs }: WaitOptions): Promise<void> {
+  /** Resolves when everything that the token names is here, with the number of these changes. Throws BAD_TOKEN, NOT_HERE_YET. */
+  async arrival(key: Uint8Array, token: string, { timeoutMs }: WaitOptions): Promise<number> {
     const { observed, made, gone } = readToken(toBinary(key), token)
     const target: Target = { dots: [...made, ...observed], gone }
     const asked = { type: 'await', target, withinMs: timeoutMs } as const
     const { missing } = await this.#host.driver().ask(asked)
-    if (missing === 0) return
     const many = target.dots.length + gone.length
+    if (missing === 0) return many
     const message = `${missing} of the ${many} changes that the token names have not arrived here within ${timeoutMs} ms: "hearsay peers" shows how far this daemon is behind`
     throw new HearsayError('NOT_HERE_YET', message)
   }

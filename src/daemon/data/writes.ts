@@ -9,7 +9,7 @@ import { HearsayError } from '../../errors.ts'
 import { nowOfProcess } from '../now.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { checkTypes } from './operation-types.ts'
-import { decodeToken, encodeToken } from './token.ts'
+import { decodeToken, encodeToken, latestChanges } from './token.ts'
 import { dotView } from './views.ts'
 import type { Waits } from './waits.ts'
 
@@ -30,7 +30,7 @@ export async function writeAll(
   const hasTyped = local.some(({ op }) => op === 'typed')
   const objection = driver.view.clockObjection(nowOfProcess())
   return operations.results(done).map((result, index) => {
-    const written = writtenView(tokenOf(local[index]!.key, result, hasTyped), result)
+    const written = writtenView(tokenOf(driver, local[index]!.key, result, hasTyped), result)
     // Several were one commit, so whoever waits for one of them waits for all.
     waits.remember(written, target)
     const one = requested[index]!
@@ -76,14 +76,19 @@ function elementView(element: Uint8Array): Pick<Written, 'value' | 'valueBase64'
 
 /**
  * The token of a plain put is that of a read after it. Every other one also names what must be gone before the write is seen
- * elsewhere. `hasTyped`: it was written together with an operation of a data type.
+ * elsewhere. A write that changed nothing names the earlier writes that may be the reason. `hasTyped`: it was written together with an operation of a data type.
  */
 function tokenOf(
+  { map, view }: CoreDriver,
   key: string,
   { dot, dots, held, removed }: LocalResult,
   hasTyped: boolean,
 ): string {
-  const isHeld = held.some((one) => one.actor === dot?.actor && one.counter === dot.counter)
-  if (dot === undefined || (isHeld && dots.length === 1 && !hasTyped)) return encodeToken(key, held)
+  if (dot === undefined) {
+    const made = view.latestDot
+    return encodeToken(key, [...held, ...latestChanges(map, key)], made && { made, gone: [] })
+  }
+  const isHeld = held.some((one) => one.actor === dot.actor && one.counter === dot.counter)
+  if (isHeld && dots.length === 1 && !hasTyped) return encodeToken(key, held)
   return encodeToken(key, held, { made: dot, gone: removed })
 }

@@ -4,9 +4,12 @@
  *
  * Invariant: it has exactly the keys that have a held cell with another name than their own. Expiry records do not count.
  */
-import type { Item } from '../../map/item.ts'
+import type { Dot, Item } from '../../map/item.ts'
 import { isCell, keyOfCell, parseCell, sumByTag, zeroByTag } from './cells.ts'
 import type { ByTag } from './cells.ts'
+
+/** Actors whose latest change of one key is remembered. Those that changed it longest ago are forgotten. */
+const WRITERS_MAX = 16
 
 /** Cells with a held item, by tag. */
 export interface CellCounts extends ByTag {
@@ -19,6 +22,8 @@ export interface CellCounts extends ByTag {
   shown?: string
   /** The cell at which a delete has stopped. Those before it have probably only tombstones. */
   cleared?: string
+  /** Each actor's latest change of these cells, for version tokens. Removals from before the start of this daemon are not known. */
+  latest: (Dot & { ms: number })[]
 }
 
 export class CellCounter {
@@ -61,7 +66,14 @@ export class CellCounter {
     }
     if (cell.tag === 'e') return undefined
     const known = this.#keys.get(cell.key)
-    const counts = known ?? { ...zeroByTag(), t: 0, endsFrom: Infinity }
+    if (known !== undefined) noteChange(known, item, item.ms)
+    const { actor, counter, ms } = item
+    const counts = known ?? {
+      ...zeroByTag(),
+      t: 0,
+      endsFrom: Infinity,
+      latest: [{ actor, counter, ms }],
+    }
     if (isFirst) {
       counts[cell.tag]++
       this.#cells++
@@ -94,6 +106,12 @@ export class CellCounter {
     return cell.key
   }
 
+  /** A delete, or the tombstone of a reset, has removed an item of a cell. */
+  removedBy(mutation: Dot, name: string, wallMs: number): void {
+    const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
+    if (counts !== undefined) noteChange(counts, mutation, wallMs)
+  }
+
   /** A cell with a tombstone has changed. `isDoubtful`: it has one now, beside other items. */
   doubt(name: string, isDoubtful: boolean): void {
     const counts = this.#keys.get(keyOfCell(name))
@@ -117,5 +135,16 @@ export class CellCounter {
   endsFrom(key: string, moment: number): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.endsFrom = moment
+  }
+}
+
+function noteChange(counts: CellCounts, { actor, counter }: Dot, ms: number): void {
+  const known = counts.latest.find((one) => one.actor === actor)
+  if (known === undefined) {
+    const all = counts.latest.concat({ actor, counter, ms })
+    counts.latest = all.sort((a, b) => b.ms - a.ms).slice(0, WRITERS_MAX)
+  } else if (counter > known.counter) {
+    known.counter = counter
+    known.ms = ms
   }
 }
