@@ -2,6 +2,7 @@
  * Lists, for feeds and logs: one cell for each element, in the order of their names.
  *
  *     position (8 bytes), actor (16), counter (8)
+ *     position (8 bytes), time (8), folded actor (8), counter (7)     after an element whose position is far in the future
  *
  * A push to the right takes the time as its position, or one more than the last element has. A push to the left mirrors that below
  * zero. So concurrent pushes all stay, ordered by time, and the elements of one push stay together (K15). A pop or a trim removes what it
@@ -26,6 +27,10 @@ export type End = 'left' | 'right'
 const POSITIONS_PER_MS = 2n ** 16n
 /** Leaves half of the positions for pushes after a clock that was far ahead. */
 const MS_MAX = 2 ** 46
+/** An end that is further ahead of the clock comes from a wrong one. Up to here, pushes are ordered by their count for a moment. */
+const AHEAD_MAX = 10_000n * POSITIONS_PER_MS
+/** Of a name that has a time beside its position. The others have one byte more. */
+const TIMED_NAME_BYTES = 31
 const ZERO = 2n ** 63n
 const UINT64_MAX = 2n ** 64n - 1n
 
@@ -76,13 +81,14 @@ export function pushElements(
   for (const value of values) txn.checkValue(value)
   const ranks = exists ? ranksOf(txn, key, 'list', txn.wall) : undefined
   const before = ranks?.size ?? 0
-  const start = uint64(nextPosition(txn.wall, end, ranks && endOf(ranks, end))) + txn.actor
+  const { start, isTimed } = startOfNames(txn, end, ranks && endOf(ranks, end)?.field)
   let lifetime = joined(txn, key, exists)
   for (const [at, value] of values.entries()) {
     // The first element of a new list has begun its generation.
     if (at === 1 && !exists) lifetime = joined(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.next) : UINT64_MAX - BigInt(txn.next)
-    txn.mutate(cellName(key, 'list', start + uint64(counter)), [], { value, lifetime })
+    const name = start + uint64(counter).slice(isTimed ? 1 : 0)
+    txn.mutate(cellName(key, 'list', name), [], { value, lifetime })
   }
   return before + values.length
 }
@@ -91,22 +97,41 @@ function endOf(ranks: Ranks, end: End): Ranked | undefined {
   return ranks.at(end === 'left' ? 0 : ranks.size - 1)
 }
 
-function nextPosition(wallMs: number, end: End, last: Ranked | undefined): bigint {
+/**
+ * What the names of one push share. One more than a position in the future would order all later pushes by their count, until the
+ * clocks get there. So these pushes share one position, and are ordered by a time behind it.
+ */
+function startOfNames(
+  { wall, actor }: WriteTransaction,
+  end: End,
+  last: string | undefined,
+): { start: string; isTimed: boolean } {
   const sign = end === 'right' ? 1n : -1n
-  const byTime = BigInt(Math.min(Math.max(Math.floor(wallMs), 0), MS_MAX)) * POSITIONS_PER_MS
-  const afterLast = last === undefined ? 0n : sign * (positionOf(last) - ZERO) + 1n
-  return ZERO + sign * (afterLast > byTime ? afterLast : byTime)
+  const encode = (distance: bigint): string => uint64(ZERO + sign * distance)
+  const beyond = (name: string, at: number): bigint => sign * (uint64At(name, at) - ZERO) + 1n
+  const byTime = BigInt(Math.min(Math.max(Math.floor(wall), 0), MS_MAX)) * POSITIONS_PER_MS
+  const next = (afterLast: bigint): string => encode(afterLast > byTime ? afterLast : byTime)
+  const isAhead = (distance: bigint): boolean => distance > byTime + AHEAD_MAX
+  const position = last === undefined ? 0n : beyond(last, 0)
+  if (!isAhead(position)) return { start: next(position) + actor, isTimed: false }
+  const folded = uint64(uint64At(actor, 0) ^ uint64At(actor, 8))
+  const time = last?.length === TIMED_NAME_BYTES ? beyond(last, 8) : undefined
+  const place =
+    time === undefined || isAhead(time)
+      ? encode(position) + encode(byTime)
+      : encode(position - 1n) + next(time)
+  return { start: place + folded, isTimed: true }
 }
 
 /** The end at which an element was added, by its name. */
 export function pushedTo(field: string): End {
-  return positionOf({ field }) < ZERO ? 'left' : 'right'
+  return uint64At(field, 0) < ZERO ? 'left' : 'right'
 }
 
-function positionOf({ field }: Pick<Ranked, 'field'>): bigint {
-  let position = 0n
-  for (let at = 0; at < 8; at++) position = (position << 8n) | BigInt(field.charCodeAt(at))
-  return position
+function uint64At(bytes: string, start: number): bigint {
+  let number = 0n
+  for (let at = start; at < start + 8; at++) number = (number << 8n) | BigInt(bytes.charCodeAt(at))
+  return number
 }
 
 /** Big-endian, as a binary string. */
