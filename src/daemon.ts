@@ -37,6 +37,7 @@ import { openRoster } from './roster/opening.ts'
 import type { OpenedRoster } from './roster/opening.ts'
 import { openDataDirectory } from './store/data-dir.ts'
 import type { DataDirectory } from './store/data-dir.ts'
+import { LogDestination } from './log-destination.ts'
 import { VERSION } from './version.ts'
 import { RunningDaemon } from './daemon/running-daemon.ts'
 import type { DaemonOptions } from './daemon/running-daemon.ts'
@@ -55,7 +56,7 @@ export async function createDaemon(
   given: DaemonConfig,
   asked: Partial<DaemonOptions> = {},
 ): Promise<Daemon> {
-  const { log = pino({ level: 'warn' }, pino.destination(2)) } = asked
+  const { log = pino({ level: 'warn' }, new LogDestination('stderr')) } = asked
   const options = { ...asked, log }
   const [listen, announce, bootstrap] = [given.listen, given.announce, given.bootstrap].map(
     (addresses) => addresses.map(readAddress),

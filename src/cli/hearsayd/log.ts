@@ -1,11 +1,11 @@
 /** The daemon's log: readable text on a terminal, otherwise one JSON object per line. */
 import pino from 'pino'
-import type { Logger } from 'pino'
+import type { DestinationStream, Logger } from 'pino'
 
 import type { DaemonConfig } from '../../config/config.ts'
 import { HearsayError } from '../../errors.ts'
+import { LogDestination } from '../../log-destination.ts'
 
-/** Writes synchronously, so that the last lines before an exit are not lost. */
 export async function createLogger(settings: DaemonConfig['log'], name: string): Promise<Logger> {
   const terminal = process.stdout.isTTY
   const readable = settings.pretty === 'auto' ? terminal : settings.pretty
@@ -14,16 +14,27 @@ export async function createLogger(settings: DaemonConfig['log'], name: string):
     timestamp: pino.stdTimeFunctions.isoTime,
     serializers: { err: errorFields },
   }
-  if (!readable) {
-    return pino({ ...options, base: { pid: process.pid, name } }, pino.destination({ sync: true }))
-  }
+  const destination = new LogDestination('stdout')
+  const log = readable
+    ? pino(
+        { ...options, base: null },
+        await asText(destination, terminal && process.stdout.hasColors()),
+      )
+    : pino({ ...options, base: { pid: process.pid, name } }, destination)
+  destination.onDropped = (lines) =>
+    log.warn({ lines }, 'lines of this log are lost: its disk was full, or its reader too slow')
+  return log
+}
+
+async function asText(destination: LogDestination, colorize: boolean): Promise<DestinationStream> {
   // Loaded only on a terminal: a service does not need it.
   const { default: pretty } = await import('pino-pretty')
-  const colorize = terminal && process.stdout.hasColors()
-  return pino(
-    { ...options, base: null },
-    pretty({ sync: true, colorize, translateTime: 'SYS:HH:MM:ss.l', singleLine: true }),
-  )
+  const format = pretty.prettyFactory({
+    colorize,
+    translateTime: 'SYS:HH:MM:ss.l',
+    singleLine: true,
+  })
+  return { write: (line) => destination.write(format(line)) }
 }
 
 /**

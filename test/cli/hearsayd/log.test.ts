@@ -35,6 +35,26 @@ describe('the log of hearsayd', () => {
     })
   }
 
+  for (const pretty of [false, true]) {
+    for (const code of ['ENOSPC', 'EAGAIN', 'EIO']) {
+      it(`holds lines back during ${code}, and counts those beyond a limit (pretty: ${pretty})`, async () => {
+        const text = await new PretendedProcess('pipes').during(async (own) => {
+          const log = await createLogger({ level: 'warn', pretty }, 'a')
+          own.writeError = code
+          for (let line = 0; line < 1_000; line++) log.warn(`early ${'x'.repeat(1_000)}`)
+          own.writeError = undefined
+          log.warn('late')
+          return own.stdout.text
+        })
+        const lines = text.trimEnd().split('\n')
+        const [notice, late] = lines.splice(-2)
+        assert.ok(lines.length > 0 && lines.every((line) => line.includes('early')))
+        assert.match(notice!, new RegExp(`"lines":${1_000 - lines.length}\\b`))
+        assert.match(late!, /late/)
+      })
+    }
+  }
+
   it('has colours only on a terminal', async () => {
     for (const on of ['terminal', 'pipes'] as const) {
       const own = new PretendedProcess(on)
