@@ -1,8 +1,10 @@
 /** `hearsayd`: the daemon as a program. */
 import '../with-resolvers.ts'
+import { lookUpInChildProcess } from '../net/dial/lookup.ts'
 import { setFlagsAfterStart } from './hearsayd/engine-flags.ts'
 import { runDaemon } from './hearsayd/run-daemon.ts'
 
 // The daemon must continue when its terminal or log reader closes.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
+lookUpInChildProcess()
 process.exit(await runDaemon(setFlagsAfterStart))

@@ -12,8 +12,8 @@ import { failureOf } from './connect-errors.ts'
 import type { Failure } from './dial-failures.ts'
 import type { DialTuning } from './dialler.ts'
 import type { Log } from '../../log.ts'
-import { resolveName } from './happy-eyeballs.ts'
-import type { Resolve } from './happy-eyeballs.ts'
+import { resolveName } from './lookup.ts'
+import type { Resolve } from './lookup.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Addresses of one name that are used. */

@@ -5,11 +5,12 @@
  * that it has left. Such an address does not refuse, it does not answer at all. So the next address is tried while the
  * earlier ones are still waiting, and the first connection wins.
  */
-import { lookup } from 'node:dns/promises'
 import type { LookupAddress } from 'node:dns'
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Wires } from '../libp2p/wires.ts'
+import { resolveName } from './lookup.ts'
+import type { Resolve } from './lookup.ts'
 
 /** If an address does not answer within this time, the next one is tried, too. */
 const NEXT_AFTER_MS = 250
@@ -89,10 +90,6 @@ export interface Reached {
 
 /** What the upgrader of libp2p needs when a socket is connected. */
 const CONNECTED = 'upgrader:encrypt-outbound-connection'
-
-export type Resolve = (name: string) => Promise<LookupAddress[]>
-
-export const resolveName: Resolve = (name) => lookup(name, { all: true })
 
 /**
  * Connects to a peer at any of its addresses. A name stands for all addresses that it has.
