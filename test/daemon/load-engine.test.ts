@@ -65,7 +65,6 @@ describe('reading the map from its store', () => {
     data.store.releaseMemory = () => turns().then(() => void (isFreed = true))
     const { engine, loss } = await load(data)
     assert.ok(isFreed)
-    await loadEngine(data, engineOptions(), log.logger, engine)
     assert.deepEqual([engine.replica.keys, loss, data.kept, log.text()], [2, undefined, [], ''])
   })
 
@@ -81,25 +80,6 @@ describe('reading the map from its store', () => {
     const { replica, meta } = (await load(data, local)).engine
     assert.deepEqual([replica.keys, meta.lossAt, meta.identity], [2, NOW, identity])
   })
-
-  for (const [what, corrupt, damage] of [
-    ['damaged', (data: MemoryData) => data.lose(MAP), 'the record of the map is missing'],
-    [
-      'outdated',
-      (data: MemoryData) => data.disk.restore(new Map()),
-      'commits that were acknowledged are missing',
-    ],
-  ] as const) {
-    it(`loses nothing of a store that is ${what} while the map is still in memory`, async () => {
-      const data = await dataWith(['a', 'b'])
-      const { engine } = await load(data)
-      corrupt(data)
-      const { loss } = await loadEngine(data, engineOptions(), log.logger, engine)
-      assert.deepEqual([loss, data.kept], [undefined, ['store.damaged']])
-      assert.deepEqual(log.take('error', /nothing is lost/)['damage'], [damage])
-      assert.equal((await load(data)).engine.replica.keys, 2)
-    })
-  }
 
   it('does not touch a damaged store that may be of another fleet', async () => {
     const data = await dataWith(['a'], keyed)

@@ -9,6 +9,7 @@ import type { Engine } from '../../core/engine.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import type { Command } from '../../core/data-types/index.ts'
 import type { WatchPosition } from '../../core/map/change-log/missed.ts'
+import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import type { CoreStatus, PeerState } from '../../core/status.ts'
@@ -16,10 +17,11 @@ import type { EngineView } from '../../core/view.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { ConflictFile } from './conflict-file.ts'
-import { loadEngine, rewrite } from './load-engine.ts'
+import { rewrite } from './load-engine.ts'
 import type { Loss } from './load-engine.ts'
 import { MemoryMonitor } from '../memory/memory-monitor.ts'
 import { nowOfProcess } from '../now.ts'
+import { reopenEngine } from './reopen-engine.ts'
 import { Requests } from './requests.ts'
 import type { Commanded, CommandOptions } from './requests.ts'
 import { StoreWriter } from './store-writer.ts'
@@ -37,6 +39,12 @@ const READ_REPORT_INTERVAL_MS = 100
 /** Node's timers take at most 31 bits of milliseconds. */
 const TIMER_MAX_MS = 60_000
 
+const MEMORY_BOUNDS = {
+  heap: 'the heap of this process',
+  machine: 'the memory of this machine',
+  'limits.memory': 'limits.memory',
+}
+
 export const stopping = (): HearsayError => new HearsayError('STOPPING', 'the daemon is stopping')
 
 export interface CoreDriverHost {
@@ -48,7 +56,7 @@ export interface CoreDriverHost {
   transport: Transport
   log: Log
   changed(keys: Iterable<string>, told: WatchPosition): void
-  /** The map was read again from the store, which may have more than watchers have seen. */
+  /** The engine has started again after a failed commit, and knows nothing of what watchers were told. */
   reread(): void
   fatal(error: HearsayError): void
 }
@@ -63,7 +71,7 @@ export class CoreDriver {
   /** For gossip, in the order of the changes. */
   #payloads: Uint8Array[] = []
   #engine: Engine
-  #loss: Loss | undefined
+  readonly #loss: Loss | undefined
   readonly #conflicts: ConflictFile
   readonly #memory: MemoryMonitor
   #timer: NodeJS.Timeout | undefined
@@ -87,7 +95,7 @@ export class CoreDriver {
     this.#writer = new StoreWriter({
       data: host.data,
       committed: () => this.handle({ type: 'committed' }),
-      failed: (error) => this.#commitFailed(error),
+      failed: (error, batch) => this.#commitFailed(error, batch),
     })
     this.#memory = new MemoryMonitor({
       limit: host.options.settings.limits.memory,
@@ -96,6 +104,7 @@ export class CoreDriver {
       bounds: (bounds) => this.#engine.replica.memory.set(bounds),
       requests: () => this.#engine.replica.memory.requests,
     })
+    this.#warnIfFull()
     this.#arm()
   }
 
@@ -134,7 +143,7 @@ export class CoreDriver {
     return this.#memory.room()
   }
 
-  /** The current map. After a failed commit it is another one. */
+  /** The current map. */
   get map(): Replica {
     return this.#engine.replica
   }
@@ -256,6 +265,16 @@ export class CoreDriver {
     for (const bytes of payloads) this.#host.transport.publish(bytes)
   }
 
+  /** A map that has outgrown its limit still opens: it can be read, and keys can be deleted. */
+  #warnIfFull(): void {
+    const { mapBytes, mapBytesMax, boundBy } = this.room
+    if (mapBytes === 0 || mapBytes < mapBytesMax) return
+    this.#host.log.warn(
+      { code: 'MEMORY_FULL', mapBytes, mapBytesMax, boundBy },
+      `the map is larger than ${MEMORY_BOUNDS[boundBy]} allows. Reads and deletes work, but writes that make it larger are refused: "hearsay doctor" says what to do`,
+    )
+  }
+
   #refused({ code, message }: Extract<WriteOutcome, { ok: false }>['refusal']): HearsayError {
     // The code also refuses a request that is too large beside a small map.
     if (code === 'MEMORY_FULL' && this.#engine.replica.memory.writesRefused > 0) this.#memory.full()
@@ -276,25 +295,24 @@ export class CoreDriver {
     })
   }
 
-  #commitFailed(error: unknown): void {
+  #commitFailed(error: unknown, batch: RawBatch): void {
     const message = error instanceof Error ? error.message : String(error)
     this.#host.log.error({ err: error }, 'the store failed; opening it again')
     this.handle({ type: 'commitFailed', message })
-    this.#reopening ??= this.#reopen().finally(() => (this.#reopening = undefined))
+    this.#reopening ??= this.#reopen(batch).finally(() => (this.#reopening = undefined))
   }
 
-  /** Only reading can tell what is on the disk, so the engine starts again from there. */
-  async #reopen(): Promise<void> {
+  /** Only reading can tell what is on the disk, so the engine starts again after that. */
+  async #reopen(failed: RawBatch): Promise<void> {
     const { data, options, log, transport } = this.#host
     for (let wait = REOPEN_MIN_MS; !this.#stopped; wait = Math.min(wait * 2, REOPEN_MAX_MS)) {
       await this.#pause(wait)
       try {
         await data.reopenStore()
-        // After a failed commit the memory is unchanged: it has all acknowledged writes, and none that may be lost.
-        const { engine, loss } = await loadEngine(data, options, log, this.#engine)
+        const { replica, meta } = this.#engine
+        const engine = await reopenEngine(data, options, log, { replica, meta, failed })
         this.#requests.failQuestions(new HearsayError('STORE_FAILED', REOPENED_MEANWHILE))
         this.#engine = engine
-        this.#loss = loss ?? this.#loss
         this.#host.reread()
         // Peers have greeted the old engine. To the new one they would send messages that break the protocol.
         for (const { peer } of transport.neighbours()) transport.disconnect(peer, STORE_REOPENED, 0)

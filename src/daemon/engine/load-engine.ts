@@ -1,5 +1,5 @@
 /**
- * Reads the map from its store at the start, and after a failed commit. What is damaged is written again.
+ * Reads the map from its store at the start. What is damaged is written again.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -22,8 +22,6 @@ import { nowOfProcess } from '../now.ts'
 export const REWRITTEN =
   'the store is damaged. It is written again from memory, and nothing is lost. The old one is in store.damaged. Check the disk'
 
-const OUTDATED = 'commits that were acknowledged are missing'
-
 /** Records that were lost, as found when the store was read. */
 export interface Loss {
   /** Wall-clock milliseconds. */
@@ -35,22 +33,20 @@ export interface Loss {
 }
 
 /**
- * Reads the replica from its store. If the store is damaged, everything intact in it is written to a new store (R8). If
- * `memory` has all acknowledged writes, the new store is written from it instead, and nothing is lost. The same is done if
- * the store is intact but lacks some of them. Throws STORE_OF_OTHER_CLUSTER, or STORE_DAMAGED if nothing shows to which
+ * Reads the replica from its store. If the store is damaged, everything intact in it is written to a new store (R8).
+ * Throws STORE_OF_OTHER_CLUSTER, or STORE_DAMAGED if nothing shows to which
  * fleet the store belongs.
  */
 export async function loadEngine(
   data: DataDirectory,
   options: EngineOptions & { isFirstJoin?: boolean },
   log: Log,
-  memory?: { replica: Replica; meta: Meta },
 ): Promise<{ engine: Engine; loss: Loss | undefined }> {
   const loader = new Loader(options.hash)
   const guard = new LoadGuard(data.path)
-  // Later, a backup or a check may be reading the store, too.
-  const isExclusive = memory === undefined
-  for await (const records of data.store.load((what) => loader.damaged(what), { isExclusive })) {
+  for await (const records of data.store.load((what) => loader.damaged(what), {
+    isExclusive: true,
+  })) {
     loader.add(records)
     guard.check()
   }
@@ -58,17 +54,10 @@ export async function loadEngine(
   const { replica, map } = loaded
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
-    if (await adoptEmptyStore(data, options, log)) return loadEngine(data, options, log, memory)
+    if (await adoptEmptyStore(data, options, log)) return loadEngine(data, options, log)
     throw ofOtherCluster(data.path, map, options)
   }
   const now = nowOfProcess()
-  const outdated = memory !== undefined && !replica.context.includes(memory.replica.context)
-  if (memory !== undefined && (outdated || loaded.damage.length > 0)) {
-    const damage = outdated ? [...loaded.damage, OUTDATED] : loaded.damage
-    log.error({ code: 'STORE_DAMAGED', damage }, REWRITTEN)
-    await rewrite(data, memory, options)
-    return { engine: new Engine(options, memory.replica, memory.meta, now), loss: undefined }
-  }
   if (loaded.damage.length === 0) {
     await data.store.releaseMemory()
     if (map === undefined) {
@@ -107,7 +96,11 @@ export async function rewrite(
   await data.replaceStore(encodeAll(replica, meta, map, hash), 'store.damaged')
 }
 
-function ofOtherCluster(path: string, map: Uint8Array, { keyless }: EngineOptions): HearsayError {
+export function ofOtherCluster(
+  path: string,
+  map: Uint8Array,
+  { keyless }: EngineOptions,
+): HearsayError {
   if (keyless === true) {
     const message = `${path} has the map of a fleet with a network key, and this daemon has none: name the key file with --network-key, or use another data directory`
     return new HearsayError('STORE_OF_OTHER_CLUSTER', message)

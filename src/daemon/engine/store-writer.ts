@@ -6,7 +6,7 @@ import type { DataDirectory } from '../../store/data-dir.ts'
 export interface StoreWriterHost {
   data: Pick<DataDirectory, 'store' | 'inFormat'>
   committed(): void
-  failed(error: unknown): void
+  failed(error: unknown, batch: RawBatch): void
 }
 
 export class StoreWriter {
@@ -41,7 +41,7 @@ export class StoreWriter {
         },
         (error: unknown) => {
           this.#since = undefined
-          this.#host.failed(error)
+          this.#host.failed(error, batch)
         },
       )
   }

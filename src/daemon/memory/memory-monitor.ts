@@ -177,7 +177,6 @@ export class MemoryMonitor {
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
       this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
     }
-    // Also if nothing has changed: the core may have started again from its store.
     this.#host.bounds(this.#bounds)
     this.#host.requests().measureBy(() => this.#spare())
   }

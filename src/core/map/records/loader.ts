@@ -29,6 +29,7 @@ import {
   sumOf,
 } from './record-layout.ts'
 import type { Meta, Sum, Sums } from './record-layout.ts'
+import { sumsOf } from './records.ts'
 import { Replica } from '../replica.ts'
 
 /** How many faults of a store are named; the rest is only counted. */
@@ -116,6 +117,21 @@ export class Loader {
     return { count: this.#intact, items: this.#sum, context }
   }
 
+  /** Of the records that were added. */
+  get meta(): Meta {
+    return this.#identified(this.#meta?.meta ?? NO_META)
+  }
+
+  /** Whether the added records have the items and the context of a replica. */
+  hasSumsOf(replica: Replica): boolean {
+    const [own, other] = [this.sums, sumsOf(replica)]
+    return (
+      own.count === other.count &&
+      sameSum(own.items, other.items) &&
+      sameSum(own.context, other.context)
+    )
+  }
+
   /** What the added records contain. */
   summary(): StoreSummary {
     const { context } = this.#replica
@@ -143,7 +159,7 @@ export class Loader {
       this.#replica.load(this.#items)
       return {
         replica: this.#replica,
-        meta: this.#identified(this.#meta?.meta ?? NO_META),
+        meta: this.meta,
         map,
         damage,
         itemsLost: 0,

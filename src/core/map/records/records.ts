@@ -76,7 +76,7 @@ function stateOf(meta: Uint8Array): string {
   return toBinary(meta.subarray(0, STATE_BYTES))
 }
 
-function sumsOf(replica: Replica): Sums {
+export function sumsOf(replica: Replica): Sums {
   const { count, lanes } = replica.sum(undefined, undefined)
   return { count, items: [...lanes], context: sumOf(replica.context.hash()) }
 }

@@ -1,0 +1,100 @@
+/**
+ * Starts the engine again after a failed commit.
+ *
+ * Memory has all acknowledged writes, and none of that commit. So the map stays where it is, and the store is only checked against
+ * it: there may be no room for a second copy. Nobody has learned of the failed commit, so it is undone if it has reached the disk.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { setImmediate } from 'node:timers/promises'
+import { sameBytes, toBinary } from '../../core/dots/bytes.ts'
+import { Engine } from '../../core/engine.ts'
+import { Loader } from '../../core/map/records/loader.ts'
+import type { RawBatch, RawRecord } from '../../core/map/records/raw-batch.ts'
+import { formatOf } from '../../core/map/records/record-layout.ts'
+import type { Meta } from '../../core/map/records/record-layout.ts'
+import { encodeAll } from '../../core/map/records/records.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import type { EngineOptions } from '../../core/settings.ts'
+import type { Log } from '../../log.ts'
+import type { DataDirectory } from '../../store/data-dir.ts'
+import { nowOfProcess } from '../now.ts'
+import { ofOtherCluster, rewrite, REWRITTEN } from './load-engine.ts'
+
+const OUTDATED = 'commits that were acknowledged are missing'
+
+interface Memory {
+  replica: Replica
+  meta: Meta
+}
+
+/** What the store has under the keys of a batch, by these keys. */
+type Stored = Map<string, { key: Uint8Array; value: Uint8Array | undefined }>
+
+/** A store that is damaged, or lacks acknowledged writes, is written again. Throws STORE_OF_OTHER_CLUSTER. */
+export async function reopenEngine(
+  data: DataDirectory,
+  options: EngineOptions,
+  log: Log,
+  { failed, ...memory }: Memory & { failed: RawBatch },
+): Promise<Engine> {
+  const { loader, stored } = await readStore(data, options, failed)
+  const { map } = loader
+  if (map !== undefined && !sameBytes(map, options.map)) {
+    throw ofOtherCluster(data.path, map, options)
+  }
+  const { replica } = memory
+  let { meta } = memory
+  const damage = loader.check()
+  const isIntact = damage.length === 0 && map !== undefined
+  if (isIntact && failed.puts.every((record) => isStored(record, stored))) {
+    const batch = await undoing(stored, memory, options)
+    await data.inFormat(formatOf(meta), () => data.store.commit(batch, { sync: true }))
+  } else if (isIntact && loader.hasSumsOf(replica)) meta = loader.meta
+  else {
+    log.error({ code: 'STORE_DAMAGED', damage: damage.length > 0 ? damage : [OUTDATED] }, REWRITTEN)
+    await rewrite(data, memory, options)
+  }
+  await data.store.releaseMemory()
+  // As at a start: a switch of the format counts only if `meta` has it.
+  if (!replica.hasFormat2) replica.format = 1
+  return new Engine(options, replica, meta, nowOfProcess())
+}
+
+async function readStore(
+  { store }: DataDirectory,
+  { hash }: EngineOptions,
+  { puts, deletes }: RawBatch,
+): Promise<{ loader: Loader; stored: Stored }> {
+  const keys = [...puts.map(({ key }) => key), ...deletes]
+  const stored: Stored = new Map(keys.map((key) => [toBinary(key), { key, value: undefined }]))
+  const loader = new Loader(hash, false)
+  for await (const records of store.load((what) => loader.damaged(what))) {
+    loader.add(records)
+    for (const { key, value } of records) {
+      const one = stored.get(toBinary(key))
+      if (one !== undefined) one.value = Uint8Array.from(value)
+    }
+  }
+  return { loader, stored }
+}
+
+function isStored({ key, value }: RawRecord, stored: Stored): boolean {
+  const found = stored.get(toBinary(key))?.value
+  return found !== undefined && sameBytes(found, value)
+}
+
+/** The batch that gives these keys the values that memory has for them. */
+async function undoing(
+  stored: Stored,
+  { replica, meta }: Memory,
+  { map, hash }: EngineOptions,
+): Promise<RawBatch> {
+  const left = new Map(stored)
+  const puts: RawRecord[] = []
+  for (const batch of encodeAll(replica, meta, map, hash)) {
+    for (const record of batch.puts) if (left.delete(toBinary(record.key))) puts.push(record)
+    await setImmediate()
+  }
+  return { puts, deletes: Array.from(left.values(), ({ key }) => key) }
+}

@@ -1,0 +1,93 @@
+/** What a daemon goes on with after a failed commit. */
+import assert from 'node:assert/strict'
+import { keysFrom } from '../../src/core/data-types/cells/user-keys.ts'
+import { ITEM, MAP } from '../../src/core/map/records/record-layout.ts'
+import { loadEngine } from '../../src/daemon/engine/load-engine.ts'
+import { CollectedLog } from '../support/collected-log.ts'
+import { until } from '../support/control.ts'
+import { dataWith, Drivers, engineOptions } from '../support/driver.ts'
+import type { MemoryData } from '../support/memory-data.ts'
+import { writeTo } from '../support/writes.ts'
+
+const OUTDATED = 'commits that were acknowledged are missing'
+
+describe('opening the store again', () => {
+  let log: CollectedLog
+  let drivers: Drivers
+  beforeEach(() => (drivers = new Drivers((log = new CollectedLog()).logger)))
+  afterEach(() => drivers.end())
+
+  /** The commit that fails deletes `a`, replaces `b` and adds `lost`. Afterwards memory and the store have the same map. */
+  async function failOnce(
+    reachesDisk: boolean,
+    harm: (data: MemoryData) => void = () => undefined,
+  ): Promise<MemoryData> {
+    const data = await dataWith(['a', 'b'])
+    const driver = await drivers.open({ data })
+    const { view, map } = driver
+    const commit = data.store.commit.bind(data.store)
+    data.store.commit = async (...what) => {
+      if (reachesDisk) await commit(...what)
+      harm(data)
+      throw new Error('no space left')
+    }
+    const failing = writeTo(driver, [
+      { op: 'delete', key: 'a' },
+      { op: 'put', key: 'b', value: Uint8Array.of(1) },
+      { op: 'put', key: 'lost' },
+    ])
+    await assert.rejects(failing, { code: 'STORE_FAILED' })
+    await until('the store is open again', () => driver.view !== view)
+    assert.equal(driver.map, map, 'the map was loaded a second time')
+    await writeTo(driver, [{ op: 'put', key: 'c' }])
+    await driver.stop()
+    const { engine, loss } = await loadEngine(data, engineOptions(), log.logger)
+    assert.equal(loss, undefined)
+    assert.deepEqual([...keysFrom(engine.replica, '')], ['a', 'b', 'c'])
+    assert.deepEqual(engine.replica.sum(undefined, undefined), map.sum(undefined, undefined))
+    return data
+  }
+
+  it('keeps a store that the commit has not reached', async () => {
+    assert.deepEqual((await failOnce(false)).kept, [])
+  })
+
+  it('undoes a commit that has reached the disk, without a copy of the store', async () => {
+    assert.deepEqual((await failOnce(true)).kept, [])
+  })
+
+  for (const reachesDisk of [false, true]) {
+    for (const [what, harm, damage] of [
+      ['its map record', (data: MemoryData) => data.lose(MAP), /the record of the map is missing/],
+      ['an item', (data: MemoryData) => data.lose(ITEM), /1 items are intact/],
+      ['everything', (data: MemoryData) => data.disk.restore(new Map()), new RegExp(OUTDATED)],
+    ] as const) {
+      it(`writes a store again that has lost ${what} ${reachesDisk ? 'after' : 'before'} the commit`, async () => {
+        assert.deepEqual((await failOnce(reachesDisk, harm)).kept, ['store.damaged'])
+        assert.match(String(log.take('error', /nothing is lost/)['damage']), damage)
+      })
+    }
+  }
+})
+
+describe('a start with a map beyond limits.memory', () => {
+  it('opens it, and warns', async () => {
+    const log = new CollectedLog()
+    const drivers = new Drivers(log.logger)
+    const options = engineOptions()
+    const { settings } = options
+    const limited = {
+      ...options,
+      settings: { ...settings, limits: { ...settings.limits, memory: 1 } },
+    }
+    try {
+      await drivers.open({ data: await dataWith(['a']) })
+      assert.equal(log.text(), '')
+      const driver = await drivers.open({ data: await dataWith(['a']), options: limited })
+      assert.equal(driver.map.keys, 1)
+      assert.equal(log.take('warn', /larger than limits.memory allows/)['code'], 'MEMORY_FULL')
+    } finally {
+      await drivers.end()
+    }
+  })
+})
