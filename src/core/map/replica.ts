@@ -15,7 +15,7 @@ import { ChangeLog } from './change-log/change-log.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
-import { isCell, isOfKinds, isRecordName } from '../data-types/cells/cells.ts'
+import { isCell, isOfKinds, isRecordName, keyOfCell } from '../data-types/cells/cells.ts'
 import { CellCounter } from '../data-types/cells/cell-counts.ts'
 import { KeyCounts } from '../data-types/cells/key-counts.ts'
 import { Orders } from '../data-types/cells/orders.ts'
@@ -360,6 +360,8 @@ export class Replica {
   #counted(item: Item, keysBefore: number): void {
     const { key: name } = item
     this.keyCounts.count(item, this.keys - keysBefore)
+    // A plain string may have been all that was visible among the items of its key.
+    if (this.keys === keysBefore) this.keyCounts.touched.add(keyOfCell(name))
     if (!isCell(name) || !(isTombstone(item) || this.#tombstones.has(name))) return
     this.cellCounts.doubt(name, this.#tombstones.has(name) && !this.hasOnlyTombstones(name))
   }

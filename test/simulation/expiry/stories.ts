@@ -191,6 +191,20 @@ export const STORIES: readonly Story[] = [
       '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
   },
   {
+    name: 'DBSIZE follows when a plain string goes, and its expired sibling stays',
+    seed: 592,
+    nodes: 5,
+    steps:
+      'split 4 1 | 2: SET k 1 | 4: SET k 4 PX 2000 | pass 5595 | heal | pass 380 | 2: PEXPIRE k 0',
+  },
+  {
+    name: 'DBSIZE follows a member of format 1 that a corrected clock shows again',
+    nodes: 2,
+    isOld: true,
+    steps:
+      '1: SADD k a; PEXPIRE k 8000 | pass 13 | clock 1 3600000 | 1: SADD k c | pass 60 | 1: SREM k c',
+  },
+  {
     name: 'ZREM beside ZINCRBY leaves only that increment, and a concurrent ZADD stays',
     nodes: 2,
     steps:

@@ -1,9 +1,10 @@
 /** When keys stop being visible, for `cells/key-counts.ts`. */
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
+import { cellsAfter } from '../cells/cell-items.ts'
 import { viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { expiryOf, kindOf } from './reading.ts'
+import { expiryOf, isTombstone, kindOf } from './reading.ts'
 
 /** After a commit and after loading. */
 export function updateKeyEnds(replica: Replica, wallMs: number): void {
@@ -34,9 +35,23 @@ function endOf(replica: Replica, key: string, wallMs: number): number {
 function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
   while (kindOf(view, key, moment) !== undefined) {
-    const expiry = expiryOf(view, key, moment)
-    if (expiry <= moment) return NEVER
+    const expiry = expiryOf(view, key, moment) || lastCellExpiry(view, key)
+    if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
   }
   return moment
+}
+
+/** In format 1, cells can expire although their key has no TTL: it has not arrived, or was removed under a wrong clock. */
+function lastCellExpiry(view: MapView, key: string): number {
+  if (view.format > 1) return NEVER
+  if (view.committed.generations.withCells(key).some(({ cells }) => cells!.old > cells!.timed))
+    return NEVER
+  let last = 0
+  for (const name of cellsAfter(view, key, undefined)) {
+    for (const item of view.siblings(name)) {
+      if (!isTombstone(item)) last = Math.max(last, item.expiry || NEVER)
+    }
+  }
+  return last
 }
