@@ -178,7 +178,7 @@ groups:
         expr: increase(hearsay_extensions_lost_total[1h]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.instance }} was away, and keys whose TTL it had extended are gone'
+          summary: 'Keys whose TTL was extended are gone from {{ $labels.instance }}'
           description: Its log names them under EXTENSION_LOST. Write them again, and consider a longer expiry.hold.
 
       - alert: HearsayNoGossip

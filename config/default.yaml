@@ -222,6 +222,9 @@ expiry:
   # If such keys take a tenth of the memory for the map, they are kept only for skew + grace. Values with a TTL of format 1 are
   # always deleted after skew + grace. At least 1m, because daemons compare those that expire after the current minute.
   grace: 10m
+  # A full daemon deletes expired keys without waiting for absent members, rather than refuse a write. own: only keys that it
+  # created. all: any, which suits a hub; an extension that it has not received is then lost, whoever created the key.
+  evict: own
   # How often garbage collection deletes expired values. Sooner if memory is short.
   purgeInterval: 10s
 

@@ -38,6 +38,7 @@ import type { OpenedRoster } from './roster/opening.ts'
 import { openDataDirectory } from './store/data-dir.ts'
 import type { DataDirectory } from './store/data-dir.ts'
 import { LogDestination } from './log-destination.ts'
+import { readRestoredAt } from './store/restored-at.ts'
 import { VERSION } from './version.ts'
 import { RunningDaemon } from './daemon/running-daemon.ts'
 import type { DaemonOptions } from './daemon/running-daemon.ts'
@@ -136,6 +137,7 @@ async function assemble(
     ...engineOptionsOf(config, cluster, peerId, hasPeers),
     nonce,
     members: members.list,
+    restoredAt: await readRestoredAt(data.path),
   }
   const loaded = await loadEngine(data, { ...engineOptions, isFirstJoin }, options.log)
   const transport = createLibp2pTransport({

@@ -221,6 +221,12 @@ export const Status = z.strictObject({
       'Expired data of format 2 that is not freed yet, and the members that it waits for. Absent up to 0.2.0.',
     )
     .exactOptional(),
+  tombstones: z
+    .strictObject({ items: count, bytes: count })
+    .describe(
+      'What deleted or overwritten counters leave for seven days, and its memory. Absent up to 0.3.0.',
+    )
+    .exactOptional(),
   format: z
     .strictObject({ active: format, offered: format, heldBy: z.array(NamedPeer) })
     .describe(

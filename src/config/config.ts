@@ -254,6 +254,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
       skew: MINUTE_MS,
       grace: 10 * MINUTE_MS,
       hold: EXPIRY_HOLD_MS,
+      evict: 'own',
       purgeInterval: 10 * SECOND_MS,
     },
     connections: {

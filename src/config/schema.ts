@@ -347,6 +347,7 @@ export function settingsSchema(base: PathBase) {
       skew: duration('1m', SECOND, DAY),
       hold: duration('24h', SECOND, 3650 * DAY),
       grace: duration('10m', MINUTE, 30 * DAY),
+      evict: oneOf('own', 'all'),
       purgeInterval: duration('10s', 100 * MS, DAY),
     }),
     connections: section({

@@ -78,6 +78,11 @@ export class LocalWrites {
     return this.#writer
   }
 
+  /** Of the writes that wait, for memory or for the disk. */
+  get queuedBytes(): number {
+    return this.#bytes
+  }
+
   /** One command, or several that are applied atomically (`isWhole`). */
   command(id: number, request: WriteRequest): void {
     this.#accept(request, (outcome) => this.#host.emit({ type: 'commanded', id, outcome }))

@@ -77,7 +77,7 @@ export function connectParts(
     waitsForMemory: (bytes) => links.collector.holdsWrite(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
-  // Synced: peers rely on the format and the quorum that this daemon has announced.
+  // Synced: peers rely on the format and the mark that this daemon has announced.
   const store = (): void => shared.submit(barrier(() => undefined))
   const format: FormatSwitch = new FormatSwitch(
     {
@@ -94,8 +94,8 @@ export function connectParts(
     },
     meta,
   )
-  const { hadFleet, quorumNumber, quorumSize, forcedAt } = meta.format2 ?? NO_HISTORY
-  const history = { hadFleet, quorumNumber, quorumSize, forcedAt }
+  const { hadFleet, forcedAt } = meta.format2 ?? NO_HISTORY
+  const history = { hadFleet, forcedAt }
   const compactorHost = {
     replica,
     random,
@@ -116,6 +116,7 @@ export function connectParts(
       store,
       write: (command, done) => writes.internalWrite(command, done),
       release: () => writes.release(),
+      queuedBytes: () => writes.queuedBytes,
     },
     clock,
     completeness,

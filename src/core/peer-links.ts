@@ -38,7 +38,9 @@ export interface PeerLinksHost extends SessionsHost {
   /** Absent if a network key tells maps apart. */
   identity: MapIdentity | undefined
   format: FormatSwitch
-  collecting: Pick<CollectorHost, 'write' | 'release' | 'store'> & { history: RoundHistory }
+  collecting: Pick<CollectorHost, 'write' | 'release' | 'queuedBytes' | 'store'> & {
+    history: RoundHistory
+  }
   mayHaveWritten(): boolean
 }
 

@@ -47,6 +47,8 @@ export interface CoreSettings {
     grace: number
     /** For how long after its deadline a quorum keeps a generation that absent members may have extended. If absent, `EXPIRY_HOLD_MS`. */
     hold?: number
+    /** Whose expired keys a full daemon deletes without confirmations. If absent, `own`. */
+    evict?: 'own' | 'all'
     purgeInterval: number
   }
 }
@@ -92,4 +94,6 @@ export interface EngineOptions {
   peersMax?: number
   /** Whether peers are asked to compare no more often than `repair.interval` of this daemon. */
   metered?: boolean
+  /** When its store was last replaced by a backup, wall-clock milliseconds. */
+  restoredAt?: number | undefined
 }

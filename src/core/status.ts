@@ -19,6 +19,7 @@ export interface CoreStatus {
   keys: number
   itemsExpired: number
   garbage: GarbageState
+  tombstones: { items: number; bytes: number }
   format: FormatState
   digest: Digest
   context: {

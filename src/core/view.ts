@@ -42,6 +42,7 @@ export class EngineView {
       clock: this.clock(now),
       keys: replica.keys,
       itemsExpired: this.itemsExpired(now.wall),
+      tombstones: { ...this.#parts.replica.tombstones },
       garbage: this.garbage(now.wall),
       format: this.#parts.format.state(),
       digest: makeDigest(replica, self, now.wall, now.wall),

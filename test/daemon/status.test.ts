@@ -149,6 +149,7 @@ describe('the status of a daemon in trouble', () => {
     clock: { doubt: true, reason: 'it was set' },
     keys: 1,
     itemsExpired: 2,
+    tombstones: { items: 3, bytes: 900 },
     garbage: { items: 1, bytes: 600, waitsFor: [{ peer: 'p', name: 'away' }] },
     format: { active: 2, offered: 2, heldBy: [] },
     digest: {
@@ -235,6 +236,7 @@ describe('the status of a daemon in trouble', () => {
       siblingsMax: 64,
       quietMs: 19,
       itemsExpired: 2,
+      tombstones: { items: 3, bytes: 900 },
       garbage: { items: 1, bytes: 600, waitsFor: [{ peer: 'p', name: 'away' }] },
       format: { active: 2, offered: 2, heldBy: [] },
       digest: { context: '0c', fingerprint: '0f', dots: 3, items: 4 },

@@ -28,6 +28,11 @@ export function garbageWords({ garbage }: Status): string | undefined {
   return `${bytesInWords(garbage.bytes)} wait for ${named(garbage.waitsFor)}`
 }
 
+export function tombstoneWords({ tombstones }: Status): string | undefined {
+  if (tombstones === undefined || tombstones.items === 0) return undefined
+  return `${count(tombstones.items, 'tombstone')} of counters, ${bytesInWords(tombstones.bytes)}`
+}
+
 export const format: Check = {
   name: 'format',
   problem: () => undefined,
@@ -42,12 +47,12 @@ export const expired: Check = {
     if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
     return (
       `Memory is short, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${named(garbage.waitsFor)}, ` +
-      'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay forget --fleet NAME".'
+      'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay forget --fleet NAME". To delete such data rather than refuse writes, set expiry.evict to all.'
     )
   },
   note({ counters: { extensionsLost = 0 } }) {
     if (extensionsLost === 0) return undefined
-    return `${count(extensionsLost, 'key')} whose TTL this daemon had extended had been deleted when it returned. The log names them under EXTENSION_LOST.`
+    return `${count(extensionsLost, 'key')} whose TTL was extended had been deleted elsewhere. The log names them under EXTENSION_LOST.`
   },
   fine: (status) => garbageWords(status) ?? 'waits for no absent member',
 }

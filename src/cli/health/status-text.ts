@@ -4,7 +4,7 @@
  */
 import type { Completeness, PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
-import { formatWords, garbageWords } from './expiry-checks.ts'
+import { formatWords, garbageWords, tombstoneWords } from './expiry-checks.ts'
 import { missingCount, namesIn } from '../output/names.ts'
 import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
@@ -69,6 +69,7 @@ function agreement(peers: number): string {
 function facts(status: Status, now: number): string[][] {
   const { context, digest, cluster, store } = status
   const waits = garbageWords(status)
+  const tombstones = tombstoneWords(status)
   const expired =
     status.itemsExpired === 0
       ? ''
@@ -91,6 +92,7 @@ function facts(status: Status, now: number): string[][] {
     ],
     ['format', formatWords(status)],
     ['memory', memoryWords(status.memory)],
+    ...(tombstones === undefined ? [] : [['resets', tombstones]]),
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),
     ['cluster', cluster.local ? 'local: no network key, this machine only' : cluster.id],
     ['peer id', status.peerId],

@@ -10,6 +10,7 @@ import type { BackupManifest } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Backup } from '../../store/backup-dir.ts'
 import { openDataDirectory } from '../../store/data-dir.ts'
+import { writeRestoredAt } from '../../store/restored-at.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { say } from '../output/output.ts'
@@ -30,6 +31,7 @@ export function rejoin(
     const opened = await openDataDirectory(data, identity)
     const forget = whenInterrupted(() => say('interrupted; to restore, run the command again'))
     try {
+      await writeRestoredAt(opened.path, Date.now())
       const replace = (): Promise<unknown> => opened.replaceStore(batches(backup), 'store.replaced')
       await opened.inFormat(backup.manifest.format, replace)
     } finally {

@@ -139,8 +139,10 @@ const LOGGED: Record<string, string> = {
     'A peer says that very many keys were deleted, and nothing proves it. The keys are kept until you decide: "hearsay removals".',
   STORE_MISSING:
     'The data directory was in use before, but its store is missing. The daemon starts with an empty store, and copies the map from its peers.',
+  EXPIRED_EVICTED:
+    'Memory was full, so this daemon deleted expired keys without asking absent members (expiry.evict). If one of them has extended a TTL, it logs EXTENSION_LOST. Give the daemon more memory, or forget members that are gone.',
   EXTENSION_LOST:
-    'This daemon was away for long, and keys whose TTL it had extended are gone: the others deleted them as expired. Write them again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
+    'Keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired. Keys that clients deleted meanwhile can be among them. Write them again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
   STORE_ROLLED_BACK:
     'The store is an old copy: it was restored or copied, or rolled back by its disk. Peers send back what they have.',
   WATCHDOG_WITHHELD:

@@ -54,8 +54,8 @@ In four cases, each with an alarm:
   - it is corrupted on that disk before any peer has it;
   - two copies of one data directory run at the same time, and both write
     ("hearsay help codes", DUPLICATE_IDENTITY);
-  - a member extends a TTL, and stays offline until a quorum has deleted the key
-    as expired ("hearsay help expiry").
+  - a member extends a TTL, and stays offline until the others have deleted the
+    key as expired ("hearsay help expiry").
 
 SEE ALSO
   hearsay help partitions, crdt, siblings, completeness, deletes, repair

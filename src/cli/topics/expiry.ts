@@ -22,8 +22,9 @@ Of two concurrent TTLs the longer one wins. A TTL that was set before the fleet
 switched to format 2 lacks these promises, up to its first renewal.
 
 Expired keys are freed within seconds. Those that an absent member may have
-extended wait for it: "hearsay status" names it. A quorum waits for expiry.hold
-(24h) at most, and then such an extension is lost. So on a machine that is often
+extended wait until it has been online: "hearsay status" names it. A quorum
+waits for expiry.hold (24h) at most, and a full daemon not at all. Then such an
+extension is lost, with EXTENSION_LOST in the log. So on a machine that is often
 offline, renew with "put".
 
 Each machine goes by its own clock. If that clock is wrong, the value expires

@@ -55,6 +55,8 @@ export class Generation {
   bytes = 0
   /** `GenerationIndex.version` at its latest change. */
   changedAt = 0
+  /** The greatest timestamp that its items have had, milliseconds. */
+  writtenAt = 0
   cells: Cells | undefined = undefined
 
   constructor(name: string, key: string, id: string) {
@@ -149,11 +151,17 @@ export class GenerationIndex {
     return this.#byDeadline.from(({ deadline }) => deadline - wall, { inclusive: false })
   }
 
-  empty(): Iterable<Generation> {
-    return this.#empty
+  /** Generations that have expired, the earliest first; then those that have only records. */
+  *allGarbage(wall: number): Generator<Generation, undefined> {
+    for (const generation of this.endingAfter(-Infinity)) {
+      if (generation.deadline > wall) break
+      yield generation
+    }
+    yield* this.#empty
+    return undefined
   }
 
-  /** Generations that have expired, or have only records. */
+  /** The size of those. */
   garbage(wall: number): Garbage {
     const { lanes } = this.#byDeadline.sum(undefined, ({ deadline }) => (deadline > wall ? 1 : -1))
     const { items, bytes } = this.#ofEmpty
@@ -188,6 +196,7 @@ export class GenerationIndex {
     cells.count(item, tag, by)
     if (!followsGeneration(item)) return
     share(generation, item)
+    generation.writtenAt = Math.max(generation.writtenAt, item.ms)
     cells.items += by
     cells.bytes += by * sizeOf(item)
     const deadline = item.deadline()
@@ -249,7 +258,10 @@ export class GenerationIndex {
     generation.changedAt = this.version
     generation.values = strings.length + (cells?.items ?? 0)
     generation.bytes = ENTRY_BYTES + (cells?.bytes ?? 0)
-    for (const item of [...strings, ...records]) generation.bytes += sizeOf(item)
+    for (const item of [...strings, ...records]) {
+      generation.bytes += sizeOf(item)
+      generation.writtenAt = Math.max(generation.writtenAt, item.ms)
+    }
     if (records.length > 0) generation.deadline = latestDeadline(records)
     else if (generation.values === 0) generation.deadline = NEVER
     else generation.deadline = Math.max(latestDeadline(strings), this.#latestOfCells(generation))

@@ -67,6 +67,7 @@ function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDe
         }
       : { item: inline.envelope as Uint8Array<ArrayBuffer>, announcedBytes: 0 }
   if (delta.supersedes.length > 0) wire.supersedes = table.dots(delta.supersedes)
+  if (delta.isCollected === true) wire.isCollected = true
   return wire
 }
 
@@ -102,5 +103,7 @@ function fromWire(wire: WireDelta, actors: readonly ActorId[], hash: Hash): Delt
   if (dots?.length !== 1 || dot === undefined || wire.announcedBytes > ENVELOPE_BYTES_MAX) {
     return undefined
   }
-  return { dot, supersedes, announcedBytes: wire.announcedBytes }
+  const delta: Delta = { dot, supersedes, announcedBytes: wire.announcedBytes }
+  if (wire.isCollected === true) delta.isCollected = true
+  return delta
 }

@@ -35,8 +35,8 @@ export class Change {
   readonly wall: number
   readonly added = new Set<Item>()
   readonly removed = new Set<Item>()
-  /** Those of `removed` that commands of this daemon have removed. */
-  readonly removedLocally = new Set<Item>()
+  /** Who has removed these, where that is known (E17): a command, here or elsewhere, or the garbage collection of a peer. */
+  readonly removers = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new GrowingDots()
   /** Dead only because a peer said so. */
   readonly hearsay = new GrowingDots()

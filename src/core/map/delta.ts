@@ -16,6 +16,8 @@ export interface Delta {
   supersedes: readonly Dot[]
   /** Size of the envelope of an announced item, bytes; 0 if nothing is announced. */
   announcedBytes: number
+  /** A delete by garbage collection, not by a client (E17). */
+  isCollected?: boolean
 }
 
 /**
@@ -42,6 +44,7 @@ export function applyDelta(change: Change, delta: Delta): number {
     const held = change.held(gone.actor, gone.counter)
     if (held !== undefined) {
       change.remove(held)
+      change.removers.set(held, delta.isCollected === true ? 'collector' : 'command')
       if (item === undefined) change.log(dot, held)
       removed++
     } else if (!change.covers(gone.actor, gone.counter)) missed++

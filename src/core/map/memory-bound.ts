@@ -13,6 +13,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { isTombstone } from '../data-types/counter/item-counts.ts'
 import { KIND_RECORD, sizeOf } from './item.ts'
 import type { Item } from './item.ts'
 import type { Refusal } from './refusal.ts'
@@ -91,7 +92,7 @@ export class MemoryBound {
       'with more memory ("hearsay doctor" says how). Reads, deletes and other writes still work'
     const absent = this.waitsFor().slice(0, NAMED_MAX).join(', ')
     if (absent === '') return { code: 'MEMORY_FULL', message }
-    const advice = `Expired keys cannot be freed without ${absent}: bring them back, or run "hearsay forget --fleet NAME"`
+    const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay forget --fleet NAME", or set expiry.evict to all`
     return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
   }
 
@@ -103,6 +104,8 @@ export class MemoryBound {
     if (change.bytes + size <= peers || item.kind === KIND_RECORD) return true
     const growth = replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
     if (growth <= 0 || change.bytes + growth <= peers) return true
+    // The delete of a counter.
+    if (growth < size && isTombstone(item)) return true
     this.itemsLeftOut++
     this.#fullAt = change.bytes
     return false

@@ -104,6 +104,8 @@ export class Replica {
   readonly orders = new Orders()
   readonly keyCounts = new KeyCounts(() => this.keys)
   readonly generations = new GenerationIndex(this, (key) => this.keyCounts.touched.add(key))
+  /** The tombstones of resets, and their memory. */
+  readonly tombstones = { items: 0, bytes: 0 }
   /** The format in which this replica writes (`self/format.ts`). It reads both. */
   format: Format = 1
   /** Why it is not 2 yet, as text. */
@@ -329,6 +331,10 @@ export class Replica {
   #countGeneration(item: Item, by: 1 | -1): void {
     if (isOfFormat2(item)) this.#ofFormat2 += by
     if (item.expiry !== 0) this.#expiring += by
+    if (isTombstone(item)) {
+      this.tombstones.items += by
+      this.tombstones.bytes += by * sizeOf(item)
+    }
     this.generations.count(item, by)
     this.orders.count(item, by)
   }

@@ -32,7 +32,7 @@
  * | roundAsk       | both     | take part in a round of garbage collection (`expiry/gc/round.ts`)             |
  * | roundReport    | both     | those that took part, and their clocks                                     |
  * | roundFence     | both     | the participants, who set a fence                                          |
- * | roundHistory   | both     | the latest quorum, and when one last collected without some members        |
+ * | roundHistory   | both     | up to which timestamp values were collected without some members           |
  *
  * An unknown type is ignored, because it comes from a later version. If a known one cannot be decoded, this is a protocol
  * violation.

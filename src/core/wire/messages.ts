@@ -764,6 +764,7 @@ export interface Delta {
   dot?: Uint8Array<ArrayBuffer>
   supersedes?: Uint8Array<ArrayBuffer>
   announcedBytes: number
+  isCollected?: boolean
 }
 
 export namespace Delta {
@@ -796,6 +797,11 @@ export namespace Delta {
           w.uint32(obj.announcedBytes)
         }
 
+        if (obj.isCollected != null) {
+          w.uint32(40)
+          w.bool(obj.isCollected)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -824,6 +830,10 @@ export namespace Delta {
             }
             case 4: {
               obj.announcedBytes = reader.uint32()
+              break
+            }
+            case 5: {
+              obj.isCollected = reader.bool()
               break
             }
             default: {
@@ -869,6 +879,13 @@ export namespace Delta {
               }
               break
             }
+            case 5: {
+              yield {
+                field: `${prefix}.isCollected`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -901,6 +918,11 @@ export namespace Delta {
     value: number
   }
 
+  export interface DeltaIsCollectedFieldEvent {
+    field: '$.isCollected'
+    value: boolean
+  }
+
   export function encode (obj: Partial<Delta>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Delta.codec())
   }
@@ -909,7 +931,7 @@ export namespace Delta {
     return decodeMessage(buf, Delta.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Delta>): Generator<DeltaItemFieldEvent | DeltaDotFieldEvent | DeltaSupersedesFieldEvent | DeltaAnnouncedBytesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Delta>): Generator<DeltaItemFieldEvent | DeltaDotFieldEvent | DeltaSupersedesFieldEvent | DeltaAnnouncedBytesFieldEvent | DeltaIsCollectedFieldEvent> {
     return streamMessage(buf, Delta.codec(), opts)
   }
 }
@@ -1071,6 +1093,12 @@ export namespace Gossip {
     index: number
   }
 
+  export interface GossipDeltasIsCollectedFieldEvent {
+    field: '$.deltas[].isCollected'
+    value: boolean
+    index: number
+  }
+
   export function encode (obj: Partial<Gossip>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Gossip.codec())
   }
@@ -1079,7 +1107,7 @@ export namespace Gossip {
     return decodeMessage(buf, Gossip.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Gossip>): Generator<GossipActorsFieldEvent | GossipDeltasItemFieldEvent | GossipDeltasDotFieldEvent | GossipDeltasSupersedesFieldEvent | GossipDeltasAnnouncedBytesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Gossip>): Generator<GossipActorsFieldEvent | GossipDeltasItemFieldEvent | GossipDeltasDotFieldEvent | GossipDeltasSupersedesFieldEvent | GossipDeltasAnnouncedBytesFieldEvent | GossipDeltasIsCollectedFieldEvent> {
     return streamMessage(buf, Gossip.codec(), opts)
   }
 }
@@ -7020,6 +7048,7 @@ export namespace TourReport {
 export interface RoundAsk {
   round: Uint8Array<ArrayBuffer>
   withinMs: number
+  sparesMetered?: boolean
 }
 
 export namespace RoundAsk {
@@ -7040,6 +7069,11 @@ export namespace RoundAsk {
         if ((obj.withinMs != null && obj.withinMs !== 0)) {
           w.uint32(16)
           w.uint32(obj.withinMs)
+        }
+
+        if (obj.sparesMetered != null) {
+          w.uint32(24)
+          w.bool(obj.sparesMetered)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -7063,6 +7097,10 @@ export namespace RoundAsk {
             }
             case 2: {
               obj.withinMs = reader.uint32()
+              break
+            }
+            case 3: {
+              obj.sparesMetered = reader.bool()
               break
             }
             default: {
@@ -7094,6 +7132,13 @@ export namespace RoundAsk {
               }
               break
             }
+            case 3: {
+              yield {
+                field: `${prefix}.sparesMetered`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -7116,6 +7161,11 @@ export namespace RoundAsk {
     value: number
   }
 
+  export interface RoundAskSparesMeteredFieldEvent {
+    field: '$.sparesMetered'
+    value: boolean
+  }
+
   export function encode (obj: Partial<RoundAsk>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, RoundAsk.codec())
   }
@@ -7124,7 +7174,7 @@ export namespace RoundAsk {
     return decodeMessage(buf, RoundAsk.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundAsk>): Generator<RoundAskRoundFieldEvent | RoundAskWithinMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundAsk>): Generator<RoundAskRoundFieldEvent | RoundAskWithinMsFieldEvent | RoundAskSparesMeteredFieldEvent> {
     return streamMessage(buf, RoundAsk.codec(), opts)
   }
 }
@@ -7748,9 +7798,7 @@ export namespace RoundFence {
 
 export interface RoundHistory {
   quorumNumber: number
-  quorumSize: number
   forcedAt: number
-  forcedIn: Uint8Array<ArrayBuffer>
 }
 
 export namespace RoundHistory {
@@ -7768,19 +7816,9 @@ export namespace RoundHistory {
           w.uint64Number(obj.quorumNumber)
         }
 
-        if ((obj.quorumSize != null && obj.quorumSize !== 0)) {
-          w.uint32(16)
-          w.uint32(obj.quorumSize)
-        }
-
         if ((obj.forcedAt != null && obj.forcedAt !== 0)) {
           w.uint32(24)
           w.uint64Number(obj.forcedAt)
-        }
-
-        if ((obj.forcedIn != null && obj.forcedIn.byteLength > 0)) {
-          w.uint32(34)
-          w.bytes(obj.forcedIn)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -7789,9 +7827,7 @@ export namespace RoundHistory {
       }, (reader, length, opts = {}) => {
         const obj: any = {
           quorumNumber: 0,
-          quorumSize: 0,
-          forcedAt: 0,
-          forcedIn: uint8ArrayAlloc(0)
+          forcedAt: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -7804,16 +7840,8 @@ export namespace RoundHistory {
               obj.quorumNumber = reader.uint64Number()
               break
             }
-            case 2: {
-              obj.quorumSize = reader.uint32()
-              break
-            }
             case 3: {
               obj.forcedAt = reader.uint64Number()
-              break
-            }
-            case 4: {
-              obj.forcedIn = reader.bytes()
               break
             }
             default: {
@@ -7838,24 +7866,10 @@ export namespace RoundHistory {
               }
               break
             }
-            case 2: {
-              yield {
-                field: `${prefix}.quorumSize`,
-                value: reader.uint32()
-              }
-              break
-            }
             case 3: {
               yield {
                 field: `${prefix}.forcedAt`,
                 value: reader.uint64Number()
-              }
-              break
-            }
-            case 4: {
-              yield {
-                field: `${prefix}.forcedIn`,
-                value: reader.bytes()
               }
               break
             }
@@ -7876,19 +7890,9 @@ export namespace RoundHistory {
     value: number
   }
 
-  export interface RoundHistoryQuorumSizeFieldEvent {
-    field: '$.quorumSize'
-    value: number
-  }
-
   export interface RoundHistoryForcedAtFieldEvent {
     field: '$.forcedAt'
     value: number
-  }
-
-  export interface RoundHistoryForcedInFieldEvent {
-    field: '$.forcedIn'
-    value: Uint8Array<ArrayBuffer>
   }
 
   export function encode (obj: Partial<RoundHistory>): Uint8Array<ArrayBuffer> {
@@ -7899,7 +7903,7 @@ export namespace RoundHistory {
     return decodeMessage(buf, RoundHistory.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundHistory>): Generator<RoundHistoryQuorumNumberFieldEvent | RoundHistoryQuorumSizeFieldEvent | RoundHistoryForcedAtFieldEvent | RoundHistoryForcedInFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RoundHistory>): Generator<RoundHistoryQuorumNumberFieldEvent | RoundHistoryForcedAtFieldEvent> {
     return streamMessage(buf, RoundHistory.codec(), opts)
   }
 }

@@ -49,6 +49,7 @@ export async function statusOf(sources: StatusSources): Promise<Status> {
     siblingsMax: config.limits.siblings,
     itemsExpired: core.itemsExpired,
     garbage: core.garbage,
+    tombstones: core.tombstones,
     format: core.format,
     digest: {
       context: toHex(digest.contextHash),

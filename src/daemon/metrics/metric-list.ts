@@ -55,6 +55,16 @@ export const GAUGES: readonly GaugeEntry[] = [
     read: (s) => s.garbage?.waitsFor.length ?? 0,
   },
   {
+    name: 'hearsay_tombstones',
+    help: 'Tombstones that deleted or overwritten counters have left.',
+    read: (s) => s.tombstones?.items ?? 0,
+  },
+  {
+    name: 'hearsay_tombstone_bytes',
+    help: 'Memory of those tombstones.',
+    read: (s) => s.tombstones?.bytes ?? 0,
+  },
+  {
     name: 'hearsay_format',
     help: 'The format that this daemon writes.',
     read: (s) => s.format?.active ?? 1,
@@ -245,8 +255,13 @@ export const COUNTERS: readonly CounterEntry[] = [
   },
   {
     name: 'hearsay_extensions_lost_total',
-    help: 'Keys whose TTL this daemon had extended, and that were gone when it returned.',
+    help: 'Keys whose TTL was extended, and that another daemon may have deleted as expired.',
     from: 'counters.extensionsLost',
+  },
+  {
+    name: 'hearsay_expired_evicted_total',
+    help: 'Expired keys that this daemon has deleted without absent members, because its memory was full.',
+    from: 'counters.expiredEvicted',
   },
   {
     name: 'hearsay_items_left_out_total',

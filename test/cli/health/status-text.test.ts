@@ -264,6 +264,7 @@ All is well: complete, and the connected peer agrees.
       'answers  complete as of 2026-01-02T02:00:00.000Z (1h ago)',
     ],
     [{ itemsExpired: 0 }, 'keys     2,503'],
+    [{ tombstones: { items: 3, bytes: 900 } }, 'resets   3 tombstones of counters, 900 bytes'],
     [{ clock: { doubt: true } }, `clock    not trusted yet; ${hidden}`],
     [
       { clock: { doubt: true, reason: 'it jumped' } },

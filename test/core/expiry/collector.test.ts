@@ -1,6 +1,7 @@
 /** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/expiry.md). */
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../src/core/events.ts'
+import { decodeLink } from '../../../src/core/wire/link.ts'
 import { PURGE_INTERVAL_MS, RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
 import type { FleetShape } from '../../simulation/expiry/redis-fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
@@ -45,6 +46,12 @@ class World {
   refusals(): string[] {
     return this.effects.flatMap((one) =>
       one.type === 'commanded' && !one.outcome.ok ? [one.outcome.refusal.code] : [],
+    )
+  }
+
+  logged(code: string): Record<string, unknown>[] {
+    return this.effects.flatMap((one) =>
+      one.type === 'log' && one.fields['code'] === code ? [one.fields] : [],
     )
   }
 
@@ -233,7 +240,7 @@ describe('garbage collection', () => {
   it('refuses a write if nothing can be freed, and takes the next ones at once', () => {
     const world = new World(2)
     const [a, b] = world.nodes
-    world.do(a, `SET old ${'v'.repeat(10_000)} EX 10`)
+    world.do(b, `SET old ${'v'.repeat(10_000)} EX 10`)
     world.fleet.crash(b)
     world.fleet.pass(ROUNDS_MS)
     world.limit(a, 0)
@@ -242,11 +249,109 @@ describe('garbage collection', () => {
     assert.deepEqual(world.refusals(), ['MEMORY_FULL'])
     assert.match(
       JSON.stringify(world.effects.filter(({ type }) => type === 'commanded')),
-      /cannot be freed without node1/,
+      /cannot be freed without node1.*expiry\.evict/,
     )
     world.do(a, 'DEL old')
     assert.equal(a.live.replica.size, 0)
   })
+
+  for (const [evict, creator] of [
+    ['own', 0],
+    ['all', 1],
+  ] as const) {
+    it(`evicts no more than it needs, and says so, with expiry.evict: ${evict}`, () => {
+      const world = new World(2, { expiry: { evict } })
+      const [a, b] = world.nodes
+      const value = 'v'.repeat(10_000)
+      for (let i = 0; i < 40; i++) world.do(world.nodes[creator], `SET k${i} ${value} EX 20`)
+      world.fleet.crash(b)
+      world.fleet.pass(ROUNDS_MS)
+      world.limit(a, 0)
+      world.do(a, `SET new ${value}`)
+      world.fleet.pass(1_000)
+      assert.deepEqual(world.refusals(), [])
+      const count = 41 - a.live.replica.size
+      assert.ok(count > 1 && count < 6, `${count} keys`)
+      assert.deepEqual(world.logged('EXPIRED_EVICTED'), [
+        { code: 'EXPIRED_EVICTED', count, absent: [b.id] },
+      ])
+      assert.deepEqual(a.live.replica.siblings('k39'), [])
+    })
+  }
+
+  it('applies the delete of a counter on a peer that has no room, and counts its tombstone', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'INCR n')
+    for (const { live } of [a, b]) live.replica.memory.set({ writes: 0, peers: 0 })
+    world.do(a, 'DEL n')
+    assert.deepEqual([world.refusals(), world.shows(b, 'n')], [[], ''])
+    assert.deepEqual(b.live.replica.tombstones, { items: 1, bytes: b.live.replica.bytes })
+  })
+
+  it('names only the absent members that have not confirmed yet', () => {
+    const world = new World(3, { isStar: true })
+    const [hub, first, second] = world.nodes
+    world.do(hub, 'SET k v EX 5')
+    for (const device of [first, second]) world.fleet.crash(device)
+    world.fleet.pass(ROUNDS_MS)
+    world.fleet.restart(first)
+    world.fleet.pass(5_000)
+    world.fleet.crash(first)
+    world.fleet.pass(5_000)
+    assert.deepEqual(world.waitsFor(hub), [second.id])
+  })
+
+  it('does not ask a metered member each time another one returns', () => {
+    const options = ({ index }: SimNode): { metered: boolean } => ({ metered: index === 1 })
+    const world = new World(4, { isStar: true, options })
+    const [hub, metered, visitor, dead] = world.nodes
+    let asked = 0
+    world.fleet.observers.push({
+      after: (node, event) => {
+        const message = node === metered && event.type === 'message' && decodeLink(event.bytes)
+        if (typeof message === 'object' && message.type === 'roundAsk') asked++
+      },
+    })
+    world.do(hub, 'SET k v EX 1')
+    world.fleet.crash(dead)
+    for (let visit = 0; visit < 30; visit++) {
+      world.fleet.split([visitor])
+      world.fleet.pass(7_000)
+      world.fleet.network.heal()
+      world.fleet.pass(3_000)
+    }
+    // It compares every 30 s.
+    assert.ok(asked > 0 && asked <= 12, `${asked} rounds`)
+  })
+
+  for (const [event, alarms] of [
+    ['nothing', 0],
+    ['a goodbye', 0],
+    ['a restore', 1],
+  ] as const) {
+    it(`raises ${alarms} alarms for a renewed key that a client deleted, after ${event}`, () => {
+      let restoredAt: number | undefined
+      const world = new World(3, { options: () => ({ restoredAt }) })
+      const [a, away, third] = world.nodes
+      world.do(a, 'SET k v EX 100', 'EXPIRE k 1000')
+      if (event === 'a goodbye') {
+        world.fleet.lists.of(third).describe({ isGone: true })
+        world.fleet.pass(ROUNDS_MS)
+      }
+      world.fleet.crash(third)
+      world.fleet.pass(ROUNDS_MS)
+      if (event === 'a restore') {
+        restoredAt = world.fleet.now(third).wall
+        world.fleet.restart(third)
+      }
+      world.fleet.split([away])
+      world.do(a, 'DEL k')
+      world.fleet.network.heal()
+      world.fleet.agree()
+      assert.equal(world.logged('EXTENSION_LOST').length, alarms)
+    })
+  }
 
   it('keeps a key small that expires or is reset hundreds of times', () => {
     const world = new World(1)

@@ -151,7 +151,9 @@ const FAULTS = [
   'absence',
   'departure',
 ] as const
-type Fault = (typeof FAULTS)[number]
+/** Of fleets at the edge. */
+const EDGE_FAULTS = ['turns', 'turns', 'memory', 'forgetting'] as const
+type Fault = (typeof FAULTS | typeof EDGE_FAULTS)[number]
 
 /** Upper bounds of TTLs in seconds, and of the pauses between requests in milliseconds. */
 const TEMPOS = [
@@ -175,7 +177,9 @@ export function drawHistory(seed: number, family: Family): History {
   const isStar = nodes > 2 && random.chance(0.3)
   const isOld = random.chance(0.2)
   const hold = random.pick([SHORT_HOLD_MS, DAY_MS])
-  const steps = new Drawing(random, FAMILIES[family], nodes, isStar, isOld).steps()
+  const edge = new Seeded(seed, 'expiry edge')
+  const more = nodes > 1 && edge.chance(0.4) ? edge.some([...EDGE_FAULTS], edge.int(1, 3)) : []
+  const steps = new Drawing(random, FAMILIES[family], nodes, isStar, isOld).steps(more)
   return { seed, nodes, isStar, hold, isOld, steps }
 }
 
@@ -210,10 +214,10 @@ class Drawing {
     this.#slots = Array.from({ length: random.int(8, 30) }, () => [])
   }
 
-  steps(): string[] {
+  steps(more: readonly Fault[]): string[] {
     const random = this.#random
     const slots = this.#slots
-    for (const fault of this.#faults) {
+    for (const fault of [...this.#faults, ...more]) {
       for (let left = random.int(1, 2); left > 0; left--) this.#fault(fault)
     }
     let upgradedAt = slots.length
@@ -251,10 +255,10 @@ class Drawing {
   }
 
   /** Puts the beginning of a fault before one request, and its end before a later one, or nowhere. */
-  #fault(fault: Fault): void {
+  #fault(fault: Fault, at?: number, where?: number): void {
     const random = this.#random
-    const node = random.pick(this.#nodes)
-    const from = random.int(0, this.#slots.length - 1)
+    const node = where ?? random.pick(this.#nodes)
+    const from = at ?? random.int(0, this.#slots.length - 1)
     const to = from + random.int(1, 12)
     const during = (begin: string, ...end: string[]): void => {
       this.#slots[from]!.push(begin)
@@ -285,6 +289,37 @@ class Drawing {
           `${other}: ${random.pick([`PERSIST ${key}`, `PEXPIRE ${key} 90000`])}`,
         )
         return during(`pass ${random.pick([500, 2_500, 2_500, 40_000])}`, 'heal')
+      }
+      case 'turns': {
+        // Node 0 meets the others one by one. A key expires on it, and one of them extends it at some moment.
+        const key = random.pick(this.#applications)
+        const extension = random.pick([`PERSIST ${key}`, `PEXPIRE ${key} 300000`])
+        const turns = Array.from({ length: random.int(2, 8) }, (_, turn) => [
+          `only 0 ${1 + ((node + turn) % (this.#nodes.length - 1))}`,
+          ...(random.chance(0.3) ? [`${random.pick(this.#nodes)}: ${extension}`] : []),
+          `pass ${random.pick([300, 3_000, 3_000, 12_000])}`,
+        ])
+        const ttl = `${node}: PEXPIRE ${key} ${random.pick([2_000, 8_000])}`
+        this.#slots[from]!.push('pass 50', ttl, `pass ${random.pick([1, 100])}`)
+        const gap = random.int(0, 1)
+        for (const [turn, steps] of turns.entries()) this.#slots[from + gap * turn]?.push(...steps)
+        return void this.#slots[to + gap * turns.length]?.push('heal')
+      }
+      case 'memory':
+        this.#fault('extension', from, node)
+        return during(`room ${node} ${random.pick([600, 1_500, 4_000])}`, `room ${node} 0`)
+      case 'forgetting': {
+        // An upgrade would not wait for that member.
+        if (this.#isOld) return
+        const key = random.pick(this.#applications)
+        const by = random.chance(0.7) ? this.#nodes : [random.pick(this.#nodes)]
+        this.#slots[from]!.push('pass 50', `0: PEXPIRE ${key} 4000`, 'pass 50', `split ${node}`)
+        this.#slots[from]!.push(
+          `${node}: PEXPIRE ${key} 300000`,
+          'pass 3000',
+          `ignore ${node} ${by.join(' ')}`,
+        )
+        return during(`pass ${random.pick([500, 30_000])}`, 'heal')
       }
       case 'crash':
         this.#slots[from]!.push(`crash ${node}`)

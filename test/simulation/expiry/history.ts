@@ -6,12 +6,16 @@
  * | `1: INCRBY k *; PEXPIRE k 5000 NX`  | a command or a transaction on node 1; `*` is a number that the key has not had |
  * | `pass MS`, `sleep MS`               | time passes; in a sleep all machines are suspended, so days cost nothing        |
  * | `split 0 2`, `heal`                 | these nodes are partitioned from the others; all partitions heal                |
+ * | `only 0 2`                          | these nodes are online, and each of the others is alone                         |
  * | `gossip P`, `links P`               | the probability that a payload is lost; that a message breaks its link          |
  * | `delay MS`                          | the largest latency of a link                                                   |
  * | `crash N`, `start N`, `upgrade N`   | an upgrade is a restart that offers format 2                                    |
  * | `leave N`, `forget N`               | it never returns; an operator says so                                           |
+ * | `ignore N 0 1`                      | the nodes 0 and 1 stop expecting N, which may return                            |
  * | `clock N MS`                        | its wall clock is ahead by so much                                              |
  * | `memory BYTES`                      | the size of the map at which the running nodes refuse writes                    |
+ * | `room N BYTES`                      | the same for one node, whose writes may then be refused; 0 for no limit         |
+ * | `freed N`                           | it holds nothing that has expired                                               |
  * | `expect KEY VALUE`                  | when the running nodes agree, they show this                                    |
  *
  * A number can have a fraction, as in `*.25`. `#` is an element that the list has not had: `e1`, `e2` and so on.
@@ -26,7 +30,7 @@ import { checkCounts } from './counts.ts'
 import { Knowledge, surelyKnows } from './knowledge.ts'
 import type { FirstDot, Stamp } from './knowledge.ts'
 import { KeyOracle, viewText } from './oracle.ts'
-import type { Reader } from './oracle.ts'
+import type { Member, Reader } from './oracle.ts'
 import { PURGE_INTERVAL_MS, RedisFleet } from './redis-fleet.ts'
 import type { Exchange, FleetShape } from './redis-fleet.ts'
 import { cellsText, typeFor } from './redis-model.ts'
@@ -79,6 +83,13 @@ export class HistoryRun {
   /** Each node has one client, which waits for its answer. */
   readonly #busy = new Map<SimNode, Running | undefined>()
   readonly #forgotten = new Set<SimNode>()
+  /** Limits of memory; they outlast restarts. */
+  readonly #rooms = new Map<SimNode, number>()
+  /** Nodes that have stopped expecting a member that is not gone. */
+  readonly #ignoring = new Set<SimNode>()
+  /** Nodes that have had such a limit. What they began under it may end later. */
+  readonly #isShort = new Set<SimNode>()
+  readonly #confirmed = new Map<SimNode, number>()
   #hasSwitched = false
   #hadWrongClock = false
   #commands = 0
@@ -112,6 +123,7 @@ export class HistoryRun {
     if (name === 'pass') fleet.pass(first)
     else if (name === 'sleep') this.#sleep(first)
     else if (name === 'split') fleet.split(rest.map((index) => fleet.nodes[Number(index)]!))
+    else if (name === 'only') this.#only(rest.map(Number))
     else if (name === 'heal') fleet.network.heal()
     else if (name === 'gossip') fleet.faults.gossipLoss = first
     else if (name === 'delay') fleet.faults.linkDelay = [1, first]
@@ -121,6 +133,9 @@ export class HistoryRun {
     else if (name === 'upgrade') this.#upgrade(node)
     else if (name === 'leave') this.#leave(node)
     else if (name === 'forget') this.#forget(node)
+    else if (name === 'ignore') this.#ignore(node, rest.slice(1).map(Number))
+    else if (name === 'room') this.#setRoom(node, second)
+    else if (name === 'freed') this.#checkFreed(node)
     else if (name === 'clock') this.#setClock(node, second)
     else if (name === 'memory') this.#limitMemory(first)
     else if (name === 'expect') this.#expect(rest[0]!, rest.slice(1).join(' '))
@@ -182,8 +197,14 @@ export class HistoryRun {
 
   #after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
     for (const effect of effects) {
+      if (effect.type === 'log' && effect.fields['code'] === 'EXTENSION_LOST')
+        this.#alarm(node, effect.fields['keys'] as string[])
       if (effect.type !== 'commanded') continue
       const { outcome } = effect
+      if (!outcome.ok && outcome.refusal.code === 'MEMORY_FULL' && this.#isShort.has(node)) {
+        this.#busy.delete(node)
+        continue
+      }
       if (!outcome.ok) throw new CheckFailure('refused', `${node.id}: ${outcome.refusal.message}`)
       this.#allowCollection()
       this.#told(node)
@@ -196,6 +217,17 @@ export class HistoryRun {
       const keys = [...this.#keys].flatMap(([name, { isOld }]) => (isOld ? [] : [name]))
       this.#watchers.check(node, keys, effects, event.type === 'committed')
     }
+  }
+
+  #alarm(node: SimNode, keys: readonly string[]): void {
+    this.#note(`${node.id} logs EXTENSION_LOST ${keys.join(' ')}`)
+    this.#allowCollection()
+    const hasCause =
+      this.#hadWrongClock ||
+      this.#forgotten.size + this.#ignoring.size > 0 ||
+      [...this.#keys.values()].some(({ oracle, isOld }) => isOld || oracle.mayBeForced)
+    check(hasCause, 'false alarm', () => `${node.id} names ${keys.join(' ')}`)
+    for (const key of keys) this.#key(key).oracle.isExcused = true
   }
 
   /** The commands of its client are durable. */
@@ -236,11 +268,24 @@ export class HistoryRun {
     const { fleet } = this
     for (const node of fleet.running) this.#knowledge.readContext(node)
     const members = fleet.nodes.filter((node) => !this.#forgotten.has(node))
-    const readers = members.map((node) => this.#reader(node))
+    const readers = members.map((node) => this.#member(node))
+    // A quorum does not wait while a member is full.
+    const hold = this.#isShort.size > 0 ? 0 : this.#history.hold
     for (const { oracle } of this.#keys.values()) {
-      oracle.allowCollection(readers, this.#history.hold, this.#judgedAt, fleet.time)
+      oracle.isExcused ||= this.#hadWrongClock
+      oracle.allowCollection(readers, hold, this.#judgedAt, fleet.time)
     }
     this.#judgedAt = fleet.time
+  }
+
+  #member(node: SimNode): Member {
+    const reader = this.#reader(node)
+    // A round takes the earlier of two clocks.
+    const others = this.fleet.nodes.filter((one) => one !== node)
+    const latest = Math.max(0, ...others.map((one) => this.fleet.now(one).wall))
+    const confirmed = Math.max(this.#confirmed.get(node) ?? 0, Math.min(reader.wall, latest))
+    this.#confirmed.set(node, confirmed)
+    return { ...reader, confirmed, mayForce: this.#isShort.has(node) || this.#ignoring.has(node) }
   }
 
   #judge(nodes: readonly SimNode[]): void {
@@ -287,7 +332,9 @@ export class HistoryRun {
   }
 
   #start(node: SimNode): void {
-    if (!node.gone) this.fleet.restart(node)
+    if (node.gone) return
+    this.fleet.restart(node)
+    if (this.#rooms.has(node)) this.#setRoom(node, this.#rooms.get(node)!)
   }
 
   #upgrade(node: SimNode): void {
@@ -311,6 +358,34 @@ export class HistoryRun {
       list.retire(node.id, fleet.now(other))
       fleet.dispatch(other, { type: 'last', isLast: !list.hasOthers })
     }
+  }
+
+  #ignore(node: SimNode, by: readonly number[]): void {
+    const { fleet } = this
+    for (const other of fleet.running) {
+      if (other === node || !by.includes(other.index)) continue
+      this.#ignoring.add(other)
+      fleet.lists.of(other).forget(node.id, fleet.now(other))
+      fleet.dispatch(other, { type: 'tick' })
+    }
+  }
+
+  #only(online: readonly number[]): void {
+    const { fleet } = this
+    fleet.network.heal()
+    for (const node of fleet.nodes) if (!online.includes(node.index)) fleet.split([node])
+  }
+
+  #setRoom(node: SimNode, bytes: number): void {
+    this.#rooms.set(node, bytes)
+    if (bytes > 0) this.#isShort.add(node)
+    const writes = bytes || Infinity
+    if (node.isOn) node.live.replica.memory.set({ writes, peers: 2 * writes })
+  }
+
+  #checkFreed(node: SimNode): void {
+    const items = node.live.itemsExpired(this.fleet.now(node).wall)
+    check(items === 0, 'not freed', () => `${node.id} holds ${items} expired items`)
   }
 
   #setClock(node: SimNode, ahead: number): void {
@@ -339,7 +414,9 @@ export class HistoryRun {
     const { fleet } = this
     this.#note('all faults end')
     this.#allowCollection()
+    for (const node of this.#rooms.keys()) this.#setRoom(node, 0)
     fleet.heal()
+    if (this.#rooms.size > 0) fleet.until(() => this.#busy.size === 0, 10_000)
     for (const node of fleet.nodes) {
       if (this.#history.isOld === true && !fleet.upgraded.has(node.index)) this.#upgrade(node)
     }

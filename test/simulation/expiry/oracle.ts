@@ -6,7 +6,8 @@
  * known whether one command saw another (`knowledge.ts`), both outcomes are allowed. Without concurrency the bounds meet, and
  * only the behaviour of Redis is left.
  *
- * The exceptions are the fields `mayBeCollected` and `mayBeGone`, which only `allowCollection` sets.
+ * The exceptions are the fields `mayBeCollected` and `mayBeGone`, which only `allowCollection` sets. If they cost an extension,
+ * some node must have raised the alarm.
  */
 import { check } from '../../support/checks/check-failure.ts'
 import { START_WALL_MS } from '../../support/fleet.ts'
@@ -23,6 +24,14 @@ export interface Reader {
   name: string
   known: Known
   wall: number
+}
+
+/** A member, as garbage collection may judge it. */
+export interface Member extends Reader {
+  /** The latest time that it can have confirmed in a round, also if its clock was set back since. */
+  confirmed: number
+  /** It may delete what has expired on it without anybody else: its memory is short, or it has forgotten a member. */
+  mayForce: boolean
 }
 
 /** It begins with a SET, or with a write to a key that shows nothing. A TTL belongs to it. */
@@ -51,6 +60,8 @@ interface Write extends Timed {
   /** EXPIRE and PERSIST that are for its generation. */
   ttls: { ttl: Ttl; isSure: boolean }[]
   mayBeCollected: boolean
+  /** Members on which it has expired at some time. */
+  expiredOn: Set<string>
 }
 
 interface Ttl {
@@ -69,11 +80,17 @@ interface Verdict {
   earliest: number
   latest: number
   mustBeLive: boolean
+  /** It would have to be live, by an extension that saw it, if nothing had been collected. */
+  isExtended: boolean
   /** Why it must not be seen. */
   ban: [property: string, why: string] | undefined
 }
 
 export class KeyOracle {
+  /** Whether its loss needs no alarm any more: a node has raised one, or a wrong clock may have hidden the loss. */
+  isExcused = false
+  /** Whether values may have been collected without some member. */
+  mayBeForced = false
   readonly #key: string
   readonly #writes: Write[] = []
   readonly #ttls: Ttl[] = []
@@ -127,6 +144,7 @@ export class KeyOracle {
         mayBeRemovedBy: [],
         ttls: [],
         mayBeCollected: false,
+        expiredOn: new Set(),
       }
       for (const ttl of this.#ttls) attach(write, ttl)
       this.#writes.push(write)
@@ -140,20 +158,26 @@ export class KeyOracle {
 
   /**
    * Notes what garbage collection may have deleted between `since` and `now`. `members` are all that are not forgotten, also those
-   * that are down. A value may go when it has expired for every member that knows it, or `hold` ago for two: the smallest quorum.
+   * that are down. A value may go when it has expired for every member that knows it; or `hold` ago for one, and at some time for
+   * another: the smallest quorum.
    */
-  allowCollection(members: readonly Reader[], hold: number, since: number, now: number): void {
+  allowCollection(members: readonly Member[], hold: number, since: number, now: number): void {
     for (const write of this.#writes) {
-      let [isKnownLive, pastHold, expired] = [false, 0, 0]
-      for (const { known, wall } of members) {
+      let [isKnownLive, isPastHold, isExpired, isForced] = [false, false, false, false]
+      for (const { name, known, wall, confirmed, mayForce } of members) {
         if (!mayKnow(known, write.stamp) && !knowsOf(known, write)) continue
         const earliest = earliestOf(write, known)
-        if (earliest > wall) isKnownLive ||= knowsOf(known, write)
-        else expired++
-        if (earliest + hold <= wall) pastHold++
+        if (earliest > Math.max(wall, confirmed)) isKnownLive ||= knowsOf(known, write)
+        if (earliest > wall) continue
+        isExpired = true
+        write.expiredOn.add(name)
+        isPastHold ||= earliest + hold <= wall
+        isForced ||= mayForce
       }
-      write.mayBeCollected ||= pastHold >= 2 || (expired > 0 && !isKnownLive)
-      if (pastHold >= 2) for (const one of write.generations) one.isPastHold = true
+      isForced ||= isPastHold && write.expiredOn.size >= 2
+      write.mayBeCollected ||= isForced || (isExpired && !isKnownLive)
+      this.mayBeForced ||= isForced
+      if (isForced) for (const one of write.generations) one.isPastHold = true
     }
     for (const generation of this.#generations) {
       const ttls = this.#ttls.filter((ttl) => !ttl.mayBeGone && ttl.maybeFor.has(generation))
@@ -165,7 +189,10 @@ export class KeyOracle {
         return emptySince.has(name) && (isPastHold || now - emptySince.get(name)! >= hold)
       })
       for (const ttl of ttls) {
-        ttl.mayBeGone = quorum.filter(({ known }) => mayKnow(known, ttl.stamp)).length >= 2
+        const knows = ({ known }: Member): boolean => mayKnow(known, ttl.stamp)
+        ttl.mayBeGone =
+          quorum.filter(knows).length >= 2 ||
+          members.some((one) => one.mayForce && emptySince.has(one.name) && knows(one))
       }
     }
   }
@@ -225,12 +252,10 @@ export class KeyOracle {
       if (!mayKnow(known, write.stamp)) ban = ['invented', 'which cannot have arrived']
       else if (remover !== undefined) ban = ['returned', `which ${remover.label} removed`]
       else if (latest <= wall) ban = ['outlived', `which expired at ${timeText(latest)}`]
-      const mustBeLive =
-        surelyKnows(known, write.stamp) &&
-        write.mayBeRemovedBy.length === 0 &&
-        !write.mayBeCollected &&
-        earliest > wall
-      return { write, earliest, latest, mustBeLive, ban }
+      const isKept = surelyKnows(known, write.stamp) && write.mayBeRemovedBy.length === 0
+      const mustBeLive = isKept && !write.mayBeCollected && earliest > wall
+      const isExtended = isKept && write.mayBeCollected && extendedUntil(write, known) > wall
+      return { write, earliest, latest, mustBeLive, isExtended, ban }
     })
   }
 
@@ -246,7 +271,8 @@ export class KeyOracle {
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
     }
     const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
-    for (const one of live) {
+    for (const one of verdicts) {
+      if (!one.mustBeLive && (!one.isExtended || this.isExcused)) continue
       const { type, cell, isIncrement, value, label } = one.write
       if (view.type !== undefined && hides(view.type, type)) continue
       // Of concurrent strings one is shown, and one add of a member is as good as another.
@@ -254,7 +280,8 @@ export class KeyOracle {
         ? shown.includes(one)
         : (value === 0n && view.cells.has(cell)) ||
           shown.some(({ write }) => write.cell === cell && !write.isIncrement)
-      check(isThere && type === view.type, 'lost', () => `${at()}, without ${label}`)
+      const property = one.mustBeLive ? 'lost' : 'lost without an alarm'
+      check(isThere && type === view.type, property, () => `${at()}, without ${label}`)
     }
     if (view.type === 'list') this.#order.read([...view.cells.keys()], at)
     for (const { write } of view.type === 'zset' ? shown : []) {
@@ -367,6 +394,17 @@ function earliestOf({ generations, ttls }: Write, known: Known): number {
     earliest = Math.max(earliest, least)
   }
   return earliest
+}
+
+/** By the TTLs whose writers saw the write. One that only joined a generation is lost without an alarm. */
+function extendedUntil({ stamp, ttls }: Write, known: Known): number {
+  let until = 0
+  for (const { ttl, isSure } of ttls) {
+    if (!isSure || !surelyKnows(known, ttl.stamp) || !surelyKnows(ttl.stamp.knew, stamp)) continue
+    const later = ttls.filter((one) => mayKnow(one.ttl.stamp.knew, ttl.stamp))
+    until = Math.max(until, Math.min(ttl.deadline, ...later.map((one) => one.ttl.deadline)))
+  }
+  return until
 }
 
 function latestOf({ generations, ttls }: Write, known: Known): number {

@@ -2,7 +2,7 @@
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
-import type { CoreSettings } from '../../../src/core/settings.ts'
+import type { CoreSettings, EngineOptions } from '../../../src/core/settings.ts'
 import { Arguments } from '../../../src/redis/commands/arguments.ts'
 import { committedView, transactionView } from '../../../src/redis/db/read-view.ts'
 import type { IndexedView } from '../../../src/redis/db/read-view.ts'
@@ -27,6 +27,9 @@ export interface FleetShape {
   hold: number
   /** The nodes begin with `formatMax: 1`. */
   isOld?: boolean
+  /** Further settings of `expiry`, and further options for each start of a node. */
+  expiry?: Partial<CoreSettings['expiry']>
+  options?: (node: SimNode) => Partial<EngineOptions>
 }
 
 /** One command, with its key as the same transaction read it before and after. */
@@ -43,8 +46,8 @@ export const SKEW_MS = 3_000
 export const PURGE_INTERVAL_MS = 10_000
 const AGREE_MS = 10 * 60_000
 
-function settingsOf({ hold }: FleetShape): CoreSettings {
-  const expiry = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold }
+function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
+  const expiry = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold, ...more }
   return { ...SETTINGS, repair: { ...SETTINGS.repair, interval: 30_000 }, expiry }
 }
 
@@ -65,6 +68,7 @@ export class RedisFleet extends Fleet {
       engine: (node) => ({
         members: lists.open(node, this.now(node)),
         formatMax: shape.isOld !== true || upgraded.has(node.index) ? 2 : 1,
+        ...shape.options?.(node),
       }),
     })
     this.lists = lists

@@ -17,6 +17,8 @@ const HOLD = { hold: 15_000 }
 /** A key that expires and is collected, so that all members have been in one round. */
 const ROUND = '0: SET warm * PX 1000 | pass 40000'
 
+const EXTENDED_BY_1 = '0: SET k 1 PX 5000 | pass 500 | split 1 | 1: PERSIST k'
+
 export const STORIES: readonly Story[] = [
   {
     name: 'a logout beside a request that extends the session',
@@ -60,8 +62,8 @@ export const STORIES: readonly Story[] = [
   },
   {
     name: 'a member that was linked since the fence can know new generations',
-    nodes: 2,
-    steps: `split 0 | ${ROUND} | 0: SET k 1 PX 9000 | pass 100 | heal | pass 2500 | split 0 | 1: PERSIST k | pass 60000 | heal | expect k 1`,
+    nodes: 3,
+    steps: `split 2 | ${ROUND} | 0: SET k 1 PX 9000 | pass 100 | heal | pass 2500 | split 2 | 2: PERSIST k | pass 60000 | heal | expect k 1`,
   },
   {
     name: 'a fast clock deletes nothing',
@@ -189,6 +191,93 @@ export const STORIES: readonly Story[] = [
     nodes: 2,
     steps:
       '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
+  },
+  {
+    name: 'members that are online in turn confirm in turn, however briefly they stay',
+    nodes: 4,
+    isStar: true,
+    steps:
+      '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 4000 | only 0 | pass 11000 | only 0 2 | pass 4000 | only 0 | pass 11000 | only 0 3 | pass 4000 | freed 0',
+  },
+  {
+    name: 'a quorum confirms in turn',
+    nodes: 5,
+    ...HOLD,
+    steps:
+      '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 15000 | only 0 2 | pass 15000 | freed 0',
+  },
+  {
+    name: 'a confirmation does not cover a TTL that was shortened without its member',
+    nodes: 3,
+    steps:
+      '0: SET k 1 PX 600000; SET warm 1 PX 1000 | pass 500 | only 0 | 1: PEXPIRE k 2000 | pass 15000 | only 0 2 | pass 5000 | only 0 | pass 15000 | only 0 1 | pass 5000 | 2: PERSIST k | pass 100 | heal | expect k 1',
+  },
+  {
+    name: 'a confirmation does not cover what expires after it',
+    nodes: 3,
+    steps:
+      '0: SET k 1 PX 40000; SET warm 1 PX 1000 | pass 500 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | 2: PERSIST k | pass 30000 | only 0 1 | pass 5000 | heal | expect k 1',
+  },
+  {
+    name: 'a fast clock confirms no more than that of the collector',
+    nodes: 3,
+    steps:
+      '0: SET k 1 PX 60000; SET warm 1 PX 1000 | pass 500 | clock 2 3600000 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | clock 2 0 | 2: PERSIST k | pass 60000 | only 0 1 | pass 5000 | heal | expect k 1',
+  },
+  {
+    name: 'a member that expects somebody else does not confirm for all',
+    nodes: 3,
+    steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 | pass 60000 | heal | expect k 1`,
+  },
+  {
+    name: 'a member that goes may have handed its extension to one that has confirmed',
+    nodes: 3,
+    steps: `${EXTENDED_BY_1} | only 0 | pass 15000 | only 0 2 | pass 5000 | only 1 2 | pass 5000 | leave 1 | pass 3000 | forget 1 | pass 60000 | heal | expect k 1`,
+  },
+  {
+    name: 'a forgotten member reports the extension that it loses',
+    nodes: 3,
+    steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 2 | pass 60000 | heal | expect k nil`,
+  },
+  {
+    name: 'a member that only holds an extension reports its loss',
+    nodes: 5,
+    ...HOLD,
+    steps:
+      '0: SET k 1 PX 5000 | pass 500 | split 3 4 | 4: PERSIST k | pass 500 | leave 4 | pass 60000 | heal | expect k nil',
+  },
+  {
+    name: 'the mark outlasts a restart',
+    nodes: 3,
+    ...HOLD,
+    steps: `${EXTENDED_BY_1} | pass 60000 | crash 0 | crash 2 | start 0 | start 2 | heal | expect k nil`,
+  },
+  {
+    name: 'an extension that gossip removes is reported',
+    seed: 6,
+    nodes: 2,
+    steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | delay 3000 | heal | pass 1000 | room 0 800 | 0: SET other 1 | pass 20000`,
+  },
+  {
+    name: 'a full daemon that has restarted alone evicts its own expired key, and the loss is reported',
+    nodes: 2,
+    steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | room 0 800 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k nil`,
+  },
+  {
+    name: 'a full daemon does not evict what another one has created',
+    nodes: 2,
+    steps:
+      '1: SET k 1 PX 5000 | pass 500 | split 1 | 1: PERSIST k | pass 6000 | room 0 800 | 0: SET other 1 | pass 6000 | room 0 0 | heal | expect k 1',
+  },
+  {
+    name: 'a full daemon evicts what it has written last',
+    nodes: 2,
+    steps: `${EXTENDED_BY_1} | 0: SET reading 1 PX 6000 | pass 100 | crash 0 | pass 7000 | start 0 | room 0 1500 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k 1`,
+  },
+  {
+    name: 'a full daemon deletes a counter',
+    nodes: 1,
+    steps: '0: INCRBY k 1 | pass 100 | memory 1 | 0: DEL k | pass 100 | expect k nil',
   },
   {
     name: 'DBSIZE follows when a plain string goes, and its expired sibling stays',

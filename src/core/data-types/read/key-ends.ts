@@ -1,9 +1,9 @@
 /** When keys stop being visible, for `cells/key-counts.ts`. */
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellsAfter } from '../cells/cell-items.ts'
-import { viewOf } from '../cells/map-view.ts'
+import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
+import { PART_TAGS } from '../table.ts'
 import { expiryOf, isTombstone, kindOf } from './reading.ts'
 
 /** After a commit and after loading. */
@@ -47,8 +47,11 @@ function lastCellExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER
   if (view.committed.generations.withCells(key).some(({ cells }) => cells!.old > cells!.timed))
     return NEVER
+  const cells = PART_TAGS.flatMap((tag) => [
+    ...cellsWith(view, { key, tag, after: undefined }, () => true),
+  ])
   let last = 0
-  for (const name of cellsAfter(view, key, undefined)) {
+  for (const name of [key, ...cells]) {
     for (const item of view.siblings(name)) {
       if (!isTombstone(item)) last = Math.max(last, item.expiry || NEVER)
     }

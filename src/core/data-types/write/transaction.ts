@@ -35,6 +35,7 @@ import type { Emptiness, MapView } from '../cells/map-view.ts'
 import { COLLECTIONS, PART_TAGS } from '../table.ts'
 import type { Collection } from '../table.ts'
 import { SHORT_STEP_WORK, workOf } from './step-work.ts'
+import { isTombstone } from '../counter/item-counts.ts'
 import { peerOf } from '../counter/shards.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -132,6 +133,8 @@ export class WriteTransaction implements MapView {
   readonly latest: number
   readonly format: Format
   readonly empty: Emptiness = {}
+  /** Its deletes are those of garbage collection (E17). */
+  isCollecting = false
   /** Of `putPart`. */
   latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost
@@ -447,10 +450,12 @@ export class WriteTransaction implements MapView {
         const one = gone[at]!
         if (item === undefined) change.log(dot, one)
         change.remove(one)
-        change.removedLocally.add(one)
+        change.removers.set(one, 'command')
         removed.push(supersedes[at]!)
       }
-      deltas.push({ dot, item, supersedes, announcedBytes: 0 })
+      const delta: Delta = { dot, item, supersedes, announcedBytes: 0 }
+      if (this.isCollecting) delta.isCollected = true
+      deltas.push(delta)
     }
     writer.head = this.#head
     this.#counted?.forEach((counter, name) => rememberCount(writer, name, counter))
@@ -476,8 +481,10 @@ export class WriteTransaction implements MapView {
   growthSince(mark: number): number {
     let bytes = 0
     for (const { item, gone } of this.#steps.slice(mark)) {
-      if (item !== undefined && item.kind !== KIND_RECORD) bytes += sizeOf(item)
-      for (const one of gone) bytes -= sizeOf(one)
+      let growth = item === undefined || item.kind === KIND_RECORD ? 0 : sizeOf(item)
+      for (const one of gone) growth -= sizeOf(one)
+      // A tombstone can be larger than the counts that it replaces, and a delete is never refused.
+      bytes += item !== undefined && isTombstone(item) ? Math.min(0, growth) : growth
     }
     return bytes
   }

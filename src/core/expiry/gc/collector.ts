@@ -2,27 +2,29 @@
  * Garbage collection: when a round runs (`round.ts`), who must take part, and what follows from it (`verdict.ts`).
  *
  * Expired values are hidden at once, so none of this changes what clients read. Any member can collect. The one that did so last
- * goes first, and the others wait longer.
+ * goes first, and the others wait longer. It remembers who took part (`confirmations.ts`), so members can do that in turn.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { fromBinary, sameBytes, toBinary } from '../../dots/bytes.ts'
+import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
-import type { CoreEffect } from '../../events.ts'
-import type { Command } from '../../data-types/write/transaction.ts'
 import { creatorOf } from '../generation.ts'
 import type { Garbage } from '../generation-index.ts'
 import type { Change } from '../../map/change.ts'
 import type { RoundHistory } from '../../map/records/record-layout.ts'
-import type { Replica } from '../../map/replica.ts'
+import { boundAt } from '../../map/replica.ts'
 import type { Peer } from '../../peers/peer.ts'
 import type { ClockMonitor } from '../../self/clock.ts'
-import type { EngineOptions } from '../../settings.ts'
-import type { LinkBodies, LinkMessage } from '../../wire/link.ts'
+import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
+import { Confirmations, covers } from './confirmations.ts'
 import { deleting } from './deleting.ts'
 import { Fence } from './fence.ts'
 import { LostExtensions } from './lost-extensions.ts'
+import { Mark } from './mark.ts'
+import { MemberWatcher } from './member-changes.ts'
+import { Relief } from './relief.ts'
+import type { Reach, ReliefHost } from './relief.ts'
 import { ROUND_ID_BYTES, Rounds } from './round.ts'
 import type { RoundsHost } from './round.ts'
 import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks } from './verdict.ts'
@@ -31,40 +33,26 @@ import type { Attendance, Candidate } from './verdict.ts'
 /** The shortest pause between two rounds, with peers and without. */
 const PAUSE_MS = 1_000
 const PAUSE_ALONE_MS = 50
-/** How long writes wait for a round before they are refused for lack of memory (E11). */
-const WRITES_WAIT_MS = 5_000
 /** A map this near to its limit counts as full. */
 const FULL_SHARE = 0.95
 /** A key with this many items under its own name, or expired members, slows its commands down. */
 const HOT_KEY_ITEMS = 8
 const HOT_KEY_CELLS = 1_000
-/** For how long a returning member looks for lost extensions, at most. */
-const CATCH_UP_MS = 10 * 60_000
 /** Of the fence around a daemon without links, which needs no round. */
 const NO_ROUND = '\0'.repeat(ROUND_ID_BYTES)
 
-export interface CollectorHost extends Pick<
-  RoundsHost,
-  'peers' | 'proofs' | 'now' | 'submit' | 'send'
-> {
-  options: EngineOptions
-  replica: Replica
+export interface CollectorHost
+  extends ReliefHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
   clock: ClockMonitor
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
   isComplete(): boolean
-  /** `done` gets undefined if the command was refused. */
-  write(command: Command<number>, done: (count: number | undefined) => void): void
-  /** Writes that waited for memory may resume. */
-  release(): void
   /** Asks for a commit, which stores the history. */
   store(): void
 }
 
 export interface GarbageState extends Garbage {
-  /** Members that cannot be reached, or did not take part in the latest round here. Empty while there is no garbage. */
+  /** Absent members that have not confirmed the oldest garbage. Empty while there is none. */
   waitsFor: { peer: string; name: string }[]
 }
 
@@ -74,19 +62,25 @@ export class Collector {
   readonly #rounds: Rounds
   readonly #fence: Fence
   readonly #lost: LostExtensions
+  readonly #mark: Mark
+  readonly #relief: Relief
+  readonly #confirmations = new Confirmations()
+  readonly #members: MemberWatcher | undefined
   #isRunning = false
   /** Another daemon has begun a round during this one. */
   #isCrossed = false
-  /** Monotonic times: of the next check, if anything expires; and before which no round may be hurried. */
+  /** Monotonic times: of the next check, if anything expires; before which no round begins; and before which only writes hurry one. */
   #turnAt: number | undefined
+  #restsUntil = -Infinity
   #hurryAt = -Infinity
   #isHurried = false
-  #writesWaitUntil: number | undefined
+  /** Monotonic times: of the round for a member that has returned, and of the latest such round. */
+  #welcomeAt = Infinity
+  #welcomedAt = -Infinity
   /** What the latest round left, and the member list that it saw. */
   #leftBytes = 0
   #revision = -1
   #absent: ReadonlySet<string> = new Set()
-  #forcedIn = ''
   /** The latest own dot when the clock last jumped. */
   #steady: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
 
@@ -94,14 +88,20 @@ export class Collector {
     const { options, replica } = host
     this.#host = host
     this.history = history
+    // The backup may lack an extension that this daemon made afterwards (E17).
+    history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.waitsFor = () =>
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
     this.#fence = new Fence(options.peerId, NO_ROUND)
-    this.#lost = new LostExtensions({ ...host, peer: toBinary(options.peerHash) })
+    this.#lost = new LostExtensions(host)
+    this.#mark = new Mark({ ...host, store: () => this.#store() }, history)
+    this.#relief = new Relief(host, this.#mark)
+    this.#members = options.members && new MemberWatcher(options.members)
     this.#rounds = new Rounds({
       ...host,
       self: () => this.#self(),
       leavesOut: () => replica.memory.leavesOut,
+      idleMs: (peer) => this.#idleMs([peer]),
       asked: () => this.#yield(),
       fenced: (round, members, since) => {
         if (members.includes(options.peerId)) this.#fence.set(round, members, since, host.lastDot())
@@ -110,12 +110,17 @@ export class Collector {
   }
 
   state(wall: number): GarbageState {
-    const garbage = this.#host.replica.generations.garbage(wall)
-    const expected = garbage.items === 0 ? [] : (this.#host.options.members?.expected() ?? [])
-    const absent = expected.filter(
-      ({ isReachable, record }) => !isReachable || this.#absent.has(record.peer),
-    )
-    return { ...garbage, waitsFor: absent.map(({ record: { peer, name } }) => ({ peer, name })) }
+    const { generations } = this.#host.replica
+    const oldest = generations.allGarbage(wall).next().value
+    const waitsFor = []
+    for (const { isReachable, record } of this.#host.options.members?.expected() ?? []) {
+      const { peer, name } = record
+      if (oldest === undefined || (isReachable && !this.#absent.has(peer))) continue
+      const confirmation = this.#confirmations.of(peer)
+      if (confirmation?.isExact !== true || !covers(confirmation, oldest))
+        waitsFor.push({ peer, name })
+    }
+    return { ...generations.garbage(wall), waitsFor }
   }
 
   // Links.
@@ -126,8 +131,8 @@ export class Collector {
 
   /** A peer has said hello. */
   linked(peer: Peer): void {
-    if (!this.history.hadFleet) this.#remember({ hadFleet: true })
-    if (peer.formatMax > 1 && this.history.quorumNumber > 0) this.#sendHistory(peer)
+    this.#setHadFleet(true)
+    this.#mark.tell(peer)
   }
 
   linkLost(peer: Peer): void {
@@ -143,40 +148,19 @@ export class Collector {
     if (type === 'roundAsk') return this.#rounds.onAsk(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.onReport(peer, body)
     else if (type === 'roundFence') this.#rounds.fence(toBinary(body.round), body.members, peer)
-    else if (type === 'roundHistory') return this.#onHistory(peer, body) ? 'done' : 'malformed'
-    else return 'unknown'
+    else if (type !== 'roundHistory') return 'unknown'
+    else if (Number.isSafeInteger(body.forcedAt)) this.#mark.merge(body.forcedAt, peer)
+    else return 'malformed'
     return 'done'
   }
 
-  #onHistory(from: Peer, wire: LinkBodies['roundHistory']): boolean {
-    const { quorumNumber, quorumSize, forcedAt } = wire
-    if (![quorumNumber + 1, forcedAt].every(Number.isSafeInteger)) return false
-    const own = this.history
-    const isLater = (quorumNumber - own.quorumNumber || quorumSize - own.quorumSize) > 0
-    if (isLater) this.#remember({ quorumNumber, quorumSize })
-    const isForced = forcedAt > own.forcedAt
-    if (isForced) {
-      own.forcedAt = forcedAt
-      this.#forcedIn = toBinary(wire.forcedIn.subarray(0, ROUND_ID_BYTES))
-      const by = this.#host.now().mono + CATCH_UP_MS
-      if (!this.#rounds.knows(this.#forcedIn)) this.#host.proofs.want(from, by, this.#lost.watch())
-    }
-    if (isLater || isForced) this.#spreadHistory(from)
-    return true
+  #setHadFleet(hadFleet: boolean): void {
+    if (this.history.hadFleet === hadFleet) return
+    this.history.hadFleet = hadFleet
+    this.#store()
   }
 
-  #spreadHistory(except?: Peer): void {
-    for (const peer of this.#host.peers.values()) {
-      if (peer !== except && peer.hello !== undefined) this.#sendHistory(peer)
-    }
-  }
-
-  #sendHistory(peer: Peer): void {
-    this.#host.send(peer, 'roundHistory', { ...this.history, forcedIn: fromBinary(this.#forcedIn) })
-  }
-
-  #remember(fields: Partial<RoundHistory>): void {
-    Object.assign(this.history, fields)
+  #store(): void {
     if (this.#host.replica.format > 1) this.#host.store()
   }
 
@@ -184,7 +168,7 @@ export class Collector {
 
   /** Before a change is applied. */
   committing(change: Change): void {
-    this.#lost.check(change)
+    this.#lost.check(change, this.#mark.ms)
   }
 
   /** After it. Garbage that grows fast, or slows a key down, does not wait for the interval. */
@@ -218,25 +202,25 @@ export class Collector {
     )
   }
 
-  /** Whether a write of this size should wait, because it would be refused and a round may make room (E11). */
+  /** Whether a write of this size should wait for memory (E11). */
   holdsWrite(bytes: number): boolean {
-    const { replica } = this.#host
-    const { mono, wall } = this.#host.now()
-    if (replica.bytes + bytes <= replica.memory.capacity) return false
-    if (this.#hurryAt > mono + PAUSE_MS || replica.generations.garbage(wall).items === 0)
-      return false
-    this.#writesWaitUntil ??= mono + WRITES_WAIT_MS
-    this.#isHurried = true
-    return true
+    const waits = this.#relief.holds(bytes)
+    this.#isHurried ||= waits
+    return waits
   }
 
   deadline(): number {
-    const next = Math.min(this.#turnAt ?? Infinity, this.#isHurried ? this.#hurryAt : Infinity)
+    const next = Math.min(this.#turnAt ?? Infinity, this.#hurriedAt(), this.#welcomeAt)
     return Math.min(
       this.#isRunning ? Infinity : next,
-      this.#writesWaitUntil ?? Infinity,
+      this.#relief.deadline(),
       this.#rounds.deadline(),
     )
+  }
+
+  #hurriedAt(): number {
+    if (!this.#isHurried) return Infinity
+    return this.#relief.isWaiting ? this.#restsUntil : this.#hurryAt
   }
 
   /** After every event. */
@@ -246,36 +230,72 @@ export class Collector {
     this.#rounds.tick()
     if (clock.jumps !== this.#steady.jumps)
       this.#steady = { jumps: clock.jumps, last: this.#host.lastDot() }
-    if (mono >= (this.#writesWaitUntil ?? Infinity)) this.#release()
+    this.#followMembers()
+    if (mono >= this.#relief.deadline()) this.#relieve()
     if (this.#isRunning) return
     const interval = options.settings.expiry.purgeInterval
     if (!replica.generations.expires) {
       this.#turnAt = undefined
+      this.#welcomeAt = Infinity
       this.#isHurried = false
-      return this.#release()
+      return this.#relieve()
     }
-    if (this.#turnAt === undefined) {
-      // The first keys with a TTL need a fence soon, if members are absent.
-      const isAbsent = options.members?.expected().some(({ isReachable }) => !isReachable) === true
-      this.#turnAt =
-        mono +
-        (isAbsent ? Math.min(interval, PAUSE_MS) : interval) * (0.5 + options.random.float() / 2)
+    // The first keys with a TTL need a fence soon, if members are absent.
+    this.#turnAt ??=
+      mono +
+      (this.#isAnybodyAway() ? Math.min(interval, PAUSE_MS) : interval) *
+        (0.5 + options.random.float() / 2)
+    const isTurn = mono >= Math.min(this.#turnAt, this.#hurriedAt())
+    if (!isTurn && mono < this.#welcomeAt) return
+    if (this.#welcomeAt < Infinity && mono >= this.#welcomeAt) {
+      this.#welcomeAt = Infinity
+      this.#welcomedAt = mono
     }
-    const isHurried = this.#isHurried && mono >= this.#hurryAt
-    if (!isHurried && mono < this.#turnAt) return
     this.#isHurried = false
     this.#turnAt = mono + interval
-    // A change of the members needs a new fence or quorum before there is garbage.
+    // A change of the members needs a new fence before there is garbage.
     const isDue =
       replica.generations.garbage(wall).items > 0 || this.#revision !== options.members?.revision
-    if (isDue && options.members !== undefined && this.#host.isComplete()) this.#begin()
-    else this.#release()
+    if (isDue && options.members !== undefined && this.#host.isComplete()) this.#begin(!isTurn)
+    else this.#relieve()
   }
 
-  #release(): void {
-    if (this.#writesWaitUntil === undefined) return
-    this.#writesWaitUntil = undefined
-    this.#host.release()
+  #followMembers(): void {
+    const changes = this.#members?.changes()
+    if (changes === undefined) return
+    const { replica, options, peers } = this.#host
+    const { mono, wall } = this.#host.now()
+    if (changes.hasLost) this.#confirmations.memberGone()
+    if (changes.hasForgotten && replica.format > 1) {
+      // A writer with a fast clock may have dated a value after now.
+      const held = replica.rank(boundAt(1, 0))
+      this.#mark.raise(Math.max(wall, held === 0 ? 0 : replica.atRank(held - 1)!.ms))
+    }
+    if (changes.returned.length === 0 || options.metered === true) return
+    if (replica.generations.garbage(wall).items === 0) return
+    // Whoever collects now may go offline with its confirmations. So each daemon that others come to gets its own (E6).
+    const isVisited =
+      changes.returned.some((peer) => peers.has(peer)) ||
+      [...peers.values()].some(({ dialled }) => !dialled)
+    if (!isVisited || this.#welcomeAt < Infinity) return
+    const soon = mono + PAUSE_MS * (0.5 + options.random.float())
+    this.#welcomeAt = Math.max(soon, this.#welcomedAt + options.settings.expiry.purgeInterval)
+  }
+
+  #isAnybodyAway(): boolean {
+    return this.#host.options.members?.expected().some(({ isReachable }) => !isReachable) === true
+  }
+
+  /** Writes that wait get no round, or have waited long enough for one. */
+  #relieve(): void {
+    if (this.#relief.isWaiting) this.#relief.finish(this.#reach(), 0)
+  }
+
+  #reach(): Reach {
+    const { clock, peers, options } = this.#host
+    // Peers that have another time are a better guess than this clock.
+    if (peers.size > 0 && clock.state(this.#host.now()).doubt) return 'none'
+    return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
 
   /** Another daemon collects. This one takes over if that stops. */
@@ -285,16 +305,17 @@ export class Collector {
     const interval = Math.max(options.settings.expiry.purgeInterval, this.#idleMs())
     this.#turnAt = mono + interval * (2 + options.random.float())
     this.#isCrossed ||= this.#isRunning
-    this.#hurryAt = mono + PAUSE_MS
+    this.#restsUntil = this.#hurryAt = mono + PAUSE_MS
+    if (!this.#isAnybodyAway()) this.#welcomeAt = Infinity
     this.#leftBytes = replica.generations.garbage(wall).bytes
     this.#revision = options.members?.revision ?? -1
     this.#absent = new Set()
   }
 
   /** Daemons on metered links are not asked more often than they compare. */
-  #idleMs(): number {
+  #idleMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
     const { metered, settings } = this.#host.options
-    const ofPeers = Array.from(this.#host.peers.values(), ({ idleMs }) => idleMs)
+    const ofPeers = Array.from(peers, ({ idleMs }) => idleMs)
     return Math.max(metered === true ? settings.repair.interval : 0, ...ofPeers)
   }
 
@@ -303,13 +324,11 @@ export class Collector {
   #self(): Participant {
     const { options, replica } = this.#host
     const { capacity, leavesOut } = replica.memory
-    const isFull =
-      leavesOut || this.#writesWaitUntil !== undefined || replica.bytes >= FULL_SHARE * capacity
-    const expected = options.members?.expected().map(({ record }) => record.peer) ?? []
+    const isFull = leavesOut || this.#relief.isWaiting || replica.bytes >= FULL_SHARE * capacity
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#host.now().wall)),
-      members: this.#hashOf([options.peerId, ...expected, ...this.#host.peers.keys()]),
+      members: this.#hashOf(this.#memberIds()),
       ...this.#fence.report(this.#host.lastDot()?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
@@ -317,80 +336,94 @@ export class Collector {
     }
   }
 
-  #hashOf(peers: readonly string[]): Uint8Array<ArrayBuffer> {
-    const text = [...new Set(peers)].sort().join('\n')
+  /** Whose confirmations count, with this daemon. */
+  #memberIds(): Set<string> {
+    const { options, peers } = this.#host
+    const expected = options.members?.expected().map(({ record }) => record.peer) ?? []
+    return new Set([options.peerId, ...expected, ...peers.keys()])
+  }
+
+  #hashOf(peers: ReadonlySet<string>): Uint8Array<ArrayBuffer> {
+    const text = [...peers].sort().join('\n')
     return Uint8Array.from(this.#host.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
   }
 
-  #begin(): void {
+  #begin(sparesMetered: boolean): void {
     const { replica, options, clock } = this.#host
     const id = toBinary(options.random.bytes(ROUND_ID_BYTES))
     const { version } = replica.generations
     const { jumps } = clock
     this.#isRunning = true
     this.#revision = options.members?.revision ?? -1
-    this.#rounds.begin(id, (participants) => {
+    this.#rounds.begin(id, sparesMetered, (participants) => {
       const present = withFairClocks(participants, options.settings.expiry.skew)
       const idleMs = Math.max(0, ...participants.map((one) => one.idleMs))
-      if (present[0]?.peer !== options.peerId || clock.jumps !== jumps) return this.#end(0, idleMs)
-      const attendance = this.#attendance(id, present)
-      const { safe, forced } = verdictOn(
-        this.#candidates(version, attendance),
-        attendance,
-        options.settings.expiry,
-      )
-      if (forced.some(({ values }) => values > 0)) this.#noteForced(id)
-      if (safe.length + forced.length === 0) return this.#end(0, idleMs)
+      if (present[0]?.peer !== options.peerId || clock.jumps !== jumps)
+        return this.#end(0, idleMs, false)
+      const { attendance, isEveryone } = this.#attendance(present, version)
+      if (!isEveryone && fenceOf(present) === undefined)
+        this.#rounds.fence(
+          id,
+          present.map(({ peer }) => peer),
+        )
+      const candidates = this.#candidates(version, present, isEveryone)
+      const { safe, forced } = verdictOn(candidates, attendance, options.settings.expiry)
+      if (safe.length + forced.length === 0) return this.#end(0, idleMs, isEveryone)
+      this.#mark.cover(forced)
       this.#host.write(deleting([...safe, ...forced], version), (count) =>
-        this.#end(count ?? 0, idleMs),
+        this.#end(count ?? 0, idleMs, isEveryone),
       )
     })
   }
 
-  /** Also brings the quorum and the fence up to date. */
-  #attendance(round: string, present: readonly Participant[]): Attendance {
-    const list = this.#host.options.members!
-    const expected = list.expected().map(({ record }) => record.peer)
-    const peers = present.map(({ peer }) => peer)
-    const isHere = new Set(peers)
-    this.#absent = new Set(expected.filter((peer) => !isHere.has(peer)))
-    const all = this.#hashOf(peers)
-    const isListed = present.every(({ members }) => sameBytes(members, all))
-    const isAlone = isListed && present.length === 1
-    // Members that have left, or were forgotten by an operator, stay in the list. Those that only fell silent do not.
-    if (isAlone && this.history.hadFleet && list.size > 1) this.#remember({ hadFleet: false })
-    // A restored backup, or a daemon that has forgotten its members, must not take itself for the whole fleet.
-    const hasLostFleet =
-      isAlone && list.size === 1 && (this.history.hadFleet || this.#host.options.hasPeers)
-    const isEveryone = isListed && !hasLostFleet
-    const { quorumNumber, quorumSize } = this.history
-    const isMajority =
-      present.length > 1 && 2 * present.length > (quorumSize || expected.length + 1)
-    if ((isEveryone || isMajority) && present.length !== quorumSize) {
-      this.#remember({ quorumNumber: quorumNumber + 1, quorumSize: present.length })
-      this.#spreadHistory()
+  /** Notes the confirmations of a round that began at `version`. */
+  #attendance(
+    present: readonly Participant[],
+    version: number,
+  ): { attendance: Attendance; isEveryone: boolean } {
+    this.#followMembers()
+    const ids = this.#memberIds()
+    const hash = this.#hashOf(ids)
+    for (const { peer, clock, members } of present) {
+      // A fast clock may be corrected later, and show the key again (E16).
+      const earlier = Math.min(clock, present[0]!.clock)
+      this.#confirmations.add(peer, { version, clock: earlier, isExact: sameBytes(members, hash) })
     }
-    if (!isEveryone && fenceOf(present) === undefined) this.#rounds.fence(round, peers)
-    return { present, isEveryone, isQuorum: isMajority || (hasLostFleet && present[0]!.isFull) }
+    const isHere = new Set(present.map(({ peer }) => peer))
+    this.#absent = new Set([...ids].filter((peer) => !isHere.has(peer)))
+    const members = ids.size === 1 && this.#hasLostFleet() ? Infinity : ids.size
+    const isEveryone =
+      members === isHere.size && present.every((one) => sameBytes(one.members, hash))
+    return {
+      attendance: { present, confirmations: this.#confirmations.among(ids), members },
+      isEveryone,
+    }
+  }
+
+  /** A daemon that expects nobody is not the whole fleet if it is a restored backup, or if the others only fell silent. */
+  #hasLostFleet(): boolean {
+    const { members, hasPeers } = this.#host.options
+    const others = [...members!.entries()].filter((entry) => entry !== members!.self)
+    const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
+    if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
+    this.#setHadFleet(false)
+    return false
   }
 
   /** Garbage that has not changed since the round began. */
-  #candidates(version: number, { present, isEveryone }: Attendance): Candidate[] {
+  #candidates(version: number, present: readonly Participant[], isEveryone: boolean): Candidate[] {
     const { replica, clock } = this.#host
     const now = this.#host.now()
     const candidates: Candidate[] = []
     // Nobody can compare the clock. But TTLs that were set since it last jumped have really elapsed.
     const doubts =
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
-    for (const generation of replica.generations.endingAfter(-Infinity)) {
-      if (generation.deadline > now.wall) break
-      if (doubts && !this.#isSinceJump(creatorOf(generation.id))) continue
-      if (generation.changedAt <= version)
-        candidates.push({ generation, since: generation.deadline })
-    }
-    for (const generation of replica.generations.empty()) {
-      const [latest] = replica.findSiblings(generation.name)
-      if (generation.changedAt <= version) candidates.push({ generation, since: latest!.ms })
+    for (const generation of replica.generations.allGarbage(now.wall)) {
+      const { id, name, values, deadline, changedAt } = generation
+      if (changedAt > version) continue
+      if (values === 0) candidates.push({ generation, since: replica.findSiblings(name)[0]!.ms })
+      else if (!doubts || this.#isSinceJump(creatorOf(id)))
+        candidates.push({ generation, since: deadline })
     }
     return candidates
   }
@@ -402,13 +435,7 @@ export class Collector {
     )
   }
 
-  #noteForced(round: string): void {
-    this.history.forcedAt = Math.max(this.history.forcedAt + 1, Math.floor(this.#host.now().wall))
-    this.#forcedIn = round
-    this.#spreadHistory()
-  }
-
-  #end(deleted: number, idleMs: number): void {
+  #end(deleted: number, idleMs: number, isEveryone: boolean): void {
     const { options, replica, peers } = this.#host
     const { mono, wall } = this.#host.now()
     const { purgeInterval } = options.settings.expiry
@@ -422,9 +449,12 @@ export class Collector {
     this.#turnAt = mono + Math.max(purgeInterval, idleMs) * (1 + delay)
     // What one round could not free, the next cannot either.
     const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
+    this.#restsUntil = mono + pauseMs
     this.#hurryAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
-    this.#release()
+    // What a round of all members has left, the next one frees.
+    if (this.#relief.isWaiting || peers.size > 0)
+      this.#relief.finish(isEveryone ? 'none' : this.#reach(), deleted)
   }
 }

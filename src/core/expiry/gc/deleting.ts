@@ -25,6 +25,7 @@ export function deleting(generations: readonly Generation[], version: number): C
   /** Of a generation that takes several commits. */
   let begun: { last: string; deadline: number } | undefined
   return (txn) => {
+    txn.isCollecting = true
     for (; at < generations.length; at++, begun = undefined) {
       const generation = generations[at]!
       const { key, name, deadline } = generation

@@ -1,8 +1,8 @@
 /**
- * The price of collecting without a member (E8): a TTL that only it had extended expires anyway. When it returns, it counts and
- * logs these keys.
+ * The price of collecting without a member: a TTL that the collector did not know to be extended expires anyway. A daemon that
+ * knows the extension counts and logs these keys (E17).
  *
- * Repair does not say why a value is gone. So a key that a client deleted elsewhere in the same time is among them.
+ * Anti-entropy does not say why a value is gone. So a key that a client deleted elsewhere can be among them.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -10,16 +10,14 @@ import { fromBinary } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'
 import { isRecordName } from '../../data-types/cells/cells.ts'
 import { isReplaced } from '../../data-types/write/replaced.ts'
-import { peerOf } from '../../data-types/counter/shards.ts'
 import type { Change } from '../../map/change.ts'
 
-/** Keys that one line of the log names, and that are remembered so that each counts once. */
+/** Keys that one line of the log names. */
 const NAMED_MAX = 20
-const REMEMBERED_MAX = 65_536
+/** Generations that are remembered, so that one whose removal takes several commits counts once. */
+const REMEMBERED_MAX = 1_024
 
 export interface LostExtensionsHost {
-  /** The part of an actor id that names this daemon. */
-  peer: string
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
 }
@@ -27,37 +25,28 @@ export interface LostExtensionsHost {
 export class LostExtensions {
   readonly #host: LostExtensionsHost
   readonly #counted = new Set<string>()
-  /** Peers that have collected without this daemon, and of which it does not have everything yet. */
-  #pending = 0
 
   constructor(host: LostExtensionsHost) {
     this.#host = host
   }
 
-  /** Returns what to call when this daemon has caught up with the peer. */
-  watch(): () => void {
-    this.#pending++
-    return () => {
-      if (--this.#pending === 0) this.#counted.clear()
-    }
-  }
-
   /** Before the change is applied. */
-  check(change: Change): void {
-    if (this.#pending === 0) return
+  check(change: Change, mark: number): void {
+    if (!change.hasKinds) return
     const keys = new Set<string>()
-    const local = change.removedLocally
     for (const item of change.removed) {
-      const generation = isRecordName(item.key) ? undefined : change.replica.generations.of(item)
-      if (generation === undefined || generation.deadline <= change.wall || local.has(item))
-        continue
-      const { key, name } = generation
-      if (this.#counted.has(key) || isReplaced(item, change.siblings(item.key))) continue
-      if (change.siblings(name).some(({ actor }) => peerOf(actor) === this.#host.peer))
-        keys.add(key)
+      const remover = change.removers.get(item)
+      const isSuspect = remover === undefined ? item.ms <= mark : remover === 'collector'
+      if (!isSuspect || isRecordName(item.key)) continue
+      const generation = change.replica.generations.of(item)
+      if (generation === undefined || generation.records === 0) continue
+      if (generation.deadline <= change.wall || this.#counted.has(generation.name)) continue
+      if (isReplaced(item, change.siblings(item.key))) continue
+      if (this.#counted.size >= REMEMBERED_MAX) this.#counted.clear()
+      this.#counted.add(generation.name)
+      keys.add(generation.key)
     }
     if (keys.size === 0) return
-    for (const key of keys) if (this.#counted.size < REMEMBERED_MAX) this.#counted.add(key)
     this.#host.count('extensionsLost', keys.size)
     const named = [...keys]
       .slice(0, NAMED_MAX)
@@ -66,7 +55,7 @@ export class LostExtensions {
       type: 'log',
       level: 'error',
       message:
-        'keys whose TTL this daemon had extended are gone: the others deleted expired keys while it was away (expiry.hold), or clients deleted these',
+        'keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired, or clients deleted them while this one was away',
       fields: { code: 'EXTENSION_LOST', count: keys.size, keys: named },
     })
   }

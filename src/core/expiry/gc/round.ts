@@ -1,7 +1,7 @@
 /**
  * A round of garbage collection asks the fleet before anything is deleted (E6). It is one echo over a spanning tree of the links:
  *
- * 1. Downwards, each daemon gets everything that its parent has. So it cannot extend a TTL that the collector knows to be replaced.
+ * 1. Downwards, each daemon gets everything that its parent has, removals too. So it cannot extend a TTL that the collector knows to be replaced.
  * 2. Upwards, each reads its clock, and then its parent gets everything that it has. So the collector knows every extension that a
  *    participant made before that time.
  *
@@ -38,6 +38,8 @@ export interface RoundsHost {
   self(): Participant
   /** Whether values of peers are skipped for lack of memory. */
   leavesOut(): boolean
+  /** How rarely the link with a peer is to be used, milliseconds; 0 unless it is metered. */
+  idleMs(peer: Peer): number
   /** Another daemon collects. */
   asked(): void
   /** The collector has set a fence in a round that reached this daemon at the monotonic time `since`. */
@@ -48,6 +50,8 @@ interface Round {
   id: string
   /** Absent at the collector. */
   parent: Peer | undefined
+  /** It leaves out metered links that were asked within their interval. */
+  sparesMetered: boolean
   /** Monotonic. */
   startedAt: number
   by: number
@@ -66,18 +70,16 @@ export class Rounds {
   readonly #rounds = new Map<string, Round>()
   /** Those that wait for reports. */
   readonly #open = new Set<Round>()
+  /** When a round last used each link, monotonic. */
+  readonly #usedAt = new WeakMap<Peer, number>()
 
   constructor(host: RoundsHost) {
     this.#host = host
   }
 
   /** `finish` gets the participants, this daemon first; none if the store has failed. */
-  begin(id: string, finish: Round['finish']): void {
-    this.#ask(this.#add(id, undefined, ROUND_MS, finish))
-  }
-
-  knows(id: string): boolean {
-    return this.#rounds.has(id)
+  begin(id: string, sparesMetered: boolean, finish: Round['finish']): void {
+    this.#ask(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
   }
 
   /** False if it is malformed. */
@@ -90,9 +92,11 @@ export class Rounds {
       report([])
       return true
     }
-    const round = this.#add(id, peer, Math.min(wire.withinMs, ROUND_MS), report)
+    const asked = { id, parent: peer, sparesMetered: wire.sparesMetered === true, finish: report }
+    const round = this.#add(asked, Math.min(wire.withinMs, ROUND_MS))
+    this.#usedAt.set(peer, round.startedAt)
     this.#host.asked()
-    this.#getItems(peer, round.reportsBy, (hasItems) => {
+    this.#getItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {
       if (hasItems) this.#ask(round)
       else report([])
     })
@@ -104,7 +108,7 @@ export class Rounds {
     if (round === undefined || !round.asked.delete(peer)) return
     if (wire.participants.length > 0) {
       round.proving++
-      this.#getItems(peer, round.by, (hasItems) => {
+      this.#getItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
         round.proving--
         if (hasItems) {
           round.children.push(peer)
@@ -148,19 +152,23 @@ export class Rounds {
     return deadline
   }
 
-  #getItems(peer: Peer, by: number, done: (hasItems: boolean) => void): void {
-    this.#host.proofs.want(peer, by, (outcome) => done(this.#hasItems(outcome)), {
-      itemsOnly: true,
-    })
+  /** Upwards, removals do not matter: a record that the collector still has only delays. */
+  #getItems(
+    peer: Peer,
+    by: number,
+    what: { itemsOnly: boolean },
+    done: (hasItems: boolean) => void,
+  ): void {
+    this.#host.proofs.want(peer, by, (outcome) => done(this.#hasItems(outcome)), what)
   }
 
-  /** Removals do not matter: a record that is still here only delays. A full daemon takes every record, too (E11). */
+  /** A full daemon lacks values, but takes every record (E11). */
   #hasItems(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.leavesOut()
     return outcome !== 'late' && outcome !== 'link-lost'
   }
 
-  #add(id: string, parent: Peer | undefined, withinMs: number, finish: Round['finish']): Round {
+  #add(fields: Pick<Round, 'id' | 'parent' | 'sparesMetered' | 'finish'>, withinMs: number): Round {
     const { mono } = this.#host.now()
     const times = {
       startedAt: mono,
@@ -168,27 +176,34 @@ export class Rounds {
       reportsBy: mono + withinMs * REPORTS_PART,
     }
     const round = {
-      id,
-      parent,
+      ...fields,
       ...times,
       asked: new Set<Peer>(),
       proving: 0,
       children: [],
       participants: [],
-      finish,
     }
-    this.#rounds.set(id, round)
+    this.#rounds.set(round.id, round)
     const [oldest] = this.#rounds.keys()
     if (this.#rounds.size > ROUNDS_MAX) this.#rounds.delete(oldest!)
     return round
   }
 
   #ask(round: Round): void {
-    const withinMs = Math.max(0, Math.floor((round.by - this.#host.now().mono) * CHILD_PART))
+    const { mono } = this.#host.now()
+    const { id, sparesMetered } = round
+    const withinMs = Math.max(0, Math.floor((round.by - mono) * CHILD_PART))
     for (const peer of this.#host.peers.values()) {
       if (peer === round.parent || peer.hello === undefined) continue
+      const restsUntil = (this.#usedAt.get(peer) ?? -Infinity) + this.#host.idleMs(peer)
+      if (sparesMetered && mono < restsUntil) continue
+      this.#usedAt.set(peer, mono)
       round.asked.add(peer)
-      this.#send(peer, 'roundAsk', { round: fromBinary(round.id), withinMs })
+      this.#send(peer, 'roundAsk', {
+        round: fromBinary(id),
+        withinMs,
+        ...(sparesMetered && { sparesMetered }),
+      })
     }
     this.#open.add(round)
     this.#goOn(round)

@@ -9,11 +9,13 @@ import type { Generation } from '../generation-index.ts'
 import { EXPIRY_HOLD_MS } from '../../settings.ts'
 import type { CoreSettings } from '../../settings.ts'
 import type { Participant } from '../../wire/messages.ts'
+import { covers } from './confirmations.ts'
+import type { Confirmation } from './confirmations.ts'
 
 /** If garbage that waits for absent members takes this share of what a map may take, it waits only briefly. */
 export const GARBAGE_SHARE = 0.1
 /** A full daemon is helped if a round frees this share. */
-const RELIEF_SHARE = 0.05
+export const RELIEF_SHARE = 0.05
 
 export interface Candidate {
   generation: Generation
@@ -24,9 +26,10 @@ export interface Candidate {
 export interface Attendance {
   /** Without those whose clocks are far behind. */
   present: readonly Participant[]
-  isEveryone: boolean
-  /** Whether they may collect without the others. */
-  isQuorum: boolean
+  /** The latest one of each member that has any, also from earlier rounds. */
+  confirmations: readonly Confirmation[]
+  /** How many members are expected, with this daemon. Infinity if it has lost sight of its fleet. */
+  members: number
 }
 
 /** A clock far behind the median would stop the collection for as long. */
@@ -51,23 +54,32 @@ export function fenceOf(present: readonly Participant[]): Map<string, number> | 
 /** `forced` are deleted although an absent member may have extended them. */
 export function verdictOn(
   candidates: readonly Candidate[],
-  { present, isEveryone, isQuorum }: Attendance,
+  { present, confirmations, members }: Attendance,
   { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
 ): { safe: Generation[]; forced: Generation[] } {
   const earliest = Math.min(...present.map(({ clock }) => clock))
   const fence = fenceOf(present)
   const safe: Generation[] = []
   const held: Candidate[] = []
+  let heldBytes = 0
   for (const candidate of candidates) {
     const { generation, since } = candidate
     if (generation.values > 0 && since > earliest) continue
-    if (isEveryone || isBehindFence(generation, fence)) safe.push(generation)
-    else held.push(candidate)
+    let [votes, exact] = [0, 0]
+    for (const confirmation of confirmations) {
+      if (!covers(confirmation, generation)) continue
+      votes++
+      if (confirmation.isExact) exact++
+    }
+    if (exact === members || isBehindFence(generation, fence)) safe.push(generation)
+    else {
+      heldBytes += generation.bytes
+      if (votes > 1 && 2 * votes > members) held.push(candidate)
+    }
   }
-  if (!isQuorum) return { safe, forced: [] }
   const capacity = Math.min(...present.map((one) => one.capacity))
   const isFull = present.some((one) => one.isFull) && bytesOf(safe) < RELIEF_SHARE * capacity
-  const isHeavy = bytesOf(held.map(({ generation }) => generation)) > GARBAGE_SHARE * capacity
+  const isHeavy = heldBytes > GARBAGE_SHARE * capacity
   const waitMs = isFull ? 0 : isHeavy ? Math.min(hold, skew + grace) : hold
   const due = held.filter(({ since }) => since + waitMs <= earliest)
   return { safe, forced: due.map(({ generation }) => generation) }

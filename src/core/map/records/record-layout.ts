@@ -52,17 +52,12 @@ const META_NUMBERS = [undefined, 13, 18]
 export interface RoundHistory {
   /** It has had a peer, and has not seen all other members leave. */
   hadFleet: boolean
-  /** Of the latest round that had a quorum or everyone; the number grows when the size changes. 0 before the first. */
-  quorumNumber: number
-  quorumSize: number
-  /** When a quorum last collected without some members, wall-clock milliseconds. */
+  /** The mark of `expiry/gc/mark.ts`. */
   forcedAt: number
 }
 
 export const NO_HISTORY: RoundHistory = {
   hadFleet: false,
-  quorumNumber: 0,
-  quorumSize: 0,
   forcedAt: 0,
 }
 
@@ -130,9 +125,8 @@ export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Ha
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    ...(more
-      ? [+more.isShared, +more.hadFleet, more.quorumNumber, more.quorumSize, more.forcedAt]
-      : []),
+    // The third and fourth are the number and size of a quorum in 0.3.0, which passes the mark on only with a number.
+    ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
   bytes.set(hash(numbers))
@@ -153,10 +147,7 @@ export function decodeMeta(bytes: Uint8Array, hash: Hash): { meta: Meta; sums: S
     at(index + 3) | 0,
   ]
   const meta: Meta = { completeAsOf: at(10), clock: at(11), lossAt: at(12) }
-  if (at(0) === 2) {
-    const quorum = { quorumNumber: at(15), quorumSize: at(16) }
-    meta.format2 = { isShared: at(13) > 0, hadFleet: at(14) > 0, ...quorum, forcedAt: at(17) }
-  }
+  if (at(0) === 2) meta.format2 = { isShared: at(13) > 0, hadFleet: at(14) > 0, forcedAt: at(17) }
   return { sums: { count: at(1), items: sum(2), context: sum(6) }, meta }
 }
 

@@ -1,0 +1,57 @@
+/**
+ * The high-water mark: values up to this timestamp may have been deleted without the confirmation of some member (E17).
+ *
+ * It merges by maximum. It is sent at once and after each hello, so on a link it comes before the removals that it explains.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import type { RoundHistory } from '../../map/records/record-layout.ts'
+import type { Peer } from '../../peers/peer.ts'
+import type { Generation } from '../generation-index.ts'
+import type { RoundsHost } from './round.ts'
+
+interface MarkHost extends Pick<RoundsHost, 'peers' | 'send'> {
+  /** Asks for a commit, which stores the history. */
+  store(): void
+}
+
+export class Mark {
+  readonly #host: MarkHost
+  readonly #history: RoundHistory
+
+  constructor(host: MarkHost, history: RoundHistory) {
+    this.#host = host
+    this.#history = history
+  }
+
+  /** Milliseconds; 0 if it was never raised. */
+  get ms(): number {
+    return this.#history.forcedAt
+  }
+
+  /** By at least 1, because daemons of 0.3.0 look for lost extensions only when it rises. */
+  raise(ms: number): void {
+    this.merge(Math.min(Math.max(this.ms + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))
+  }
+
+  /** Before these are deleted without the confirmation of some member. */
+  cover(generations: readonly Generation[]): void {
+    let latest = -1
+    for (const { values, writtenAt } of generations)
+      if (values > 0) latest = Math.max(latest, writtenAt)
+    if (latest >= 0) this.raise(latest)
+  }
+
+  merge(ms: number, from?: Peer): void {
+    if (ms <= this.ms) return
+    this.#history.forcedAt = ms
+    this.#host.store()
+    for (const peer of this.#host.peers.values()) if (peer !== from) this.tell(peer)
+  }
+
+  tell(peer: Peer): void {
+    if (this.ms === 0 || peer.hello === undefined || peer.formatMax === 1) return
+    // Without a quorum number, daemons of 0.3.0 do not pass the mark on.
+    this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.ms })
+  }
+}

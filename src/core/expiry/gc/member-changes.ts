@@ -1,0 +1,51 @@
+/** The changes of the member list that matter to garbage collection. */
+import type { MemberList } from '../../members/member-list.ts'
+
+/** `leaving`: it runs, and has said that it leaves. `gone`: it is not expected any more. */
+type State = 'reachable' | 'leaving' | 'away' | 'gone'
+
+export interface MemberChanges {
+  /** A member is not expected any more. */
+  hasLost: boolean
+  /** One of those did not say goodbye, so it may return with writes that nobody has. */
+  hasForgotten: boolean
+  returned: string[]
+}
+
+export class MemberWatcher {
+  readonly #list: MemberList
+  #revision: number
+  #states: ReadonlyMap<string, State>
+
+  constructor(list: MemberList) {
+    this.#list = list
+    this.#revision = list.revision
+    this.#states = statesOf(list)
+  }
+
+  /** Since the last call. Undefined if the list is the same. */
+  changes(): MemberChanges | undefined {
+    if (this.#list.revision === this.#revision) return undefined
+    const before = this.#states
+    const after = (this.#states = statesOf(this.#list))
+    this.#revision = this.#list.revision
+    const changes: MemberChanges = { hasLost: false, hasForgotten: false, returned: [] }
+    for (const peer of new Set([...before.keys(), ...after.keys()])) {
+      const [was, is = 'gone'] = [before.get(peer), after.get(peer)]
+      if (is === 'reachable' && was !== is) changes.returned.push(peer)
+      if (is !== 'gone' || was === is) continue
+      changes.hasLost = true
+      changes.hasForgotten ||= was === 'reachable' || was === 'away'
+    }
+    return changes
+  }
+}
+
+function statesOf(list: MemberList): Map<string, State> {
+  const states = new Map<string, State>()
+  for (const entry of list.entries()) if (entry !== list.self) states.set(entry.record.peer, 'gone')
+  for (const { record, isReachable } of list.expected()) {
+    states.set(record.peer, !isReachable ? 'away' : record.isGone ? 'leaving' : 'reachable')
+  }
+  return states
+}
