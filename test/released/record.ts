@@ -45,6 +45,7 @@ try {
   await put('plain', 'a value')
   await put('plain', 'written again')
   await put('empty', '')
+  await put('k'.repeat(1_024), 'the longest key')
   await put('ключ with space/and\nline', 'ünïcode')
   await client.put(Uint8Array.of(0, 255, 128), Uint8Array.of(1, 0, 254))
   await put('lease', 'ends in 2200', { expiresAt: FOR_EVER })
@@ -53,7 +54,7 @@ try {
   await client.delete(bytes('deleted'))
   const { token } = await put('siblings', 'one')
   for (const value of ['two', 'three', 'four']) await put('siblings', value, { token })
-  if (version !== '0.1.0') await writeKinds(client)
+  await writeKinds(client)
   await daemon.restart()
   await put('second run', 'of the same daemon')
 
@@ -73,12 +74,12 @@ try {
   await fleet.close()
 }
 
-/** Counters, hashes and sets: without a TTL, with one, with one that was removed, and after a reset. */
+/** Every data type: without a TTL, with one, with one that was removed, and after a reset. */
 async function writeKinds(client: ControlClient): Promise<void> {
   for (const ttl of ['none', 'in 2200', 'removed']) {
-    const [counter, hash, set] = ['counter', 'hash', 'set'].map((kind) =>
-      bytes(`${kind}, TTL ${ttl}`),
-    ) as [Uint8Array, Uint8Array, Uint8Array]
+    const keyOf = (kind: string): Uint8Array => bytes(`${kind}, TTL ${ttl}`)
+    const [counter, float, hash] = [keyOf('counter'), keyOf('float'), keyOf('hash')]
+    const [set, zset, list] = [keyOf('set'), keyOf('sorted set'), keyOf('list')]
     await client.batch([
       { op: 'incr', key: counter, by: 100n },
       { op: 'delete', key: counter },
@@ -87,8 +88,21 @@ async function writeKinds(client: ControlClient): Promise<void> {
       { op: 'hincr', key: hash, field: bytes('logins'), by: 3n },
       { op: 'sadd', key: set, member: bytes('anna') },
       { op: 'sadd', key: set, member: bytes('ben') },
+      { op: 'incrfloat', key: float, by: '0.1' },
+      { op: 'incrfloat', key: float, by: '0.2' },
+      { op: 'hincrfloat', key: hash, field: bytes('balance'), by: '-2.5' },
+      { op: 'zadd', key: zset, member: bytes('anna'), score: 120, greater: true },
+      { op: 'zadd', key: zset, member: bytes('ben'), score: 95 },
+      { op: 'zincr', key: zset, member: bytes('ben'), by: 30.5 },
+      { op: 'zincr', key: zset, member: bytes('removed'), by: 1 },
+      { op: 'zrem', key: zset, member: bytes('removed') },
+      { op: 'rpush', key: list, value: bytes('popped') },
+      { op: 'lpush', key: list, value: bytes('middle') },
+      { op: 'rpop', key: list },
+      { op: 'rpush', key: list, value: bytes('last') },
+      { op: 'lpush', key: list, value: bytes('first') },
     ])
-    for (const key of ttl === 'none' ? [] : [counter, hash, set]) {
+    for (const key of ttl === 'none' ? [] : [counter, float, hash, set, zset, list]) {
       await client.batch([{ op: 'expire', key, expiresAt: FOR_EVER }])
       if (ttl === 'removed') await client.batch([{ op: 'persist', key }])
     }

@@ -1,6 +1,6 @@
 /**
  * What programs written against a release rely on, as lists that can be compared: commands with their options, options of
- * `hearsayd`, settings, error codes, exports of the library, metrics, and the description of the HTTP interface.
+ * `hearsayd`, settings, error codes, exports of the library and the client, Redis commands, metrics, and the description of the HTTP interface.
  */
 import { execFile } from 'node:child_process'
 import path from 'node:path'
@@ -18,6 +18,9 @@ export interface Surface {
   settings: string[]
   errorCodes: string[]
   exports: string[]
+  /** Recorded since 0.3.0, as are the Redis commands. */
+  clientExports: string[]
+  redisCommands: string[]
   /** Name and type. */
   metrics: string[]
   /** `GET /v1/status 200 Status`, `Status.digest.items number`, with `?` after fields that may be absent. */
@@ -52,6 +55,7 @@ export async function surfaceOf(root: string, client: ControlClient): Promise<Su
   const { knobPaths } = (await load('config/schema.js')) as { knobPaths: () => string[][] }
   const library = await load('index.js')
   const { ERROR_CODES } = library as { ERROR_CODES: string[] }
+  const { COMMANDS } = (await load('redis/commands/table.js')) as { COMMANDS: object }
   return {
     commands: await commands(path.join(root, 'bin/hearsay')),
     daemonOptions: await daemonOptions(path.join(root, 'bin/hearsayd')),
@@ -60,6 +64,8 @@ export async function surfaceOf(root: string, client: ControlClient): Promise<Su
       .sort(),
     errorCodes: [...ERROR_CODES].sort(),
     exports: Object.keys(library).sort(),
+    clientExports: Object.keys(await load('client/index.js')).sort(),
+    redisCommands: Object.keys(COMMANDS).sort(),
     metrics: [...(await client.metrics()).matchAll(/^# TYPE (.+)$/gm)]
       .map(([, text]) => text!)
       .sort(),
