@@ -1,6 +1,7 @@
 /**
  * `npm run upgrade`: a fleet of released daemons is upgraded one at a time, while Redis clients keep sessions, limiters and counters
- * in it. Then an old daemon is refused, and joins with its data once it is upgraded. It builds the releases from the git history.
+ * in it. A fleet of 0.1.0 and 0.2.0 switches to format 2 at the end; then an old daemon is refused, and joins with its data once it is
+ * upgraded. A fleet of 0.3.0 has that format throughout, and also sorted sets and lists. It builds the releases from the git history.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -8,26 +9,33 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Option } from 'commander'
 import { Redis } from 'ioredis'
 import { bytes, converged, PROJECT_ROOT, until } from '../support/daemons.ts'
 import type { Fleet, TestDaemon } from '../support/daemons.ts'
 import { program } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 
-const RELEASES = { '0.1.0': '04b3bf9', '0.2.0': '803a814' }
+const RELEASES = { '0.1.0': '04b3bf9', '0.2.0': '803a814', '0.3.0': '5f23849' }
 type Release = keyof typeof RELEASES
+/** The fleets of 0.2.0 have a daemon of 0.1.0, too. */
+const FLEETS = ['0.2.0', '0.3.0'] as const
 const TTL_S = 3_600
 /** For how long clients write between two steps. */
 const STEP_MS = 3_000
 
-const { builds } = program('npm run upgrade --', 'Upgrades a fleet of released daemons under load.')
+const { builds, from } = program(
+  'npm run upgrade --',
+  'Upgrades a fleet of released daemons under load.',
+)
   .option(
     '--builds <dir>',
     'where the releases are built, and kept',
     path.join(tmpdir(), 'hearsay-releases'),
   )
+  .addOption(new Option('--from <release>', 'only the fleets of this release').choices(FLEETS))
   .parse()
-  .opts<{ builds: string }>()
+  .opts<{ builds: string; from?: string }>()
 
 function built(release: Release): string {
   const root = path.join(builds, release)
@@ -49,9 +57,11 @@ class Clients {
   readonly daemon: TestDaemon
   /** Transactions that were acknowledged. */
   done = 0
+  readonly #hasFormat2: boolean
 
-  constructor(daemon: TestDaemon) {
+  constructor(daemon: TestDaemon, hasFormat2: boolean) {
     this.daemon = daemon
+    this.#hasFormat2 = hasFormat2
   }
 
   async work(ms: number): Promise<void> {
@@ -62,6 +72,10 @@ class Clients {
       step.incr(`limit:${name}`).expire(`limit:${name}`, TTL_S)
       step.sadd(`seen:${name}`, this.done).expire(`seen:${name}`, TTL_S)
       step.hset(`session:${name}`, 'last', this.done).expire(`session:${name}`, TTL_S)
+      if (this.#hasFormat2) {
+        step.zincrby('board', 1, name).incrbyfloat(`energy:${name}`, 0.5)
+        step.rpush('feed', `${name} ${this.done}`)
+      }
       for (const [error] of (await step.exec()) ?? []) assert.ifError(error)
       this.done++
     }
@@ -82,6 +96,13 @@ class Clients {
     ]
     assert.deepEqual(found, [this.done, this.done, this.done])
     for (const key of [limit, seen, session]) assert.ok((await redis.ttl(key)) > TTL_S / 2, key)
+    if (!this.#hasFormat2) return
+    assert.equal(Number(await redis.zscore('board', name)), this.done)
+    assert.equal(Number(await redis.get(`energy:${name}`)), this.done / 2)
+    assert.deepEqual(
+      (await redis.lrange('feed', 0, -1)).filter((post) => post.startsWith(`${name} `)),
+      Array.from({ length: this.done }, (_, at) => `${name} ${at}`),
+    )
   }
 }
 
@@ -99,9 +120,10 @@ async function formatOf(daemon: TestDaemon): Promise<number> {
   return (await daemon.client.status()).format?.active ?? 1
 }
 
-async function rollingUpgrade(fleet: Fleet, isStar: boolean): Promise<number> {
+async function rollingUpgrade(fleet: Fleet, old: Release, isStar: boolean): Promise<number> {
+  const hasFormat2 = old === '0.3.0'
   const networkKey = fleet.networkKey().file
-  const hub = await fleet.start({ name: 'a', program: built('0.2.0'), settings: { networkKey } })
+  const hub = await fleet.start({ name: 'a', program: built(old), settings: { networkKey } })
   const settings = {
     networkKey,
     bootstrap: [hub.address],
@@ -110,32 +132,39 @@ async function rollingUpgrade(fleet: Fleet, isStar: boolean): Promise<number> {
   const join = (name: string, release: Release): Promise<TestDaemon> =>
     fleet.start({ name, program: built(release), settings })
   const [b, c, oldest] = [
-    await join('b', '0.2.0'),
-    await join('c', '0.2.0'),
-    await join('d', '0.1.0'),
+    await join('b', old),
+    await join('c', old),
+    await join('d', hasFormat2 ? old : '0.1.0'),
   ]
   const expiresAt = Date.now() + TTL_S * 1_000
   await oldest.client.put(bytes('lease'), bytes('d'), { expiresAt })
   const all = [hub, b, c, oldest]
   // Release 0.1.0 has no Redis socket.
-  const clients = [hub, b, c].map((daemon) => new Clients(daemon))
+  const clients = [hub, b, c].map((daemon) => new Clients(daemon, hasFormat2))
   const work = (except?: TestDaemon): Promise<unknown> =>
     Promise.all(clients.filter(({ daemon }) => daemon !== except).map((one) => one.work(STEP_MS)))
+  const switched = async (): Promise<void> => {
+    for (const one of all)
+      await until(`${one.name} to switch`, async () => (await formatOf(one)) === 2)
+  }
+  if (hasFormat2) await switched()
   await work()
   for (const daemon of [b, hub, oldest, c]) {
     for (const one of all)
-      assert.equal(await formatOf(one), 1, `${one.name} has switched too early`)
+      assert.equal(await formatOf(one), hasFormat2 ? 2 : 1, `the format of ${one.name}`)
     await Promise.all([upgrade(daemon), work(daemon)])
     await work()
   }
-  for (const one of all)
-    await until(`${one.name} to switch`, async () => (await formatOf(one)) === 2)
+  await switched()
   await work()
 
-  const late = await join('late', '0.2.0')
+  const late = await join('late', old)
   await late.client.put(bytes('late'), bytes('e'), { expiresAt })
-  for (const one of [hub, late])
-    await until(`${one.name} to say why`, () => one.logged('UNKNOWN_VERSION').length > 0)
+  if (hasFormat2) await converged([...all, late])
+  else {
+    for (const one of [hub, late])
+      await until(`${one.name} to say why`, () => one.logged('UNKNOWN_VERSION').length > 0)
+  }
   await upgrade(late)
   await converged([...all, late])
 
@@ -151,13 +180,15 @@ async function rollingUpgrade(fleet: Fleet, isStar: boolean): Promise<number> {
 }
 
 await campaign(async () => {
-  for (const isStar of [false, true]) {
-    const shape = isStar ? 'a star' : 'a mesh'
-    const done = await withFleet(
-      () => shape,
-      (fleet) => rollingUpgrade(fleet, isStar),
-    )
-    console.log(`${shape}: every daemon has all ${done} acknowledged transactions, and every TTL`)
+  for (const old of FLEETS.filter((one) => one === (from ?? one))) {
+    for (const isStar of [false, true]) {
+      const shape = `${isStar ? 'a star' : 'a mesh'} of ${old}`
+      const done = await withFleet(
+        () => shape,
+        (fleet) => rollingUpgrade(fleet, old, isStar),
+      )
+      console.log(`${shape}: every daemon has all ${done} acknowledged transactions, and every TTL`)
+    }
   }
   return true
 })
