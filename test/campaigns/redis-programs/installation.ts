@@ -11,7 +11,8 @@ import {
 import { machine } from 'node:os'
 import path from 'node:path'
 import { PROJECT_ROOT } from '../../support/daemons.ts'
-import { FROM_DEBIAN, FROM_NPM } from './programs.ts'
+import { FROM_NPM, fromDebian } from './programs.ts'
+import type { Program } from './programs.ts'
 
 const TRIALS = path.join(PROJECT_ROOT, 'test/campaigns/redis-programs')
 
@@ -43,7 +44,7 @@ export class Installation {
     }
   }
 
-  install(): void {
+  install(chosen: readonly Program[]): void {
     const debs = path.join(this.dir, 'debs')
     mkdirSync(path.join(debs, 'partial'), { recursive: true })
     writeFileSync(path.join(this.dir, 'package.json'), '{}')
@@ -65,7 +66,7 @@ export class Installation {
       '--download-only',
       '--no-install-recommends',
       ...options,
-      ...FROM_DEBIAN,
+      ...fromDebian(chosen),
     )
     for (const name of readdirSync(debs)) {
       if (name.endsWith('.deb')) this.#run('dpkg', '-x', path.join(debs, name), 'root')

@@ -16,12 +16,14 @@ const QUEUE = 'a job queue: left out on purpose'
 
 const ROWS: [name: string, from: string, trial: Program['trial'], remark?: string][] = [
   ['connect-redis', 'connect-redis', 'mjs connect-redis'],
+  ['redis-sessions', 'redis-sessions', 'mjs redis-sessions', 'with its cache'],
   ['phpredis sessions', 'php8.2-redis', 'php sessions', LOCKS],
   ['redis-rack', 'ruby-redis-rack', 'rb redis_rack'],
   ['Flask-Session', 'python3-flask-session', 'py flask_session'],
   ['Flask-Caching', 'python3-flask-caching', 'py flask_caching'],
   ['unstorage', 'unstorage', 'mjs unstorage'],
   ['cache-manager', 'cache-manager', 'mjs cache-manager', 'keys have at most 1 KiB'],
+  ['bentocache', 'bentocache', 'mjs bentocache', 'with its memory cache and Redis bus'],
   ['django-redis', 'python3-django-redis', 'py django_redis', `${FLUSH}; ${LOCKS}`],
   ['Rails cache', 'ruby-activesupport', 'rb rails_cache', FLUSH],
   ['Symfony cache', 'php-symfony-cache', 'php symfony', FLUSH],
@@ -64,18 +66,17 @@ export const PROGRAMS: readonly Program[] = ROWS.map(([name, from, trial, remark
 
 export const FROM_NPM = `
   @fastify/rate-limit@11 @keyv/redis@5 @launchdarkly/node-server-sdk@9 @launchdarkly/node-server-sdk-redis@4
-  @redis/client@6 @socket.io/redis-adapter@8 @socket.io/redis-streams-adapter@0.3 async-ratelimiter@1 bullmq@6 cache-manager@7
-  connect-redis@9 express@5 express-rate-limit@8 express-session@1 fastify@5 ioredis@6 keyv@5 rate-limit-redis@6
-  rate-limiter-flexible@11 redis@6 redis2@npm:redis@2 redis-commander@0.9 redis-rank@2 redlock@4 socket.io@4 socket.io-client@4
-  unstorage@1 winston@3 winston-redis@3`
+  @redis/client@6 @socket.io/redis-adapter@8 @socket.io/redis-streams-adapter@0.3 async-ratelimiter@1 bentocache@1 bullmq@6
+  cache-manager@7 connect-redis@9 express@5 express-rate-limit@8 express-session@1 fastify@5 ioredis@6 keyv@5 rate-limit-redis@6
+  rate-limiter-flexible@11 redis@6 redis2@npm:redis@2 redis-commander@0.9 redis-rank@2 redis-sessions@4 redlock@4
+  socket.io@4 socket.io-client@4 unstorage@1 winston@3 winston-redis@3`
   .trim()
   .split(/\s+/)
 
 /** Of Debian 12. */
-export const FROM_DEBIAN = [
-  ...new Set(PROGRAMS.filter(({ trial }) => !trial.startsWith('mjs')).map(({ from }) => from)),
-  'php8.2-cli',
-  'php-illuminate-redis',
-  'python3-django',
-  'redis-server',
-]
+export function fromDebian(chosen: readonly Program[]): string[] {
+  const isOfNpm = ({ trial }: Program): boolean => trial.startsWith('mjs')
+  if (chosen.every(isOfNpm)) return ['redis-server']
+  const all = PROGRAMS.filter((one) => !isOfNpm(one)).map(({ from }) => from)
+  return [...new Set(all), 'php8.2-cli', 'php-illuminate-redis', 'python3-django', 'redis-server']
+}

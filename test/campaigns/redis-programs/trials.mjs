@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import Redis from 'ioredis'
 import { createClient } from 'redis'
 
@@ -65,7 +65,59 @@ async function broadcast(adapterOf) {
   await soon(async () => (await sides[0].server.fetchSockets()).length, 1)
 }
 
+/** A cache that reads between a message and the write before it keeps the old value. So it reads all the time, as on a busy site. */
+async function invalidated(read, write, expected) {
+  const state = { isOver: false }
+  const reading = (async () => {
+    for (; !state.isOver; await setImmediate()) await read()
+  })()
+  await write()
+  await soon(read, expected)
+  state.isOver = true
+  await reading
+}
+
+const ROUNDS = 50
+
 const TRIALS = {
+  async bentocache() {
+    const { BentoCache, bentostore } = await import('bentocache')
+    const { memoryDriver } = await import('bentocache/drivers/memory')
+    const { redisBusDriver, redisDriver } = await import('bentocache/drivers/redis')
+    const [a, b] = [A, B].map((port) => {
+      const connection = { host: '127.0.0.1', port: Number(port), password: PASSWORD }
+      const store = bentostore()
+        .useL1Layer(memoryDriver())
+        .useL2Layer(redisDriver({ connection }))
+        .useBus(redisBusDriver({ connection }))
+      return new BentoCache({ default: 'store', stores: { store }, ttl: '10m' })
+    })
+    const key = 'page'
+    const read = async () => (await b.get({ key }))?.round
+    const [, redis] = ioredis()
+    await read()
+    await soon(async () => (await redis.pubsub('CHANNELS')).length > 0, true)
+    for (let round = 0; round < ROUNDS; round++) {
+      const value = { round, text: 'x'.repeat(round % 2 === 0 ? 20 : 20_000) }
+      await invalidated(read, () => a.set({ key, value }), round)
+    }
+    await invalidated(read, () => a.delete({ key }), undefined)
+  },
+
+  async 'redis-sessions'() {
+    const { default: RedisSessions } = await load('redis-sessions')
+    const Sessions = RedisSessions.default ?? RedisSessions
+    const [a, b] = URLS.map((url) => new Sessions({ options: { url }, cachetime: 600 }))
+    await Promise.all([a.toSubscribe, b.toSubscribe])
+    for (let round = 0; round < ROUNDS; round++) {
+      const { token } = await a.create({ app: 'shop', id: 'ann', ip: '127.0.0.1' })
+      const session = { app: 'shop', token }
+      const read = async () => (await b.get(session))?.id
+      await soon(read, 'ann')
+      await invalidated(read, () => a.kill(session), undefined)
+    }
+  },
+
   async 'connect-redis'() {
     const { RedisStore } = await load('connect-redis')
     const [a, b] = (await nodeRedis()).map((client) => new RedisStore({ client }))
