@@ -54,6 +54,9 @@ export type RosterSummary = z.infer<typeof RosterSummary>
 
 export const Initialised = RosterView.extend({
   adminKeyFile: text,
+  keptAdminKey: flag
+    .describe('Present, and true, if that file was there already and is used.')
+    .exactOptional(),
   restartWith: texts
     .describe(
       'Present if other machines cannot reach the daemon yet: the arguments with which `hearsayd` must be started again.',
@@ -79,7 +82,10 @@ export interface RosterAdmin {
   /** Undefined without a roster. */
   view(): RosterView | undefined
   summary(): RosterSummary | undefined
-  /** `newKey`: replaces an existing roster and its admin key. Throws ROSTER_EXISTS. */
+  /**
+   * Uses an admin key that is in the data directory. `newKey`: replaces it, and an existing roster. Throws ROSTER_EXISTS,
+   * NO_ADMIN_KEY.
+   */
   init(options?: { newKey?: boolean }): Promise<Initialised>
   /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, BAD_ADDRESS. */
   invite(request: InviteRequest): Promise<Invited>

@@ -36,17 +36,22 @@ export interface RotationStep {
 /** Takes the next step with a key file. If it throws BAD_KEY_FILE, the file has not changed. */
 export async function rotateKeyFile(file: string): Promise<RotationStep> {
   const key = readKeyFileToChange(file)
-  const place = await realpath(file)
-  const doc = parseDocument(yamlText(await readFile(place)), { schema: 'failsafe' })
+  const doc = parseDocument(yamlText(await readFile(file)), { schema: 'failsafe' })
   const taken = take(file, key, doc)
-  const { uid, gid, mode } = await stat(place)
+  await replaceKeyFile(file, doc.toString({ lineWidth: 0 }))
+  return taken
+}
+
+/** Keeps its owner and mode, and a link to it. If it throws BAD_KEY_FILE, the file has not changed. */
+export async function replaceKeyFile(file: string, text: string): Promise<void> {
   try {
-    await writeFileAtomic(place, doc.toString({ lineWidth: 0 }), mode & 0o777, { uid, gid })
+    const place = await realpath(file)
+    const { uid, gid, mode } = await stat(place)
+    await writeFileAtomic(place, text, mode & 0o777, { uid, gid })
   } catch (cause) {
     const message = `${file} was not changed: ${(cause as Error).message}`
     throw new HearsayError('BAD_KEY_FILE', message, { cause })
   }
-  return taken
 }
 
 function take(file: string, key: NetworkKey, doc: Document): RotationStep {

@@ -20,5 +20,7 @@ export function withoutAbsentKeyFile(config: DaemonConfig): DaemonConfig {
   const { networkKey, ...rest } = config
   if (networkKey === undefined || existsSync(networkKey) || !usesRoster(config)) return config
   const has = (file: string): boolean => existsSync(path.join(config.data, file))
-  return has(NETWORK_KEY_FILE) || !has(ROSTER_FILE) ? rest : config
+  const { join, joinFile } = config
+  const hasTicket = join !== undefined || (joinFile !== undefined && existsSync(joinFile))
+  return has(NETWORK_KEY_FILE) || !has(ROSTER_FILE) || hasTicket ? rest : config
 }

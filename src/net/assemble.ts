@@ -4,6 +4,9 @@ import type { Connection, Stream } from '@libp2p/interface'
 import { AddressBook } from './address/address-book.ts'
 import { Bootstrap } from './dial/bootstrap.ts'
 import { Dialler } from './dial/dialler.ts'
+import type { DiallerDeps } from './dial/dialler.ts'
+import { fallbackAddresses } from './dial/fallback.ts'
+import type { FallbackHost } from './dial/fallback.ts'
 import { discovery } from './discovery/mdns.ts'
 import type { Discovery } from './discovery/mdns.ts'
 import { Gossip } from './gossip/gossip.ts'
@@ -67,6 +70,8 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     isOwn: (address) => own.isOwn(address),
     isGone: (peer) => members?.isGone(peer) === true,
     needsAllBootstrap,
+    roster: options.roster,
+    fallback: fallbackOf(host, node, book),
     book,
     tuning,
     log,
@@ -106,6 +111,23 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     discovery: lan,
     handlers,
   }
+}
+
+function fallbackOf(host: TransportHost, node: Node, book: AddressBook): DiallerDeps['fallback'] {
+  const { self, gate, own } = host
+  const { roster, members } = host.options
+  if (roster === undefined) return undefined
+  const isDialled = (peer: PeerId): boolean => gate.mayDial(peer) && members?.isGone(peer) !== true
+  const sources: FallbackHost = {
+    self,
+    roster,
+    book,
+    addresses: () => node.getMultiaddrs().map(String),
+    isDialled,
+    isAccountedFor: (peer) => !isDialled(peer) || members?.isReachable(peer) === true,
+    isOwn: (address) => own.isOwn(address),
+  }
+  return (isAlone) => fallbackAddresses(sources, isAlone)
 }
 
 /** The search of the local network, if there is one. */

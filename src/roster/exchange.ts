@@ -3,7 +3,7 @@
  * read one. It ends when their digests are equal, or when neither had anything to send.
  *
  * Records go only to members, but are taken from anybody. So a new member proves itself to a member that was away, and
- * gets its answer in the next round.
+ * gets its answer in the next round. If neither lists the other, each first shows the record that lists itself (F9).
  */
 import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
@@ -22,9 +22,11 @@ const Message = z.object({
   buckets: z.array(z.string().max(16)).max(64).default([]),
   records: z.array(Signed).default([]),
   receipts: z.array(Signed).default([]),
+  /** The record that lists the sender. Version 0.3.0 ignores it. */
+  proof: Signed.optional(),
 })
 type Message = z.infer<typeof Message>
-type Offer = Pick<Message, 'records' | 'receipts'>
+type Offer = Pick<Message, 'records' | 'receipts' | 'proof'>
 
 export interface Exchanged {
   /** What the peer says of this daemon. */
@@ -41,23 +43,26 @@ export function decodeMessage(bytes: Uint8Array): Message {
 /**
  * @param since the peer has the receipts up to this revision. `no receipts` is for a handshake: they do not decide who is
  *   admitted, and on a slow link they could outlast it.
+ * @param proof the record that lists this daemon
  */
 export async function exchange(
   roster: Roster,
   peer: PeerId,
   channel: Channel,
   since: number | 'no receipts' = 0,
+  proof?: Signed,
 ): Promise<Exchanged> {
   /** Signatures of what the peer has got or sent. */
   const passed = new Set<string>()
   const withReceipts = since !== 'no receipts'
   let last: Message | undefined
+  let isProven = false
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const you = roster.standingOf(peer)
-    const offer =
-      last !== undefined && you === 'member'
-        ? offerOf(roster, last, withReceipts ? since : Infinity, passed)
-        : { records: [], receipts: [] }
+    let offer: Offer = { records: [], receipts: [] }
+    if (last !== undefined && (you === 'member' || (you === 'unlisted' && isProven))) {
+      offer = offerOf(roster, last, withReceipts ? since : Infinity, passed)
+    } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') offer.proof = proof
     const { revision, label: admin } = roster
     const { both: digests, buckets } = roster.digests()
     const summary = { digests, have: roster.landmarks(), buckets: withReceipts ? buckets : [] }
@@ -69,7 +74,13 @@ export async function exchange(
     // While a fleet moves to a new admin key, each side admits by its own roster.
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result
-    if (round > 0 && isEmpty(offer) && isEmpty(theirs)) return result
+    // A single proof does not prolong the exchange: its receiver may be of 0.3.0, and end here.
+    const hasProofs = offer.proof !== undefined && theirs.proof !== undefined
+    if (round > 0 && isEmpty(offer) && isEmpty(theirs) && !hasProofs) return result
+    if (hasProofs) {
+      await roster.checkProof(peer, theirs.proof!)
+      isProven = true
+    }
     await merge(roster, peer, theirs, passed)
     last = theirs
   }

@@ -7,16 +7,17 @@
  * | `network.key` | the key file, unless the setting `networkKey` names another                      |
  * | `admin.key`   | the admin key, on admin machines. It is read for each change, so it may be absent |
  */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys'
-import type { PrivateKey } from '@libp2p/interface'
+import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import * as z from 'zod'
 import { NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
 import { isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import { codeOf, writeFileAtomic } from '../store/durable-files.ts'
+import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { TicketId } from './records.ts'
 import { Roster } from './roster.ts'
 import { hashOf, sign, Signed, verify } from './signed.ts'
@@ -30,6 +31,9 @@ const Content = z.object({
   adopts: z.boolean(),
   /** The tickets with which this daemon has joined, or which it has ignored as a member. A setting may still name one. */
   joinedWith: z.array(TicketId),
+  /** Version 0.3.0 has neither of these two, and drops them. */
+  ticketAddresses: z.array(z.string()).max(TICKET_ADDRESSES_MAX).optional(),
+  pendingTicket: TicketId.optional(),
   secrets: z.record(TicketId, z.hex()),
   records: z.array(Signed),
   receipts: z.array(Signed),
@@ -39,6 +43,10 @@ export interface RosterState {
   roster: Roster
   adopts: boolean
   joinedWith: string[]
+  /** Of these tickets, the latest first. The daemon can always look for its fleet there. */
+  ticketAddresses?: string[] | undefined
+  /** One of these tickets whose inviter did not answer. It is tried again at the next start. */
+  pendingTicket?: string | undefined
   /** Of the tickets that this daemon has made, by their ids, the oldest first. */
   secrets: Map<string, string>
 }
@@ -62,9 +70,9 @@ export class RosterFiles {
       }
       // It stands in for the signatures, which take seconds in a large roster.
       if (checksum !== hashOf(JSON.stringify(content))) throw new Error('its checksum is wrong')
-      const { admin, secrets, adopts, joinedWith, ...stored } = Content.parse(content)
-      const roster = new Roster(publicKeyFromRaw(Buffer.from(admin, 'hex')), stored)
-      return { roster, adopts, joinedWith, secrets: new Map(Object.entries(secrets)) }
+      const { version: _, admin, secrets, records, receipts, ...rest } = Content.parse(content)
+      const roster = new Roster(publicKeyFromRaw(Buffer.from(admin, 'hex')), { records, receipts })
+      return { roster, ...rest, secrets: new Map(Object.entries(secrets)) }
     } catch (error) {
       if (codeOf(error) === 'ENOENT') return undefined
       // The messages of the parsers quote the file, which has secrets.
@@ -81,12 +89,15 @@ export class RosterFiles {
   }
 
   /** Saves the state as it is at the call. Throws STORE_FAILED. */
-  write({ roster, adopts, joinedWith, secrets }: RosterState): Promise<void> {
+  write(state: RosterState): Promise<void> {
+    const { roster, adopts, joinedWith, ticketAddresses, pendingTicket, secrets } = state
     const content: z.infer<typeof Content> = {
       version: 1,
       admin: Buffer.from(roster.admin.raw).toString('hex'),
       adopts,
       joinedWith,
+      ticketAddresses,
+      pendingTicket,
       secrets: Object.fromEntries(secrets),
       records: roster.recordsBeyond([]).map(({ signed }) => signed),
       receipts: roster.receiptsSince(0),
@@ -114,10 +125,23 @@ export class RosterFiles {
   }
 
   /** Throws NO_ADMIN_KEY. */
-  async readAdminKey({ admin }: Roster): Promise<PrivateKey> {
+  readAdminKey({ admin }: Roster): Promise<PrivateKey> {
+    return this.#readKey(admin, (what) => `only the admin key can change the roster, and ${what}`)
+  }
+
+  /** The key in the file, whichever roster it belongs to. Undefined if there is no file. Throws NO_ADMIN_KEY. */
+  async findAdminKey(): Promise<PrivateKey | undefined> {
+    if (!existsSync(this.adminKey)) return undefined
+    return this.#readKey(
+      undefined,
+      (what) =>
+        `${what}. To overwrite that admin key with a new one: "hearsay fleet init --new-key"`,
+    )
+  }
+
+  async #readKey(admin: PublicKey | undefined, say: (what: string) => string): Promise<PrivateKey> {
     const file = this.adminKey
-    const refuse = (what: string): HearsayError =>
-      new HearsayError('NO_ADMIN_KEY', `only the admin key can change the roster, and ${what}`)
+    const refuse = (what: string): HearsayError => new HearsayError('NO_ADMIN_KEY', say(what))
     const [found, text] = await Promise.all([stat(file), readFile(file, 'utf8')]).catch(
       (error: unknown) => {
         if (codeOf(error) !== 'ENOENT') throw refuse(`${file} cannot be read (${codeOf(error)})`)
@@ -132,10 +156,12 @@ export class RosterFiles {
     try {
       const key = privateKeyFromRaw(Buffer.from(/^[0-9a-f]{128}$/m.exec(text)?.[0] ?? '', 'hex'))
       // A key with a damaged private half can be decoded, and would sign records that no member takes.
-      await verify(admin, 'record', await sign(key, 'record', {}))
+      await verify(admin ?? key.publicKey, 'record', await sign(key, 'record', {}))
       return key
     } catch {
-      throw refuse(`${file} is damaged, or is the key of another roster`)
+      throw refuse(
+        `${file} is damaged${admin === undefined ? '' : ', or is the key of another roster'}`,
+      )
     }
   }
 }

@@ -1,6 +1,8 @@
 /** The roster as part of a running daemon: what `hearsay fleet` does. Until `fleet init` or `--join` it does nothing. */
+import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { generateKeyPair } from '@libp2p/crypto/keys'
+import type { PrivateKey } from '@libp2p/interface'
 import type { DaemonConfig } from '../config/config.ts'
 import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../config/key-file.ts'
 import { USUAL_PORT } from '../config/roster-settings.ts'
@@ -8,7 +10,7 @@ import { HearsayError } from '../errors.ts'
 import type { Member } from '../api/membership.ts'
 import { readAddress } from '../net/address/address-text.ts'
 import { endpointOf, isLoopback } from '../net/address/addresses.ts'
-import type { FleetTransport, MemberView } from '../net/fleet-transport.ts'
+import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import type {
@@ -29,7 +31,6 @@ import { Keeper } from './keeper.ts'
 import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, CONFIRM_MS, NAME, ROSTER_BYTES_MAX } from './limits.ts'
 import { RosterNetwork } from './network.ts'
 import type { OpenedRoster } from './opening.ts'
-import { reconnect } from './reconnect.ts'
 import { targetOf } from './removal.ts'
 import { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
@@ -49,7 +50,7 @@ export interface RosterHost {
 /** The parts of the daemon that exist only after the roster. */
 export interface RosterFleet {
   transport: FleetTransport
-  members: MemberView & { all(): Member[] }
+  members: { all(): Member[] }
 }
 
 export class FleetRoster implements RosterAdmin {
@@ -59,7 +60,6 @@ export class FleetRoster implements RosterAdmin {
   readonly #keeper: Keeper
   #fleet!: RosterFleet
   #isStopped = false
-  #endReconnect: (() => void) | undefined
   #cached: { roster: Roster; revision: number; confirmations: Confirmations } | undefined
 
   constructor({ files, state, config }: OpenedRoster, host: RosterHost) {
@@ -69,6 +69,7 @@ export class FleetRoster implements RosterAdmin {
     this.network = new RosterNetwork({
       self: this.#keeper.self,
       roster: () => this.#inForce(),
+      ticketAddresses: () => this.#keeper.state?.ticketAddresses ?? [],
       inviter: {
         secretOf: (ticket) => this.#keeper.state?.secrets.get(ticket),
         redeem: (ticket, peer) => this.#redeem(ticket, peer),
@@ -94,7 +95,6 @@ export class FleetRoster implements RosterAdmin {
 
   async stop(): Promise<void> {
     this.#isStopped = true
-    this.#endReconnect?.()
     this.network.stop()
     await this.#keeper.stop()
   }
@@ -134,16 +134,27 @@ export class FleetRoster implements RosterAdmin {
 
   init({ newKey = false } = {}): Promise<Initialised> {
     return this.#change(async () => {
-      const before = this.#keeper.state
-      if (before === undefined || newKey) await this.#found(before)
-      else if (!this.#isKeyless) {
+      const { state: before, files, self } = this.#keeper
+      let keptAdminKey = false
+      if (before === undefined || newKey) {
+        const kept = newKey ? undefined : await files.findAdminKey()
+        await this.#found(before, kept)
+        keptAdminKey = kept !== undefined
+      } else if (
+        before.roster.standingOf(self) === 'unlisted' &&
+        files.hasAdminKey(before.roster)
+      ) {
+        await this.#enrol(before)
+        keptAdminKey = true
+      } else if (!this.#isKeyless) {
         const message = 'this fleet has a roster already; "hearsay fleet status" shows it'
         throw new HearsayError('ROSTER_EXISTS', message)
       }
       const isReady = !this.#isKeyless && !this.#isLoopbackOnly()
       return {
         ...this.view()!,
-        adminKeyFile: this.#keeper.files.adminKey,
+        adminKeyFile: files.adminKey,
+        ...(keptAdminKey ? { keptAdminKey } : {}),
         ...(isReady ? {} : { restartWith: this.#restartArguments() }),
       }
     })
@@ -229,23 +240,28 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  /** The roster is written after its keys, so an interrupted `init` can be repeated. */
-  async #found(before: RosterState | undefined): Promise<void> {
-    const { files } = this.#keeper
-    const key = await generateKeyPair('Ed25519')
+  /** The roster is written after its keys, so an interrupted `init` can be repeated. Without `kept`, it makes an admin key. */
+  async #found(before: RosterState | undefined, kept: PrivateKey | undefined): Promise<void> {
+    const { files, self } = this.#keeper
+    const key = kept ?? (await generateKeyPair('Ed25519'))
     const roster = new Roster(key.publicKey)
+    await roster.append(key, { type: 'member', ...this.#self() })
     for (const member of before?.roster.members() ?? this.#knownMembers()) {
-      await roster.append(key, { type: 'member', ...member })
+      if (member.peer !== self) await roster.append(key, { type: 'member', ...member })
     }
-    const joinedWith = before?.joinedWith ?? []
     const state = {
+      joinedWith: [],
+      ...before,
       roster,
       adopts: this.#isKeyless,
-      joinedWith,
+      pendingTicket: undefined,
       secrets: new Map<string, string>(),
     }
-    if (this.#isKeyless) await files.writeNetworkKey(formatNetworkKey(newNetworkKey()))
-    await files.writeAdminKey(key)
+    if (this.#isKeyless) {
+      if (existsSync(files.networkKey)) readKeyFile(files.networkKey)
+      else await files.writeNetworkKey(formatNetworkKey(newNetworkKey()))
+    }
+    if (kept === undefined) await files.writeAdminKey(key)
     await files.write(state)
     await this.#keeper.replace(state)
     await writeRosterFormat(this.#host.data)
@@ -253,24 +269,30 @@ export class FleetRoster implements RosterAdmin {
     this.#host.log.info({ admin: roster.label, members: roster.size }, 'roster made')
   }
 
+  /** The roster is a copy from another machine, and this daemon takes the place of that one. */
+  async #enrol({ roster }: RosterState): Promise<void> {
+    const key = await this.#keeper.files.readAdminKey(roster)
+    await roster.append(key, { type: 'member', ...this.#self() })
+    await this.#keeper.commit()
+    this.#host.log.info({ admin: roster.label }, 'this daemon was added to its roster')
+  }
+
+  #self(): NamedPeer {
+    return named(this.#keeper.self, this.#config.name)
+  }
+
   #knownMembers(): NamedPeer[] {
     return this.#fleet.members.all().flatMap(({ peer, name = '', state }) => {
       if (peer === undefined || state === 'replaced') return []
-      return [{ peer, name: NAME.test(name) ? name : withIdEnd('peer', peer) }]
+      return [named(peer, name)]
     })
   }
 
   #enforce(): void {
-    const { transport, members } = this.#fleet
     if (this.#inForce() === undefined) return
-    const hungUp = transport.recheckAllowed()
+    const hungUp = this.#fleet.transport.recheckAllowed()
     if (hungUp.length > 0)
       this.#host.log.info({ hungUp }, 'peers are not on the roster; disconnected')
-    this.#endReconnect ??= reconnect({
-      transport,
-      roster: () => this.#inForce(),
-      isAccountedFor: (peer) => members.isReachable(peer) || members.isGone(peer),
-    })
   }
 
   #change<T>(task: () => Promise<T>): Promise<T> {
@@ -344,4 +366,8 @@ export class FleetRoster implements RosterAdmin {
       /^--(listen|join)(=|$)/.test(typed[at] ?? '') || /^--(listen|join)$/.test(typed[at - 1] ?? '')
     return [...typed.filter((_, at) => !isDropped(at)), '--listen', `0.0.0.0:${USUAL_PORT}`]
   }
+}
+
+function named(peer: PeerId, name: string): NamedPeer {
+  return { peer, name: NAME.test(name) ? name : withIdEnd('peer', peer) }
 }

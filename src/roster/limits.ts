@@ -12,6 +12,8 @@ export const PARENTS_MAX = 128
 export const MEMBERS_MAX = 4096
 export const ADDRESSES_MAX = 8
 export const ADDRESS_LENGTH_MAX = 200
+/** Addresses of its tickets that a daemon keeps. Those of the oldest ticket are dropped first. */
+export const TICKET_ADDRESSES_MAX = 4 * ADDRESSES_MAX
 
 /** A roster never shrinks. Invitations end first, so that there is always room to remove members, and to merge. */
 export const ROSTER_BYTES_MAX = { invite: 4 * MiB, remove: 6 * MiB, merge: 8 * MiB }

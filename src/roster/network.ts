@@ -23,6 +23,7 @@ export interface NetworkHost {
   self: PeerId
   /** Undefined while the daemon has none in force. */
   roster(): Roster | undefined
+  ticketAddresses(): readonly string[]
   inviter: Inviter
   log: Log
 }
@@ -35,6 +36,7 @@ export class RosterNetwork implements RosterPort {
   #reportedPeers: Roster | undefined
   #node: Libp2p | undefined
   #isHandling = false
+  #hasLoggedRemoval = false
   #timer: NodeJS.Timeout | undefined
 
   constructor(host: NetworkHost) {
@@ -53,6 +55,18 @@ export class RosterNetwork implements RosterPort {
     return this.#host.roster()?.standingOf(peer) === 'removed'
   }
 
+  ticketAddresses(): readonly string[] {
+    return this.#host.ticketAddresses()
+  }
+
+  memberAddresses(): ReturnType<RosterPort['memberAddresses']> {
+    const roster = this.#host.roster()
+    if (roster === undefined) return []
+    return roster
+      .members()
+      .map(({ peer }) => ({ peer, addresses: roster.receiptOf(peer)?.addresses ?? [] }))
+  }
+
   joins(components: NoiseComponents): ConnectionEncrypter {
     return answerJoins(this.#host.inviter, components)
   }
@@ -61,11 +75,23 @@ export class RosterNetwork implements RosterPort {
     const roster = this.#host.roster()
     if (roster === undefined || peer === this.#host.self) return
     const channel = new StreamChannel(stream, signal)
-    const { standing, revision } = await exchange(roster, peer, channel, 'no receipts')
+    const proof = roster.proofOf(this.#host.self)
+    const { standing, revision } = await exchange(roster, peer, channel, 'no receipts', proof)
+    if (standing === 'removed') this.#logRemoval(peer)
     if (!this.admits(peer)) await channel.linger()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#note(roster, peer, revision)
     channel.release()
+  }
+
+  /** Only the peer says so: a removed daemon gets no records. */
+  #logRemoval(peer: PeerId): void {
+    if (this.#hasLoggedRemoval) return
+    this.#hasLoggedRemoval = true
+    this.#host.log.error(
+      { code: 'REMOVED_FROM_FLEET', peer },
+      'a peer says that this daemon was removed from the fleet. It can return only with an empty data directory and a new ticket',
+    )
   }
 
   async attach(node: Libp2p): Promise<void> {

@@ -1,8 +1,11 @@
 /** What a daemon does about its roster before it loads the map: it reads the roster, or gets one with a ticket (F7). */
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
 import { hex, readKeyFile } from '../config/key-file.ts'
+import type { NetworkKey } from '../config/key-file.ts'
+import { replaceKeyFile } from '../config/key-rotation.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import { hasRosterFormat, writeRosterFormat } from '../store/data-dir.ts'
@@ -11,11 +14,9 @@ import { codeOf } from '../store/durable-files.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
 import { askToJoin } from './join-protocol.ts'
+import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
-
-const IGNORED =
-  'the ticket is ignored, because this daemon has joined that fleet before. If it was removed, it can return only with an empty data directory'
 
 export interface OpenedRoster {
   files: RosterFiles
@@ -33,7 +34,15 @@ export interface OpeningHost {
   log: Log
 }
 
-/** Throws BAD_ROSTER, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER. */
+interface Joining extends Omit<OpeningHost, 'assertStoreFits'> {
+  ticket: Ticket
+  files: RosterFiles
+  /** The setting. */
+  networkKey: string | undefined
+  assertStoreFits: OpeningHost['assertStoreFits'] | undefined
+}
+
+/** Throws BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER. */
 export async function openRoster(given: DaemonConfig, host: OpeningHost): Promise<OpenedRoster> {
   const { data, log } = host
   const self = peerIdFromPrivateKey(data.identity).toString()
@@ -45,20 +54,20 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   })
   const isListed = stored !== undefined && stored.roster.standingOf(self) !== 'unlisted'
   const ticket = await ticketOf(given, isListed)
-  const isSpent =
-    isListed &&
-    (ticket?.admin === stored.roster.label || stored.joinedWith.includes(ticket?.id ?? ''))
-  const joins = ticket !== undefined && !isSpent
-  const state = joins ? await join(ticket, given, files, stored ?? undefined, host) : stored
+  const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
+  const isOwn = isListed && ticket?.admin === stored.roster.label
+  // After a change of the admin key, an earlier ticket must not lead back to the old one.
+  const joins = joining !== undefined && !isOwn && !(isListed && knows(stored, joining.ticket))
+  let state = stored ?? undefined
+  if (joins) state = await join(joining, state)
+  else if (isOwn && joining !== undefined) state = await repair(joining, stored)
   if (state === undefined) {
     if (await hasRosterFormat(data)) throw files.unusable('is missing')
     return { files, state: undefined, config: given }
   }
-  if (ticket !== undefined && !state.joinedWith.includes(ticket.id)) {
-    // After a change of the admin key, this ticket must not lead back to the old one.
-    state.joinedWith.push(ticket.id)
-    await files.write(state)
-    log.warn({ admin: state.roster.label }, IGNORED)
+  if (given.networkKey === undefined && !existsSync(files.networkKey)) {
+    const message = `the key file ${files.networkKey} is missing. Copy it from another member, or start once with --join and a new ticket`
+    throw new HearsayError('BAD_KEY_FILE', message)
   }
   await writeRosterFormat(data)
   const name = state.roster.nameOf(self) ?? given.name
@@ -66,7 +75,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const config = { ...given, name, networkKey: given.networkKey ?? files.networkKey }
   if (state.adopts)
     Object.assign(config, { adopt: true, first: given.bootstrapExpect === undefined })
-  return { files, state, config, ...(joins ? { inviter: ticket } : {}) }
+  return { files, state, config, ...(joins ? { inviter: joining.ticket } : {}) }
 }
 
 /** A member needs no ticket, so its file may have been deleted. */
@@ -90,27 +99,101 @@ async function ticketOf(config: DaemonConfig, isListed: boolean): Promise<Ticket
   return parseTicket(content.replace(/^\s*hearsayd --join /, ''))
 }
 
-/** What can be refused here is refused before the ticket is used up. */
-async function join(
-  ticket: Ticket,
-  { networkKey }: DaemonConfig,
-  files: RosterFiles,
+const knows = ({ joinedWith }: RosterState, { id }: Ticket): boolean => joinedWith.includes(id)
+
+/** What a daemon keeps of its tickets, with this one. */
+function withTicket(
   before: RosterState | undefined,
-  { data, assertStoreFits }: OpeningHost,
-): Promise<RosterState> {
+  { id, addresses }: Ticket,
+): Pick<RosterState, 'joinedWith' | 'ticketAddresses'> {
+  const all = new Set([...addresses, ...(before?.ticketAddresses ?? [])])
+  return {
+    joinedWith: [...new Set([...(before?.joinedWith ?? []), id])],
+    ticketAddresses: [...all].slice(0, TICKET_ADDRESSES_MAX),
+  }
+}
+
+/**
+ * A member redeems a new ticket for the key file, which it may have lost, or which was rotated without it. A failure does not
+ * end the start: the member may lack nothing, and be offline.
+ */
+async function repair(joining: Joining, before: RosterState): Promise<RosterState> {
+  const { ticket, files, networkKey, log } = joining
+  const own = keyIn(networkKey ?? files.networkKey)
+  const state = { ...before, ...withTicket(before, ticket) }
+  if (!knows(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
+    // The store belongs to the key, and reading it takes long.
+    const fits = own !== undefined && hex(own.clusterId) === ticket.cluster
+    try {
+      const repaired = await join(
+        fits ? { ...joining, assertStoreFits: undefined } : joining,
+        before,
+      )
+      log.info({ inviter: ticket.peer }, 'the ticket was redeemed; this daemon keeps its data')
+      return repaired
+    } catch (error) {
+      if (!(error instanceof HearsayError)) throw error
+      const isPending = error.code === 'CONNECT_FAILED' || error.code === 'STORE_FAILED'
+      state.pendingTicket = isPending ? ticket.id : undefined
+      const until = isPending ? ' until the next start' : ''
+      log.warn({ code: error.code }, `the ticket is ignored${until}: ${error.message}`)
+    }
+  } else if (ticket.addresses.every((one) => before.ticketAddresses?.includes(one) === true)) {
+    return before
+  }
+  // A member starts also on a full disk.
+  await files.write(state).catch((err: unknown) => log.warn({ err }, 'the ticket was not noted'))
+  return state
+}
+
+/** What can be refused here is refused before the ticket is used up. */
+async function join(joining: Joining, before: RosterState | undefined): Promise<RosterState> {
+  const { ticket, networkKey, files, data, assertStoreFits } = joining
   if (networkKey !== undefined && hex(readKeyFile(networkKey).clusterId) !== ticket.cluster) {
     const message = `the ticket belongs to another fleet than the key file ${networkKey}`
     throw new HearsayError('TICKET_REFUSED', message)
   }
-  await assertStoreFits(Buffer.from(ticket.cluster, 'hex'))
+  await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'))
   const { keyFile, roster } = await askToJoin(ticket, data.identity)
+  const state = { roster, adopts: false, secrets: new Map<string, string>() }
   if (before?.roster.label === roster.label) {
-    // It may know of a removal that the inviter does not.
+    // It may know of a removal that the inviter does not, and have tickets of its own.
     for (const { signed } of before.roster.recordsBeyond([])) await roster.mergeRecord(signed)
+    for (const signed of before.roster.receiptsSince(0)) await roster.mergeReceipt(signed)
+    state.secrets = before.secrets
   }
-  const joinedWith = [...(before?.joinedWith ?? []), ticket.id]
-  const state = { roster, adopts: false, joinedWith, secrets: new Map<string, string>() }
   if (networkKey === undefined) await files.writeNetworkKey(keyFile)
-  await files.write(state)
-  return state
+  else await updateNamedKeyFile(joining, networkKey, keyFile)
+  const joined = { ...state, ...withTicket(before, ticket) }
+  await files.write(joined)
+  return joined
+}
+
+/** The file that the setting names is the operator's, so it is replaced only if it lacks the secret that is in use. */
+async function updateNamedKeyFile(
+  { files, log }: Joining,
+  file: string,
+  text: string,
+): Promise<void> {
+  const inUse = /^ +- ([0-9a-f]{64})$/m.exec(text)?.[1]
+  if (inUse === undefined || readKeyFile(file).secrets.map(hex).includes(inUse)) return
+  try {
+    await replaceKeyFile(file, text)
+    log.warn({ file }, 'the key file was out of date, and was replaced with that of the inviter')
+  } catch (error) {
+    await files.writeNetworkKey(text)
+    log.error(
+      { code: 'BAD_KEY_FILE' },
+      `the key file is out of date, and ${(error as Error).message}. Replace it with ${files.networkKey}, or delete it, and restart`,
+    )
+  }
+}
+
+/** Undefined if the file is missing or damaged. */
+function keyIn(file: string): NetworkKey | undefined {
+  try {
+    return readKeyFile(file)
+  } catch {
+    return undefined
+  }
 }

@@ -43,6 +43,8 @@ export class Roster {
   readonly #records = new Map<string, RosterRecord>()
   readonly #heads = new Set<string>()
   readonly #names = new Map<PeerId, string>()
+  /** A record that lists each peer. */
+  readonly #proofs = new Map<PeerId, Signed>()
   readonly #removed = new Set<PeerId>()
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
@@ -111,6 +113,19 @@ export class Roster {
     }
     if (this.bytes + sizeOf(signed) > ROSTER_BYTES_MAX.merge) throw violation('too many records')
     this.#add(record)
+  }
+
+  proofOf(peer: PeerId): Signed | undefined {
+    return this.#proofs.get(peer)
+  }
+
+  /** Checks that the admin key has listed the peer, without taking the record (F9). Throws PROTOCOL_VIOLATION. */
+  async checkProof(peer: PeerId, signed: Signed): Promise<void> {
+    await verify(this.admin, 'record', signed)
+    const { statement } = readRecord(signed)
+    if (statement?.type !== 'member' || statement.peer !== peer) {
+      throw violation('a proof of another peer')
+    }
   }
 
   /** Takes a receipt that a member has signed for itself. Throws PROTOCOL_VIOLATION. */
@@ -195,6 +210,7 @@ export class Roster {
     for (const parent of parents) this.#heads.delete(parent)
     this.#heads.add(hash)
     if (statement !== undefined) this.#apply(hash, statement)
+    if (statement?.type === 'member') this.#proofs.set(statement.peer, signed)
     this.revision++
     this.onChange()
   }

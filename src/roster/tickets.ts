@@ -118,6 +118,8 @@ export async function redeem(
   if (invite.expiresAt <= now) {
     throw refusal(`the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${ANOTHER}`)
   }
+  // A member needs only the key file. It leaves the uses of a shared ticket to new machines.
+  if (invite.uses > 1 && roster.receiptOf(peer) !== undefined) return
   assertRoom(roster)
   const name = nameFor(roster, invite, peer)
   await roster.append(await adminKey(), { type: 'member', peer, name, ticket })

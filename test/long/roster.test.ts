@@ -5,13 +5,20 @@ import { connect } from 'node:net'
 import { encode } from 'it-length-prefixed'
 import { pino } from 'pino'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
+import { rotateKeyFile } from '../../src/config/key-rotation.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import { defaultConfig } from '../../src/index.ts'
 import { JOIN_PROTOCOL } from '../../src/roster/join-protocol.ts'
 import { formatTicket, parseTicket } from '../../src/roster/ticket.ts'
+import { Home } from '../support/cli.ts'
 import { bytes, freePort } from '../support/daemons.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { until } from '../support/waits.ts'
 
+const BEHIND_NAT = {
+  listen: [],
+  connections: { ...defaultConfig('').connections, dialBackoffMax: 1_000 },
+}
 const rosterOf = (daemon: Daemon) => daemon.membership.roster!
 const addressOf = async (daemon: Daemon): Promise<string> => (await daemon.status()).addresses[0]!
 const names = (daemon: Daemon) =>
@@ -357,6 +364,161 @@ describe('daemons with a roster', function () {
     await (await add(a, 'b', profile)).stop()
     await a.put(bytes('k'), bytes('1'))
     await arrives(await start('b', profile), 'k')
+  })
+
+  it('logs on a removed machine that it was removed', async () => {
+    const a = await found()
+    const b = await add(a, 'b', BEHIND_NAT)
+    await until('a link', () => isLinked(b, a))
+    await rosterOf(a).remove({ member: 'b', timeoutMs: 0 })
+    await until('the log', () => /REMOVED_FROM_FLEET.*was removed/.test(warnings.join()))
+  })
+
+  describe('and a hub with a new disk', () => {
+    /** The device knows the admin machine only at an address where it no longer listens. */
+    async function withDeadHub() {
+      const admin = await found('admin')
+      const hub = await add(admin, 'hub')
+      copyFileSync(daemons.path('admin', 'admin.key'), daemons.path('hub', 'admin.key'))
+      await until('the hub to be complete', () => hub.completeness().state === 'complete')
+      await admin.stop()
+      ports.delete('admin')
+      const device = await add(hub, 'device', BEHIND_NAT)
+      await until('the device to be complete', () => device.completeness().state === 'complete')
+      await hub.stop()
+      rmSync(daemons.path('hub'), { recursive: true })
+      const replace = async (): Promise<void> => {
+        const back = await start('admin')
+        await rosterOf(back).remove({ member: 'hub', timeoutMs: 0 })
+        await (await add(back, 'hub')).put(bytes('after'), bytes('1'))
+      }
+      return { device, old: hub.peerId, replace }
+    }
+
+    it('is found by a device that cannot be dialled, which logs why it waits', async () => {
+      const { device, replace } = await withDeadHub()
+      await until('the log', () => /nothing listens.*no member is reached/.test(warnings.join()))
+      await replace()
+      await arrives(device, 'after')
+    })
+
+    it('is found at the address of the ticket by a device that has forgotten it', async () => {
+      const { device, old, replace } = await withDeadHub()
+      device.membership.forget(old, { fleet: true })
+      await device.stop()
+      await replace()
+      await arrives(await start('device', BEHIND_NAT), 'after')
+    })
+  })
+
+  for (const kept of [
+    ['admin.key', 'network.key', 'roster.json'],
+    ['admin.key', 'network.key'],
+  ]) {
+    it(`replaces its only hub from a backup and ${kept.join(', ')} (F9)`, async () => {
+      const home = new Home()
+      const old = await found('hub')
+      const [early, x] = [await add(old, 'early', BEHIND_NAT), await add(old, 'x', BEHIND_NAT)]
+      await rosterOf(old).remove({ member: 'x', timeoutMs: 60_000 })
+      await x.stop()
+      await old.put(bytes('saved'), bytes('1'))
+      const socket = ['--socket', daemons.path('hub', 'hearsay.sock')]
+      try {
+        await home.ok(...socket, 'backup', home.path('backup'))
+        for (const name of kept) copyFileSync(daemons.path('hub', name), home.path(name))
+        const late = await add(old, 'late', BEHIND_NAT)
+        await until('late to be complete', () => late.completeness().state === 'complete')
+        await Promise.all([old.stop(), early.stop()])
+        rmSync(daemons.path('hub'), { recursive: true })
+        await late.put(bytes('meanwhile'), bytes('1'))
+
+        await home.ok('restore', home.path('backup'), '--data', daemons.path('hub'))
+        for (const name of kept) copyFileSync(home.path(name), daemons.path('hub', name))
+        const networkKey = daemons.path('hub', 'network.key')
+        const closed = await start('hub', { networkKey, listen: ['127.0.0.1:0'] })
+        assert.match(await home.ok(...socket, 'fleet', 'init'), /was there already, and is kept/)
+        await closed.stop()
+        const hub = await start('hub')
+
+        // The new hub has never heard of this one, nor this one of it.
+        await arrives(hub, 'meanwhile')
+        await arrives(await start('early', BEHIND_NAT), 'meanwhile')
+        await home.ok(...socket, 'fleet', 'remove', old.peerId, '--wait', '60')
+        assert.deepEqual(names(hub), ['early', 'hub', 'late'])
+        await hub.waits.freshen({ staleMs: 0, timeoutMs: 60_000 })
+        await arrives(await add(hub, 'new'), 'saved')
+        warnings = []
+        await start('x', BEHIND_NAT)
+        await until('x to be refused', () => warnings.join().includes('REMOVED_FROM_FLEET'))
+      } finally {
+        await home.close()
+      }
+    })
+  }
+
+  it('overwrites an admin key only with newKey, and never a key file', async () => {
+    const a = await start('a')
+    const file = daemons.path('a', 'admin.key')
+    writeFileSync(file, 'cut short', { mode: 0o600 })
+    const networkKey = readFileSync(keyFile('a/network.key'), 'utf8')
+    await assert.rejects(rosterOf(a).init(), {
+      code: 'NO_ADMIN_KEY',
+      message: /damaged.*--new-key/,
+    })
+    assert.deepEqual([readFileSync(file, 'utf8'), rosterOf(a).view()], ['cut short', undefined])
+    assert.equal((await rosterOf(a).init({ newKey: true })).isAdmin, true)
+    assert.equal(readFileSync(daemons.path('a', 'network.key'), 'utf8'), networkKey)
+  })
+
+  describe('and a member that gets a new ticket', () => {
+    for (const where of ['b/network.key', 'named.key']) {
+      for (const fault of ['is out of date', 'is lost']) {
+        it(`repairs ${where} that ${fault}, and keeps the data`, async () => {
+          let a = await found()
+          const file = daemons.path(where)
+          const isNamed = where === 'named.key'
+          if (isNamed) copyFileSync(daemons.path('a', 'network.key'), file)
+          const settings = { ...BEHIND_NAT, ...(isNamed && { networkKey: file }) }
+          const b = await add(a, 'b', settings)
+          await a.stop()
+          await b.put(bytes('only here'), bytes('1'))
+          await b.stop()
+          if (fault === 'is lost') {
+            rmSync(file)
+            await assert.rejects(start('b', settings), { code: 'BAD_KEY_FILE' })
+          } else for (let i = 0; i < 3; i++) await rotateKeyFile(daemons.path('a', 'network.key'))
+          a = await start('a')
+          assert.equal((await add(a, 'b', settings)).peerId, b.peerId)
+          await arrives(a, 'only here')
+        })
+      }
+    }
+
+    it('starts while the inviter is away, and redeems the ticket at its next start', async () => {
+      let a = await found()
+      await (await add(a, 'b')).stop()
+      const { ticket } = await rosterOf(a).invite({ name: 'b' })
+      await a.stop()
+      for (let i = 0; i < 3; i++) await rotateKeyFile(daemons.path('a', 'network.key'))
+      await (await start('b', { join: ticket })).stop()
+      assert.match(warnings.join(), /ignored until the next start/)
+      a = await start('a')
+      const b = await start('b', { join: ticket })
+      await until('a link', () => isLinked(a, b))
+    })
+
+    it('leaves the uses of a shared ticket to new machines', async () => {
+      const a = await found()
+      const b = await add(a, 'b')
+      await until('its receipt', () =>
+        rosterOf(a)
+          .view()!
+          .members.every(({ joined }) => joined),
+      )
+      await b.stop()
+      await start('b', { join: (await rosterOf(a).invite({ name: 'many', uses: 2 })).ticket })
+      assert.equal(rosterOf(a).view()!.invited[0]!.usesLeft, 2)
+    })
   })
 
   it('reports no lost store after a join that had failed', async () => {

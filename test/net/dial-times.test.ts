@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { AddressBook } from '../../src/net/address/address-book.ts'
 import { Dialler } from '../../src/net/dial/dialler.ts'
-import type { DialTuning } from '../../src/net/dial/dialler.ts'
+import type { DiallerDeps, DialTuning } from '../../src/net/dial/dialler.ts'
 import { ringNeighbours } from '../../src/net/discovery/neighbourhood.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import type { LogLine } from '../contract/libp2p-world.ts'
@@ -50,7 +50,11 @@ describe('the dial loop', () => {
   })
 
   /** `P` is at every address that names no peer. */
-  function start(bootstrap: string[] = [], tuning: Partial<DialTuning> = {}): Dialler {
+  function start(
+    bootstrap: string[] = [],
+    tuning: Partial<DialTuning> = {},
+    more: Partial<DiallerDeps> = {},
+  ): Dialler {
     const dialler = new Dialler(bootstrap, {
       self: 'self',
       dial: (addresses) => {
@@ -64,6 +68,7 @@ describe('the dial loop', () => {
       book,
       tuning: { ...TUNING, ...tuning },
       log: notingLog(log),
+      ...more,
     })
     dialler.start()
     return dialler
@@ -168,6 +173,42 @@ describe('the dial loop', () => {
       await dialsWithin(2_100)
       dialler.linkDown('other', true)
       assert.deepEqual(await timesWithin(2_400), [2_400])
+    })
+  })
+
+  describe('with a roster', () => {
+    const roster = { isInForce: true, isRemoved: (peer: string) => excluded.has(peer) }
+    const Q = peerId(2)
+
+    it('tries fallback addresses with backoff while it is alone, and rarely while it has a link', async () => {
+      const dialler = start([], {}, { roster, fallback: () => [at(1)] })
+      assert.deepEqual(await timesWithin(7_000), [300, 900, 2_100, 4_500, 6_900])
+      const warnings = log.filter(({ level }) => level === 'warn').map(({ message }) => message)
+      assert.deepEqual(warnings, ['no member is reached; retrying'])
+      linked.add('other')
+      assert.equal((await timesWithin(HOUR_MS)).length, 6)
+      linked.clear()
+      dialler.linkDown('other', true)
+      assert.deepEqual(await timesWithin(1_000), [0, 300, 900])
+    })
+
+    for (const isInForce of [true, false]) {
+      it(`dials a peer that answers in place of another: ${isInForce ? 'yes' : 'not without one'}`, async () => {
+        know(P)
+        linked.add('other')
+        const mismatch = `Payload identity key ${Q} does not match expected remote identity key ${P}`
+        answer = (peer) => (peer === Q ? accept(Q) : Promise.reject(new Error(mismatch)))
+        start([], {}, { roster: { ...roster, isInForce } })
+        await time.pass(1_000)
+        assert.equal(linked.has(Q), isInForce)
+      })
+    }
+
+    it('still dials the bootstrap address of a removed member, unless it names the peer', async () => {
+      know(P)
+      excluded.add(P)
+      start([at(1), `${at(2)}/p2p/${P}`], {}, { roster })
+      assert.deepEqual(await dialsWithin(0), [{ ms: 0, peer: P, addresses: [at(1)] }])
     })
   })
 

@@ -7,6 +7,7 @@ import { exchange } from '../../src/roster/exchange.ts'
 import type { RosterState } from '../../src/roster/files.ts'
 import { Roster } from '../../src/roster/roster.ts'
 import { sign } from '../../src/roster/signed.ts'
+import type { Signed } from '../../src/roster/signed.ts'
 import { issue, redeem } from '../../src/roster/tickets.ts'
 
 export class Machine {
@@ -31,6 +32,10 @@ export class Machine {
 
   get roster(): Roster {
     return this.state.roster
+  }
+
+  get proof(): Signed | undefined {
+    return this.roster.proofOf(this.peer)
   }
 
   /** Knows the admin public key, and is on no roster. */
@@ -103,7 +108,10 @@ export async function meet(a: Machine, b: Machine, breaksAfter = Infinity): Prom
   const [ofA, ofB] = [new MemoryChannel(), new MemoryChannel()]
   Object.assign(ofA, { other: ofB, breaksAfter })
   Object.assign(ofB, { other: ofA, breaksAfter })
-  const sides = [exchange(a.roster, b.peer, ofA), exchange(b.roster, a.peer, ofB)]
+  const sides = [
+    exchange(a.roster, b.peer, ofA, 0, a.proof),
+    exchange(b.roster, a.peer, ofB, 0, b.proof),
+  ]
   await (breaksAfter === Infinity ? Promise.all(sides) : Promise.allSettled(sides))
   return [ofA.sent, ofB.sent]
 }

@@ -9,7 +9,7 @@ import { openTickets } from '../../src/roster/tickets.ts'
 import { confirmationsOf } from '../../src/roster/views.ts'
 import { mutateText } from '../fuzz/mutate.ts'
 import { Seeded } from '../support/seeded.ts'
-import { Machine, meet } from './machines.ts'
+import { Machine, meet, MemoryChannel } from './machines.ts'
 
 const recordsIn = (messages: Buffer[] = []) => messages.flatMap((one) => decodeMessage(one).records)
 const allOf = ({ roster }: Machine) => roster.recordsBeyond([]).map(({ signed }) => signed)
@@ -149,6 +149,30 @@ describe('the roster', function () {
     await first.remove(x)
     await assert.rejects(first.redeem(ticket, x), /removed from the fleet/)
     await assert.rejects(first.redeem(ticket, await first.outsider()), /revoked/)
+  })
+
+  it('F9: two members that have never heard of each other meet', async () => {
+    const first = await Machine.found()
+    const second = await first.add('second')
+    const [a, b] = [await first.add('a'), await second.add('b')]
+    await meet(a, b)
+    assert.deepEqual([a.admits(b), b.admits(a)], [true, true])
+  })
+
+  it('F9: the record of another peer proves nothing, nor that of a removed one', async () => {
+    const first = await Machine.found()
+    const second = await first.add('second')
+    const [x, b] = [await first.add('x'), await second.add('b')]
+    const outsider = await first.outsider()
+    const [ofOutsider, ofB] = [new MemoryChannel(), new MemoryChannel()]
+    Object.assign(ofOutsider, { other: ofB, breaksAfter: 2 })
+    ofB.other = ofOutsider
+    void exchange(outsider.roster, b.peer, ofOutsider, 0, x.proof).catch(() => undefined)
+    await assert.rejects(exchange(b.roster, outsider.peer, ofB, 0, b.proof), /another peer/)
+    await first.remove(x)
+    await meet(first, b)
+    await meet(x, b)
+    assert.deepEqual([b.admits(x), x.admits(b), outsider.roster.size], [false, false, 0])
   })
 
   it('stores and passes on records of a later release', async () => {

@@ -50,7 +50,8 @@ async function backup(dir: string, options: Options): Promise<void> {
   say(
     'the backup does not have the network key, and a restored daemon needs it: keep a copy of the key file',
   )
-  if (status.roster?.isAdmin === true) say('nor does it have admin.key: keep a copy of that, too')
+  if (status.roster?.isAdmin === true)
+    say('nor does it have admin.key and roster.json: keep copies of them, too')
 }
 
 async function copy(

@@ -30,7 +30,8 @@ export function fleetCommand(): Command {
 The roster is a signed list of the daemons that may connect. Every member has a
 copy. Only the admin key can change it: the file admin.key in the data directory
 of the daemon where "init" ran. Copy it to a second machine, or to a safe place.
-Reads, writes and restarts never need it.
+Reads, writes and restarts never need it. "init" uses an admin.key that is there
+already: so a new machine takes the place of a dead one that had the key.
 
 A ticket is a secret. Only the daemon that made it can redeem it, so the new
 machine must be able to reach that one.
@@ -50,7 +51,7 @@ machine may still connect there. The removal stays, and spreads by itself.`,
 
 function initCommand(): Command {
   return new Command('init')
-    .description('make the admin key, and a roster of the known members')
+    .description('make a roster of the known members, and an admin key if there is none')
     .option('--new-key', 'replace a lost or stolen admin key; every member must join again')
     .action(async (_options: unknown, self: Command) => init(self.optsWithGlobals()))
 }
@@ -107,14 +108,16 @@ async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void
 }
 
 function initLines(
-  { members, adminKeyFile, restartWith, needsRestart }: Initialised,
+  { members, adminKeyFile, keptAdminKey, restartWith, needsRestart }: Initialised,
   hearsay: string,
 ) {
   const lines = [
     `The roster has ${count(members.length, 'member')}: ${members.map(({ name }) => name).join(', ')}.`,
-    `The admin key is ${adminKeyFile}. Keep a copy in a safe place.`,
+    keptAdminKey === true
+      ? `The admin key ${adminKeyFile} was there already, and is kept. Members of its roster accept this daemon.`
+      : `The admin key is ${adminKeyFile}. Keep a copy in a safe place.`,
   ]
-  if (members.length > 1) {
+  if (members.length > 1 && keptAdminKey !== true) {
     lines.push(
       'The other members work as before. Each enforces the roster after it has joined with a ticket.',
     )

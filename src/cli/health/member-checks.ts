@@ -29,6 +29,12 @@ const networkKey: Check = {
         'fleet to this machine and start hearsayd with --network-key FILE.'
       )
     }
+    if (status.roster !== undefined) {
+      return (
+        `${who} ${hold} another network key than this daemon, so they cannot connect. Run "hearsay fleet invite NAME" for the ` +
+        'machine that has missed a key rotation, and start it with that ticket: it keeps its data.'
+      )
+    }
     return (
       `${who} ${hold} another network key than this daemon, so they cannot connect. All daemons of a fleet need the same key ` +
       'file: copy it to the machine that is new, and restart hearsayd there.'

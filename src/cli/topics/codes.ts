@@ -123,6 +123,8 @@ const MEANINGS: Record<ErrorCode, string> = {
 const LOGGED: Record<string, string> = {
   NOT_DRAINED:
     'The daemon stopped before a peer had stored its last changes. Keep its data directory, and start it again to pass them on.',
+  REMOVED_FROM_FLEET:
+    'The roster of a peer says that this daemon was removed, so its writes reach nobody. It can return only with an empty data directory and a new ticket.',
   DOT_CONFLICT:
     'A change has two different contents: a data directory was copied, or replaced by an older copy. All daemons keep the same content; the other one is in conflicts.jsonl in the data directory.',
   EVENT_LOOP_STALLED:

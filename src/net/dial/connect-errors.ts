@@ -1,6 +1,6 @@
 /** The probable cause of a failed attempt to connect or to listen, as a helpful message. */
 import { HearsayError } from '../../errors.ts'
-import { isLinkLocal, LINK_LOCAL } from '../address/addresses.ts'
+import { isLinkLocal, isPeerId, LINK_LOCAL } from '../address/addresses.ts'
 
 /**
  * `network-key`: the other daemon has another network key. `refused`: it does not accept this daemon, or this daemon does
@@ -76,11 +76,18 @@ export function failureOf(error: unknown): { kind: FailureKind; reason: string }
   const messages = messagesOf(error)
   // A peer may have many addresses, and some lead to other machines, as those of containers do. They are not the reason why
   // it cannot be reached.
-  const exchangeMessage = messages.filter((message) => !ELSEWHERE.test(message))
-  const text = (exchangeMessage.length > 0 ? exchangeMessage : messages).join('; ')
+  const relevant = messages.filter((message) => !ELSEWHERE.test(message))
+  const text = (relevant.length > 0 ? relevant : messages).join('; ')
   const [, reason = text, kind = 'unreachable'] =
     CAUSES.find(([pattern]) => pattern.test(text)) ?? []
   return { kind, reason }
+}
+
+/** The peers that answered a dial in place of the one that it named. */
+export function unexpectedPeers(error: unknown): string[] {
+  return messagesOf(error)
+    .flatMap((message) => /identity key (\w+) does not match expected/.exec(message)?.[1] ?? [])
+    .filter(isPeerId)
 }
 
 export function messagesOf(error: unknown): string[] {

@@ -7,12 +7,16 @@
  *
  * A discovered address cannot be trusted: anybody on the network can announce anything. So only a few are kept, for a short
  * time, and outside of the address book. A peer that answers there and is admitted goes into the book like any other.
+ *
+ * With a roster, membership does not depend on addresses. So a peer that answers in place of another is discovered there, as
+ * a hub with a new disk is, and the addresses of `fallback.ts` are tried, too.
  */
 import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, parseAddress } from '../address/addresses.ts'
-import { failureOf } from './connect-errors.ts'
+import { failureOf, unexpectedPeers } from './connect-errors.ts'
 import type { Log } from '../../log.ts'
 import { shuffled, toDial } from '../discovery/neighbourhood.ts'
+import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
 
 export interface DialTuning {
@@ -37,6 +41,12 @@ const DISCOVERED_MAX = 64
 const DISCOVERED_FOR_MS = 10 * 60_000
 /** Addresses that a name no longer lists keep their backoff, because some names list another part each time. */
 const UNLISTED_MAX = 1024
+/** Pause between rounds of fallback addresses while there is a link. Most of them lead nowhere. */
+const FALLBACK_LINKED_MS = 10 * 60_000
+/** A daemon without a link logs why after this many failures of a peer, so that a quick restart of its hub passes. */
+const CUT_OFF_FAILURES = 3
+/** Different reasons that are logged in one outage. */
+const CUT_OFF_REASONS_MAX = 8
 
 interface Target {
   /** A configured address, or one of a configured name; absent for a peer of the address book. */
@@ -49,6 +59,8 @@ interface Target {
   dueAt: number
   dialling: boolean
 }
+
+type Attempts = Pick<Target, 'bootstrap' | 'failures'>
 
 export interface DiallerDeps {
   self: PeerId
@@ -64,6 +76,9 @@ export interface DiallerDeps {
   isGone?: (peer: PeerId) => boolean
   /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
   needsAllBootstrap?: () => boolean
+  roster?: Pick<RosterPort, 'isInForce' | 'isRemoved'> | undefined
+  /** The addresses for one round, each of another peer or of none. */
+  fallback?: ((isAlone: boolean) => string[]) | undefined
   book: AddressBook
   tuning: DialTuning
   log: Log
@@ -79,6 +94,10 @@ export class Dialler {
   readonly #paused = new Map<PeerId, number>()
   readonly #discovered = new Map<PeerId, { addresses: string[]; until: number }>()
   #exploreAt = Infinity
+  /** Rounds since the last link was lost, and when the latest one ended: never, while it is under way. */
+  readonly #fallback = { rounds: 0, endedAt: Infinity, pauseMs: 0 }
+  /** What was logged since the last link was lost. */
+  readonly #cutOffReasons = new Set<string>()
   #timer: NodeJS.Timeout | undefined
   #running = false
   #dialling = 0
@@ -111,6 +130,7 @@ export class Dialler {
   start(): void {
     this.#running = true
     this.#exploreLater()
+    this.#fallbackLater()
     this.#turn()
   }
 
@@ -125,6 +145,10 @@ export class Dialler {
    */
   linkDown(peer: PeerId, stable: boolean): void {
     if (this.#deps.book.get(peer) !== undefined) this.#bookTarget(peer)
+    if (stable) {
+      this.#cutOffReasons.clear()
+      Object.assign(this.#fallback, { rounds: 0, pauseMs: 0 })
+    }
     for (const target of this.#targetsOf(peer)) {
       if (stable) target.failures = 0
       else target.failures++
@@ -141,10 +165,14 @@ export class Dialler {
 
   /** A peer was announced on the network. */
   discovered(peer: PeerId, addresses: string[]): void {
+    this.#discover(peer, addresses)
+    this.#turn()
+  }
+
+  #discover(peer: PeerId, addresses: string[]): void {
     const known = this.#discovered.delete(peer)
     if (!known && this.#discovered.size >= DISCOVERED_MAX) return
     this.#discovered.set(peer, { addresses, until: performance.now() + DISCOVERED_FOR_MS })
-    this.#turn()
   }
 
   /** A peer that was refused may be admitted now, so it is dialled without waiting for a long backoff. */
@@ -188,13 +216,39 @@ export class Dialler {
     this.#expire(now)
     const exploring = now >= this.#exploreAt
     if (exploring) this.#exploreLater()
-    let next = this.#exploreAt
+    let next = Math.min(this.#exploreAt, this.#dialFallback(now))
     for (const target of this.#targets(exploring)) {
       const dueAt = Math.max(target.dueAt, this.#paused.get(target.peer ?? '') ?? 0)
       if (dueAt > now) next = Math.min(next, dueAt)
       else if (this.#dialling < PARALLEL_DIALS_MAX) this.#dial(target)
     }
     this.#timer = setTimeout(() => this.#turn(), Math.min(next - now, TURN_MS_MAX))
+  }
+
+  /** Begins a round if one is due. Returns when the next one is. */
+  #dialFallback(now: number): number {
+    const { fallback, roster, linked, dial } = this.#deps
+    if (fallback === undefined || roster?.isInForce !== true) return Infinity
+    const isAlone = linked().size === 0
+    const { endedAt, pauseMs } = this.#fallback
+    const dueAt = endedAt + (isAlone ? pauseMs : FALLBACK_LINKED_MS)
+    if (dueAt > now) return dueAt
+    this.#fallback.endedAt = Infinity
+    const dials = fallback(isAlone).map((address) =>
+      dial([address]).catch((error: unknown) =>
+        this.#failed({ bootstrap: undefined, failures: this.#fallback.rounds }, [address], error),
+      ),
+    )
+    void Promise.allSettled(dials).then(() => {
+      this.#fallbackLater()
+      this.#turn()
+    })
+    return Infinity
+  }
+
+  #fallbackLater(): void {
+    this.#fallback.pauseMs = this.#backoffMs(++this.#fallback.rounds)
+    this.#fallback.endedAt = performance.now()
   }
 
   #expire(now: number): void {
@@ -251,8 +305,11 @@ export class Dialler {
   /** A bootstrap address that may be dialled. */
   #isOpen(target: Target, busy: ReadonlySet<PeerId>): boolean {
     if (target.dialling || this.#deps.isOwn(target.bootstrap ?? '')) return false
-    const { peer } = target
-    return peer === undefined || (!busy.has(peer) && this.#deps.allows(peer))
+    const { peer, bootstrap = '' } = target
+    if (peer === undefined) return true
+    // The successor of a removed member may answer, unless the address names the peer.
+    const isVacant = this.#deps.roster?.isRemoved(peer) === true && !bootstrap.includes('/p2p/')
+    return isVacant || (!busy.has(peer) && this.#deps.allows(peer))
   }
 
   #unlinked(busy: ReadonlySet<PeerId>): PeerId[] {
@@ -300,7 +357,7 @@ export class Dialler {
         (error: unknown) => {
           target.failures++
           target.hasAnswered = false
-          if (this.#running) this.#report(target, addresses, error)
+          this.#failed(target, addresses, error)
         },
       )
       .finally(() => {
@@ -326,15 +383,32 @@ export class Dialler {
     return [...new Set([...found, ...known])].map((address) => `${address}/p2p/${peer}`)
   }
 
-  /** The first failure of a bootstrap address is logged, and then each one after the longest backoff. */
-  #report(target: Target, addresses: string[], error: unknown): void {
-    const { reason } = failureOf(error)
-    const { isOwn, log } = this.#deps
-    if (target.bootstrap === undefined || isOwn(target.bootstrap) || target.failures % 8 !== 1) {
-      log.debug({ addresses, failures: target.failures, reason }, 'dial failed')
-    } else {
-      log.warn({ address: target.bootstrap, reason }, 'bootstrap peer not reached; retrying')
+  #failed(target: Attempts, addresses: string[], error: unknown): void {
+    const { self, roster, linked } = this.#deps
+    if (!this.#running) return
+    this.#report(target, addresses, failureOf(error).reason)
+    if (roster?.isInForce !== true) return
+    for (const peer of unexpectedPeers(error)) {
+      if (peer !== self && !linked().has(peer)) this.#discover(peer, addresses.map(endpointOf))
     }
+  }
+
+  /**
+   * The first failure of a bootstrap address is logged, and then each one after the longest backoff. A member of a roster
+   * may have no such address, so it logs each reason once while it has no link.
+   */
+  #report({ bootstrap, failures }: Attempts, addresses: string[], reason: string): void {
+    const { isOwn, linked, roster, log } = this.#deps
+    if (bootstrap !== undefined && !isOwn(bootstrap) && failures % 8 === 1) {
+      return log.warn({ address: bootstrap, reason }, 'bootstrap peer not reached; retrying')
+    }
+    const reasons = this.#cutOffReasons
+    const isCutOff = bootstrap === undefined && roster?.isInForce === true && linked().size === 0
+    const isNews = !reasons.has(reason) && reasons.size < CUT_OFF_REASONS_MAX
+    if (isCutOff && isNews && failures >= CUT_OFF_FAILURES) {
+      reasons.add(reason)
+      log.warn({ addresses, reason }, 'no member is reached; retrying')
+    } else log.debug({ addresses, failures, reason }, 'dial failed')
   }
 
   #backoffMs(failures: number): number {
