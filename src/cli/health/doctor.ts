@@ -200,12 +200,21 @@ const REASONS: Record<string, string> = {
   ENOTFOUND: 'the DNS name does not resolve',
   EAI_AGAIN: 'the DNS server does not answer',
   ETIMEDOUT: 'no answer',
+  EADDRNOTAVAIL: 'no route to that machine',
+  EAFNOSUPPORT: 'this machine does not have that IP version',
+  EACCES: 'a firewall or a security policy of this machine forbids it',
+  EPERM: 'a firewall or a security policy of this machine forbids it',
 }
+
+const LINK_LOCAL = /^fe[89ab][0-9a-f]:/i
+const NO_ZONE =
+  'a link-local address needs a zone, which hearsay does not support; use another address of that machine'
 
 /** Why nothing listens at a multiaddr. Undefined if something does, or if TCP cannot tell. */
 function reach(address: string): Promise<string | undefined> {
   const { host, port } = placeOf(address)
   if (host === undefined || port === undefined) return Promise.resolve(undefined)
+  if (LINK_LOCAL.test(host)) return Promise.resolve(NO_ZONE)
   return new Promise((resolve) => {
     const socket = connect({ host, port: Number(port) })
     const end = (failure: string | undefined): void => {

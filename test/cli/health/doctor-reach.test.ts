@@ -24,6 +24,11 @@ describe('the doctor and a bootstrap address', () => {
     return socket
   }
 
+  it('says why a link-local address cannot work', async () => {
+    const [found] = await reachAll({ ...status, bootstrap: ['/ip6/fe80::6/tcp/4001'], peers: [] })
+    assert.match(found?.failure ?? '', /link-local address needs a zone/)
+  })
+
   it('finds out whether somebody listens there', async () => {
     const server = net.createServer().listen(0, '127.0.0.1')
     await once(server, 'listening')
