@@ -149,7 +149,7 @@ describe('address book', () => {
     assert.deepEqual(
       lines.map(({ level, message }) => `${level}: ${message}`),
       [
-        'warn: address book unreadable; moved aside, starting a new one',
+        'warn: the address book is unreadable: it was moved aside, and a new one is started',
         'warn: address book not written',
       ],
     )
@@ -201,7 +201,7 @@ describe('address book', () => {
     assert.equal(readFileSync(`${file}.damaged`, 'utf8'), '{')
     assert.deepEqual(
       lines.map(({ message }) => message),
-      ['address book damaged; moved aside, starting a new one'],
+      ['the address book is damaged: it was moved aside, and a new one is started'],
     )
   })
 

@@ -5,13 +5,13 @@
  * Version 0.2.0 reads `members`, and refuses more than 1,024. So those that it must not list are under `others`: this
  * daemon, members that are gone or forgotten, and the rest of a longer list. Releases up to 0.3.0 ignore `silent`.
  */
-import { readFile, rename } from 'node:fs/promises'
 import * as z from 'zod'
 import { SILENT_MAX } from '../../core/members/member-list.ts'
 import type { StoredMember } from '../../core/members/member-list.ts'
 import { MEMBERS_MAX } from '../../core/members/record.ts'
 import type { Log } from '../../log.ts'
-import { codeOf, writeFileAtomic } from '../../store/durable-files.ts'
+import { readCacheFile } from '../../store/cache-file.ts'
+import { writeFileAtomic } from '../../store/durable-files.ts'
 
 const FILE_MODE = 0o600
 const LISTED_MAX = 1024
@@ -49,34 +49,9 @@ export interface Notes {
 export type Remembered = StoredMember & Notes
 
 export async function readMembers(file: string, log: Log): Promise<Remembered[]> {
-  let text: string
-  try {
-    text = await readFile(file, 'utf8')
-  } catch (error) {
-    if (codeOf(error) !== 'ENOENT') await moveAside(file, 'unreadable', error, log)
-    return []
-  }
-  try {
-    const { members, others = [], silent = [] } = MemberFile.parse(JSON.parse(text))
-    return [...members, ...others, ...silent.map((one) => ({ ...one, isSilent: true }))]
-  } catch (error) {
-    await moveAside(file, 'damaged', error, log)
-    return []
-  }
-}
-
-async function moveAside(
-  file: string,
-  why: 'damaged' | 'unreadable',
-  err: unknown,
-  log: Log,
-): Promise<void> {
-  const aside = `${file}.${why}`
-  log.warn(
-    { file, aside, err },
-    `the list of members is ${why}: it was moved aside, and a new list is started`,
-  )
-  await rename(file, aside).catch(() => undefined)
+  const content = await readCacheFile(file, MemberFile, 'the list of members', log)
+  const { members = [], others = [], silent = [] } = content ?? {}
+  return [...members, ...others, ...silent.map((one) => ({ ...one, isSilent: true }))]
 }
 
 interface Lists {

@@ -6,9 +6,10 @@
  * damaged file is moved aside.
  */
 import { randomBytes } from 'node:crypto'
-import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { rename, rm, writeFile } from 'node:fs/promises'
 import * as z from 'zod'
 import type { Log } from '../../log.ts'
+import { readCacheFile } from '../../store/cache-file.ts'
 import type { PeerId } from '../transport.ts'
 
 /** More than most fleets have. The members of a larger fleet are found through any of these. At most about 1 MiB on disk. */
@@ -94,37 +95,20 @@ export class AddressBook {
   }
 
   async #load(file: string): Promise<void> {
-    let text: string
-    try {
-      text = await readFile(file, 'utf8')
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        await this.#moveAside(file, 'unreadable', error)
-      return
+    const { peers = [], ports = {} } =
+      (await readCacheFile(file, BookFile, 'the address book', this.#log)) ?? {}
+    for (const [address, port] of Object.entries(ports)) this.#ports.set(address, port)
+    // Times count from the latest entry, not from today, so a machine that was off for a month still knows its peers.
+    const latest = peers.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
+    const offMs = Math.max(0, Date.now() - latest)
+    const now = performance.now()
+    for (const entry of peers.sort((a, b) => a.lastSeen - b.lastSeen)) {
+      const { peer, addresses, more = [], met = 0, lastSeen } = entry
+      const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
+      const seenAt = now - (latest - lastSeen)
+      if (seenAt < now - this.#forgetAfterMs) continue
+      this.#put({ peer, met: all.slice(0, met), reported: all.slice(met), seenAt, offMs })
     }
-    try {
-      const { peers, ports = {} } = BookFile.parse(JSON.parse(text))
-      for (const [address, port] of Object.entries(ports)) this.#ports.set(address, port)
-      // Times count from the latest entry, not from today, so a machine that was off for a month still knows its peers.
-      const latest = peers.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
-      const offMs = Math.max(0, Date.now() - latest)
-      const now = performance.now()
-      for (const entry of peers.sort((a, b) => a.lastSeen - b.lastSeen)) {
-        const { peer, addresses, more = [], met = 0, lastSeen } = entry
-        const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
-        const seenAt = now - (latest - lastSeen)
-        if (seenAt < now - this.#forgetAfterMs) continue
-        this.#put({ peer, met: all.slice(0, met), reported: all.slice(met), seenAt, offMs })
-      }
-    } catch (error) {
-      await this.#moveAside(file, 'damaged', error)
-    }
-  }
-
-  async #moveAside(file: string, why: 'damaged' | 'unreadable', err: unknown): Promise<void> {
-    const aside = `${file}.${why}`
-    this.#log.warn({ file, aside, err }, `address book ${why}; moved aside, starting a new one`)
-    await rename(file, aside).catch(() => {})
   }
 
   get size(): number {
