@@ -143,6 +143,8 @@ describe('daemons with a roster', function () {
           x.peerId,
         )
       })
+      // The file may be older than the arrival of x.
+      await until('its address to be gone', () => one.membership.known().length === 1)
       assert.deepEqual(
         one.membership.known().map(({ peer }) => peer),
         [(one === a ? b : a).peerId],
