@@ -179,6 +179,12 @@ repair:
   # different data, and somebody can decide. From 1m to 30d.
   removalHold: 6h
 
+# The writes of each other daemon show whole and in their order (docs/order.md).
+order:
+  # How long a write waits for earlier ones of a daemon that is alive, such as a large value on a slow link. Then it is shown out of
+  # order, and the status says so. A catch-up that takes longer is shown as it arrives. From 0s to 1d.
+  wait: 10s
+
 # Gossip brings changes at once. If it loses one, anti-entropy brings it within about repair.interval.
 gossip:
   # false: this daemon neither sends nor receives gossip, and changes arrive only by anti-entropy. Use the same value on all daemons.

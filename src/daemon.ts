@@ -187,6 +187,7 @@ function engineOptionsOf(
     },
     map: cluster.map,
     peerHash: peerHash(peerId),
+    peerHashOf: peerHash,
     peerId,
     name: config.name,
     release: VERSION,

@@ -14,7 +14,14 @@ import type { Membership } from './membership.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { RemovalDecision } from './requests.ts'
 import { Completeness } from './status.ts'
-import type { LastHour, PeerStatus, RepairReceipt, Status, StoreCheck } from './status.ts'
+import type {
+  LastHour,
+  OrderState,
+  PeerStatus,
+  RepairReceipt,
+  Status,
+  StoreCheck,
+} from './status.ts'
 import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from './waits.ts'
 
 export type * from './data-types.ts'
@@ -251,6 +258,8 @@ export interface Daemon {
    */
   watch(prefix: Uint8Array, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent>
   completeness(): Completeness
+  /** Whether the writes of other daemons show whole and in their order. */
+  order(): OrderState
   status(): Promise<Status>
   peers(): PeerStatus[]
   lastHour(): LastHour

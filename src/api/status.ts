@@ -193,6 +193,25 @@ export const RedisStatus = z.strictObject({
 })
 export type RedisStatus = z.infer<typeof RedisStatus>
 
+export const OrderState = z
+  .enum(['kept', 'catching-up', 'off'])
+  .describe(
+    '`kept`: the writes of each other daemon show whole and in their order. `catching-up`: some may not, until this daemon has caught up. `off`: a member runs 0.3.0 or older.',
+  )
+export type OrderState = z.infer<typeof OrderState>
+
+export const Order = z.strictObject({
+  state: OrderState,
+  members: z
+    .array(NamedPeer)
+    .describe('`catching-up`: the known writers that are out of order. `off`: those to upgrade.'),
+  isPartial: flag.describe('Whether the writes of all other daemons are in order.'),
+  forMs: ms.describe('For how long the state has not been `kept`. Milliseconds.'),
+  waitingWrites: count.describe('Writes of other daemons that wait for earlier ones.'),
+  waitingBytes: count.describe('The memory of all that has arrived and waits for its turn.'),
+})
+export type Order = z.infer<typeof Order>
+
 const format = typed<Format>(count)
 const counters = z.record(text, z.number())
 
@@ -211,6 +230,7 @@ export const Status = z.strictObject({
   bootstrap: texts.describe('Configured addresses that the daemon tries for as long as it runs.'),
   cluster: Cluster,
   completeness: Completeness,
+  order: Order.describe('Absent up to 0.3.0.').exactOptional(),
   keys: count,
   siblingsMax: count.describe('The largest number of siblings that a local write may make.'),
   quietMs: ms.describe('Time since the map last changed here, milliseconds.'),

@@ -9,7 +9,7 @@
 import { homedir, hostname } from 'node:os'
 import path from 'node:path'
 
-import { EXPIRY_HOLD_MS } from '../core/settings.ts'
+import { EXPIRY_HOLD_MS, ORDER_WAIT_MS } from '../core/settings.ts'
 import type { CoreSettings } from '../core/settings.ts'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
@@ -241,6 +241,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
       removalsMax: 1000,
       removalHold: 6 * 60 * MINUTE_MS,
     },
+    order: { wait: ORDER_WAIT_MS },
     gossip: { enabled: true, inlineBytes: 16 * KiB, heartbeat: SECOND_MS },
     limits: {
       valueBytes: 16 * MiB,

@@ -329,6 +329,7 @@ export function settingsSchema(base: PathBase) {
       removalsMax: count(0, 1_000_000_000),
       removalHold: duration('6h', MINUTE, 30 * DAY),
     }),
+    order: section({ wait: duration('10s', 0, DAY) }),
     gossip: section({
       enabled: flag(),
       inlineBytes: size('16KiB', 0, 48 * KiB),

@@ -9,6 +9,7 @@ interface Answers {
   fleetConverged: 'fleetConvergence'
   confirm: 'confirmed'
   await: 'awaited'
+  follow: 'awaited'
   fresh: 'freshness'
   drain: 'drained'
 }

@@ -48,6 +48,8 @@ export class Engine extends EngineView {
     this.#host = host
     this.#parts = parts
     replica.changes.begin(stateNow(replica, meta, options.hash))
+    const [latest] = replica.changes.supersededLatestFirst()
+    replica.watermarks.begin(latest !== undefined)
   }
 
   get links(): PeerLinks {
@@ -75,10 +77,11 @@ export class Engine extends EngineView {
 
   /** Monotonic time when a `tick` is due. */
   deadline(): number {
-    const { broadcasts, links, purge, compactor, keyDeadlines } = this.#parts
+    const { broadcasts, holdBack, links, purge, compactor, keyDeadlines } = this.#parts
     const now = this.#host.now()
     this.#dueAt = Math.min(
       broadcasts.deadline(),
+      holdBack.deadline(),
       links.deadline(),
       purge.deadline(now),
       compactor.deadline(),
@@ -93,11 +96,12 @@ export class Engine extends EngineView {
   }
 
   #dispatch(event: CoreEvent, now: Now): void {
-    const { broadcasts, links, writes, completeness } = this.#parts
+    const { broadcasts, holdBack, links, writes, completeness } = this.#parts
     const { questions, pulls } = links
     switch (event.type) {
       case 'tick':
         broadcasts.publishDue()
+        holdBack.tick()
         return links.tick()
       case 'write':
         pulls.client(now.mono)
@@ -116,14 +120,18 @@ export class Engine extends EngineView {
       case 'linkDown':
         return links.down(event.peer, event.silentMs)
       case 'linkProgress':
+        holdBack.heard(event.peer)
         return links.progress(event.peer)
       case 'linkSuspect':
         return links.suspect(event.peer, event.isSuspect)
       case 'message':
+        holdBack.heard(event.peer)
         return links.message(event.peer, event.bytes)
       case 'gossip':
         links.gossip(event.author, event.deltas)
-        return broadcasts.take(event.deltas, event.bytes)
+        return broadcasts.take(event.author, event.deltas, event.bytes)
+      case 'follow':
+        return holdBack.follow(event.id, event.author, event.dot)
       case 'greet':
         return links.greeting.expect(links.peers.get(event.peer), event.id)
       case 'repair':
@@ -171,14 +179,16 @@ export class Engine extends EngineView {
     links.members?.advance()
     format.advance()
     links.collector.advance()
+    links.order.advance()
     own.keep()
     while (this.#host.commits.mayBegin) this.#beginCommit(now)
   }
 
   #beginCommit(now: Now): void {
     const change = new Change(this.replica, now.wall)
-    const { writes, format, own } = this.#parts
+    const { writes, holdBack, format, own } = this.#parts
     const sync = this.#host.commits.begin(change, () => {
+      holdBack.release(change)
       // Only peers remove a record before its values.
       const keeping = format.isProvisional ? undefined : keepingRecords(change)
       return keeping && writes.workOf(keeping)
@@ -200,7 +210,7 @@ export class Engine extends EngineView {
     if (replica.format > before) format.follow()
     replica.changes.committed()
     trust.removed(change.removed)
-    for (const { answerer } of links.peers.values()) answerer.removed(change.removed)
+    for (const { answerer } of links.peers.values()) answerer.committed(change)
     compactor.committed(change, now)
     keyDeadlines.committed(change)
     links.collector.committed(change)
@@ -225,6 +235,7 @@ export class Engine extends EngineView {
 
   #finish(committed: boolean): void {
     this.#host.commits.end(committed)
+    if (committed) this.#parts.holdBack.committed()
     this.#parts.broadcasts.publishDue()
   }
 

@@ -52,6 +52,8 @@ export type CoreEvent =
   | { type: 'confirm'; id: number; target: Target; peers: number; withinMs: number }
   /** A client waits for a write of another replica; answered by `awaited`. */
   | { type: 'await'; id: number; target: Target; withinMs: number }
+  /** A Pub/Sub message of `author` waits for its latest write; answered by `awaited`. */
+  | { type: 'follow'; id: number; author: string; dot: Dot }
   /** A client wants to know how old the data here may be, and that it is not older; answered by `freshness`. */
   | { type: 'fresh'; id: number; staleMs: number; withinMs: number }
   /** The daemon stops, and takes no more writes; answered by `drained` when others have its data, or after this time. */

@@ -22,6 +22,7 @@ import type { EngineOptions } from './settings.ts'
 import { barrier, MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { Work } from './work.ts'
 import { WriteLocks } from './write-locks.ts'
+import type { Dot } from './dots/dot.ts'
 
 /**
  * An actor id has 8 random bytes and 8 bytes that name the peer. The random ones come first: the first byte decides the
@@ -232,7 +233,10 @@ export class LocalWrites {
       limits: settings.limits,
       isWhole,
     }
-    return attempt(host, run)
+    const { lastDot } = change.watermarks
+    const part = attempt(host, run)
+    if ('deltas' in part && part.deltas.length > 0) placeWrite(change, part.deltas, lastDot)
+    return part
   }
 
   /**
@@ -264,6 +268,15 @@ export class LocalWrites {
     invariant(committed, 'R6', 'a mutation leaves before it is durable')
     this.#host.broadcast(deltas)
   }
+}
+
+/** Marks deltas as one write that follows `previous`, the daemon's dot before them (O1, O3). */
+function placeWrite(change: Change, deltas: readonly Delta[], previous: Dot | undefined): void {
+  const { dot } = deltas[0]!
+  const span = { first: dot.counter, last: deltas.at(-1)!.dot.counter }
+  for (const delta of deltas) delta.write = span
+  if (previous?.actor !== dot.actor) deltas[0]!.follows = previous
+  change.watermarks.applyOwnWrite(span, deltas)
 }
 
 function ownWrite<T>(run: Command<T>, done?: (value: T | undefined) => void): Write {

@@ -22,12 +22,16 @@ import { OwnState } from './self/own-state.ts'
 import type { EngineOptions } from './settings.ts'
 import { Trust } from './trust/trust.ts'
 import { barrier } from './work.ts'
+import { HoldBack } from './order/hold-back.ts'
+import { Staging } from './order/staging.ts'
 
 export interface EngineParts {
   replica: Replica
   clock: ClockMonitor
   completeness: CompletenessTracker
   broadcasts: Broadcasts
+  holdBack: HoldBack
+  staging: Staging
   trust: Trust
   /** Absent if a network key tells maps apart. */
   identity: MapIdentity | undefined
@@ -55,13 +59,22 @@ export function connectParts(
   const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0
   const completeness = new CompletenessTracker(options, meta, isEmpty, now())
+  const staging = new Staging(replica.memory, options.sizes)
+  const holdBack: HoldBack = new HoldBack({
+    ...shared,
+    settings,
+    replica,
+    staging,
+    pull: (author) => links.pullMissing(author),
+    untold: (mutations) => trust.untold(mutations),
+  })
   const broadcasts = new Broadcasts({
     ...shared,
     settings,
+    holdBack,
     hasPeers: () => links.peers.size > 0 && !format.isProvisional,
     commitMs: () => commits.latestMs,
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
-    untold: (mutations) => trust.untold(mutations),
   })
   const wasComplete = (): boolean => completeness.ever
   const trust = new Trust({ ...shared, replica, settings, wasComplete })
@@ -109,6 +122,7 @@ export function connectParts(
     trust,
     options,
     replica,
+    staging,
     recent: broadcasts.recent,
     format,
     collecting: {
@@ -137,6 +151,8 @@ export function connectParts(
   return {
     ...stored,
     broadcasts,
+    holdBack,
+    staging,
     trust,
     writes,
     format,

@@ -29,6 +29,8 @@ import type { MapIdentity } from './self/map-identity.ts'
 import type { Now } from './now.ts'
 import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
 import type { LinkBodies, LinkType } from './wire/link.ts'
+import { OrderKeeper } from './order/order-keeper.ts'
+import { toBinary } from './dots/bytes.ts'
 
 /** If a peer has not said hello by then, it never will. */
 const HELLO_TIMEOUT_MS = 15_000
@@ -51,6 +53,7 @@ export class PeerLinks {
   readonly pulls: PullScheduler
   readonly sessions: Sessions
   readonly collector: Collector
+  readonly order: OrderKeeper
   /** Absent if the shell keeps no member list. */
   readonly members: MemberGossip | undefined
   /** The shortest time that any peer wants between two comparisons. */
@@ -83,10 +86,13 @@ export class PeerLinks {
       },
     })
     this.#schedule = new Schedule(this.peers, replica.context, options, now)
+    const isAlone = (): boolean => !options.hasPeers || host.completeness.isLast
+    this.order = new OrderKeeper({ ...host, peers: this.peers, isAlone })
     const { proofs } = this.questions
     this.sessions = new Sessions(host, {
       peers: this.peers,
       schedule: this.#schedule,
+      order: this.order,
       proofs,
       send,
     })
@@ -166,7 +172,9 @@ export class PeerLinks {
 
   /** Timeouts of repair measure the lack of progress, not how long one message takes. */
   progress(id: string): void {
-    this.peers.get(id)?.restartTimeouts(this.#host.now().mono)
+    const peer = this.peers.get(id)
+    peer?.restartTimeouts(this.#host.now().mono)
+    peer?.session?.progress()
   }
 
   suspect(id: string, isSuspect: boolean): void {
@@ -223,6 +231,11 @@ export class PeerLinks {
         this.#schedule.pullAnnounced(author)
       }
     }
+  }
+
+  /** A write waits for earlier ones. Asks its author if that is given and linked, otherwise any peer. */
+  pullMissing(author: string | undefined): void {
+    this.#schedule.pullMissing(author)
   }
 
   tick(): void {
@@ -325,6 +338,7 @@ export class PeerLinks {
   }
 
   #peersChanged(): void {
+    this.order.peersChanged()
     this.#neighbours.changed(this.#host.now().mono)
     const wanted = this.#greeted().map(({ idleMs }) => idleMs)
     this.idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
@@ -349,6 +363,7 @@ export class PeerLinks {
     const peerOf = (): Peer | undefined => this.peers.get(id)
     return new Answerer({
       replica: this.#host.replica,
+      self: toBinary(this.#host.options.peerHash),
       sizes: this.#host.options.sizes,
       windowBytes: this.#host.options.settings.repair.windowBytes,
       timeoutMs: this.#host.options.settings.repair.sessionTimeout,

@@ -5,6 +5,9 @@ import type { RepairSizes } from './anti-entropy/sizes.ts'
 /** The default of `expiry.hold`. */
 export const EXPIRY_HOLD_MS = 24 * 60 * 60_000
 
+/** The default of `order.wait`. */
+export const ORDER_WAIT_MS = 10_000
+
 /** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
 export interface CoreSettings {
   repair: {
@@ -33,6 +36,10 @@ export interface CoreSettings {
     /** Largest item that is sent in a broadcast. A larger one is announced and pulled. */
     inlineBytes: number
   }
+  order?: {
+    /** How long a write of a peer that is alive waits for the earlier ones. If absent, `ORDER_WAIT_MS`. */
+    wait: number
+  }
   /** Limits for local writes and for memory. The protocol limits what peers send. */
   limits: {
     valueBytes: number
@@ -53,6 +60,10 @@ export interface CoreSettings {
   }
 }
 
+export function orderWaitOf({ order }: CoreSettings): number {
+  return order?.wait ?? ORDER_WAIT_MS
+}
+
 /** The only randomness of the core; seeded in tests. */
 export interface Random {
   bytes(count: number): Uint8Array
@@ -69,6 +80,8 @@ export interface EngineOptions {
   map: Uint8Array
   /** 8 bytes of the peer id's hash. */
   peerHash: Uint8Array
+  /** The same for any peer. Without it, the status cannot name the writers that are out of order. */
+  peerHashOf?: (peer: string) => Uint8Array
   /** The id of this peer, as its peers know it. */
   peerId: string
   name: string

@@ -10,6 +10,7 @@ import type { ClockState } from './self/clock.ts'
 import type { Completeness } from './self/completeness.ts'
 import type { RolledBack } from './self/rollback.ts'
 import type { Doubts } from './trust/trust.ts'
+import type { OrderStatus } from './order/order-keeper.ts'
 
 export interface CoreStatus {
   /** Absent until the first write of this run. */
@@ -31,6 +32,8 @@ export interface CoreStatus {
     /** Peers reported changes which are not here yet. After two minutes a change that no peer has is no longer counted. */
     catchingUp: boolean
   }
+  /** With the writes of peers that wait for earlier ones, and the memory of these and of staged pulls. */
+  order: OrderStatus & { waitingWrites: number; waitingBytes: number }
   /** Wall clock when lost records were found that are not all back yet; 0 if there are none. */
   lossAt: number
   rolledBack: RolledBack | undefined

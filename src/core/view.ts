@@ -17,6 +17,7 @@ import { stateOfPeer } from './status.ts'
 import type { CoreStatus, PeerState } from './status.ts'
 import type { HeldBackKey } from './trust/removal-guard.ts'
 import type { Doubts } from './trust/trust.ts'
+import type { OrderStatus } from './order/order-keeper.ts'
 
 /** A replica counts as complete if a complete peer has confirmed it within this many repair intervals. */
 const CONFIRMED_INTERVALS = 3
@@ -33,7 +34,7 @@ export class EngineView {
   }
 
   status(now: Now): CoreStatus {
-    const { replica, links } = this.#parts
+    const { replica, links, holdBack, staging } = this.#parts
     const { context, memory } = replica
     const self = { writer: undefined, complete: false }
     return {
@@ -53,6 +54,7 @@ export class EngineView {
         dotsLost: links.dotsLost(),
         catchingUp: links.isCatchingUp(),
       },
+      order: { ...this.order(now), waitingWrites: holdBack.writes, waitingBytes: staging.bytes },
       lossAt: this.lossAt,
       rolledBack: links.sessions.rollback.found,
       doubts: this.doubts(),
@@ -89,6 +91,11 @@ export class EngineView {
     // A hub of metered spokes hears from them only as often as they allow.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(this.#repairIntervalMs, links.idleMs)
     return completeness.state(now.mono, clock.hasSlept(now) ? -Infinity : confirmedMs)
+  }
+
+  /** Whether this replica shows the writes of other daemons whole and in order. */
+  order(now: Now): OrderStatus {
+    return this.#parts.links.order.status(now)
   }
 
   clock(now: Now): ClockState {

@@ -35,6 +35,7 @@ import { Watchers } from './data/watchers.ts'
 import { writeAll } from './data/writes.ts'
 import type {
   Completeness,
+  OrderState,
   Daemon,
   Drained,
   EntryView,
@@ -245,6 +246,10 @@ export class RunningDaemon implements Daemon {
 
   watch(prefix: Uint8Array, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent> {
     return this.#watchers.watch(toBinary(prefix), signal, after)
+  }
+
+  order(): OrderState {
+    return this.#driver.map.watermarks.verdict
   }
 
   completeness(): Completeness {

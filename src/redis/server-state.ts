@@ -100,6 +100,12 @@ export class ServerState implements Shared {
     this.refusals = new RefusalLog(log)
     this.messages = new FleetMessages({
       send: publishPubsub,
+      order: {
+        lastDot: () => this.driver.map.watermarks.lastDot,
+        isApplied: (dot) => this.driver.map.watermarks.covers(dot),
+        follow: async (author, dot) =>
+          (await this.driver.ask({ type: 'follow', author, dot })).missing === 0,
+      },
       channels: () => this.subscriptions.channels,
       patterns: () => this.subscriptions.patterns,
       shards: () => this.subscriptions.shards,

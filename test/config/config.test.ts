@@ -208,6 +208,7 @@ describe('config', () => {
         'repair.bytesPerSecond': ['1MiB', '2MiB', 2 * 1024 * 1024],
         'repair.removalsMax': ['5', '6', 6],
         'repair.removalHold': ['1h', '2h', 7_200_000],
+        'order.wait': ['1s', '2s', 2_000],
         'gossip.enabled': ['true', 'false', false],
         'gossip.inlineBytes': ['1KiB', '2KiB', 2048],
         'gossip.heartbeat': ['1s', '2s', 2000],

@@ -6,12 +6,8 @@ import path from 'node:path'
 import { parse } from 'yaml'
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../src/daemon/metrics/member-metrics.ts'
 import { forTextfile } from '../../src/cli/commands/metrics.ts'
-import {
-  COUNTERS,
-  describedSources,
-  GAUGES,
-  PEER_GAUGES,
-} from '../../src/daemon/metrics/metric-list.ts'
+import { COUNTERS, describedSources } from '../../src/daemon/metrics/counter-list.ts'
+import { GAUGES, PEER_GAUGES } from '../../src/daemon/metrics/metric-list.ts'
 import { Metrics } from '../../src/daemon/metrics/metrics.ts'
 import { REDIS_METRICS } from '../../src/daemon/metrics/redis-metrics.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
@@ -61,11 +57,11 @@ describe('metrics', () => {
     const transport = Object.keys(zeroCounters()).filter(
       (name) => !described.has(`transport.${name}`),
     )
-    assert.deepEqual(transport, [], 'without an entry in src/daemon/metrics/metric-list.ts')
+    assert.deepEqual(transport, [], 'without an entry in src/daemon/metrics/counter-list.ts')
     const counted = countedNames()
     assert.ok(counted.includes('commits'), 'the search finds what is counted')
     const core = counted.filter((name) => !described.has(`counters.${name}`))
-    assert.deepEqual(core, [], 'without an entry in src/daemon/metrics/metric-list.ts')
+    assert.deepEqual(core, [], 'without an entry in src/daemon/metrics/counter-list.ts')
   })
 
   it('follows the conventions: a sentence of help, base units, _total only for counters', () => {

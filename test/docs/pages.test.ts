@@ -59,14 +59,14 @@ describe('pages', () => {
 
   it('there is an entry for every rule that the code cites', () => {
     const entries = new Set(
-      ['protocol', 'data-types', 'expiry'].flatMap((page) => [
+      ['protocol', 'data-types', 'expiry', 'order'].flatMap((page) => [
         ...anchorsOf(`docs/internals/${page}.md`),
       ]),
     )
     const cited = new Set<string>()
     for (const file of [...filesOf('src', '.ts'), ...filesOf('test', '.ts')]) {
       for (const [rule] of read(file).matchAll(
-        /\b(?:R(?:1[0-6]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/g,
+        /\b(?:R(?:1[0-6]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/g,
       ))
         cited.add(rule)
     }
@@ -78,8 +78,8 @@ describe('pages', () => {
   })
 
   it('with the rules are named in every source file that cites one', () => {
-    const isCiting = /\b(?:R(?:1[0-6]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
-    const isNaming = /docs\/internals\/(?:protocol|data-types|expiry)\.md/
+    const isCiting = /\b(?:R(?:1[0-6]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
+    const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order)\.md/
     assert.deepEqual(
       filesOf('src', '.ts').filter(
         (file) => isCiting.test(read(file)) && !isNaming.test(read(file)),

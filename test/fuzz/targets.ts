@@ -133,6 +133,7 @@ class LinkUse {
   #violations = 0
   readonly #answerer = new Answerer({
     replica: this.#replica,
+    self: '',
     sizes: SIZES,
     windowBytes: 1 << 20,
     timeoutMs: 30_000,
@@ -153,11 +154,11 @@ class LinkUse {
       case 'digestAnswer':
         return this.#digest(message.body)
       case 'pullBuckets': {
-        const pull = new PullAsk(message.body.session, true, this.#replica.context, SIZES)
+        const pull = new PullAsk(message.body.session, true, this.#replica, SIZES)
         return pull.narrow(message.body, new Set()) !== 'malformed'
       }
       case 'pullOpen': {
-        const pull = new PullAsk(message.body.session, true, this.#replica.context, SIZES)
+        const pull = new PullAsk(message.body.session, true, this.#replica, SIZES)
         return pull.open(message.body) !== 'malformed'
       }
       case 'chunk':

@@ -20,7 +20,7 @@ export interface Mutation extends Edit {
   /** First of the seeds that are tried, else 1: for what takes a history that few seeds have. */
   from?: number
   /** Which simulation has to notice; else that of fleets. */
-  world?: 'counting' | 'expiry'
+  world?: 'counting' | 'expiry' | 'order'
 }
 
 export const RULE_MUTATIONS: readonly Mutation[] = [
@@ -92,8 +92,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R5 pull',
     what: 'a pull says that a dot is dead whose successor came after it began',
     file: 'anti-entropy/answerer.js',
-    find: `this.#removed?.add(items);`,
-    replace: `void items;`,
+    find: `this.#removed?.add(change.removed, `,
+    replace: `this.#removed?.add([], `,
     from: 5_024_490,
   },
   {

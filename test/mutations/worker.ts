@@ -4,7 +4,11 @@ import { pathToFileURL } from 'node:url'
 import type * as Batch from '../simulation/batch.ts'
 
 const [, , build, from, to, world] = process.argv
-const WORLDS: Record<string, string> = { counting: 'counting.js', expiry: 'expiry/seeds.js' }
+const WORLDS: Record<string, string> = {
+  counting: 'counting.js',
+  expiry: 'expiry/seeds.js',
+  order: 'order.js',
+}
 const simulation = WORLDS[world!] ?? 'batch.js'
 const { runSeed } = (await import(
   pathToFileURL(path.join(build!, 'test', 'simulation', simulation)).href

@@ -11,6 +11,7 @@ import { encodeCommand, RedisWorld, shown } from '../support/redis.ts'
 import type { WireClient } from '../support/redis.ts'
 
 const nobody = {
+  order: { lastDot: () => undefined, isApplied: () => true, follow: () => Promise.resolve(true) },
   channels: () => new Map(),
   patterns: () => new Map(),
   shards: () => new Map(),

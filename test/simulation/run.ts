@@ -17,9 +17,10 @@ import type { SimNode } from '../support/fleet.ts'
 import { MemberLists } from '../support/member-lists.ts'
 import { Seeded } from '../support/seeded.ts'
 import { AGREE_INTERVALS, FORGETS, POISON, POISONED_KEY } from './scenario.ts'
-import type { Scenario } from './scenario.ts'
+import type { Scenario, Step } from './scenario.ts'
 import { keyOf, Steps } from './steps.ts'
 import { topologyOf } from './topology.ts'
+import { OrderOracle } from '../support/checks/order.ts'
 
 const AGREE_INTERVAL_MS_MIN = 5_000
 /** How often a replica is asked again about held removals. */
@@ -31,6 +32,15 @@ const MEMBERS_AGREE_MS = 30_000
 const TTL_MS_MAX = 60_000
 /** Time after which a fleet that agrees has nothing left that waits for a disk. */
 const IDLE_MS = 1_000
+
+/**
+ * Whether order is not promised after a step: a dot gets two contents, or a replica does not know what it lacks. A real store has a
+ * checksum for each record, but the simulated one cannot notice a flip in the watermarks.
+ */
+function breaksOrder(step: Step): boolean {
+  if (step.do === 'damage') return step.how === 'flip'
+  return step.do === 'putBack' || step.do === 'flipContext' || step.do === 'loseItems'
+}
 
 export interface RunResult {
   simulatedMs: number
@@ -50,6 +60,8 @@ export interface RunResult {
 export class Run {
   readonly fleet: Fleet
   readonly checks: FleetChecks
+  /** Absent in a world in which order is not promised. */
+  readonly order: OrderOracle | undefined
   readonly #scenario: Scenario
   readonly #steps: Steps
   readonly #lists = new MemberLists()
@@ -64,6 +76,7 @@ export class Run {
     this.fleet = new Fleet({ seed, nodes, settings, sizes, faults, trace, topology, engine })
     if (world.kinds.includes(POISON)) this.fleet.poisonedKey = keyOf(POISONED_KEY)
     this.checks = new FleetChecks(this.fleet)
+    if (!scenario.steps.some(breaksOrder)) this.order = new OrderOracle(this.fleet)
     this.#steps = new Steps(scenario, this.fleet, this.checks)
   }
 
@@ -73,6 +86,7 @@ export class Run {
     for (const step of this.#scenario.steps) {
       this.fleet.pass(step.at - this.fleet.time)
       this.fleet.note(() => `step ${step.id}: ${step.do}`)
+      if (step.do === 'damage') this.order?.damaged(this.fleet.nodes[step.node]!)
       this.#steps.do(step)
     }
     this.fleet.pass(Math.max(this.#scenario.world.endMs - this.fleet.time, 0))

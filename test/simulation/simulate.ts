@@ -29,6 +29,7 @@ import { Run } from './run.ts'
 import { describeStep, describeWorld } from './scenario.ts'
 import { commandFor, reduce, shrink, stepsOf } from './shrink.ts'
 import type { Reduction } from './shrink.ts'
+import { runSeed as runOrderSeed } from './order.ts'
 
 /** Seeds that a thread gets at a time: a second or less of work. */
 const STRETCH_SEEDS = 25
@@ -49,6 +50,7 @@ interface Options {
   challenge: boolean
   large: number[]
   counting: boolean
+  order: boolean
 }
 
 function optionsOf(): Options {
@@ -67,6 +69,7 @@ function optionsOf(): Options {
     .option('--challenge', 'measure the broadcast challenge instead', false)
     .option('--large <list>', 'measure fleets of so many nodes instead', wholeNumbers(1), [])
     .option('--counting', 'counters, sets and hashes in small worlds instead of fleets', false)
+    .option('--order', 'fleets whose clients depend on the order of writes', false)
     .parse()
     .opts()
 }
@@ -191,6 +194,17 @@ function countingWorlds({ from, seeds }: Options): boolean {
   return true
 }
 
+function orderWorlds({ from, seeds }: Options): boolean {
+  for (let seed = from; seed < from + seeds; seed++) {
+    const result = runOrderSeed(seed)
+    if (!('failure' in result)) continue
+    console.log(`seed ${seed} fails: ${result.message}`)
+    return false
+  }
+  console.log(`${seeds} worlds, and every node kept the order of writes or said otherwise`)
+  return true
+}
+
 /** Fleet sizes and repair intervals (milliseconds) of the measurement. */
 const CHALLENGES: readonly (readonly [nodes: number, repairIntervalMs: number])[] = [
   [25, 5_000],
@@ -207,6 +221,8 @@ if (options.large.length > 0) {
   for (const nodes of options.large) console.log(large(nodes, intervalFor(nodes)))
 } else if (options.challenge) {
   for (const [nodes, intervalMs] of CHALLENGES) console.log(challenge(nodes, intervalMs))
+} else if (options.order) {
+  process.exitCode = orderWorlds(options) ? 0 : 1
 } else if (options.counting) {
   process.exitCode = countingWorlds(options) ? 0 : 1
 } else {

@@ -13,6 +13,7 @@ import { joinEnvelopes, splitEnvelopes } from '../../src/core/anti-entropy/pull/
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import { decodeLink, encodeLink } from '../../src/core/wire/link.ts'
 import type { LinkMessage } from '../../src/core/wire/link.ts'
+import { Gossip } from '../../src/core/wire/messages.ts'
 import type { Chunk } from '../../src/core/wire/messages.ts'
 import { quickHash } from './quick-hash.ts'
 import type { Seeded } from './seeded.ts'
@@ -143,6 +144,17 @@ export function ofLaterVersion(bytes: Uint8Array): Uint8Array[] {
 
 export function gossipOfLaterVersion(payload: Uint8Array): Uint8Array {
   return withFields(payload, UNKNOWN_FIELD)
+}
+
+/** A message on a link with a release that keeps no order. Without the word in their hellos, neither end keeps it. */
+export function withoutOrder(bytes: Uint8Array): Uint8Array {
+  const message = bytes[0] === HELLO ? decodeLink(bytes) : 'unknown'
+  if (typeof message === 'string' || message.type !== 'hello') return bytes
+  return encodeLink('hello', { ...message.body, isOrdered: false })
+}
+
+export function gossipWithoutOrder(payload: Uint8Array): Uint8Array {
+  return Gossip.encode({ ...Gossip.decode(payload), isOrdered: false })
 }
 
 function withFields(bytes: Uint8Array, fields: readonly number[]): Uint8Array {

@@ -26,6 +26,8 @@ import { SimNode } from './sim-node.ts'
 import { MAP, SimShell } from './sim-shell.ts'
 import type { ShellHost } from './sim-shell.ts'
 import { VirtualClock } from './virtual-clock.ts'
+import { isEntry } from '../../src/core/map/change-log/change-log.ts'
+import { HEARSAY } from '../../src/core/map/records/record-layout.ts'
 
 export { CALM, SETTINGS } from './fleet-options.ts'
 export type { Faults, FleetOptions, Observer } from './fleet-options.ts'
@@ -161,6 +163,15 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
     this.gossip.started(node)
     this.start(node)
     this.network.started(node)
+  }
+
+  /** A restart after which the node does not know what its commits have removed, as after an upgrade from 0.3.0. */
+  restartWithoutLogs(node: SimNode): void {
+    this.crash(node, node.disk.batches)
+    const log = node.disk.records().filter((one) => one.key[0] === HEARSAY && isEntry(one))
+    node.disk.write({ puts: [], deletes: log.map(({ key }) => key) })
+    node.disk.sync()
+    this.restart(node)
   }
 
   /** The process gets no CPU time any more, while its clocks continue. */

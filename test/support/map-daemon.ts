@@ -235,6 +235,10 @@ export class MapDaemon implements Daemon {
     }
   }
 
+  order(): 'kept' {
+    return 'kept'
+  }
+
   completeness(): Completeness {
     return this.completenessNow
   }

@@ -31,6 +31,8 @@ export class SimNode implements Station {
   corrupts: { only: Corruption; chance: number } | undefined
   /** It is a later version: it says so, and sends fields and messages that others do not know. */
   ahead = false
+  /** It is a release that keeps no order of writes. */
+  isOlder = false
   /** The run whose random numbers it has: a process that was set back to an earlier moment draws the same again. */
   sameRunAs: number | undefined
   /** Its memory is bad, so nothing that it says proves anything. */

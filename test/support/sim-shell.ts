@@ -21,11 +21,13 @@ import { CheckFailure } from './checks/check-failure.ts'
 import { EventHash } from './event-hash.ts'
 import {
   gossipOfLaterVersion,
+  gossipWithoutOrder,
   isPoisoned,
   mangleGossip,
   mangleLink,
   ofLaterVersion,
   poisonLink,
+  withoutOrder,
 } from './faulty-peer.ts'
 import type { Faults, FleetOptions, Observer } from './fleet-options.ts'
 import { eventText } from './fleet-text.ts'
@@ -68,6 +70,7 @@ const EVENT_CODES: Record<CoreEvent['type'], number> = {
   linkProgress: 22,
   linkSuspect: 23,
   last: 24,
+  follow: 25,
 }
 
 export interface ShellHost {
@@ -154,6 +157,7 @@ export class SimShell {
       random: this.#randomOf(node),
       map: MAP,
       peerHash: node.peerHash,
+      peerHashOf: (peer) => this.#named(peer).peerHash,
       peerId: node.id,
       name: node.id,
       release: '0.1.0',
@@ -264,7 +268,7 @@ export class SimShell {
   }
 
   #sendOne(node: SimNode, peer: string, lane: 'control' | 'bulk', message: Uint8Array): void {
-    let bytes = message
+    let bytes = node.isOlder || this.#named(peer).isOlder ? withoutOrder(message) : message
     const random = this.#luck.get(node)!
     if (node.corrupts !== undefined && random.chance(node.corrupts.chance)) {
       bytes = mangleLink(bytes, random, node.corrupts.only)
@@ -276,6 +280,7 @@ export class SimShell {
 
   #publish(node: SimNode, payload: Uint8Array): void {
     let bytes = node.ahead ? gossipOfLaterVersion(payload) : payload
+    if (node.isOlder) bytes = gossipWithoutOrder(bytes)
     const random = this.#luck.get(node)!
     const corrupts = node.corrupts !== undefined && random.chance(node.corrupts.chance)
     if (corrupts || isPoisoned(bytes, this.#host.poisonedKey)) bytes = mangleGossip(bytes, random)

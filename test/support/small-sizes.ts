@@ -3,7 +3,10 @@ import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { Seeded } from './seeded.ts'
 
-const SMALL: Record<Exclude<keyof RepairSizes, 'compared' | 'fill'>, readonly number[]> = {
+const SMALL: Record<
+  Exclude<keyof RepairSizes, 'compared' | 'fill' | 'atomic'>,
+  readonly number[]
+> = {
   chunkBytes: [1, 100, 1_000],
   chunkRanges: [1, 2],
   actorsInline: [0, 1, 2],
@@ -30,5 +33,6 @@ export function drawSizes(random: Seeded): RepairSizes {
   }
   if (random.chance(0.5)) sizes.compared = random.pick(COMPARED_TIMES) * sizes.listed
   if (sizes.listed < SIZES.listed) sizes.fill = FILL
+  if (random.chance(0.3)) sizes.atomic = { items: random.pick([1, 6]), bytes: 50_000 }
   return sizes
 }

@@ -21,6 +21,7 @@ import {
   removals,
   silence,
 } from './peer-checks.ts'
+import { order } from './order-check.ts'
 
 /** The most important first. */
 export const CHECKS: readonly Check[] = [
@@ -36,6 +37,7 @@ export const CHECKS: readonly Check[] = [
   silence,
   lag,
   difference,
+  order,
   clock,
   lost,
   gossip,

@@ -8,7 +8,7 @@ const NAMED_MAX = 5
 /** Expired data needs a person if it takes this share of what the map may take. */
 const GARBAGE_SHARE = 0.1
 
-function named(members: readonly { peer: string; name: string }[]): string {
+export function named(members: readonly { peer: string; name: string }[]): string {
   const names = members.slice(0, NAMED_MAX).map(({ peer, name }) => printable(name || peer))
   const more = members.length - names.length
   return more === 0 ? names.join(', ') : `${names.join(', ')} and ${more} more`

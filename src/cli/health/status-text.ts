@@ -10,6 +10,7 @@ import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { peerLines } from '../output/peer-lines.ts'
 import { bytesInWords, count, instant, number, span } from '../../text/quantities.ts'
+import { orderWords } from './order-check.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${span(status.upMs ?? now - status.startedAt)}`
@@ -79,6 +80,7 @@ function facts(status: Status, now: number): string[][] {
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses
   return [
     ['answers', completenessWords(status.completeness, now)],
+    ['order', orderWords(status)],
     ['keys', `${number(status.keys)}${expired}`],
     [
       'changes',

@@ -131,6 +131,12 @@ const LOGGED: Record<string, string> = {
     'The event loop stalled for a second or more. The message says why: it was busy, or it got no CPU time.',
   NOTIFY_FAILED:
     'The program systemd-notify failed, so systemd does not learn the state of this daemon. Is it installed?',
+  ORDER_BROKEN:
+    'Some writes of a daemon were lost with its disk, after later ones had been shown here. This daemon no longer waits for them. Write the data of that daemon again if its order matters.',
+  ORDER_PRESUMED:
+    'No peer could vouch for the order of the writes so far, as after an upgrade from 0.3.0. Order is kept from now on. Nothing has to be done.',
+  WRITES_INCOMPLETE:
+    'A daemon fell silent before all of its writes had arrived, and no peer has the missing ones. Its later writes are not shown without them. Start that daemon again with its data directory: then all of them arrive.',
   RANGE_BELIEVED:
     'A peer reported changes that no other peer knows, and no second peer confirmed them in time. They are accepted now. If new writes of a daemon do not arrive here, restart that daemon.',
   RANGE_DOUBTED:

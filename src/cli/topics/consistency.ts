@@ -18,6 +18,9 @@ GUARANTEES
              siblings").
   Own reads  After a write, the same daemon always returns it. On another daemon
              it may arrive a moment later; "get --after TOKEN" waits for it.
+  In order   Another daemon shows a command, batch, MULTI or script whole or not
+             at all, and only after all earlier writes of the same daemon.
+             "hearsay status" says if it cannot, as in a long catch-up.
   Equal      Two daemons that have seen the same changes show the same value for
              every key.
 
@@ -50,7 +53,7 @@ WHEN A WRITE CAN STILL BE LOST
 In four cases, each with an alarm:
 
   - the only disk that has it is destroyed or rolled back before any peer has
-    it;
+    it, or before any peer has the writes before it;
   - it is corrupted on that disk before any peer has it;
   - two copies of one data directory run at the same time, and both write
     ("hearsay help codes", DUPLICATE_IDENTITY);

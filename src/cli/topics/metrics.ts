@@ -1,6 +1,7 @@
 /** `hearsay help metrics`: made from the list that the daemon serves. */
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../daemon/metrics/member-metrics.ts'
-import { COUNTERS, GAUGES, PEER_GAUGES } from '../../daemon/metrics/metric-list.ts'
+import { COUNTERS } from '../../daemon/metrics/counter-list.ts'
+import { GAUGES, PEER_GAUGES } from '../../daemon/metrics/metric-list.ts'
 import { REDIS_METRICS } from '../../daemon/metrics/redis-metrics.ts'
 import { definitions } from './layout.ts'
 

@@ -1,12 +1,14 @@
 /** Names and values of headers that the server and the client share. */
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Completeness } from '../../api/daemon.ts'
+import type { Completeness, Daemon } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 
 /** On every response: the version of this program. A response without it does not come from hearsay. */
 export const VERSION_HEADER = 'hearsay-version'
 /** On every answer about the map. */
 export const COMPLETENESS_HEADER = 'hearsay-completeness'
+/** On every answer about the map: whether the writes of other daemons show whole and in order. */
+export const ORDER_HEADER = 'hearsay-order'
 /** On a read with `after`: how many changes its token names. With 0, nothing was awaited. */
 export const AWAITED_HEADER = 'hearsay-awaited'
 /** How many siblings the key has. */
@@ -33,6 +35,14 @@ const AS_OF = 'complete-as-of='
 
 export function completenessHeader(completeness: Completeness): string {
   return completeness.state === 'complete-as-of' ? AS_OF + completeness.asOf : completeness.state
+}
+
+/** What every answer about the map says of it. */
+export function mapHeaders(daemon: Pick<Daemon, 'completeness' | 'order'>): Record<string, string> {
+  return {
+    [COMPLETENESS_HEADER]: completenessHeader(daemon.completeness()),
+    [ORDER_HEADER]: daemon.order(),
+  }
 }
 
 /** Undefined for a text that no daemon of this version sends. */

@@ -121,10 +121,9 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       }
       if (staleMs !== undefined) await daemon.waits.freshen({ staleMs, timeoutMs })
       const entry = daemon.get(name)
-      // This header was made before the wait, so it is made again.
-      const completeness = daemon.completeness()
-      void reply.header(header.COMPLETENESS_HEADER, header.completenessHeader(completeness))
-      if (entry === undefined) throw absent(completeness)
+      // These headers were made before the wait, so they are made again.
+      void reply.headers(header.mapHeaders(daemon))
+      if (entry === undefined) throw absent(daemon.completeness())
       const field = queryBytes(request.originalUrl, 'field')
       const member = queryBytes(request.originalUrl, 'member')
       if (field !== undefined) return sendField(reply, daemon, entry, field)

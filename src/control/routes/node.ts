@@ -2,7 +2,7 @@
 import * as z from 'zod'
 import { text, typed } from '../../api/fields.ts'
 import { readAddress } from '../../net/address/address-text.ts'
-import { COMPLETENESS_HEADER, completenessHeader } from '../format/headers.ts'
+import { COMPLETENESS_HEADER, completenessHeader, mapHeaders } from '../format/headers.ts'
 import type { App } from '../schemas/openapi.ts'
 import { answer, COMPLETENESS_HEADERS, ERRORS, json, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
@@ -143,9 +143,7 @@ function peerRoutes(app: App, { daemon }: ControlContext): void {
     },
     async (request, reply) => {
       const receipts = await daemon.repair(request.body?.peer)
-      return reply
-        .header(COMPLETENESS_HEADER, completenessHeader(daemon.completeness()))
-        .send({ receipts })
+      return reply.headers(mapHeaders(daemon)).send({ receipts })
     },
   )
 }

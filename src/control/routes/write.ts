@@ -12,12 +12,7 @@
  */
 import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
-import {
-  COMPLETENESS_HEADER,
-  NDJSON,
-  VERSION_HEADER,
-  completenessHeader,
-} from '../format/headers.ts'
+import { NDJSON, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
@@ -63,7 +58,7 @@ export function writeRoute(app: App, context: ControlContext): void {
       reply.raw.writeHead(200, {
         'content-type': NDJSON,
         [VERSION_HEADER]: context.version,
-        [COMPLETENESS_HEADER]: completenessHeader(context.daemon.completeness()),
+        ...mapHeaders(context.daemon),
       })
       // Send the headers now: a client may wait for them before it sends its first line.
       reply.raw.flushHeaders()

@@ -20,6 +20,10 @@ export const COMPLETENESS_HEADERS = {
   'Hearsay-Completeness': text
     .regex(/^(complete|complete-as-of=[0-9]+|syncing)$/)
     .describe('how far the answer can be trusted; while syncing, absent does not mean deleted'),
+  'Hearsay-Order': text
+    .regex(/^(kept|catching-up|off)$/)
+    .describe('`kept`: the writes of each other daemon show whole and in their order')
+    .optional(),
 }
 export const ETAG = { ETag: text.describe('version token of the key') }
 

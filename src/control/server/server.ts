@@ -16,12 +16,7 @@ import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ControlContext, overloaded, stopping } from './context.ts'
 import { badParameter } from './bad-parameter.ts'
-import {
-  BYTES,
-  COMPLETENESS_HEADER,
-  VERSION_HEADER,
-  completenessHeader,
-} from '../format/headers.ts'
+import { BYTES, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
 import { onRequestEnd } from './request-end.ts'
 import { httpError } from '../format/http-errors.ts'
 import { parseJson as parseJsonText } from '../format/json.ts'
@@ -194,7 +189,7 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     app.register((scope, _options, done) => {
       // The first hook, so that errors have the header as well.
       scope.addHook('onRequest', (_request, reply, next) => {
-        void reply.header(COMPLETENESS_HEADER, completenessHeader(context.daemon.completeness()))
+        void reply.headers(mapHeaders(context.daemon))
         next()
       })
       routes(scope, context)

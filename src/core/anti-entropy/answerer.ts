@@ -4,11 +4,13 @@
  * Pulls are limited by the credit of the asker (for what it has committed), by the daemon's rate limit in bytes per
  * second, and by the number of pulls that are answered at a time. If there are too many, the answer is "busy", with the
  * time after which to ask again.
+ *
+ * Rules: docs/internals/order.md#the-rules
  */
-import { BUCKETS } from '../dots/context.ts'
-import type { Item } from '../map/item.ts'
+import { bucketOf, BUCKETS } from '../dots/context.ts'
+import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
-import type { ContextPart } from '../dots/context.ts'
+import type { ContextPart, ContextSnapshot } from '../dots/context.ts'
 import { decodeContext } from '../dots/codec.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { PullRequest } from '../wire/messages.ts'
@@ -20,13 +22,20 @@ import { decodeRangeClaims, encodeRangeClaims } from './ranges/range-codec.ts'
 import { answerResolve } from './ranges/resolve.ts'
 import { RemovedSince } from './pull/removed-since.ts'
 import type { RepairSizes } from './sizes.ts'
+import { decodeMarks } from '../order/watermarks.ts'
+import { answerOrder } from './pull/pull-order.ts'
+import type { Asker } from './pull/pull-order.ts'
+import type { PullScope } from './pull/pull-answer.ts'
 
 const BUCKET_HASH_BYTES = 8
+const NOTHING: ContextPart = new Map()
 /** How long a refused asker should wait, milliseconds, before jitter. */
 const BUSY_RETRY_MS = 1_000
 
 export interface AnswererHost {
   replica: Replica
+  /** The hash of this daemon's peer id, as in its actors. */
+  self: string
   sizes: RepairSizes
   windowBytes: number
   timeoutMs: number
@@ -51,6 +60,8 @@ export class Answerer {
   #pull: PullAnswer | undefined
   /** For the latest session, until it is over because nothing of it arrived for long. */
   #removed: RemovedSince | undefined
+  /** Until the next request: the context when buckets were compared, and those that differed. */
+  #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
   #progressAt = 0
   /** Place in the order in which askers were served; 0 if it was not. */
   servedAs = 0
@@ -89,11 +100,11 @@ export class Answerer {
     }
   }
 
-  /** Items were removed here. */
-  removed(items: Iterable<Item>): void {
+  /** After each commit. */
+  committed(change: Change): void {
     const isOver = !this.pulling && this.#host.mono() > this.#progressAt + this.#host.timeoutMs
-    if (isOver) this.#removed = undefined
-    this.#removed?.add(items)
+    if (isOver) this.#removed = this.#compared = undefined
+    this.#removed?.add(change.removed, change.watermarks.touched())
   }
 
   /** Whether there is something to send, and the asker has room for it. */
@@ -115,7 +126,8 @@ export class Answerer {
     const pull = this.#pull
     if (pull?.done !== true) return
     this.#pull = undefined
-    if (pull.isWhole) this.#removed = undefined
+    // A search may follow that is answered as of this pull (O7).
+    if (pull.isWhole && this.#removed?.isOrdered !== true) this.#removed = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.complete() })
   }
 
@@ -123,8 +135,10 @@ export class Answerer {
     const theirs = decodeContext(wire.context)
     const list = unpackNumbers(wire.buckets, BUCKETS)
     const hasSummary = wire.summary.length === BUCKETS * BUCKET_HASH_BYTES
+    const marks = decodeMarks(wire.order?.marks ?? [])
     if (
       theirs === undefined ||
+      marks === undefined ||
       list === undefined ||
       list.some((bucket) => bucket >= BUCKETS) ||
       (wire.summary.length > 0 && !hasSummary)
@@ -133,7 +147,7 @@ export class Answerer {
     }
     if (!this.pulling && !this.#host.mayPull()) return this.#refuse(wire.session)
     const buckets = list.length === 0 ? undefined : new Set(list)
-    const { replica, sizes, windowBytes } = this.#host
+    const { replica, sizes } = this.#host
     const { session } = wire
     if (this.#removed?.session !== session) {
       // The changes since the buckets were compared are no longer known.
@@ -143,13 +157,44 @@ export class Answerer {
     if (hasSummary || (buckets === undefined && replica.context.actors > sizes.actorsPerPull)) {
       return this.#sendBuckets(wire)
     }
-    const recent = wire.fresh ? new Map() : this.#host.recent()
     const scope = { theirs, buckets }
-    this.#pull = new PullAnswer(replica, this.#removed, scope, recent, windowBytes, sizes)
-    this.#host.send('pullOpen', this.#pull.opening())
+    const { order } = wire
+    const context = order && !replica.watermarks.isOff && this.#wholeContext(scope)
+    this.#compared = undefined
+    this.#begin(scope, wire.fresh ? NOTHING : this.#host.recent(), this.#removed)
+    // If all that is missing is left to gossip, the pull is empty. Otherwise order needs all of it (O4).
+    if (context && (wire.fresh || !this.#pull!.done)) {
+      this.#beginOrdered(session, { context, marks, isVerified: order.isVerified })
+    } else this.#host.send('pullOpen', this.#pull!.opening())
     this.#endIfDone()
     // In the same step, which ends most pulls: nothing that they report is removed between the two.
     this.#host.serve()
+  }
+
+  #begin(scope: PullScope, recent: ContextPart, removed: RemovedSince): PullAnswer {
+    const { replica, sizes, windowBytes } = this.#host
+    this.#removed = removed
+    return (this.#pull = new PullAnswer(replica, removed, scope, recent, windowBytes, sizes))
+  }
+
+  /** It covers all actors, so nothing that was removed before it matters. */
+  #beginOrdered(session: number, asker: Asker): void {
+    const scope = { theirs: asker.context, buckets: undefined }
+    const pull = this.#begin(scope, NOTHING, new RemovedSince(session, true))
+    const order = answerOrder(this.#host.replica, this.#host.self, asker, pull.differing)
+    this.#host.send('pullOpen', {
+      ...pull.opening(),
+      order: { ...order, isAtomic: pull.makeAtomic() },
+    })
+  }
+
+  /** The asker's context, if all of it is known: in the buckets that were equal, it is this replica's of that moment. */
+  #wholeContext({ theirs, buckets }: PullScope): ContextPart | undefined {
+    if (buckets === undefined) return theirs
+    const compared = this.#compared
+    if (compared?.differing.every((bucket) => buckets.has(bucket)) !== true) return undefined
+    const equal = [...compared.context].filter(([actor]) => !buckets.has(bucketOf(actor)))
+    return new Map([...theirs, ...equal])
   }
 
   #refuse(session: number): void {
@@ -171,6 +216,7 @@ export class Answerer {
               .some((byte, i) => byte !== wire.summary[at + i])
       if (differs) differing.push(bucket)
     }
+    this.#compared = { context: context.snapshot(), differing }
     this.#host.send('pullBuckets', {
       session: wire.session,
       buckets: packNumbers(differing),
@@ -192,12 +238,16 @@ export class Answerer {
 
   #onResolve(wire: LinkBodies['resolve']): void {
     const { replica, sizes } = this.#host
+    const since = this.#removed?.session === wire.session ? this.#removed : undefined
+    const asOfPull = wire.asOfPull && since?.isOrdered === true
     const answer = answerResolve(replica, wire, {
+      isRemovedLater: (dot) => asOfPull && since.has(dot),
       catchingUp: this.#host.isCatchingUp(),
       keepsHearsay: this.#host.keepsHearsay(),
       bytesMax: sizes.resolvedBytes,
     })
     if (answer === undefined) return this.#host.violation('resolve')
-    this.#host.send('resolved', answer)
+    const later = asOfPull ? { exposure: { marks: [] } } : since?.takeExposure(replica.watermarks)
+    this.#host.send('resolved', { ...answer, ...later })
   }
 }

@@ -145,7 +145,7 @@ function drop(change: Change, item: Item): void {
 function takeItem(change: Change, item: Item, { held }: KeyState, applied: Applied): void {
   if (!change.covers(item.actor, item.counter)) {
     const replaced = (): Item[] => without(change.siblings(item.key), held)
-    if (!change.replica.memory.takes(change, item, replaced)) {
+    if (!change.takes(item, replaced)) {
       applied.itemsLeftOut++
       return
     }

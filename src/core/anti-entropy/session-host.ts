@@ -9,6 +9,7 @@ import type { Work } from '../work.ts'
 import type { Comparison, Digest, Self } from './digest.ts'
 import type { Receipt } from './receipt.ts'
 import type { RepairSizes } from './sizes.ts'
+import type { Staging } from '../order/staging.ts'
 
 /** What to do after a comparison. This depends on the history of the peer, not on the session. */
 export interface Plan {
@@ -20,6 +21,11 @@ export interface SessionHost extends TrustInPeer {
   replica: Replica
   sizes: RepairSizes
   hash: Hash
+  /** Of this daemon's peer id, as in its actors. */
+  peerHash: string
+  staging: Staging
+  /** For how long an atomic pull may stage its chunks. Below 0, it commits them as they come. */
+  stagingMs: number
   self(): Self
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
@@ -30,6 +36,14 @@ export interface SessionHost extends TrustInPeer {
   /** The whole context of the answerer is known: what is missing here, and whether the answerer is complete. */
   missing(part: Map<ActorId, Intervals>, wholeContext: boolean): void
   pulled(complete: boolean): void
+  /** The answerer has sent its watermarks. It has more of these actors than this replica. */
+  watermarks(isVerified: boolean, offered: Iterable<ActorId>): void
+  /** Whether a proof against this peer would make an unverified replica verified. */
+  mayVerify(): boolean
+  /** It has. */
+  verified(): void
+  /** Whether a range step that was not planned may run. */
+  maySearch(): boolean
   rangesBegin(): void
   itemsRefused(count: number): void
   finished(receipt: Receipt): void

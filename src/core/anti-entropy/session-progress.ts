@@ -4,7 +4,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from '../map/change.ts'
-import type { Dot } from '../map/item.ts'
+import type { Dot, Item } from '../map/item.ts'
 import type { SessionChannel } from './session-channel.ts'
 import { applyKeyState } from './apply-key-state.ts'
 import type { KeyStateJudge } from './apply-key-state.ts'
@@ -77,6 +77,14 @@ export class SessionProgress {
       host.itemsRefused(state.itemsRefused)
     } else if (applied.missing.length > 0) this.candidates.keys.add(state.key)
     return applied.missing
+  }
+
+  /** Items that were removed because the peer's log names them. */
+  removed(items: readonly Item[]): void {
+    const { receipt } = this.#channel
+    for (const { key } of items) this.#keys.add(key)
+    receipt.itemsRemoved += items.length
+    receipt.keysChanged = this.#keys.size
   }
 
   /** A judge for which no dot is dead of an actor of which the peer reports more than is believed. */

@@ -18,6 +18,9 @@
  * finds removed stays removed. To cover `ctx0` alone proves nothing about removals: a range alone removes nothing, and
  * neither does a dot that is seen only because a later mutation replaces it.
  *
+ * A replica that keeps order pulls before every search, which is then answered as of that pull (O7). It also pulls while it is out of
+ * order, to learn the peer's watermarks, and searches if the peer's log does not say what was removed (O9).
+ *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Now } from '../now.ts'
@@ -31,6 +34,8 @@ import { RangeStep } from './ranges/range-step.ts'
 import { ResolveStep } from './ranges/resolve-step.ts'
 import type { Plan, SessionHost } from './session-host.ts'
 import { SessionProgress } from './session-progress.ts'
+import type { Change } from '../map/change.ts'
+import type { PullOrder } from './pull/pull-order.ts'
 
 /** A proof may pull this many dots even during another pull: getting some of them twice costs less than waiting. */
 const PROOF_PULL_DOTS_MAX = 4096
@@ -148,6 +153,16 @@ export class RepairSession {
     else if (message.type === 'digestAnswer') this.#onDigest(message.body)
   }
 
+  /** A part of a large message has arrived. */
+  progress(): void {
+    this.#pull?.progress()
+  }
+
+  /** See `PullStep`. */
+  dropStaged(): number {
+    return this.#pull?.dropStaged() ?? 0
+  }
+
   /** Aborts the session. Everything that was committed stays. */
   fail(reason: string, now: Now): void {
     this.#channel.now = now
@@ -181,7 +196,7 @@ export class RepairSession {
     if (contextsEqual && this.#plan.ranges !== 'none') {
       this.#view.equalContext = host.replica.context.snapshot()
     }
-    if (!this.#plan.pull) return this.#afterPull()
+    if (!this.#plan.pull) return this.#needsWatermarks ? this.#startPull() : this.#afterPull()
     // A full replica lacks many dots, and must still get the expiry records among them (E11).
     const small =
       prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
@@ -191,9 +206,14 @@ export class RepairSession {
     this.#startPull()
   }
 
+  get #needsWatermarks(): boolean {
+    const { isOff, isKept } = this.#channel.host.replica.watermarks
+    return !isOff && (!isKept || this.#plan.ranges !== 'none')
+  }
+
   #startPull(): void {
-    const { prove } = this.#options
-    const includeRecent = this.#options.includeRecent || prove || this.thorough
+    const { prove, includeRecent: isNew } = this.#options
+    const includeRecent = isNew || prove || this.thorough || this.#needsWatermarks
     const done = (): void => this.#afterPull()
     this.#phase = 'pull'
     this.#pull = new PullStep(this.#channel, this.#view, this.#taken, includeRecent, done)
@@ -202,12 +222,21 @@ export class RepairSession {
 
   #afterPull(): void {
     if (this.#plan.pull && this.thorough && this.#digestsAsked === 1) return this.ask()
+    if (this.#mayProveOrder && this.#channel.host.maySearch()) {
+      this.#plan = { ...this.#plan, ranges: 'all' }
+    }
     const failsToProve = this.#options.prove && this.#pull?.isBehind === true
     if (this.#plan.ranges === 'none' || failsToProve) return this.#startResolve()
     const scope = { clock: this.#scopeClock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startResolve()
     this.#ranges = new RangeStep(this.#channel, this.#view, this.#taken, scope, done)
     this.#startRanges(this.#ranges)
+  }
+
+  get #mayProveOrder(): boolean {
+    const { host } = this.#channel
+    if (this.#pull?.needsProof !== true) return false
+    return host.replica.watermarks.state.isVerified || host.mayVerify()
   }
 
   #startRanges(ranges: RangeStep): void {
@@ -217,16 +246,27 @@ export class RepairSession {
 
   #startResolve(): void {
     this.#phase = 'resolve'
-    this.#resolve.begin()
+    this.#resolve.begin(this.#pull)
+  }
+
+  #takeProof(change: Change, order: PullOrder): void {
+    const { host } = this.#channel
+    if (change.watermarks.isVerified) order.advance(change)
+    else if (host.mayVerify()) {
+      order.verify(change, host.peerHash)
+      host.verified()
+    }
   }
 
   #resolved(): void {
     const ranges = this.#ranges
     if (ranges?.findsMore === true) return this.#startRanges(ranges)
     const { leftOpen, heldBack, changes } = this.#taken
-    if (this.#options.prove && ranges !== undefined) {
-      this.proven = ranges.isWhole && !leftOpen && !heldBack
-    }
-    this.#channel.end(changes > 0 ? 'repaired' : 'equal')
+    const isProof = ranges?.isWhole === true && !leftOpen && !heldBack
+    if (this.#options.prove && ranges !== undefined) this.proven = isProof
+    const channel = this.#channel
+    const order = isProof && this.#mayProveOrder ? this.#pull?.order : undefined
+    if (order !== undefined) channel.commit(0, (change) => this.#takeProof(change, order))
+    channel.whenCommitted(() => channel.end(changes > 0 ? 'repaired' : 'equal'))
   }
 }

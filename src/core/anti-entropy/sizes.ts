@@ -10,6 +10,8 @@ export interface RepairSizes {
   chunkBytes: number
   /** Ranges in one chunk. */
   chunkRanges: number
+  /** The largest atomic pull; `ATOMIC` if absent. */
+  atomic?: typeof ATOMIC
   /** With more actors than this, a pull first compares buckets of actors. */
   actorsInline: number
   /** Actors that one pull covers. This limits its first message. */
@@ -31,6 +33,12 @@ export interface RepairSizes {
   /** An answer to `resolve` stops after the key with which it exceeds this many bytes. */
   resolvedBytes: number
 }
+
+/**
+ * The asker commits an atomic pull at once. `items` counts deletes too. It is above the 10,000 changes of the largest write, and low
+ * enough that the commit does not block the daemon for long. `bytes` is twice the largest value.
+ */
+export const ATOMIC = { items: 16_384, bytes: 32 * 1024 * 1024 }
 
 export const SIZES: RepairSizes = {
   chunkBytes: 32 * 1024,

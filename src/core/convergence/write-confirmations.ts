@@ -7,11 +7,13 @@
  *   passes the answers back.
  * - *Await*: a client wants to read here what it wrote to another daemon.
  *
- * A write has reached a daemon when the context there has its dots, and the items that it removed are gone. The dot alone
- * is not enough: it may be there before the removal is applied. If gossip does not bring the write within a moment, it is
+ * A write has reached a daemon when it is applied there with all earlier writes of its daemon (O10), and the items that it
+ * removed are gone. The last condition is all that a daemon can check while it keeps no order. If gossip does not bring the write within a moment, it is
  * fetched.
  *
  * Limits: waits at a time, waits for one peer, dots in one, and the time that each may take.
+ *
+ * Rules: docs/internals/order.md#the-rules
  */
 import type { Target } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'
@@ -283,10 +285,10 @@ export class WriteConfirmations {
     return this.#missing(target) === 0
   }
 
-  /** Dots that the context lacks, and removed items that are still here. */
+  /** Dots that are not applied, and removed items that are still here. */
   #missing({ dots, gone }: Target): number {
     const { replica } = this.#host
-    const uncovered = dots.filter((dot) => !replica.context.covers(dot.actor, dot.counter))
+    const uncovered = dots.filter((dot) => !replica.watermarks.covers(dot))
     const held = gone.filter((dot) => replica.held(dot.actor, dot.counter) !== undefined)
     return uncovered.length + held.length
   }

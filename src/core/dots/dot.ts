@@ -2,6 +2,8 @@
 import type { ActorId } from './bytes.ts'
 
 export const ACTOR_BYTES = 16
+/** The end of an actor id, which names its daemon. */
+export const PEER_BYTES = 8
 
 export interface Dot {
   actor: ActorId
@@ -15,4 +17,9 @@ export function isCounter(counter: number): boolean {
 /** Without the rest of an item, which it would keep in memory. */
 export function dotOf({ actor, counter }: Dot): Dot {
   return { actor, counter }
+}
+
+/** The hash of the peer id of an actor's daemon. */
+export function peerOf(actor: ActorId): string {
+  return actor.slice(-PEER_BYTES)
 }

@@ -6,7 +6,7 @@
 import type { CoreEffect } from '../events.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../work.ts'
 import type { Dot } from '../map/item.ts'
-import { applyDelta } from '../map/delta.ts'
+import type { HoldBack } from '../order/hold-back.ts'
 import type { Now } from '../now.ts'
 import type { CoreSettings } from '../settings.ts'
 import type { Work } from '../work.ts'
@@ -20,8 +20,7 @@ export interface BroadcastsHost extends Load {
   now(): Now
   /** Whether any peer is linked. */
   hasPeers(): boolean
-  /** This many more mutations are seen without their effect (R13). */
-  untold(mutations: number): void
+  holdBack: HoldBack
   submit(work: Work): void
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
@@ -64,7 +63,7 @@ export class Broadcasts {
   }
 
   /** Deltas of others. If too many wait for the store, further ones are dropped, and come by pull. */
-  take(deltas: readonly Delta[], payloadBytes: number): void {
+  take(author: string, deltas: readonly Delta[], payloadBytes: number): void {
     const bytes = payloadBytes + deltas.length * MUTATION_OVERHEAD_BYTES
     const { inboxBytes } = this.#host.settings.limits
     if (this.#inboxBytes > 0 && this.#inboxBytes + bytes > inboxBytes) {
@@ -75,11 +74,7 @@ export class Broadcasts {
     this.#host.submit({
       bytes,
       durable: false,
-      run: (change) => {
-        let untold = 0
-        for (const delta of deltas) untold += applyDelta(change, delta)
-        if (untold !== 0) this.#host.untold(untold)
-      },
+      run: (change) => this.#host.holdBack.take(change, author, deltas),
       done: (committed) => {
         this.#inboxBytes -= bytes
         if (!committed) return

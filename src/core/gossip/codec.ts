@@ -16,6 +16,7 @@ import type { Hash, Item } from '../map/item.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import { Gossip } from '../wire/messages.ts'
 import type { Delta as WireDelta } from '../wire/messages.ts'
+import { isCounter } from '../dots/dot.ts'
 
 /** Deltas in one payload. */
 const DELTAS_MAX = 4096
@@ -27,11 +28,13 @@ export function encodeGossip(
   bytesMax: number,
 ): Uint8Array[] {
   const payloads: Uint8Array[] = []
+  const isOrdered = deltas.every(({ write }) => write !== undefined)
   let table = new ActorTable()
   let batch: WireDelta[] = []
   let bytes = 0
   const flush = (): void => {
-    if (batch.length > 0) payloads.push(Gossip.encode({ actors: table.actors, deltas: batch }))
+    const gossip = { actors: table.actors, deltas: batch, isOrdered }
+    if (batch.length > 0) payloads.push(Gossip.encode(gossip))
     table = new ActorTable()
     batch = []
     bytes = 0
@@ -53,21 +56,23 @@ function inlineItem(delta: Delta, inlineBytesMax: number): Item | undefined {
 
 /** The largest number of bytes that a delta can add to a payload, including new actors. */
 export function gossipSizeOf(delta: Delta, inlineBytesMax: number): number {
-  const dots = delta.supersedes.length + 1
+  const dots = delta.supersedes.length + (delta.follows === undefined ? 1 : 2)
   return 32 + dots * 32 + (inlineItem(delta, inlineBytesMax)?.envelopeBytes ?? 0)
 }
 
 function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDelta {
   const inline = inlineItem(delta, inlineBytesMax)
-  const wire: WireDelta =
-    inline === undefined
-      ? {
-          dot: table.dots([delta.dot]),
-          announcedBytes: delta.item?.envelopeBytes ?? delta.announcedBytes,
-        }
-      : { item: inline.envelope as Uint8Array<ArrayBuffer>, announcedBytes: 0 }
+  const { counter } = delta.dot
+  const { first = counter, last = counter } = delta.write ?? {}
+  const wire: WireDelta = { announcedBytes: 0, earlier: counter - first, later: last - counter }
+  if (inline !== undefined) wire.item = inline.envelope as Uint8Array<ArrayBuffer>
+  else {
+    wire.dot = table.dots([delta.dot])
+    wire.announcedBytes = delta.item?.envelopeBytes ?? delta.announcedBytes
+  }
   if (delta.supersedes.length > 0) wire.supersedes = table.dots(delta.supersedes)
   if (delta.isCollected === true) wire.isCollected = true
+  if (delta.follows !== undefined) wire.follows = table.dots([delta.follows])
   return wire
 }
 
@@ -84,10 +89,21 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
   const deltas: Delta[] = []
   for (const wire of gossip.deltas) {
     const delta = fromWire(wire, actors, hash)
-    if (delta === undefined) return undefined
+    if (delta === undefined || (gossip.isOrdered && !place(delta, wire, actors))) return undefined
     deltas.push(delta)
   }
   return deltas
+}
+
+/** Gives a delta its place among the writes of its daemon. False if that is malformed. */
+function place(delta: Delta, wire: WireDelta, actors: readonly ActorId[]): boolean {
+  const { counter } = delta.dot
+  delta.write = { first: counter - wire.earlier, last: counter + wire.later }
+  if (!isCounter(delta.write.first) || !isCounter(delta.write.last)) return false
+  if (wire.follows === undefined) return true
+  const follows = decodeDots(wire.follows, actors)
+  delta.follows = follows?.[0]
+  return follows?.length === 1
 }
 
 function fromWire(wire: WireDelta, actors: readonly ActorId[], hash: Hash): Delta | undefined {

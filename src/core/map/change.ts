@@ -28,6 +28,7 @@ import { isOfFormat2, KIND_REGISTER, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
+import { WatermarkChange } from '../order/watermark-change.ts'
 
 export class Change {
   readonly replica: Replica
@@ -41,6 +42,7 @@ export class Change {
   /** Dead only because a peer said so. */
   readonly hearsay = new GrowingDots()
   readonly counts = new CountChanges()
+  readonly watermarks: WatermarkChange
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
   /** Cells with items that were added or removed. */
@@ -53,6 +55,8 @@ export class Change {
   #hasKinds = false
   #hasFormat2 = false
   #touched = false
+  /** Memory was found for a whole write or pull. */
+  #hasRoom = false
   /** Has taken another content of a dot that the map holds (R14). */
   #hasOtherContents = false
   #seenAfter: ReadonlyMap<ActorId, Intervals> | undefined
@@ -61,6 +65,7 @@ export class Change {
   constructor(replica: Replica, wall = 0) {
     this.replica = replica
     this.wall = wall
+    this.watermarks = new WatermarkChange(replica.watermarks, this)
   }
 
   /** Approximate memory of the held items after this change. */
@@ -134,6 +139,19 @@ export class Change {
 
   cellLog(prefix: string): readonly string[] | undefined {
     return this.#cells.log(prefix)
+  }
+
+  /** Whether memory has room for an item of a peer; `replaced` are the items that it replaces. */
+  takes(item: Item, replaced: () => readonly Item[]): boolean {
+    return this.#hasRoom || this.replica.memory.takes(this, item, replaced)
+  }
+
+  /** `take` adds items of a peer that belong together. If they fit as a whole, none is skipped for the order in which they come. */
+  inOneRoom(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
+    const unseen = items.filter(({ actor, counter }) => !this.covers(actor, counter))
+    this.#hasRoom = this.replica.memory.takesAll(this, unseen, replaced)
+    take()
+    this.#hasRoom = false
   }
 
   /** Marks dots as seen. This alone removes nothing (R3). */
@@ -236,6 +254,7 @@ export class Change {
 
   /** Applies this change to the replica. Only when its batch is in the store. */
   apply(): void {
+    this.watermarks.apply()
     const placed = new Set<Item>()
     for (const item of this.removed) {
       const successor = this.#successorOf(item)

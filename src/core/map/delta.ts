@@ -5,6 +5,7 @@
  */
 import type { Change } from './change.ts'
 import type { Dot, Item } from './item.ts'
+import type { WriteSpan } from '../order/watermarks.ts'
 
 /** Dots that one mutation may replace. A larger delete is several mutations. */
 export const SUPERSEDES_MAX = 256
@@ -18,6 +19,27 @@ export interface Delta {
   announcedBytes: number
   /** A delete by garbage collection, not by a client (E17). */
   isCollected?: boolean
+  /** The write that it belongs to. Absent if its writer runs a release that keeps no order. */
+  write?: WriteSpan | undefined
+  /** In the first delta of a run: the last dot of the daemon's previous run (O3). */
+  follows?: Dot | undefined
+}
+
+/** The deltas of one write. Room is checked for all of them together, so that a full replica can still take a RENAME. */
+export function applyDeltas(
+  change: Change,
+  deltas: readonly Delta[],
+): { untold: number; isComplete: boolean } {
+  let untold = 0
+  if (deltas.length === 1) untold = applyDelta(change, deltas[0]!)
+  else {
+    const items = deltas.flatMap(({ item }) => item ?? [])
+    const replaced = (): Item[] => deltas.flatMap(({ supersedes }) => heldOf(change, supersedes))
+    change.inOneRoom(items, replaced, () => {
+      for (const delta of deltas) untold += applyDelta(change, delta)
+    })
+  }
+  return { untold, isComplete: deltas.every(({ dot }) => change.covers(dot.actor, dot.counter)) }
 }
 
 /**
@@ -56,7 +78,9 @@ export function applyDelta(change: Change, delta: Delta): number {
 /** If it finds none, it has no effect: what it replaces stays until anti-entropy fetches both (R5). */
 function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true
-  return change.replica.memory.takes(change, item, () =>
-    supersedes.flatMap(({ actor, counter }) => change.held(actor, counter) ?? []),
-  )
+  return change.takes(item, () => heldOf(change, supersedes))
+}
+
+function heldOf(change: Change, dots: readonly Dot[]): Item[] {
+  return dots.flatMap(({ actor, counter }) => change.held(actor, counter) ?? [])
 }

@@ -98,17 +98,26 @@ export class MemoryBound {
 
   /** Whether an item of a peer may be accepted; `replaced` are the items that it replaces. */
   takes(change: Sized, item: Item, replaced: () => readonly Item[]): boolean {
-    const size = sizeOf(item)
-    const { peers } = this.#bounds
     // Without its record, a generation would expire at the wrong time (E11).
-    if (change.bytes + size <= peers || item.kind === KIND_RECORD) return true
-    const growth = replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
-    if (growth <= 0 || change.bytes + growth <= peers) return true
+    if (item.kind === KIND_RECORD || this.#fits(change, sizeOf(item), replaced)) return true
     // The delete of a counter.
-    if (growth < size && isTombstone(item)) return true
+    if (isTombstone(item) && replaced().length > 0) return true
     this.itemsLeftOut++
     this.#fullAt = change.bytes
     return false
+  }
+
+  /** Whether all of these items fit. A no skips nothing yet. */
+  takesAll(change: Sized, items: readonly Item[], replaced: () => readonly Item[]): boolean {
+    const size = items.reduce((bytes, item) => bytes + sizeOf(item), 0)
+    return this.#fits(change, size, replaced)
+  }
+
+  #fits(change: Sized, size: number, replaced: () => readonly Item[]): boolean {
+    const { peers } = this.#bounds
+    if (change.bytes + size <= peers) return true
+    const growth = replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
+    return growth <= 0 || change.bytes + growth <= peers
   }
 
   /** Whether a pull would bring more than what was skipped before. */

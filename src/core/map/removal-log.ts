@@ -85,6 +85,13 @@ export class RemovalLog {
     return this.#byRemoved.get(removed.actor)?.get(removed.counter)
   }
 
+  /** How many `inRange` yields. */
+  countInRange(actor: ActorId, from: number, to: number): number {
+    const ofActor = this.#byActor.get(actor) ?? []
+    const upTo = (last: number): number => countWhile(ofActor, ({ counter }) => counter <= last)
+    return upTo(to) - upTo(from - 1)
+  }
+
   /** Removals by mutations of `actor` with counters in [from, to], ascending. */
   *inRange(actor: ActorId, from: number, to: number): Generator<Removal> {
     const ofActor = this.#byActor.get(actor) ?? []

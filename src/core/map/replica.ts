@@ -32,6 +32,9 @@ import { RemovalLog } from './removal-log.ts'
 import { Slabs } from './slabs.ts'
 import type { Place } from './slabs.ts'
 import { Envelope } from '../wire/messages.ts'
+import { Watermarks } from '../order/watermarks.ts'
+import type { ContextPart } from '../dots/context.ts'
+import { rangesOf } from '../dots/intervals.ts'
 
 /**
  * A place in the order of the range step. Items without expiry are ordered by (timestamp, dot) in space 0, and items with
@@ -96,6 +99,7 @@ const BY_ORDER: RangeIndexOptions<Item> = {
 
 export class Replica {
   readonly context: Context
+  readonly watermarks: Watermarks
   readonly removals = new RemovalLog(() => this.memory.logBytes)
   readonly hearsay = new HearsayDots()
   readonly dropped = new Dropped()
@@ -136,6 +140,7 @@ export class Replica {
 
   constructor(hash: Hash) {
     this.context = new Context(hash)
+    this.watermarks = new Watermarks(this.context)
   }
 
   /** Held items. */
@@ -229,6 +234,19 @@ export class Replica {
   fromDot(actor: ActorId, from: number): Cursor<Item> {
     const probe: Dot = { actor, counter: from }
     return this.#byDot.from((entry) => compareDots(entry, probe))
+  }
+
+  /** The held items among some dots. */
+  *heldOf(dots: ContextPart): Generator<Item, undefined> {
+    for (const [actor, set] of dots) {
+      for (const { from, to } of rangesOf(set)) {
+        const items = this.fromDot(actor, from)
+        for (let item = items.take(); item?.actor === actor; item = items.take()) {
+          if (item.counter > to) break
+          yield item
+        }
+      }
+    }
   }
 
   /** Held items in the order of the range step, from `bound` on. */

@@ -127,7 +127,7 @@ export class MemberList {
     const before = stored.find(({ peer }) => peer === self.peer)
     // Above the versions of earlier runs, also of those that were not stored. If the clock is wrong, it refutes them.
     const version = Math.max(Math.floor(now.wall), before ? this.#recordOf(before).version + 1 : 1)
-    const fields = { ...blankFields(self.peer), ...self, version, isProxy: false }
+    const fields = { ...blankFields(self.peer), ...self, version, isProxy: false, isOrdered: true }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
     // A daemon that was in a fleet before it kept its own record is not younger than those that it remembers.
@@ -362,7 +362,15 @@ export class MemberList {
   }
 
   #set(entry: Entry, record: MemberRecord): void {
-    const stored = ['name', 'release', 'isGone', 'replacedBy', 'isNew', 'format'] as const
+    const stored = [
+      'name',
+      'release',
+      'isGone',
+      'replacedBy',
+      'isNew',
+      'isOrdered',
+      'format',
+    ] as const
     if (stored.some((field) => entry.record[field] !== record[field])) this.revision++
     entry.record = record
     this.#changed.add(record.peer)

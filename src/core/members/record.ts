@@ -33,6 +33,8 @@ export interface MemberFields {
   replacedBy: string | undefined
   /** It has never had the whole map. */
   isNew: boolean
+  /** It keeps the order of writes (`order/`). */
+  isOrdered: boolean
   /** The latest format that it offers (`self/format.ts`). */
   format: number
   /** Public labels of the admission secrets that it accepts. */
@@ -50,7 +52,7 @@ export interface MemberRecord extends Readonly<MemberFields> {
 }
 
 export function blankFields(peer: string): MemberFields {
-  const flags = { isProxy: true, isGone: false, isNew: false }
+  const flags = { isProxy: true, isGone: false, isNew: false, isOrdered: false }
   const lists = { secrets: [], links: [], leaves: [] }
   return {
     peer,
@@ -69,13 +71,14 @@ export function shortId(peer: string, hash: Hash): string {
 }
 
 export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
-  const { peer, version, isProxy, isGone, isNew, release, replacedBy } = fields
+  const { peer, version, isProxy, isGone, isNew, isOrdered, release, replacedBy } = fields
   const bytes = Wire.encode({
     peer,
     version,
     isProxy,
     isGone,
     isNew,
+    isOrdered,
     name: fields.name.slice(0, TEXT_MAX),
     ...(release === undefined ? {} : { release: release.slice(0, TEXT_MAX) }),
     ...(replacedBy === undefined ? {} : { replacedBy }),

@@ -62,6 +62,7 @@ export class Greeting {
       map: map as Uint8Array<ArrayBuffer>,
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
       name,
+      isOrdered: true,
       ...(release === undefined ? {} : { release }),
       ...(identity === undefined ? {} : { identity: fromBinary(identity) }),
       ...(members === undefined ? {} : { memberList: true }),
@@ -111,6 +112,7 @@ export class Greeting {
     peer.formatMax = hello.versionMax
     peer.hello = helloOf(hello)
     peer.hasMemberList = hello.memberList === true
+    peer.isOrdered = hello.isOrdered === true
     peer.idleMs = Math.min(hello.idleMs ?? 0, IDLE_MS_MAX)
     this.announceIdentity(peer)
     if (isFirst) this.ended(peer, true)

@@ -80,6 +80,8 @@ export class Peer {
   /** By its hello: whether it keeps a member list, and the shortest time between two comparisons that find nothing. */
   hasMemberList = false
   idleMs = 0
+  /** By its hello: whether it keeps the order of writes. */
+  isOrdered = false
   /** The latest format that it offers; 0 before its hello. */
   formatMax = 0
   /** What is sent to it may not arrive. */
@@ -117,6 +119,8 @@ export class Peer {
   complete = false
   /** Monotonic time of the latest pull that brought everything this peer could give. */
   pulledAt: number | undefined
+  /** When it last sent its watermarks, in monotonic time, and whether they were verified. */
+  watermarks: { at: number; isVerified: boolean } | undefined
   /** What this replica lacked of the peer's context when the peer last sent it; absent before the first comparison. */
   #lacked: ReadonlyMap<ActorId, Intervals> | undefined
   #lackedAt = 0
@@ -185,9 +189,14 @@ export class Peer {
     const isPersistent =
       this.#differsSince !== undefined && now.mono - this.#differsSince > PERSISTENT_MS
     if (this.#settledDiffers < 2 && !isPersistent) return 'none'
-    const every = this.onlyHeldBack ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
-    if (now.mono - this.#rangesAt < every) return 'none'
+    if (!this.maySearch(now.mono)) return 'none'
     return contextsEqual || isPersistent ? 'all' : 'settled'
+  }
+
+  /** Whether the last range step was long enough ago. */
+  maySearch(mono: number): boolean {
+    const every = this.onlyHeldBack ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
+    return mono - this.#rangesAt >= every
   }
 
   /** The range step begins. A session that was postponed before it did not use up a turn. */

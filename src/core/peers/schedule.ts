@@ -59,15 +59,27 @@ export class Schedule {
   peerForGap(): Peer | undefined {
     const { mono } = this.#now()
     if (!this.#gaps.due(mono)) return undefined
-    const idle = [...this.#peers.values()].filter(
-      (peer) => peer.session === undefined && peer.hello !== undefined,
-    )
-    const peer = idle[Math.floor(this.#options.random.float() * idle.length)]
+    const peer = this.#anyIdle()
     this.#gaps.asked(mono)
     // This replica already has a later change of the same actor. So the missing one is older than that, and must not be
     // left to gossip.
     if (peer !== undefined) peer.includeRecent = true
     return peer
+  }
+
+  /** A write waits for earlier ones. They are pulled from its author if that is given and linked, otherwise from any peer. */
+  pullMissing(author: string | undefined): void {
+    const peer = (author === undefined ? undefined : this.#peers.get(author)) ?? this.#anyIdle()
+    if (peer === undefined) return
+    peer.includeRecent = true
+    this.#soon(peer)
+  }
+
+  #anyIdle(): Peer | undefined {
+    const idle = [...this.#peers.values()].filter(
+      (peer) => peer.session === undefined && peer.hello !== undefined,
+    )
+    return idle[Math.floor(this.#options.random.float() * idle.length)]
   }
 
   /** A session with the peer has ended. */

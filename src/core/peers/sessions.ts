@@ -25,6 +25,11 @@ import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
 import type { Peer } from './peer.ts'
 import type { Schedule } from './schedule.ts'
+import type { OrderKeeper } from '../order/order-keeper.ts'
+import type { Staging } from '../order/staging.ts'
+import { orderWaitOf } from '../settings.ts'
+import { toBinary } from '../dots/bytes.ts'
+import { MEMBERS_MAX } from '../members/record.ts'
 
 export interface SessionsHost {
   options: EngineOptions
@@ -32,6 +37,7 @@ export interface SessionsHost {
   clock: ClockMonitor
   completeness: CompletenessTracker
   trust: Trust
+  staging: Staging
   now(): Now
   writer(): Writer | undefined
   complete(): boolean
@@ -48,6 +54,7 @@ export interface SessionsHost {
 interface Parts {
   peers: ReadonlyMap<string, Peer>
   schedule: Schedule
+  order: OrderKeeper
   proofs: Proofs
   send: <T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]) => number
 }
@@ -57,6 +64,8 @@ export class Sessions {
   readonly #host: SessionsHost
   readonly #parts: Parts
   #nextSession = 1
+  /** By peer id, for how long its atomic pulls that broke off had made progress. It outlives the link (O8). */
+  readonly #wastedMs = new Map<string, number>()
 
   constructor(host: SessionsHost, parts: Parts) {
     this.#host = host
@@ -126,12 +135,15 @@ export class Sessions {
 
   #sessionHost(peer: Peer): SessionHost {
     const { replica, completeness, trust, options } = this.#host
-    const { peers, send } = this.#parts
+    const { peers, order, send } = this.#parts
     const offeredAt = this.#host.now().wall
     return {
       replica,
       sizes: options.sizes,
       hash: options.hash,
+      peerHash: toBinary(options.peerHash),
+      staging: this.#host.staging,
+      stagingMs: this.#stagingMs(peer),
       self: () => this.#self(),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
@@ -158,9 +170,14 @@ export class Sessions {
         const { mono } = this.#host.now()
         peer.includeRecent = false
         peer.pulledAt = mono
+        this.#wastedMs.delete(peer.id)
         if (complete) completeness.accept(peer.id)
         completeness.check(replica.context, mono)
       },
+      watermarks: (isVerified, offered) => order.heard(peer, isVerified, offered),
+      mayVerify: () => order.mayVerify(peer),
+      verified: () => order.verified(peer),
+      maySearch: () => peer.maySearch(this.#host.now().mono),
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.inPeer(peer.id),
@@ -197,6 +214,7 @@ export class Sessions {
     if (session?.tookLarge === true) schedule.announceLargeItems(peer)
     peer.onlyHeldBack = session?.onlyHeldBack === true
     peer.session = undefined
+    this.#addWasted(peer.id, session?.dropStaged() ?? 0)
     this.#countSession(receipt)
     this.#keepReceipt(peer, receipt)
     schedule.ended(peer, receipt)
@@ -223,6 +241,18 @@ export class Sessions {
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
       this.#ask(peer, false)
     }
+  }
+
+  /** A first sync has no order to keep, and shows its progress instead. */
+  #stagingMs({ id }: Peer): number {
+    if (!this.#host.complete()) return -1
+    return orderWaitOf(this.#host.options.settings) - (this.#wastedMs.get(id) ?? 0)
+  }
+
+  #addWasted(peer: string, ms: number): void {
+    if (ms === 0) return
+    if (this.#wastedMs.size >= MEMBERS_MAX) this.#wastedMs.clear()
+    this.#wastedMs.set(peer, (this.#wastedMs.get(peer) ?? 0) + ms)
   }
 
   #countSession(receipt: Receipt): void {

@@ -765,6 +765,9 @@ export interface Delta {
   supersedes?: Uint8Array<ArrayBuffer>
   announcedBytes: number
   isCollected?: boolean
+  earlier: number
+  later: number
+  follows?: Uint8Array<ArrayBuffer>
 }
 
 export namespace Delta {
@@ -802,12 +805,29 @@ export namespace Delta {
           w.bool(obj.isCollected)
         }
 
+        if ((obj.earlier != null && obj.earlier !== 0)) {
+          w.uint32(240)
+          w.uint32(obj.earlier)
+        }
+
+        if ((obj.later != null && obj.later !== 0)) {
+          w.uint32(248)
+          w.uint32(obj.later)
+        }
+
+        if (obj.follows != null) {
+          w.uint32(258)
+          w.bytes(obj.follows)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
-          announcedBytes: 0
+          announcedBytes: 0,
+          earlier: 0,
+          later: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -834,6 +854,18 @@ export namespace Delta {
             }
             case 5: {
               obj.isCollected = reader.bool()
+              break
+            }
+            case 30: {
+              obj.earlier = reader.uint32()
+              break
+            }
+            case 31: {
+              obj.later = reader.uint32()
+              break
+            }
+            case 32: {
+              obj.follows = reader.bytes()
               break
             }
             default: {
@@ -886,6 +918,27 @@ export namespace Delta {
               }
               break
             }
+            case 30: {
+              yield {
+                field: `${prefix}.earlier`,
+                value: reader.uint32()
+              }
+              break
+            }
+            case 31: {
+              yield {
+                field: `${prefix}.later`,
+                value: reader.uint32()
+              }
+              break
+            }
+            case 32: {
+              yield {
+                field: `${prefix}.follows`,
+                value: reader.bytes()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -923,6 +976,21 @@ export namespace Delta {
     value: boolean
   }
 
+  export interface DeltaEarlierFieldEvent {
+    field: '$.earlier'
+    value: number
+  }
+
+  export interface DeltaLaterFieldEvent {
+    field: '$.later'
+    value: number
+  }
+
+  export interface DeltaFollowsFieldEvent {
+    field: '$.follows'
+    value: Uint8Array<ArrayBuffer>
+  }
+
   export function encode (obj: Partial<Delta>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Delta.codec())
   }
@@ -931,7 +999,7 @@ export namespace Delta {
     return decodeMessage(buf, Delta.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Delta>): Generator<DeltaItemFieldEvent | DeltaDotFieldEvent | DeltaSupersedesFieldEvent | DeltaAnnouncedBytesFieldEvent | DeltaIsCollectedFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Delta>): Generator<DeltaItemFieldEvent | DeltaDotFieldEvent | DeltaSupersedesFieldEvent | DeltaAnnouncedBytesFieldEvent | DeltaIsCollectedFieldEvent | DeltaEarlierFieldEvent | DeltaLaterFieldEvent | DeltaFollowsFieldEvent> {
     return streamMessage(buf, Delta.codec(), opts)
   }
 }
@@ -939,6 +1007,7 @@ export namespace Delta {
 export interface Gossip {
   actors: Uint8Array<ArrayBuffer>[]
   deltas: Delta[]
+  isOrdered: boolean
 }
 
 export namespace Gossip {
@@ -965,13 +1034,19 @@ export namespace Gossip {
           }
         }
 
+        if ((obj.isOrdered != null && obj.isOrdered !== false)) {
+          w.uint32(240)
+          w.bool(obj.isOrdered)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
           actors: [],
-          deltas: []
+          deltas: [],
+          isOrdered: false
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -996,6 +1071,10 @@ export namespace Gossip {
               obj.deltas.push(Delta.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.deltas$
               }))
+              break
+            }
+            case 30: {
+              obj.isOrdered = reader.bool()
               break
             }
             default: {
@@ -1051,6 +1130,13 @@ export namespace Gossip {
 
               break
             }
+            case 30: {
+              yield {
+                field: `${prefix}.isOrdered`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1099,6 +1185,29 @@ export namespace Gossip {
     index: number
   }
 
+  export interface GossipDeltasEarlierFieldEvent {
+    field: '$.deltas[].earlier'
+    value: number
+    index: number
+  }
+
+  export interface GossipDeltasLaterFieldEvent {
+    field: '$.deltas[].later'
+    value: number
+    index: number
+  }
+
+  export interface GossipDeltasFollowsFieldEvent {
+    field: '$.deltas[].follows'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface GossipIsOrderedFieldEvent {
+    field: '$.isOrdered'
+    value: boolean
+  }
+
   export function encode (obj: Partial<Gossip>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Gossip.codec())
   }
@@ -1107,7 +1216,7 @@ export namespace Gossip {
     return decodeMessage(buf, Gossip.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Gossip>): Generator<GossipActorsFieldEvent | GossipDeltasItemFieldEvent | GossipDeltasDotFieldEvent | GossipDeltasSupersedesFieldEvent | GossipDeltasAnnouncedBytesFieldEvent | GossipDeltasIsCollectedFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Gossip>): Generator<GossipActorsFieldEvent | GossipDeltasItemFieldEvent | GossipDeltasDotFieldEvent | GossipDeltasSupersedesFieldEvent | GossipDeltasAnnouncedBytesFieldEvent | GossipDeltasIsCollectedFieldEvent | GossipDeltasEarlierFieldEvent | GossipDeltasLaterFieldEvent | GossipDeltasFollowsFieldEvent | GossipIsOrderedFieldEvent> {
     return streamMessage(buf, Gossip.codec(), opts)
   }
 }
@@ -1124,6 +1233,7 @@ export interface Hello {
   idleMs?: number
   isNew?: boolean
   isProvisional?: boolean
+  isOrdered?: boolean
 }
 
 export namespace Hello {
@@ -1191,6 +1301,11 @@ export namespace Hello {
           w.bool(obj.isProvisional)
         }
 
+        if (obj.isOrdered != null) {
+          w.uint32(240)
+          w.bool(obj.isOrdered)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1251,6 +1366,10 @@ export namespace Hello {
             }
             case 11: {
               obj.isProvisional = reader.bool()
+              break
+            }
+            case 30: {
+              obj.isOrdered = reader.bool()
               break
             }
             default: {
@@ -1345,6 +1464,13 @@ export namespace Hello {
               }
               break
             }
+            case 30: {
+              yield {
+                field: `${prefix}.isOrdered`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1412,6 +1538,11 @@ export namespace Hello {
     value: boolean
   }
 
+  export interface HelloIsOrderedFieldEvent {
+    field: '$.isOrdered'
+    value: boolean
+  }
+
   export function encode (obj: Partial<Hello>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Hello.codec())
   }
@@ -1420,7 +1551,7 @@ export namespace Hello {
     return decodeMessage(buf, Hello.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Hello>): Generator<HelloVersionMinFieldEvent | HelloVersionMaxFieldEvent | HelloMapFieldEvent | HelloNonceFieldEvent | HelloNameFieldEvent | HelloReleaseFieldEvent | HelloIdentityFieldEvent | HelloMemberListFieldEvent | HelloIdleMsFieldEvent | HelloIsNewFieldEvent | HelloIsProvisionalFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Hello>): Generator<HelloVersionMinFieldEvent | HelloVersionMaxFieldEvent | HelloMapFieldEvent | HelloNonceFieldEvent | HelloNameFieldEvent | HelloReleaseFieldEvent | HelloIdentityFieldEvent | HelloMemberListFieldEvent | HelloIdleMsFieldEvent | HelloIsNewFieldEvent | HelloIsProvisionalFieldEvent | HelloIsOrderedFieldEvent> {
     return streamMessage(buf, Hello.codec(), opts)
   }
 }
@@ -1438,6 +1569,7 @@ export interface MemberRecord {
   links: Uint8Array<ArrayBuffer>
   leaves: Uint8Array<ArrayBuffer>
   format?: number
+  isOrdered: boolean
 }
 
 export namespace MemberRecord {
@@ -1512,6 +1644,11 @@ export namespace MemberRecord {
           w.uint32(obj.format)
         }
 
+        if ((obj.isOrdered != null && obj.isOrdered !== false)) {
+          w.uint32(240)
+          w.bool(obj.isOrdered)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1525,7 +1662,8 @@ export namespace MemberRecord {
           isNew: false,
           secrets: [],
           links: uint8ArrayAlloc(0),
-          leaves: uint8ArrayAlloc(0)
+          leaves: uint8ArrayAlloc(0),
+          isOrdered: false
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1584,6 +1722,10 @@ export namespace MemberRecord {
             }
             case 12: {
               obj.format = reader.uint32()
+              break
+            }
+            case 30: {
+              obj.isOrdered = reader.bool()
               break
             }
             default: {
@@ -1697,6 +1839,13 @@ export namespace MemberRecord {
               }
               break
             }
+            case 30: {
+              yield {
+                field: `${prefix}.isOrdered`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1770,6 +1919,11 @@ export namespace MemberRecord {
     value: number
   }
 
+  export interface MemberRecordIsOrderedFieldEvent {
+    field: '$.isOrdered'
+    value: boolean
+  }
+
   export function encode (obj: Partial<MemberRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, MemberRecord.codec())
   }
@@ -1778,7 +1932,7 @@ export namespace MemberRecord {
     return decodeMessage(buf, MemberRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberRecord>): Generator<MemberRecordPeerFieldEvent | MemberRecordVersionFieldEvent | MemberRecordNameFieldEvent | MemberRecordReleaseFieldEvent | MemberRecordIsProxyFieldEvent | MemberRecordIsGoneFieldEvent | MemberRecordReplacedByFieldEvent | MemberRecordIsNewFieldEvent | MemberRecordSecretsFieldEvent | MemberRecordLinksFieldEvent | MemberRecordLeavesFieldEvent | MemberRecordFormatFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MemberRecord>): Generator<MemberRecordPeerFieldEvent | MemberRecordVersionFieldEvent | MemberRecordNameFieldEvent | MemberRecordReleaseFieldEvent | MemberRecordIsProxyFieldEvent | MemberRecordIsGoneFieldEvent | MemberRecordReplacedByFieldEvent | MemberRecordIsNewFieldEvent | MemberRecordSecretsFieldEvent | MemberRecordLinksFieldEvent | MemberRecordLeavesFieldEvent | MemberRecordFormatFieldEvent | MemberRecordIsOrderedFieldEvent> {
     return streamMessage(buf, MemberRecord.codec(), opts)
   }
 }
@@ -2787,12 +2941,996 @@ export namespace ActorIntervals {
   }
 }
 
+export interface Watermark {
+  actor: Uint8Array<ArrayBuffer>
+  applied: number
+  exposed: number
+}
+
+export namespace Watermark {
+  let _codec: Codec<Watermark>
+
+  export const codec = (): Codec<Watermark> => {
+    if (_codec == null) {
+      _codec = message<Watermark>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.actor != null && obj.actor.byteLength > 0)) {
+          w.uint32(10)
+          w.bytes(obj.actor)
+        }
+
+        if ((obj.applied != null && obj.applied !== 0)) {
+          w.uint32(16)
+          w.uint64Number(obj.applied)
+        }
+
+        if ((obj.exposed != null && obj.exposed !== 0)) {
+          w.uint32(24)
+          w.uint64Number(obj.exposed)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          actor: uint8ArrayAlloc(0),
+          applied: 0,
+          exposed: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.actor = reader.bytes()
+              break
+            }
+            case 2: {
+              obj.applied = reader.uint64Number()
+              break
+            }
+            case 3: {
+              obj.exposed = reader.uint64Number()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.actor`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.applied`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.exposed`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface WatermarkActorFieldEvent {
+    field: '$.actor'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface WatermarkAppliedFieldEvent {
+    field: '$.applied'
+    value: number
+  }
+
+  export interface WatermarkExposedFieldEvent {
+    field: '$.exposed'
+    value: number
+  }
+
+  export function encode (obj: Partial<Watermark>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, Watermark.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Watermark>): Watermark {
+    return decodeMessage(buf, Watermark.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Watermark>): Generator<WatermarkActorFieldEvent | WatermarkAppliedFieldEvent | WatermarkExposedFieldEvent> {
+    return streamMessage(buf, Watermark.codec(), opts)
+  }
+}
+
+export interface OrderAsk {
+  marks: Watermark[]
+  isVerified: boolean
+}
+
+export namespace OrderAsk {
+  let _codec: Codec<OrderAsk>
+
+  export const codec = (): Codec<OrderAsk> => {
+    if (_codec == null) {
+      _codec = message<OrderAsk>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if (obj.marks != null && obj.marks.length > 0) {
+          for (const value of obj.marks) {
+            w.uint32(10)
+            Watermark.codec().encode(value, w)
+          }
+        }
+
+        if ((obj.isVerified != null && obj.isVerified !== false)) {
+          w.uint32(16)
+          w.bool(obj.isVerified)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          marks: [],
+          isVerified: false
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks.length === opts.limits.marks) {
+                throw new MaxLengthError('Decode error - repeated field "marks" had too many elements')
+              }
+
+              obj.marks.push(Watermark.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.marks$
+              }))
+              break
+            }
+            case 2: {
+              obj.isVerified = reader.bool()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          marks: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks === opts.limits.marks) {
+                throw new MaxLengthError('Streaming decode error - repeated field "marks" had too many elements')
+              }
+
+              for (const evt of Watermark.codec().stream(reader, reader.uint32(), `${prefix}.marks[]`, {
+                limits: opts.limits?.marks$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.marks
+                }
+              }
+
+              obj.marks++
+
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.isVerified`,
+                value: reader.bool()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface OrderAskMarksActorFieldEvent {
+    field: '$.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface OrderAskMarksAppliedFieldEvent {
+    field: '$.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface OrderAskMarksExposedFieldEvent {
+    field: '$.marks[].exposed'
+    value: number
+    index: number
+  }
+
+  export interface OrderAskIsVerifiedFieldEvent {
+    field: '$.isVerified'
+    value: boolean
+  }
+
+  export function encode (obj: Partial<OrderAsk>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, OrderAsk.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<OrderAsk>): OrderAsk {
+    return decodeMessage(buf, OrderAsk.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<OrderAsk>): Generator<OrderAskMarksActorFieldEvent | OrderAskMarksAppliedFieldEvent | OrderAskMarksExposedFieldEvent | OrderAskIsVerifiedFieldEvent> {
+    return streamMessage(buf, OrderAsk.codec(), opts)
+  }
+}
+
+export interface OrderAnswer {
+  marks: Watermark[]
+  isAtomic: boolean
+  superseded?: Superseded
+  isVerified: boolean
+}
+
+export namespace OrderAnswer {
+  let _codec: Codec<OrderAnswer>
+
+  export const codec = (): Codec<OrderAnswer> => {
+    if (_codec == null) {
+      _codec = message<OrderAnswer>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if (obj.marks != null && obj.marks.length > 0) {
+          for (const value of obj.marks) {
+            w.uint32(10)
+            Watermark.codec().encode(value, w)
+          }
+        }
+
+        if ((obj.isAtomic != null && obj.isAtomic !== false)) {
+          w.uint32(16)
+          w.bool(obj.isAtomic)
+        }
+
+        if (obj.superseded != null) {
+          w.uint32(26)
+          Superseded.codec().encode(obj.superseded, w)
+        }
+
+        if ((obj.isVerified != null && obj.isVerified !== false)) {
+          w.uint32(32)
+          w.bool(obj.isVerified)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          marks: [],
+          isAtomic: false,
+          isVerified: false
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks.length === opts.limits.marks) {
+                throw new MaxLengthError('Decode error - repeated field "marks" had too many elements')
+              }
+
+              obj.marks.push(Watermark.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.marks$
+              }))
+              break
+            }
+            case 2: {
+              obj.isAtomic = reader.bool()
+              break
+            }
+            case 3: {
+              obj.superseded = Superseded.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.superseded
+              })
+              break
+            }
+            case 4: {
+              obj.isVerified = reader.bool()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          marks: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks === opts.limits.marks) {
+                throw new MaxLengthError('Streaming decode error - repeated field "marks" had too many elements')
+              }
+
+              for (const evt of Watermark.codec().stream(reader, reader.uint32(), `${prefix}.marks[]`, {
+                limits: opts.limits?.marks$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.marks
+                }
+              }
+
+              obj.marks++
+
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.isAtomic`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 3: {
+              yield * Superseded.codec().stream(reader, reader.uint32(), `${prefix}.superseded`, {
+                limits: opts.limits?.superseded
+              })
+
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.isVerified`,
+                value: reader.bool()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface OrderAnswerMarksActorFieldEvent {
+    field: '$.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface OrderAnswerMarksAppliedFieldEvent {
+    field: '$.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface OrderAnswerMarksExposedFieldEvent {
+    field: '$.marks[].exposed'
+    value: number
+    index: number
+  }
+
+  export interface OrderAnswerIsAtomicFieldEvent {
+    field: '$.isAtomic'
+    value: boolean
+  }
+
+  export interface OrderAnswerSupersededDotsActorFieldEvent {
+    field: '$.superseded.dots[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface OrderAnswerSupersededDotsIntervalsFieldEvent {
+    field: '$.superseded.dots[].intervals'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface OrderAnswerSupersededByActorFieldEvent {
+    field: '$.superseded.by[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface OrderAnswerSupersededByIntervalsFieldEvent {
+    field: '$.superseded.by[].intervals'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface OrderAnswerIsVerifiedFieldEvent {
+    field: '$.isVerified'
+    value: boolean
+  }
+
+  export function encode (obj: Partial<OrderAnswer>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, OrderAnswer.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<OrderAnswer>): OrderAnswer {
+    return decodeMessage(buf, OrderAnswer.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<OrderAnswer>): Generator<OrderAnswerMarksActorFieldEvent | OrderAnswerMarksAppliedFieldEvent | OrderAnswerMarksExposedFieldEvent | OrderAnswerIsAtomicFieldEvent | OrderAnswerSupersededDotsActorFieldEvent | OrderAnswerSupersededDotsIntervalsFieldEvent | OrderAnswerSupersededByActorFieldEvent | OrderAnswerSupersededByIntervalsFieldEvent | OrderAnswerIsVerifiedFieldEvent> {
+    return streamMessage(buf, OrderAnswer.codec(), opts)
+  }
+}
+
+export interface Superseded {
+  dots: ActorIntervals[]
+  by: ActorIntervals[]
+}
+
+export namespace Superseded {
+  let _codec: Codec<Superseded>
+
+  export const codec = (): Codec<Superseded> => {
+    if (_codec == null) {
+      _codec = message<Superseded>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if (obj.dots != null && obj.dots.length > 0) {
+          for (const value of obj.dots) {
+            w.uint32(10)
+            ActorIntervals.codec().encode(value, w)
+          }
+        }
+
+        if (obj.by != null && obj.by.length > 0) {
+          for (const value of obj.by) {
+            w.uint32(18)
+            ActorIntervals.codec().encode(value, w)
+          }
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          dots: [],
+          by: []
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.dots != null && obj.dots.length === opts.limits.dots) {
+                throw new MaxLengthError('Decode error - repeated field "dots" had too many elements')
+              }
+
+              obj.dots.push(ActorIntervals.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.dots$
+              }))
+              break
+            }
+            case 2: {
+              if (opts.limits?.by != null && obj.by.length === opts.limits.by) {
+                throw new MaxLengthError('Decode error - repeated field "by" had too many elements')
+              }
+
+              obj.by.push(ActorIntervals.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.by$
+              }))
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          dots: 0,
+          by: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.dots != null && obj.dots === opts.limits.dots) {
+                throw new MaxLengthError('Streaming decode error - repeated field "dots" had too many elements')
+              }
+
+              for (const evt of ActorIntervals.codec().stream(reader, reader.uint32(), `${prefix}.dots[]`, {
+                limits: opts.limits?.dots$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.dots
+                }
+              }
+
+              obj.dots++
+
+              break
+            }
+            case 2: {
+              if (opts.limits?.by != null && obj.by === opts.limits.by) {
+                throw new MaxLengthError('Streaming decode error - repeated field "by" had too many elements')
+              }
+
+              for (const evt of ActorIntervals.codec().stream(reader, reader.uint32(), `${prefix}.by[]`, {
+                limits: opts.limits?.by$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.by
+                }
+              }
+
+              obj.by++
+
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface SupersededDotsActorFieldEvent {
+    field: '$.dots[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface SupersededDotsIntervalsFieldEvent {
+    field: '$.dots[].intervals'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface SupersededByActorFieldEvent {
+    field: '$.by[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface SupersededByIntervalsFieldEvent {
+    field: '$.by[].intervals'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export function encode (obj: Partial<Superseded>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, Superseded.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Superseded>): Superseded {
+    return decodeMessage(buf, Superseded.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Superseded>): Generator<SupersededDotsActorFieldEvent | SupersededDotsIntervalsFieldEvent | SupersededByActorFieldEvent | SupersededByIntervalsFieldEvent> {
+    return streamMessage(buf, Superseded.codec(), opts)
+  }
+}
+
+export interface Exposure {
+  marks: Watermark[]
+}
+
+export namespace Exposure {
+  let _codec: Codec<Exposure>
+
+  export const codec = (): Codec<Exposure> => {
+    if (_codec == null) {
+      _codec = message<Exposure>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if (obj.marks != null && obj.marks.length > 0) {
+          for (const value of obj.marks) {
+            w.uint32(10)
+            Watermark.codec().encode(value, w)
+          }
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          marks: []
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks.length === opts.limits.marks) {
+                throw new MaxLengthError('Decode error - repeated field "marks" had too many elements')
+              }
+
+              obj.marks.push(Watermark.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.marks$
+              }))
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          marks: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks === opts.limits.marks) {
+                throw new MaxLengthError('Streaming decode error - repeated field "marks" had too many elements')
+              }
+
+              for (const evt of Watermark.codec().stream(reader, reader.uint32(), `${prefix}.marks[]`, {
+                limits: opts.limits?.marks$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.marks
+                }
+              }
+
+              obj.marks++
+
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface ExposureMarksActorFieldEvent {
+    field: '$.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface ExposureMarksAppliedFieldEvent {
+    field: '$.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface ExposureMarksExposedFieldEvent {
+    field: '$.marks[].exposed'
+    value: number
+    index: number
+  }
+
+  export function encode (obj: Partial<Exposure>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, Exposure.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Exposure>): Exposure {
+    return decodeMessage(buf, Exposure.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Exposure>): Generator<ExposureMarksActorFieldEvent | ExposureMarksAppliedFieldEvent | ExposureMarksExposedFieldEvent> {
+    return streamMessage(buf, Exposure.codec(), opts)
+  }
+}
+
+export interface OrderRecord {
+  marks: Watermark[]
+  isVerified?: boolean
+  lastRun?: Uint8Array<ArrayBuffer>
+  isDamaged: boolean
+}
+
+export namespace OrderRecord {
+  let _codec: Codec<OrderRecord>
+
+  export const codec = (): Codec<OrderRecord> => {
+    if (_codec == null) {
+      _codec = message<OrderRecord>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if (obj.marks != null && obj.marks.length > 0) {
+          for (const value of obj.marks) {
+            w.uint32(10)
+            Watermark.codec().encode(value, w)
+          }
+        }
+
+        if (obj.isVerified != null) {
+          w.uint32(16)
+          w.bool(obj.isVerified)
+        }
+
+        if (obj.lastRun != null) {
+          w.uint32(26)
+          w.bytes(obj.lastRun)
+        }
+
+        if ((obj.isDamaged != null && obj.isDamaged !== false)) {
+          w.uint32(32)
+          w.bool(obj.isDamaged)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          marks: [],
+          isDamaged: false
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks.length === opts.limits.marks) {
+                throw new MaxLengthError('Decode error - repeated field "marks" had too many elements')
+              }
+
+              obj.marks.push(Watermark.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.marks$
+              }))
+              break
+            }
+            case 2: {
+              obj.isVerified = reader.bool()
+              break
+            }
+            case 3: {
+              obj.lastRun = reader.bytes()
+              break
+            }
+            case 4: {
+              obj.isDamaged = reader.bool()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          marks: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.marks != null && obj.marks === opts.limits.marks) {
+                throw new MaxLengthError('Streaming decode error - repeated field "marks" had too many elements')
+              }
+
+              for (const evt of Watermark.codec().stream(reader, reader.uint32(), `${prefix}.marks[]`, {
+                limits: opts.limits?.marks$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.marks
+                }
+              }
+
+              obj.marks++
+
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.isVerified`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.lastRun`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.isDamaged`,
+                value: reader.bool()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface OrderRecordMarksActorFieldEvent {
+    field: '$.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface OrderRecordMarksAppliedFieldEvent {
+    field: '$.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface OrderRecordMarksExposedFieldEvent {
+    field: '$.marks[].exposed'
+    value: number
+    index: number
+  }
+
+  export interface OrderRecordIsVerifiedFieldEvent {
+    field: '$.isVerified'
+    value: boolean
+  }
+
+  export interface OrderRecordLastRunFieldEvent {
+    field: '$.lastRun'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface OrderRecordIsDamagedFieldEvent {
+    field: '$.isDamaged'
+    value: boolean
+  }
+
+  export function encode (obj: Partial<OrderRecord>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, OrderRecord.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<OrderRecord>): OrderRecord {
+    return decodeMessage(buf, OrderRecord.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<OrderRecord>): Generator<OrderRecordMarksActorFieldEvent | OrderRecordMarksAppliedFieldEvent | OrderRecordMarksExposedFieldEvent | OrderRecordIsVerifiedFieldEvent | OrderRecordLastRunFieldEvent | OrderRecordIsDamagedFieldEvent> {
+    return streamMessage(buf, OrderRecord.codec(), opts)
+  }
+}
+
 export interface PullRequest {
   session: number
   fresh: boolean
   summary: Uint8Array<ArrayBuffer>
   buckets: Uint8Array<ArrayBuffer>
   context: ActorIntervals[]
+  order?: OrderAsk
 }
 
 export namespace PullRequest {
@@ -2830,6 +3968,11 @@ export namespace PullRequest {
             w.uint32(42)
             ActorIntervals.codec().encode(value, w)
           }
+        }
+
+        if (obj.order != null) {
+          w.uint32(242)
+          OrderAsk.codec().encode(obj.order, w)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -2874,6 +4017,12 @@ export namespace PullRequest {
               obj.context.push(ActorIntervals.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.context$
               }))
+              break
+            }
+            case 30: {
+              obj.order = OrderAsk.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.order
+              })
               break
             }
             default: {
@@ -2941,6 +4090,13 @@ export namespace PullRequest {
 
               break
             }
+            case 30: {
+              yield * OrderAsk.codec().stream(reader, reader.uint32(), `${prefix}.order`, {
+                limits: opts.limits?.order
+              })
+
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -2985,6 +4141,29 @@ export namespace PullRequest {
     index: number
   }
 
+  export interface PullRequestOrderMarksActorFieldEvent {
+    field: '$.order.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PullRequestOrderMarksAppliedFieldEvent {
+    field: '$.order.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface PullRequestOrderMarksExposedFieldEvent {
+    field: '$.order.marks[].exposed'
+    value: number
+    index: number
+  }
+
+  export interface PullRequestOrderIsVerifiedFieldEvent {
+    field: '$.order.isVerified'
+    value: boolean
+  }
+
   export function encode (obj: Partial<PullRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, PullRequest.codec())
   }
@@ -2993,7 +4172,7 @@ export namespace PullRequest {
     return decodeMessage(buf, PullRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PullRequest>): Generator<PullRequestSessionFieldEvent | PullRequestFreshFieldEvent | PullRequestSummaryFieldEvent | PullRequestBucketsFieldEvent | PullRequestContextActorFieldEvent | PullRequestContextIntervalsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PullRequest>): Generator<PullRequestSessionFieldEvent | PullRequestFreshFieldEvent | PullRequestSummaryFieldEvent | PullRequestBucketsFieldEvent | PullRequestContextActorFieldEvent | PullRequestContextIntervalsFieldEvent | PullRequestOrderMarksActorFieldEvent | PullRequestOrderMarksAppliedFieldEvent | PullRequestOrderMarksExposedFieldEvent | PullRequestOrderIsVerifiedFieldEvent> {
     return streamMessage(buf, PullRequest.codec(), opts)
   }
 }
@@ -3136,6 +4315,7 @@ export namespace PullBuckets {
 export interface PullOpen {
   session: number
   context: ActorIntervals[]
+  order?: OrderAnswer
 }
 
 export namespace PullOpen {
@@ -3158,6 +4338,11 @@ export namespace PullOpen {
             w.uint32(18)
             ActorIntervals.codec().encode(value, w)
           }
+        }
+
+        if (obj.order != null) {
+          w.uint32(242)
+          OrderAnswer.codec().encode(obj.order, w)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -3187,6 +4372,12 @@ export namespace PullOpen {
               obj.context.push(ActorIntervals.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.context$
               }))
+              break
+            }
+            case 30: {
+              obj.order = OrderAnswer.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.order
+              })
               break
             }
             default: {
@@ -3233,6 +4424,13 @@ export namespace PullOpen {
 
               break
             }
+            case 30: {
+              yield * OrderAnswer.codec().stream(reader, reader.uint32(), `${prefix}.order`, {
+                limits: opts.limits?.order
+              })
+
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -3262,6 +4460,58 @@ export namespace PullOpen {
     index: number
   }
 
+  export interface PullOpenOrderMarksActorFieldEvent {
+    field: '$.order.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PullOpenOrderMarksAppliedFieldEvent {
+    field: '$.order.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface PullOpenOrderMarksExposedFieldEvent {
+    field: '$.order.marks[].exposed'
+    value: number
+    index: number
+  }
+
+  export interface PullOpenOrderIsAtomicFieldEvent {
+    field: '$.order.isAtomic'
+    value: boolean
+  }
+
+  export interface PullOpenOrderSupersededDotsActorFieldEvent {
+    field: '$.order.superseded.dots[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PullOpenOrderSupersededDotsIntervalsFieldEvent {
+    field: '$.order.superseded.dots[].intervals'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PullOpenOrderSupersededByActorFieldEvent {
+    field: '$.order.superseded.by[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PullOpenOrderSupersededByIntervalsFieldEvent {
+    field: '$.order.superseded.by[].intervals'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface PullOpenOrderIsVerifiedFieldEvent {
+    field: '$.order.isVerified'
+    value: boolean
+  }
+
   export function encode (obj: Partial<PullOpen>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, PullOpen.codec())
   }
@@ -3270,7 +4520,7 @@ export namespace PullOpen {
     return decodeMessage(buf, PullOpen.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PullOpen>): Generator<PullOpenSessionFieldEvent | PullOpenContextActorFieldEvent | PullOpenContextIntervalsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PullOpen>): Generator<PullOpenSessionFieldEvent | PullOpenContextActorFieldEvent | PullOpenContextIntervalsFieldEvent | PullOpenOrderMarksActorFieldEvent | PullOpenOrderMarksAppliedFieldEvent | PullOpenOrderMarksExposedFieldEvent | PullOpenOrderIsAtomicFieldEvent | PullOpenOrderSupersededDotsActorFieldEvent | PullOpenOrderSupersededDotsIntervalsFieldEvent | PullOpenOrderSupersededByActorFieldEvent | PullOpenOrderSupersededByIntervalsFieldEvent | PullOpenOrderIsVerifiedFieldEvent> {
     return streamMessage(buf, PullOpen.codec(), opts)
   }
 }
@@ -3546,6 +4796,7 @@ export interface Chunk {
   lengths: Uint8Array<ArrayBuffer>
   held: Uint8Array<ArrayBuffer>
   checks: Uint8Array<ArrayBuffer>
+  exposure?: Exposure
 }
 
 export namespace Chunk {
@@ -3600,6 +4851,11 @@ export namespace Chunk {
         if ((obj.checks != null && obj.checks.byteLength > 0)) {
           w.uint32(66)
           w.bytes(obj.checks)
+        }
+
+        if (obj.exposure != null) {
+          w.uint32(242)
+          Exposure.codec().encode(obj.exposure, w)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -3663,6 +4919,12 @@ export namespace Chunk {
             }
             case 8: {
               obj.checks = reader.bytes()
+              break
+            }
+            case 30: {
+              obj.exposure = Exposure.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.exposure
+              })
               break
             }
             default: {
@@ -3758,6 +5020,13 @@ export namespace Chunk {
                 field: `${prefix}.checks`,
                 value: reader.bytes()
               }
+              break
+            }
+            case 30: {
+              yield * Exposure.codec().stream(reader, reader.uint32(), `${prefix}.exposure`, {
+                limits: opts.limits?.exposure
+              })
+
               break
             }
             default: {
@@ -3856,6 +5125,24 @@ export namespace Chunk {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface ChunkExposureMarksActorFieldEvent {
+    field: '$.exposure.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface ChunkExposureMarksAppliedFieldEvent {
+    field: '$.exposure.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface ChunkExposureMarksExposedFieldEvent {
+    field: '$.exposure.marks[].exposed'
+    value: number
+    index: number
+  }
+
   export function encode (obj: Partial<Chunk>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Chunk.codec())
   }
@@ -3864,7 +5151,7 @@ export namespace Chunk {
     return decodeMessage(buf, Chunk.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Chunk>): Generator<ChunkSessionFieldEvent | ChunkActorsFieldEvent | ChunkRangesFieldEvent | ChunkKeysKeyFieldEvent | ChunkKeysHeldFieldEvent | ChunkKeysItemsFieldEvent | ChunkKeysRemovedFieldEvent | ChunkKeysMutationsFieldEvent | ChunkKeysProvedFieldEvent | ChunkKeysHearsayFieldEvent | ChunkKeysChecksFieldEvent | ChunkItemsFieldEvent | ChunkLengthsFieldEvent | ChunkHeldFieldEvent | ChunkChecksFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Chunk>): Generator<ChunkSessionFieldEvent | ChunkActorsFieldEvent | ChunkRangesFieldEvent | ChunkKeysKeyFieldEvent | ChunkKeysHeldFieldEvent | ChunkKeysItemsFieldEvent | ChunkKeysRemovedFieldEvent | ChunkKeysMutationsFieldEvent | ChunkKeysProvedFieldEvent | ChunkKeysHearsayFieldEvent | ChunkKeysChecksFieldEvent | ChunkItemsFieldEvent | ChunkLengthsFieldEvent | ChunkHeldFieldEvent | ChunkChecksFieldEvent | ChunkExposureMarksActorFieldEvent | ChunkExposureMarksAppliedFieldEvent | ChunkExposureMarksExposedFieldEvent> {
     return streamMessage(buf, Chunk.codec(), opts)
   }
 }
@@ -5123,6 +6410,7 @@ export interface Resolve {
   actors: Uint8Array<ArrayBuffer>[]
   keys: Candidate[]
   unknown: Uint8Array<ArrayBuffer>
+  asOfPull: boolean
 }
 
 export namespace Resolve {
@@ -5159,6 +6447,11 @@ export namespace Resolve {
           w.bytes(obj.unknown)
         }
 
+        if ((obj.asOfPull != null && obj.asOfPull !== false)) {
+          w.uint32(240)
+          w.bool(obj.asOfPull)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -5167,7 +6460,8 @@ export namespace Resolve {
           session: 0,
           actors: [],
           keys: [],
-          unknown: uint8ArrayAlloc(0)
+          unknown: uint8ArrayAlloc(0),
+          asOfPull: false
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -5200,6 +6494,10 @@ export namespace Resolve {
             }
             case 4: {
               obj.unknown = reader.bytes()
+              break
+            }
+            case 30: {
+              obj.asOfPull = reader.bool()
               break
             }
             default: {
@@ -5269,6 +6567,13 @@ export namespace Resolve {
               }
               break
             }
+            case 30: {
+              yield {
+                field: `${prefix}.asOfPull`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -5315,6 +6620,11 @@ export namespace Resolve {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface ResolveAsOfPullFieldEvent {
+    field: '$.asOfPull'
+    value: boolean
+  }
+
   export function encode (obj: Partial<Resolve>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Resolve.codec())
   }
@@ -5323,7 +6633,7 @@ export namespace Resolve {
     return decodeMessage(buf, Resolve.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Resolve>): Generator<ResolveSessionFieldEvent | ResolveActorsFieldEvent | ResolveKeysKeyFieldEvent | ResolveKeysDotsFieldEvent | ResolveKeysHashesFieldEvent | ResolveUnknownFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Resolve>): Generator<ResolveSessionFieldEvent | ResolveActorsFieldEvent | ResolveKeysKeyFieldEvent | ResolveKeysDotsFieldEvent | ResolveKeysHashesFieldEvent | ResolveUnknownFieldEvent | ResolveAsOfPullFieldEvent> {
     return streamMessage(buf, Resolve.codec(), opts)
   }
 }
@@ -5335,6 +6645,7 @@ export interface Resolved {
   wanted: number
   answered: number
   catchingUp: boolean
+  exposure?: Exposure
 }
 
 export namespace Resolved {
@@ -5379,6 +6690,11 @@ export namespace Resolved {
         if ((obj.catchingUp != null && obj.catchingUp !== false)) {
           w.uint32(48)
           w.bool(obj.catchingUp)
+        }
+
+        if (obj.exposure != null) {
+          w.uint32(242)
+          Exposure.codec().encode(obj.exposure, w)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -5432,6 +6748,12 @@ export namespace Resolved {
             }
             case 6: {
               obj.catchingUp = reader.bool()
+              break
+            }
+            case 30: {
+              obj.exposure = Exposure.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.exposure
+              })
               break
             }
             default: {
@@ -5513,6 +6835,13 @@ export namespace Resolved {
                 field: `${prefix}.catchingUp`,
                 value: reader.bool()
               }
+              break
+            }
+            case 30: {
+              yield * Exposure.codec().stream(reader, reader.uint32(), `${prefix}.exposure`, {
+                limits: opts.limits?.exposure
+              })
+
               break
             }
             default: {
@@ -5601,6 +6930,24 @@ export namespace Resolved {
     value: boolean
   }
 
+  export interface ResolvedExposureMarksActorFieldEvent {
+    field: '$.exposure.marks[].actor'
+    value: Uint8Array<ArrayBuffer>
+    index: number
+  }
+
+  export interface ResolvedExposureMarksAppliedFieldEvent {
+    field: '$.exposure.marks[].applied'
+    value: number
+    index: number
+  }
+
+  export interface ResolvedExposureMarksExposedFieldEvent {
+    field: '$.exposure.marks[].exposed'
+    value: number
+    index: number
+  }
+
   export function encode (obj: Partial<Resolved>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Resolved.codec())
   }
@@ -5609,7 +6956,7 @@ export namespace Resolved {
     return decodeMessage(buf, Resolved.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Resolved>): Generator<ResolvedSessionFieldEvent | ResolvedActorsFieldEvent | ResolvedKeysKeyFieldEvent | ResolvedKeysHeldFieldEvent | ResolvedKeysItemsFieldEvent | ResolvedKeysRemovedFieldEvent | ResolvedKeysMutationsFieldEvent | ResolvedKeysProvedFieldEvent | ResolvedKeysHearsayFieldEvent | ResolvedKeysChecksFieldEvent | ResolvedWantedFieldEvent | ResolvedAnsweredFieldEvent | ResolvedCatchingUpFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Resolved>): Generator<ResolvedSessionFieldEvent | ResolvedActorsFieldEvent | ResolvedKeysKeyFieldEvent | ResolvedKeysHeldFieldEvent | ResolvedKeysItemsFieldEvent | ResolvedKeysRemovedFieldEvent | ResolvedKeysMutationsFieldEvent | ResolvedKeysProvedFieldEvent | ResolvedKeysHearsayFieldEvent | ResolvedKeysChecksFieldEvent | ResolvedWantedFieldEvent | ResolvedAnsweredFieldEvent | ResolvedCatchingUpFieldEvent | ResolvedExposureMarksActorFieldEvent | ResolvedExposureMarksAppliedFieldEvent | ResolvedExposureMarksExposedFieldEvent> {
     return streamMessage(buf, Resolved.codec(), opts)
   }
 }
@@ -7912,6 +9259,8 @@ export interface Post {
   said: Said[]
   audience?: Audience
   sharded: Said[]
+  actor?: Uint8Array<ArrayBuffer>
+  counter?: number
 }
 
 export namespace Post {
@@ -7941,6 +9290,16 @@ export namespace Post {
             w.uint32(26)
             Said.codec().encode(value, w)
           }
+        }
+
+        if (obj.actor != null) {
+          w.uint32(242)
+          w.bytes(obj.actor)
+        }
+
+        if (obj.counter != null) {
+          w.uint32(248)
+          w.uint64Number(obj.counter)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -7982,6 +9341,14 @@ export namespace Post {
               obj.sharded.push(Said.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.sharded$
               }))
+              break
+            }
+            case 30: {
+              obj.actor = reader.bytes()
+              break
+            }
+            case 31: {
+              obj.counter = reader.uint64Number()
               break
             }
             default: {
@@ -8045,6 +9412,20 @@ export namespace Post {
 
               obj.sharded++
 
+              break
+            }
+            case 30: {
+              yield {
+                field: `${prefix}.actor`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 31: {
+              yield {
+                field: `${prefix}.counter`,
+                value: reader.uint64Number()
+              }
               break
             }
             default: {
@@ -8119,6 +9500,16 @@ export namespace Post {
     index: number
   }
 
+  export interface PostActorFieldEvent {
+    field: '$.actor'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface PostCounterFieldEvent {
+    field: '$.counter'
+    value: number
+  }
+
   export function encode (obj: Partial<Post>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Post.codec())
   }
@@ -8127,7 +9518,7 @@ export namespace Post {
     return decodeMessage(buf, Post.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Post>): Generator<PostSaidChannelFieldEvent | PostSaidTextFieldEvent | PostAudienceChannelsNameFieldEvent | PostAudienceChannelsCountFieldEvent | PostAudiencePatternsNameFieldEvent | PostAudiencePatternsCountFieldEvent | PostAudienceShardsNameFieldEvent | PostAudienceShardsCountFieldEvent | PostShardedChannelFieldEvent | PostShardedTextFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Post>): Generator<PostSaidChannelFieldEvent | PostSaidTextFieldEvent | PostAudienceChannelsNameFieldEvent | PostAudienceChannelsCountFieldEvent | PostAudiencePatternsNameFieldEvent | PostAudiencePatternsCountFieldEvent | PostAudienceShardsNameFieldEvent | PostAudienceShardsCountFieldEvent | PostShardedChannelFieldEvent | PostShardedTextFieldEvent | PostActorFieldEvent | PostCounterFieldEvent> {
     return streamMessage(buf, Post.codec(), opts)
   }
 }

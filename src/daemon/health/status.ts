@@ -45,6 +45,7 @@ export async function statusOf(sources: StatusSources): Promise<Status> {
     bootstrap: config.bootstrap,
     cluster: { id: toHex(toBinary(cluster.id)), local: cluster.local },
     completeness: core.completeness,
+    order: core.order,
     keys: core.keys,
     siblingsMax: config.limits.siblings,
     itemsExpired: core.itemsExpired,

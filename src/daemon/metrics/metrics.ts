@@ -1,10 +1,11 @@
-/** Prometheus metrics: all numbers of the `status`, read at each request. `metric-list.ts` has the list. */
+/** Prometheus metrics: all numbers of the `status`, read at each request. `metric-list.ts` and `counter-list.ts` name them. */
 import { Counter, Gauge, Registry, collectDefaultMetrics } from 'prom-client'
 import type { Metric } from 'prom-client'
 import type { Status } from '../../api/daemon.ts'
 import { FLEET_GAUGES, MEMBER_GAUGES } from './member-metrics.ts'
-import { COUNTERS, describedSources, GAUGES, PEER_GAUGES } from './metric-list.ts'
-import type { CounterSource } from './metric-list.ts'
+import { COUNTERS, describedSources } from './counter-list.ts'
+import type { CounterSource } from './counter-list.ts'
+import { GAUGES, PEER_GAUGES } from './metric-list.ts'
 import { REDIS_METRICS } from './redis-metrics.ts'
 import type { Sample } from './redis-metrics.ts'
 

@@ -64,7 +64,11 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     hearsay_messages_received: messages.counters.received,
     hearsay_messages_dropped: messages.counters.dropped,
   }),
-  Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  Replication: ({ driver }) => ({
+    role: 'master',
+    connected_slaves: 0,
+    hearsay_order: driver.map.watermarks.verdict,
+  }),
   CPU: () => {
     const { system, user } = process.cpuUsage()
     return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) }

@@ -1,5 +1,6 @@
 /**
- * Pub/Sub messages between the daemons of a fleet. They go by gossip, at most once, and are never stored.
+ * Pub/Sub messages between the daemons of a fleet. They go by gossip, at most once, and are never stored. A payload names the
+ * latest write of its daemon, and is delivered after it (`post-queue.ts`).
  *
  * Each daemon announces its subscriptions: soon after a change, and periodically while it has any, because a payload
  * can be lost and a daemon can crash.
@@ -9,6 +10,9 @@ import { Post } from '../../core/wire/messages.ts'
 import type { Audience, Said } from '../../core/wire/messages.ts'
 import { globOf } from '../resp/glob.ts'
 import type { ChannelWay, Counts, Way } from './subscriptions.ts'
+import { PostQueue } from './post-queue.ts'
+import type { WriteOrder } from './post-queue.ts'
+import { ACTOR_BYTES, isCounter } from '../../core/dots/dot.ts'
 
 /** Of a channel and its message together. With what surrounds them they fit in one payload of gossip. */
 export const MESSAGE_BYTES_MAX = 60 * 1024
@@ -32,6 +36,7 @@ interface Listeners {
 export interface FleetMessagesHost {
   /** To all other daemons. Absent where there is no gossip. */
   send: ((bytes: Uint8Array) => void) | undefined
+  order: WriteOrder
   channels(): Counts
   patterns(): Counts
   shards(): Counts
@@ -40,6 +45,7 @@ export interface FleetMessagesHost {
 
 export class FleetMessages {
   readonly #host: FleetMessagesHost
+  readonly #queue: PostQueue
   readonly #daemons = new Map<string, Listeners>()
   #waiting: { channel: string; text: string; way: ChannelWay }[] = []
   #bytes = 0
@@ -53,6 +59,7 @@ export class FleetMessages {
 
   constructor(host: FleetMessagesHost) {
     this.#host = host
+    this.#queue = new PostQueue(host.order)
   }
 
   /** Sends a message to the other daemons, together with the others of this turn. */
@@ -82,7 +89,9 @@ export class FleetMessages {
     }
     this.#waiting = []
     this.#bytes = 0
-    this.#host.send?.(Post.encode({ said, sharded }))
+    const dot = this.#host.order.lastDot()
+    const after = dot && { actor: fromBinary(dot.actor), counter: dot.counter }
+    this.#host.send?.(Post.encode({ said, sharded, ...after }))
   }
 
   /** The subscriptions here have changed, or a new peer may need them. */
@@ -106,20 +115,32 @@ export class FleetMessages {
 
   /** A pub/sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean {
-    let post
+    let post: Post
     try {
       post = Post.decode(bytes)
     } catch {
       return false
     }
+    const { actor, counter = 0, said, sharded } = post
+    if (actor !== undefined && (actor.length !== ACTOR_BYTES || !isCounter(counter))) return false
     if (post.audience !== undefined) this.#remember(author, post.audience)
+    if (said.length + sharded.length === 0) return true
+    this.#queue.add(author, {
+      dot: actor && { actor: toBinary(actor), counter },
+      bytes: bytes.length,
+      deliver: () => this.#deliver(post),
+      drop: () => void (this.counters.dropped += said.length + sharded.length),
+    })
+    return true
+  }
+
+  #deliver(post: Post): void {
     for (const way of ['channels', 'shards'] as const) {
       for (const { channel, text } of way === 'shards' ? post.sharded : post.said) {
         this.counters.received++
         this.#host.deliver(toBinary(channel), toBinary(text), way)
       }
     }
-    return true
   }
 
   #remember(author: string, audience: Audience): void {

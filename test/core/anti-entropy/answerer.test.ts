@@ -1,7 +1,7 @@
 /** The answering side of a pull that is first narrowed to buckets of actors. */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import { bucketOf, Context } from '../../../src/core/dots/context.ts'
+import { bucketOf } from '../../../src/core/dots/context.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
@@ -13,6 +13,7 @@ import type { LinkBodies, LinkType } from '../../../src/core/wire/link.ts'
 import type { PullRequest } from '../../../src/core/wire/messages.ts'
 import { hash, SETTINGS } from '../../support/fleet.ts'
 import { Seeded } from '../../support/seeded.ts'
+import { Change } from '../../../src/core/map/change.ts'
 
 /** More than a request names one by one. */
 const ACTORS = 300
@@ -26,6 +27,7 @@ class Side {
   readonly replica = new Replica(hash)
   readonly answerer = new Answerer({
     replica: this.replica,
+    self: '',
     sizes: SIZES,
     windowBytes: 1_000_000,
     timeoutMs,
@@ -53,10 +55,11 @@ class Side {
 
   /** One item replaces another, as in a commit. */
   replace(old: Item, item: Item): void {
-    this.replica.remove(old)
-    this.replica.insert(item)
-    this.replica.context.add(item.actor, [item.counter, item.counter])
-    this.answerer.removed([old])
+    const change = new Change(this.replica)
+    change.remove(old)
+    change.add(item)
+    change.apply()
+    this.answerer.committed(change)
   }
 }
 
@@ -78,7 +81,9 @@ function begun(): {
 } {
   const side = new Side()
   const random = new Seeded(1, 'answerer')
-  const context = new Context(hash)
+  const asker = new Replica(hash)
+  asker.watermarks.isOff = true
+  const { context } = asker
   const actors = Array.from({ length: ACTORS }, () => toBinary(random.bytes(16)))
   for (const actor of actors) {
     context.add(actor, [1, 1])
@@ -89,7 +94,7 @@ function begun(): {
   const [first, second] = [item(one!, 2), item(other!, 2)]
   side.replica.insert(first)
   side.replica.context.add(one!, [2, 2])
-  const ask = new PullAsk(7, true, context, SIZES)
+  const ask = new PullAsk(7, true, asker, SIZES)
   const [answer] = side.answer(ask.firstRequest(context))
   assert.ok(answer?.type === 'pullBuckets')
   return { side, ask, differing: answer.body, first, second }

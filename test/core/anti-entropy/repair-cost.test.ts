@@ -153,8 +153,7 @@ describe('cost of repair', function () {
         a,
         spread.map((key) => ({ op: 'delete', key })),
       )
-      fleet.crash(a, a.disk.batches)
-      fleet.restart(a)
+      fleet.restartWithoutLogs(a)
       const cost = repairCost(fleet)
       show(`missed among ${keys}`, cost)
       assert.ok(countOf(cost, 'node1 rangesAsk') <= rounds, cost.messages.join())

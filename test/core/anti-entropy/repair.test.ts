@@ -175,9 +175,7 @@ describe('repair', function () {
     fleet.pass(4_000)
     for (let i = 0; i < 10; i++) fleet.write(a!, [{ op: 'delete', key: binary(`key${7 * i}`) }])
     fleet.pass(100)
-    // The log of removals is only in memory.
-    fleet.crash(a!, a!.disk.batches)
-    fleet.restart(a!)
+    fleet.restartWithoutLogs(a!)
     reconnect(fleet)
     agree(fleet)
     checks.agreement.settle()

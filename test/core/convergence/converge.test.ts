@@ -124,7 +124,8 @@ describe('converged', function () {
 
   it('reports how many changes a daemon is behind, and for how long', () => {
     const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024 }
-    const { fleet, check } = started({ nodes: 2, settings: { ...SETTINGS, repair } })
+    const settings = { ...SETTINGS, repair, order: { wait: 0 } }
+    const { fleet, check } = started({ nodes: 2, settings })
     const [a, b] = fleet.nodes
     fleet.partition(a!, b!)
     fleet.pass(100)
@@ -153,6 +154,7 @@ describe('converged', function () {
    */
   function withForgottenDeletes(keys: readonly string[], sizes: RepairSizes) {
     const { fleet, check } = started({ faults: { gossipLoss: 1 }, sizes })
+    fleet.settings.order = { wait: 0 }
     const [a, b, c] = fleet.nodes
     for (const key of keys) fleet.write(a!, [put(key, '1')])
     fleet.pass(10_000)
@@ -172,10 +174,7 @@ describe('converged', function () {
     for (const bytes of heard) check.gossip(c!, bytes)
     fleet.pass(100)
     assert.equal(c!.live.replica.size, keys.length)
-    fleet.crash(a!, a!.disk.batches)
-    fleet.crash(b!, b!.disk.batches)
-    fleet.restart(a!)
-    fleet.restart(b!)
+    for (const one of [a!, b!]) fleet.restartWithoutLogs(one)
     for (const one of [a!, b!]) fleet.connect(one, c!)
     return { fleet, check, asker: a!, behind: c! }
   }

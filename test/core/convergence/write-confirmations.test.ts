@@ -160,10 +160,7 @@ describe('waiting for writes', () => {
     const target = world.write(a!, del('x'))
     fleet.pass(20_000)
     // Nobody remembers which key it was for. So a pull brings the dot, but not the removal.
-    for (const node of [a!, b!]) {
-      fleet.crash(node, node.disk.batches)
-      fleet.restart(node)
-    }
+    for (const node of [a!, b!]) fleet.restartWithoutLogs(node)
     fleet.connect(a!, c!)
     const [dot] = target.dots
     fleet.until(() => c!.live.replica.context.covers(dot!.actor, dot!.counter), 20_000)

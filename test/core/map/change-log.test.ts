@@ -1,7 +1,7 @@
 /** The change log alone: what it knows after a start, and that it stays within its limits. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
-import { ChangeLog, isEntry } from '../../../src/core/map/change-log/change-log.ts'
+import { ChangeLog, isEntry, watermarksIn } from '../../../src/core/map/change-log/change-log.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import {
   encodeAll,
@@ -55,7 +55,8 @@ class Written {
   }
 
   entries(): RawRecord[] {
-    return this.disk.records().filter((one) => one.key[0] === HEARSAY && isEntry(one))
+    const records = this.disk.records().filter((one) => one.key[0] === HEARSAY && isEntry(one))
+    return records.filter((one) => watermarksIn(one) === undefined)
   }
 
   commit(run: (change: Change) => void, renewed = new Set<string>()): void {
@@ -64,8 +65,8 @@ class Written {
     run(change)
     this.#meta.clock++
     const batch = encodeBatch(change, this.#meta, hash)
-    const { added, removed } = change
-    this.log.write(batch, { added, removed, renewed }, stateAfter(batch))
+    const { added, removed, watermarks } = change
+    this.log.write(batch, { added, removed, renewed, watermarks }, stateAfter(batch))
     this.disk.write(batch)
     this.disk.sync()
     change.apply()

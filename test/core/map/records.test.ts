@@ -20,6 +20,7 @@ import type { RawRecord } from '../../../src/core/map/records/raw-batch.ts'
 import { boundAt, Replica } from '../../../src/core/map/replica.ts'
 import { hash } from '../../support/fleet.ts'
 import { SimDisk } from '../../support/sim-disk.ts'
+import { isEntry } from '../../../src/core/map/change-log/change-log.ts'
 
 const MAP = new Uint8Array(16).fill(9)
 const ACTORS = ['a', 'b', 'c'].map((letter) => letter.repeat(16))
@@ -65,6 +66,11 @@ function write(steps: readonly (readonly Step[])[], onBatch?: (written: Written)
     onBatch?.(written)
   }
   return written
+}
+
+/** Without the watermarks. They are no part of the map, and a replica that lacks them claims no order. */
+function inSums(disk: SimDisk): RawRecord[] {
+  return disk.records().filter((record) => !isEntry(record))
 }
 
 function load(records: readonly RawRecord[]): Loaded {
@@ -191,7 +197,7 @@ describe('records', function () {
     fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const { disk } = write(steps)
-        const records = disk.records()
+        const records = inSums(disk)
         records.splice(at % records.length, 1)
         assert.ok(load(records).damage.length > 0 || records.length === 0)
       }),
@@ -202,7 +208,7 @@ describe('records', function () {
     fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, at, bit) => {
         const { disk, replica } = write(steps)
-        const records = disk.records()
+        const records = inSums(disk)
         const { key, value } = records[at % records.length]!
         const bytes = bit % 3 === 0 ? key : value
         const place = bit % (bytes.length * 8)

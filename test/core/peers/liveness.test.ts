@@ -68,7 +68,7 @@ describe('liveness', function () {
     fleet.faults = { ...fleet.faults, gossipLoss: 0 }
     fleet.write(a!, puts(2, 1).slice(1))
     fleet.pass(50)
-    assert.equal(b!.live.replica.context.gapCount, 1)
+    assert.equal(b!.live.status(fleet.now(b!)).order.waitingWrites, 1)
     const { gapDelay } = fleet.settings.repair
     assert.ok(fleet.until(() => summaryOf(a!) === summaryOf(b!), gapDelay + 100))
   })

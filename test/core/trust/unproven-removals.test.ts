@@ -74,6 +74,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
 
   it('is not mistaken for a peer that shows a later value of each key', () => {
     const fleet = fleetOf(2)
+    fleet.settings.order = { wait: 0 }
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     const putAll = (value: number): void => {
@@ -95,6 +96,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     putAll(2)
     fleet.faults.gossipLoss = 0
     putAll(3)
+    fleet.restartWithoutLogs(a)
     assert.equal(b.live.replica.size, 40)
     assert.ok(agree(fleet, 12), stateOf(b))
     assert.equal(b.live.replica.size, 20)
@@ -189,9 +191,8 @@ describe('deletes that a peer remembers', function () {
     fleet.crash(c)
     for (let i = 0; i < deleted; i++) fleet.write(a, [{ op: 'delete', key: binary(`key${i}`) }])
     fleet.pass(10_000)
-    // After a restart, removal logs are empty.
-    for (const node of [a, b]) fleet.crash(node, node.disk.batches)
-    for (const node of fleet.nodes) fleet.restart(node)
+    for (const node of [a, b]) fleet.restartWithoutLogs(node)
+    fleet.restart(c)
     for (const [x, y] of [
       [a, b],
       [a, c],

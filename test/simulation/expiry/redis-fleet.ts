@@ -17,6 +17,7 @@ import type { SimNode } from '../../support/fleet.ts'
 import { MemberLists } from '../../support/member-lists.ts'
 import { NO_KEY, REFUSED } from './redis-model.ts'
 import type { Answer, Type, View, Words } from './redis-model.ts'
+import { OrderOracle } from '../../support/checks/order.ts'
 
 export interface FleetShape {
   seed: number
@@ -53,6 +54,7 @@ function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
 
 export class RedisFleet extends Fleet {
   readonly lists: MemberLists
+  readonly order: OrderOracle
   /** Nodes whose next start offers format 2. */
   readonly upgraded: Set<number>
 
@@ -73,6 +75,7 @@ export class RedisFleet extends Fleet {
     })
     this.lists = lists
     this.upgraded = upgraded
+    this.order = new OrderOracle(this)
   }
 
   get running(): SimNode[] {

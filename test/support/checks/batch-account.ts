@@ -50,7 +50,7 @@ export function readBatch(batch: RawBatch, number: number): BatchAccount {
   const account: BatchAccount = {
     number,
     items: [],
-    deletes: batch.deletes.map(dotOfKey),
+    deletes: batch.deletes.filter((key) => key[0] === ITEM).map(dotOfKey),
     context: [],
     seen: [],
     overdue: 0,

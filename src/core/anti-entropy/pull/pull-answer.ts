@@ -12,6 +12,9 @@
  *
  * Dots younger than the pull delay are left to gossip, unless the asker says that its link is new.
  *
+ * A small pull for an asker that keeps order is *atomic* (O4): all its chunks are planned at the opening, so together they are this
+ * replica at one moment. They are encoded when they are sent, and until then only refer to the items.
+ *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
@@ -24,7 +27,7 @@ import type { Removal } from '../../map/removal-log.ts'
 import { intervalsIn } from '../../dots/context.ts'
 import type { ContextPart } from '../../dots/context.ts'
 import type { Replica } from '../../map/replica.ts'
-import { ActorTable, encodeContext, encodeRanges } from '../../dots/codec.ts'
+import { ActorTable, encodeContext, encodeRanges, gather } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import type { Chunk, KeyState as WireKeyState, PullOpen } from '../../wire/messages.ts'
 import { encodeKeyState, keyStateBytes, loneItemBytes } from '../key-state.ts'
@@ -32,6 +35,7 @@ import type { KeyStateParts, LoggedRemoval } from '../key-state.ts'
 import { encodeLoneItems } from './lone-items.ts'
 import type { RemovedSince } from './removed-since.ts'
 import type { RepairSizes } from '../sizes.ts'
+import { ATOMIC } from '../sizes.ts'
 
 /** How many bytes one more logged removal can add to a chunk. */
 const LOGGED_BYTES = 18
@@ -52,6 +56,8 @@ export class PullAnswer {
   readonly #removed: RemovedSince
   readonly #sizes: RepairSizes
   #credit: number
+  /** Of an atomic pull, the last one first. */
+  #planned: ChunkBuilder[] = []
 
   constructor(
     replica: Replica,
@@ -72,19 +78,52 @@ export class PullAnswer {
       const theirs = intervalsIn(scope.theirs, actor)
       if (intervals.equals(mine, theirs)) continue
       this.#open.set(actor, mine)
-      const missing = intervals.subtract(mine, theirs)
-      const due = intervals.subtract(missing, intervalsIn(recent, actor))
-      for (const range of intervals.rangesOf(due)) this.#todo.push({ actor, ...range })
     }
     for (const actor of scope.theirs.keys()) {
       if (ctx0.get(actor).length === 0) this.#open.set(actor, intervals.EMPTY)
     }
-    // Taken from the end.
-    this.#todo.reverse()
+    this.#todo = this.#missing(recent)
+  }
+
+  /** The last range first, because they are taken from the end. */
+  #missing(recent: ContextPart): DotRange[] {
+    const ranges: DotRange[] = []
+    for (const [actor, mine] of this.#open) {
+      const missing = intervals.subtract(mine, intervalsIn(this.#scope.theirs, actor))
+      const due = intervals.subtract(missing, intervalsIn(recent, actor))
+      for (const range of intervals.rangesOf(due)) ranges.push({ actor, ...range })
+    }
+    return ranges.reverse()
   }
 
   opening(): PullOpen {
     return { session: this.session, context: encodeContext(this.#open) }
+  }
+
+  /** The actors in which the two contexts differ. */
+  get differing(): Iterable<ActorId> {
+    return this.#open.keys()
+  }
+
+  /** Plans all chunks now if they are few enough, and returns whether it has. */
+  makeAtomic(): boolean {
+    if (!this.#isSmall()) return false
+    while (this.#todo.length > 0) this.#planned.push(this.#plan())
+    this.#planned.reverse()
+    return true
+  }
+
+  #isSmall(): boolean {
+    const { atomic = ATOMIC } = this.#sizes
+    let [count, bytes] = [0, 0]
+    for (const item of this.#replica.heldOf(gather(this.#todo))) {
+      bytes += item.envelopeBytes
+      if (++count > atomic.items || bytes > atomic.bytes) return false
+    }
+    for (const { actor, from, to } of this.#todo) {
+      count += this.#replica.removals.countInRange(actor, from, to)
+    }
+    return count <= atomic.items
   }
 
   /** Whether it covers all actors, so that no other pull of the session has to cover the rest. */
@@ -93,7 +132,7 @@ export class PullAnswer {
   }
 
   get done(): boolean {
-    return this.#todo.length === 0
+    return this.#todo.length === 0 && this.#planned.length === 0
   }
 
   /** Whether the asker has room for another chunk. */
@@ -110,6 +149,13 @@ export class PullAnswer {
   }
 
   nextChunk(): Chunk {
+    const planned = this.#planned.pop()
+    if (planned !== undefined) return planned.build(this.session)
+    const chunk = this.#plan().build(this.session)
+    return { ...chunk, ...this.#removed.takeExposure(this.#replica.watermarks) }
+  }
+
+  #plan(): ChunkBuilder {
     const chunk = new ChunkBuilder(this.#replica, (item) => this.#lacks(item), this.#sizes)
     while (this.#todo.length > 0 && !chunk.full) {
       const range = this.#nextRange()
@@ -119,7 +165,7 @@ export class PullAnswer {
         break
       }
     }
-    return chunk.build(this.session)
+    return chunk
   }
 
   /**

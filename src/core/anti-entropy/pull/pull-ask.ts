@@ -19,6 +19,10 @@ import type { DotRange } from '../../dots/codec.ts'
 import type { PullBuckets, PullOpen, PullRequest } from '../../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
 import type { RepairSizes } from '../sizes.ts'
+import { encodeMarks, markOf } from '../../order/watermarks.ts'
+import type { Marks, OrderState } from '../../order/watermarks.ts'
+import type { Replica } from '../../map/replica.ts'
+import type { Change } from '../../map/change.ts'
 
 const NONE = new Uint8Array(0)
 
@@ -28,6 +32,8 @@ export class PullAsk {
   readonly #sizes: RepairSizes
   /** The asker's context as it was sent. */
   readonly #reported: ContextSnapshot
+  /** Its watermarks at the same moment; absent if it keeps no order. */
+  readonly #order: OrderState | undefined
   #buckets: ReadonlySet<number> | undefined
   /** Buckets that the answerer called equal. */
   #equalBuckets: ReadonlySet<number> = new Set()
@@ -35,7 +41,9 @@ export class PullAsk {
   /** Whether differing buckets were left out because of their size. */
   moreBuckets = false
 
-  constructor(session: number, includeRecent: boolean, context: Context, sizes: RepairSizes) {
+  constructor(session: number, includeRecent: boolean, replica: Replica, sizes: RepairSizes) {
+    const { context, watermarks } = replica
+    this.#order = watermarks.isOff ? undefined : watermarks.state
     this.#session = session
     this.#includeRecent = includeRecent
     this.#sizes = sizes
@@ -47,6 +55,21 @@ export class PullAsk {
     return this.#open !== undefined
   }
 
+  /** The actors in which the answerer's context differs. */
+  get differing(): Iterable<ActorId> {
+    return this.#open?.keys() ?? []
+  }
+
+  /** The asker's marks as they were sent. */
+  get marks(): Marks {
+    return this.#order?.marks ?? new Map()
+  }
+
+  /** The asker's `applied` as the answerer knows it. */
+  appliedOf(actor: ActorId): number {
+    return markOf(this.marks, actor, intervals.head(this.#reported.get(actor))).applied
+  }
+
   /** The whole context, or the hashes of its buckets if it is long. */
   firstRequest(context: Context): PullRequest {
     const inline = this.#reported.actors <= this.#sizes.actorsInline
@@ -56,7 +79,13 @@ export class PullAsk {
       summary: inline ? NONE : context.bucketHashes(),
       buckets: NONE,
       context: inline ? encodeContext(new Map(this.#reported)) : [],
+      ...(inline && this.#orderAsk()),
     }
+  }
+
+  #orderAsk(): Pick<PullRequest, 'order'> {
+    if (this.#order === undefined) return {}
+    return { order: { marks: encodeMarks(this.#order.marks), isVerified: this.#order.isVerified } }
   }
 
   /**
@@ -71,6 +100,9 @@ export class PullAsk {
       return 'malformed'
     }
     const chosen = this.#choose(buckets, counts, done)
+    const isWhole = done.size === 0 && !this.moreBuckets
+    // The watermarks can differ although the contexts do not.
+    if (chosen.size === 0 && isWhole && this.#order !== undefined) chosen.add(0)
     if (chosen.size === 0) return 'none'
     for (const bucket of chosen) done.add(bucket)
     this.#buckets = chosen
@@ -85,6 +117,7 @@ export class PullAsk {
       summary: NONE,
       buckets: packNumbers([...chosen]),
       context: encodeContext(context),
+      ...(isWhole && this.#orderAsk()),
     }
   }
 
@@ -110,13 +143,29 @@ export class PullAsk {
   }
 
   /** Whether `ctx0` covers a dot, as far as the asker knows. */
-  covers(dot: Dot): boolean {
-    const open = this.#open?.get(dot.actor)
-    if (open !== undefined) return intervals.covers(open, dot.counter)
-    const bucket = bucketOf(dot.actor)
+  covers({ actor, counter }: Dot): boolean {
+    return intervals.covers(this.#seenOf(actor), counter)
+  }
+
+  /** The greatest counter of an actor in `ctx0`, as far as the asker knows. */
+  headOf(actor: ActorId): number {
+    return intervals.head(this.#seenOf(actor))
+  }
+
+  #seenOf(actor: ActorId): Intervals {
+    const open = this.#open?.get(actor)
+    if (open !== undefined) return open
+    const bucket = bucketOf(actor)
     const known =
       this.#buckets === undefined || this.#buckets.has(bucket) || this.#equalBuckets.has(bucket)
-    return known && this.#reported.covers(dot.actor, dot.counter)
+    return known ? this.#reported.get(actor) : intervals.EMPTY
+  }
+
+  /** Whether the asker has seen all of `ctx0` after this change. */
+  isCoveredBy(change: Change): boolean {
+    return [...(this.#open ?? [])].every(([actor, seen]) =>
+      intervals.rangesOf(seen).every(({ from, to }) => change.unseen(actor, from, to).length === 0),
+    )
   }
 
   /** Whether a chunk may cover this range. One outside of what was announced is a lie or a fault. */

@@ -1,6 +1,9 @@
 /**
  * The pull: the peer sends every item that is missing here, and names the dots that are dead there.
  *
+ * The chunks of an atomic pull are staged, and committed together with its removals (O4). If that takes too long or too much
+ * memory, they are committed as they come, like those of any other pull. Their actors are then out of order until the end (O8).
+ *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
@@ -18,8 +21,24 @@ import { decodeLoneItems } from './lone-items.ts'
 import type { PeerView } from '../peer-view.ts'
 import { PullAsk } from './pull-ask.ts'
 import type { SessionProgress } from '../session-progress.ts'
+import { PullOrder } from './pull-order.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
+import { ATOMIC } from '../sizes.ts'
+
+/** A chunk that has arrived. */
+interface Arrived {
+  states: readonly KeyState[]
+  ranges: readonly DotRange[]
+  bytes: number
+}
 
 export class PullStep {
+  /** Absent if the answerer has said nothing about order. */
+  order: PullOrder | undefined
+  /** Whether it has an `order`, and all of `ctx0` has arrived. */
+  isCovered = false
+  /** Whether `applied` can advance only after a search has found the removals (O9). */
+  needsProof = false
   readonly #channel: SessionChannel
   readonly #view: PeerView
   readonly #taken: SessionProgress
@@ -30,6 +49,10 @@ export class PullStep {
   readonly #bucketsDone = new Set<number>()
   /** For all pulls of this step. */
   readonly #missing = new Map<ActorId, Intervals>()
+  /** Dead dots whose effect the chunks have not reported (R13). */
+  #untold = 0
+  /** Absent unless chunks are staged. `bytes` is their memory, and the times are monotonic. */
+  #staged: { chunks: Arrived[]; bytes: number; since: number; progressAt: number } | undefined
 
   /** @param includeRecent whether nothing is left to gossip */
   constructor(
@@ -61,7 +84,7 @@ export class PullStep {
   begin(): void {
     const { id, host } = this.#channel
     const { context } = host.replica
-    this.#pull = new PullAsk(id, this.#includeRecent, context, host.sizes)
+    this.#pull = new PullAsk(id, this.#includeRecent, host.replica, host.sizes)
     this.#channel.ask('pullRequest', this.#pull.firstRequest(context))
   }
 
@@ -92,6 +115,40 @@ export class PullStep {
       if (lacking.length > 0) this.#missing.set(actor, lacking)
     }
     host.missing(new Map(this.#missing), !pull.moreBuckets)
+    if (wire.order === undefined) return
+    this.order = PullOrder.of(pull, this.#view, wire.order)
+    if (this.order === undefined) return this.#channel.violation('opening')
+    const offered = [...this.#missing.keys(), ...this.order.ahead(host.replica).keys()]
+    host.watermarks(this.order.isVerified, offered)
+    if (!this.order.isAtomic || host.stagingMs < 0) return
+    this.#staged = { chunks: [], bytes: 0, since: host.mono(), progressAt: host.mono() }
+  }
+
+  /** Bytes of the peer have arrived, so it is delivering. Ends staging if that has taken too long or too much. */
+  progress(): void {
+    const { host } = this.#channel
+    const [pull, staged] = [this.#pull, this.#staged]
+    if (pull === undefined || staged === undefined) return
+    staged.progressAt = host.mono()
+    const isWithin = staged.progressAt - staged.since <= host.stagingMs && !host.staging.isFull
+    if (isWithin || staged.chunks.length === 0) return
+    for (const chunk of this.#unstage()) {
+      this.#channel.commit(chunk.bytes, (change) => this.#takeChunk(change, pull, chunk))
+    }
+  }
+
+  /** The session has ended. Returns for how long the chunks that are lost with it had been arriving. */
+  dropStaged(): number {
+    const { progressAt = 0, since = 0 } = this.#staged ?? {}
+    this.#unstage()
+    return progressAt - since
+  }
+
+  #unstage(): Arrived[] {
+    const { chunks = [], bytes = 0 } = this.#staged ?? {}
+    this.#channel.host.staging.bytes -= bytes
+    this.#staged = undefined
+    return chunks
   }
 
   #onChunk(pull: PullAsk, wire: Chunk, bytes: number): void {
@@ -107,19 +164,23 @@ export class PullStep {
       if (state === undefined) return this.#channel.violation('chunk')
       states.push(state)
     }
-    this.#channel.commit(
-      bytes,
-      (change) => this.#takeChunk(change, pull, states, ranges),
-      () => this.#channel.send('credit', { session: id, bytes }),
-    )
+    this.order?.hear(wire.exposure)
+    this.progress()
+    const chunk = { states, ranges, bytes }
+    const credit = (): void => this.#channel.send('credit', { session: id, bytes })
+    if (this.#staged === undefined) {
+      return this.#channel.commit(bytes, (change) => this.#takeChunk(change, pull, chunk), credit)
+    }
+    const memory = bytes + states.length * MUTATION_OVERHEAD_BYTES
+    this.#staged.chunks.push(chunk)
+    this.#staged.bytes += memory
+    host.staging.bytes += memory
+    credit()
   }
 
-  #takeChunk(
-    change: Change,
-    pull: PullAsk,
-    states: readonly KeyState[],
-    ranges: readonly DotRange[],
-  ): void {
+  #takeChunk(change: Change, pull: PullAsk, { states, ranges }: Arrived): void {
+    if (this.order === undefined) change.watermarks.distrust()
+    else this.order.expose(change)
     this.#taken.brought = true
     const judge = this.#taken.doubting(change, {
       isDead: (dot) => pull.covers(dot),
@@ -151,10 +212,37 @@ export class PullStep {
     }
     // A delete that is reported with what it removed is dead itself.
     untold -= logged.length
-    if (untold > 0) this.#channel.host.untold(untold)
+    if (untold <= 0) return
+    this.#untold += untold
+    this.#channel.host.untold(untold)
+  }
+
+  /** One commit: the staged chunks, what they have superseded, and the new watermarks. */
+  #finish(pull: PullAsk, order: PullOrder, chunks: readonly Arrived[]): void {
+    const { items: most } = this.#channel.host.sizes.atomic ?? ATOMIC
+    let hasMore = false
+    const run = (change: Change): void => {
+      const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
+      change.inOneRoom(
+        items,
+        () => order.supersededIn(change, most),
+        () => chunks.forEach((chunk) => this.#takeChunk(change, pull, chunk)),
+      )
+      this.isCovered = pull.isCoveredBy(change)
+      if (!this.isCovered) return
+      const { removed, next } = order.finish(change, most)
+      this.#taken.removed(removed)
+      this.needsProof = next === 'proof'
+      hasMore = next === 'commit'
+      // The list has reported all effects, so these mutations excuse no removal without proof.
+      if (next === undefined && order.isInOrder) this.#channel.host.untold(-this.#untold)
+    }
+    const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
+    this.#channel.commit(bytes, run, () => hasMore && this.#finish(pull, order, []))
   }
 
   #onEnd(pull: PullAsk, complete: boolean): void {
+    if (this.order !== undefined) this.#finish(pull, this.order, this.#unstage())
     this.#channel.whenCommitted(() => {
       this.#pull = undefined
       this.#view.pulled(pull)

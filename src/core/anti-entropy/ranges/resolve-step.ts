@@ -1,4 +1,8 @@
-/** The resolve step of a session: the peer is asked about each key that may differ (`resolve.ts`), and its answers are applied. */
+/**
+ * The resolve step of a session: the peer is asked about each key that may differ (`resolve.ts`), and its answers are applied.
+ *
+ * Rules: docs/internals/order.md#the-rules
+ */
 import { decodeActors } from '../../dots/codec.ts'
 import type { Change } from '../../map/change.ts'
 import { dotText } from '../../map/item.ts'
@@ -11,12 +15,14 @@ import type { KeyState } from '../key-state.ts'
 import type { PeerView } from '../peer-view.ts'
 import { encodeResolve } from './resolve.ts'
 import type { SessionProgress } from '../session-progress.ts'
+import type { PullStep } from '../pull/pull-step.ts'
 
 export class ResolveStep {
   readonly #channel: SessionChannel
   readonly #view: PeerView
   readonly #taken: SessionProgress
   readonly #done: () => void
+  #pull: PullStep | undefined
   #asked: { keys: string[]; dots: Dot[] } = { keys: [], dots: [] }
 
   constructor(channel: SessionChannel, view: PeerView, taken: SessionProgress, done: () => void) {
@@ -26,16 +32,17 @@ export class ResolveStep {
     this.#done = done
   }
 
-  begin(): void {
+  /** `pull`: the latest one of the session. */
+  begin(pull: PullStep | undefined): void {
+    this.#pull = pull
     const { keys, dots } = this.#taken.candidates
     if (keys.size + dots.length === 0) return this.#done()
     const { id, host } = this.#channel
     const count = host.sizes.candidates
     this.#asked = { keys: [...keys].slice(0, count), dots: dots.slice(0, count) }
-    this.#channel.ask(
-      'resolve',
-      encodeResolve(host.replica, id, this.#asked.keys, this.#asked.dots),
-    )
+    const { keys: named, dots: unknown } = this.#asked
+    const asOfPull = this.#pull?.isCovered === true
+    this.#channel.ask('resolve', encodeResolve(host.replica, id, named, unknown, asOfPull))
   }
 
   handle(message: LinkMessage): void {
@@ -58,8 +65,24 @@ export class ResolveStep {
     for (const key of asked.keys.slice(0, wire.answered)) candidates.keys.delete(key)
     const dotsAnswered = Math.max(0, wire.answered - asked.keys.length)
     candidates.dots.splice(0, Math.min(dotsAnswered, asked.dots.length))
-    this.#channel.commit(0, (change) => this.#take(change, states, wire.catchingUp))
-    this.#channel.whenCommitted(() => this.begin())
+    const pull = this.#pull
+    const order = pull?.order?.hear(wire.exposure) === true ? pull.order : undefined
+    const taken =
+      pull?.isCovered === true && order ? states.map((one) => this.#asOfPull(one)) : states
+    this.#channel.commit(0, (change) => {
+      const before = this.#taken.changes
+      this.#take(change, taken, wire.catchingUp)
+      if (this.#taken.changes === before) return
+      if (order === undefined) change.watermarks.distrust()
+      else order.expose(change)
+    })
+    this.#channel.whenCommitted(() => this.begin(pull))
+  }
+
+  /** Single keys of later writes would break their order. What is left of an answer is damage (O7). */
+  #asOfPull(state: KeyState): KeyState {
+    const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
+    return { ...state, held: state.held.filter(isOld), items: state.items.filter(isOld) }
   }
 
   #take(change: Change, states: readonly KeyState[], catchingUp: boolean): void {

@@ -38,6 +38,7 @@ export function encodeResolve(
   session: number,
   keys: readonly string[],
   unknown: readonly Dot[],
+  asOfPull: boolean,
 ): Resolve {
   const table = new ActorTable()
   const candidates = keys.map((key) => {
@@ -45,10 +46,12 @@ export function encodeResolve(
     const hashes = fromBinary(own.map(hashPrefix).join(''))
     return { key: fromBinary(key), dots: table.dots(own), hashes }
   })
-  return { session, unknown: table.dots(unknown), keys: candidates, actors: table.actors }
+  return { session, unknown: table.dots(unknown), keys: candidates, actors: table.actors, asOfPull }
 }
 
 export interface AnswerState {
+  /** Whether an item was removed after the moment that the asker asks about (O7). */
+  isRemovedLater(dot: Dot): boolean
   /** Whether a peer has, or may have, something that is in flight to this replica. */
   catchingUp: boolean
   /** Whether a dot that is dead here by hearsay is not called removed if nothing of its key is held. */
@@ -133,6 +136,7 @@ class AnswerBuilder {
         if (hashPrefix(own) > dot.hash) this.#addItem(own)
         continue
       }
+      if (this.#state.isRemovedLater(dot)) continue
       const other = this.#replica.dropped.other(dot, dot.hash)
       if (other !== undefined && outlasts(other, dot.hash)) {
         this.#addItem(other)

@@ -453,7 +453,7 @@ export class WriteTransaction implements MapView {
         change.removers.set(one, 'command')
         removed.push(supersedes[at]!)
       }
-      const delta: Delta = { dot, item, supersedes, announcedBytes: 0 }
+      const delta: Delta = { dot, item, supersedes, announcedBytes: 0, write: undefined }
       if (this.isCollecting) delta.isCollected = true
       deltas.push(delta)
     }

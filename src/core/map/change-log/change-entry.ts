@@ -2,6 +2,9 @@
  * An entry of the change log: a binary string of the two states, then fields, each after its length. An empty field ends a
  * section. The sections are the added dots, with a field for each actor; keys; and, of cells that read as before, the new dots
  * and the old ones.
+ *
+ * The very first field is the commit's entry in the log of superseded dots (`order/superseded-log.ts`). It looks like the dots of an
+ * actor of zeros, of which releases up to 0.3.0 find no items.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { gather } from '../../dots/codec.ts'
@@ -16,6 +19,7 @@ export const STATE_BYTES = 8
 const LENGTH_BYTES = 3
 /** An empty field. */
 const SECTION = '\0'.repeat(LENGTH_BYTES)
+const NO_ACTOR = '\0'.repeat(ACTOR_BYTES)
 
 /** What a commit does to the map. */
 export interface Changed {
@@ -23,6 +27,7 @@ export interface Changed {
   readonly removed: ReadonlySet<Item>
   /** Cells that read as before. */
   readonly renewed?: ReadonlySet<string>
+  readonly watermarks: { readonly logEntry: Uint8Array }
 }
 
 export function stateBefore(entry: string): string {
@@ -35,13 +40,14 @@ export function stateAfter(entry: string): string {
 
 export function encodeEntry(change: Changed, before: string, after: string): string {
   const { renewed } = change
+  const start = before + after + joined([[NO_ACTOR + toBinary(change.watermarks.logEntry)]])
   if (renewed === undefined || renewed.size === 0) {
-    return before + after + joined(sections(change.added, change.removed))
+    return start + joined(sections(change.added, change.removed))
   }
   const [added, fresh] = split(change.added, renewed)
   const [removed, old] = split(change.removed, renewed)
   const [dots, gone = []] = sections(added, removed)
-  return before + after + joined([dots!, gone, fieldsFor(fresh), fieldsFor(old)])
+  return start + joined([dots!, gone, fieldsFor(fresh), fieldsFor(old)])
 }
 
 /** The second one is absent if no key is gone. */
@@ -95,9 +101,15 @@ export function sectionsOf(entry: string): string[][] {
   const all: string[][] = [[]]
   for (const field of fieldsOf(entry)) {
     if (field === '') all.push([])
-    else all.at(-1)!.push(field)
+    else if (all.length > 1 || !field.startsWith(NO_ACTOR)) all.at(-1)!.push(field)
   }
   return all
+}
+
+/** Undefined for an entry of a release that keeps no order. */
+export function supersededOf(entry: string): Uint8Array | undefined {
+  const [first] = fieldsOf(entry)
+  return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
 }
 
 export function renewalsOf(entry: string): Renewal[] {

@@ -28,6 +28,7 @@ import {
   stateAfter,
   stateBefore,
   STATE_BYTES,
+  supersededOf,
 } from './change-entry.ts'
 import type { Changed } from './change-entry.ts'
 import type { Item } from '../item.ts'
@@ -47,6 +48,7 @@ const ENTRIES_PER_STEP = 2048
 const HEARSAY = 0x68
 const ZEROS = 12
 const KEY_BYTES = 1 + ACTOR_BYTES
+const WATERMARKS_SLOT = 2 ** 32 - 1
 
 interface HeldItems {
   fromDot(actor: ActorId, from: number): Iterable<Item>
@@ -87,8 +89,8 @@ export class ChangeLog {
   /** Accepts an entry from the store. */
   load({ key, value }: RawRecord): void {
     const entry = decodeBase64(value)
-    if (entry === undefined) return
-    this.#loaded.set(stateAfter(entry), { slot: lane(key, 1 + ZEROS) >>> 0, entry })
+    if (entry === undefined || entry.length < 2 * STATE_BYTES) return
+    this.#loaded.set(stateAfter(entry), { slot: slotOf(key), entry })
   }
 
   /** Begins in a state of the map, with the entries that lead to it. */
@@ -176,6 +178,13 @@ export class ChangeLog {
     return { keys, state: stateAfter(entries[at - 1]!) }
   }
 
+  /** The entries of the log of superseded dots; undefined for a commit of a release that keeps no order. */
+  *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
+    for (let at = this.#entries.length - 1; at >= this.#forgotten; at--) {
+      yield supersededOf(this.#entries[at]!)
+    }
+  }
+
   /** How many of the oldest must be forgotten to make room for one more. */
   #surplusFor({ length }: string): number {
     const bytesMax = Math.min(this.#limits.bytes, this.#bytesMax())
@@ -224,6 +233,21 @@ export function isEntry({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
 }
 
+/** The record of the watermarks looks like an entry, so that older releases ignore it too. Its number is outside of the ring. */
+export function watermarksRecord(bytes: Uint8Array): RawRecord {
+  return recordOf(WATERMARKS_SLOT, toBinary(bytes))
+}
+
+/** Undefined for any other entry. */
+export function watermarksIn({ key, value }: RawRecord): Uint8Array | undefined {
+  if (slotOf(key) !== WATERMARKS_SLOT) return undefined
+  return fromBinary(decodeBase64(value) ?? '')
+}
+
+function slotOf(key: Uint8Array): number {
+  return lane(key, 1 + ZEROS) >>> 0
+}
+
 function* keysHeld(dots: Dots, held: HeldItems): Generator<string> {
   for (const [actor, intervals] of dots) {
     for (const { from, to } of rangesOf(intervals)) {
@@ -249,8 +273,7 @@ function recordKey(slot: number): Uint8Array {
 /** Undefined for a record that an older version has changed. */
 function decodeBase64(bytes: Uint8Array): string | undefined {
   try {
-    const entry = atob(toBinary(bytes))
-    return entry.length < 2 * STATE_BYTES ? undefined : entry
+    return atob(toBinary(bytes))
   } catch {
     return undefined
   }

@@ -6,7 +6,7 @@
 import { toBinary, toHex } from '../../dots/bytes.ts'
 import { gather, rangeOf } from '../../dots/codec.ts'
 import { decodeIntervals } from '../../dots/intervals.ts'
-import { isEntry } from '../change-log/change-log.ts'
+import { isEntry, watermarksIn } from '../change-log/change-log.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { compareDots, lanesToBytes } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
@@ -168,6 +168,7 @@ export class Loader {
     const replica = new Replica(this.#hash)
     for (const [actor, seen] of gather(this.#items.map(rangeOf))) replica.context.add(actor, seen)
     replica.load(this.#items)
+    replica.watermarks.set({ ...replica.watermarks.state, isDamaged: true })
     const meta = this.#identified({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
     const format2 = this.#meta?.meta.format2
     if (format2 !== undefined) meta.format2 = format2
@@ -229,7 +230,9 @@ export class Loader {
 
   #addHearsay(record: RawRecord): boolean {
     if (isEntry(record)) {
-      if (this.#keepsItems) this.#replica.changes.load(record)
+      const watermarks = watermarksIn(record)
+      if (watermarks !== undefined) this.#replica.watermarks.load(watermarks)
+      else if (this.#keepsItems) this.#replica.changes.load(record)
       return true
     }
     const { key, value } = record

@@ -25,6 +25,8 @@ import {
 } from './record-layout.ts'
 import type { Meta, Sums } from './record-layout.ts'
 import type { Replica } from '../replica.ts'
+import { watermarksRecord } from '../change-log/change-log.ts'
+import { encodeOrderState } from '../../order/watermarks.ts'
 
 /** Records in one batch when a store is written again. */
 const REWRITE_BATCH_RECORDS = 1024
@@ -58,6 +60,8 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
     const value = encodeIntervals(replica.hearsay.with(actor, dots))
     puts.push({ key: actorKey(HEARSAY, actor), value })
   }
+  const { watermarks } = change
+  if (watermarks.needsRecord) puts.push(watermarksRecord(encodeOrderState(watermarks.after)))
   puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, sums, hash) })
   return { puts, deletes }
 }
@@ -118,6 +122,7 @@ export function* encodeAll(
   let puts: RawRecord[] = [
     { key: Uint8Array.of(MAP), value: map },
     ...identityRecords(meta.identity),
+    watermarksRecord(encodeOrderState(replica.watermarks.state)),
   ]
   let bytes = 0
   for (const [actor, dots] of replica.hearsay) {

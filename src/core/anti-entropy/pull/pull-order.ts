@@ -1,0 +1,199 @@
+/**
+ * What a pull says about the order of writes: the watermarks of both sides, and what the missing mutations have superseded.
+ *
+ * Only marks travel. Each side takes the watermarks of all other actors from the context that the other one has sent.
+ *
+ * Rules: docs/internals/order.md#the-rules
+ */
+import type { ActorId } from '../../dots/bytes.ts'
+import { decodeContext, encodeContext } from '../../dots/codec.ts'
+import { intervalsIn } from '../../dots/context.ts'
+import type { ContextPart } from '../../dots/context.ts'
+import { peerOf } from '../../dots/dot.ts'
+import * as intervals from '../../dots/intervals.ts'
+import type { Range } from '../../dots/intervals.ts'
+import type { Change } from '../../map/change.ts'
+import type { Item } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { supersededBy } from '../../order/superseded-log.ts'
+import { decodeMarks, encodeMarks, isInOrder, markOf, NO_MARKS } from '../../order/watermarks.ts'
+import type { Mark, Marks } from '../../order/watermarks.ts'
+import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
+import type { PeerView } from '../peer-view.ts'
+import type { PullAsk } from './pull-ask.ts'
+
+/** The asker of a pull that covers all actors, as the answerer sees it. */
+export interface Asker {
+  context: ContextPart
+  marks: Marks
+  isVerified: boolean
+}
+
+/** `differing`: the actors in which the contexts differ. `self`: the hash of the answerer's peer id. */
+export function answerOrder(
+  replica: Replica,
+  self: string,
+  asker: Asker,
+  differing: Iterable<ActorId>,
+): Omit<OrderAnswer, 'isAtomic'> {
+  const { state } = replica.watermarks
+  const actors = new Set([...differing, ...asker.marks.keys(), ...state.marks.keys()])
+  const { isVerified } = state
+  if (!asker.isVerified) return { marks: encodeMarks(state.marks), isVerified }
+  const marks = isVerified ? state.marks : unverifiedMarks(replica, self, actors)
+  const missing = new Map<ActorId, Range>()
+  for (const actor of actors) {
+    const theirs = markOf(asker.marks, actor, intervals.head(intervalsIn(asker.context, actor)))
+    const { applied } = markOf(marks, actor, intervals.head(replica.context.get(actor)))
+    if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
+  }
+  const dots = supersededBy(replica, missing)
+  const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
+  return { marks: encodeMarks(marks), isVerified, ...superseded }
+}
+
+function unverifiedMarks(replica: Replica, self: string, actors: Iterable<ActorId>): Marks {
+  const marks = new Map<ActorId, Mark>()
+  for (const actor of actors) {
+    const exposed = intervals.head(replica.context.get(actor))
+    if (!isOwnRun(replica, self, actor)) marks.set(actor, { applied: 0, exposed })
+  }
+  return marks
+}
+
+/** A daemon has applied its own writes in order, unless its store has lost some. */
+function isOwnRun({ context, watermarks }: Replica, self: string, actor: ActorId): boolean {
+  const { isDamaged, lastRun } = watermarks.state
+  if (isDamaged) return actor === lastRun
+  return peerOf(actor) === self && intervals.gaps(context.get(actor)).length === 0
+}
+
+/** The answerer's side of the order, as the asker sees it. */
+export class PullOrder {
+  readonly isAtomic: boolean
+  readonly isVerified: boolean
+  readonly #pull: PullAsk
+  readonly #view: PeerView
+  readonly #marks: Marks
+  /** The answerer's watermarks of the actors in which either side has a mark, or the contexts differ. */
+  readonly theirs = new Map<ActorId, Mark>()
+  readonly #superseded: ContextPart | undefined
+  /** How far the answerer may have shown each actor, up to its latest message. */
+  readonly #exposed = new Map<ActorId, number>()
+
+  private constructor(pull: PullAsk, view: PeerView, wire: OrderAnswer, parts: Decoded) {
+    this.isAtomic = wire.isAtomic
+    this.isVerified = wire.isVerified
+    this.#pull = pull
+    this.#view = view
+    this.#marks = parts.marks
+    this.#superseded = parts.superseded
+    for (const actor of [...pull.differing, ...pull.marks.keys(), ...parts.marks.keys()]) {
+      const mark = this.#markOf(actor)
+      this.theirs.set(actor, mark)
+      this.#exposed.set(actor, mark.exposed)
+    }
+  }
+
+  /** `undefined` if the answer is malformed. */
+  static of(pull: PullAsk, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
+    const marks = decodeMarks(wire.marks)
+    const superseded = wire.superseded && decodeContext(wire.superseded.dots)
+    if (marks === undefined || (wire.superseded !== undefined && !superseded)) return undefined
+    return new PullOrder(pull, view, wire, { marks, superseded })
+  }
+
+  #markOf(actor: ActorId): Mark {
+    return markOf(this.#marks, actor, this.#pull.headOf(actor))
+  }
+
+  /** Whether the answerer has applied all that it has. */
+  get isInOrder(): boolean {
+    return [...this.#marks.values()].every(isInOrder)
+  }
+
+  /** Takes note of a later message. False if it does not say what the answerer may have shown. */
+  hear(exposure: Exposure | undefined): boolean {
+    const marks = exposure && decodeMarks(exposure.marks)
+    for (const [actor, { exposed }] of marks ?? NO_MARKS) this.#exposed.set(actor, exposed)
+    return marks !== undefined
+  }
+
+  /** In each commit that takes something from the answerer (O6). */
+  expose(change: Change): void {
+    if (!change.watermarks.isVerified) return
+    for (const [actor, counter] of this.#exposed) {
+      if (this.#view.believes(change, actor)) change.watermarks.expose({ actor, counter })
+    }
+  }
+
+  /** The actors of which the answerer has applied more, and how far. */
+  ahead({ watermarks }: Change | Replica): Map<ActorId, number> {
+    const ahead = new Map<ActorId, number>()
+    for (const [actor, { applied }] of this.theirs) {
+      if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
+    }
+    return ahead
+  }
+
+  /** The items that a change must still remove, at most `most`. */
+  supersededIn(change: Change, most: number): Item[] {
+    const superseded = this.#superseded ?? new Map()
+    const items = [...change.added].filter(({ actor, counter }) =>
+      intervals.covers(intervalsIn(superseded, actor), counter),
+    )
+    for (const item of change.replica.heldOf(superseded)) {
+      if (items.length >= most) break
+      if (!change.removed.has(item)) items.push(item)
+    }
+    return items
+  }
+
+  /**
+   * The end of a pull whose dots are all covered: removes what was superseded, and advances `applied` (O5). It needs a further commit
+   * if more than `most` items must go, and a proof if the list is missing.
+   */
+  finish(change: Change, most: number): { removed: Item[]; next?: 'commit' | 'proof' } {
+    const { watermarks } = change
+    if (!watermarks.isVerified) return { removed: [], next: 'proof' }
+    const ahead = this.ahead(change)
+    if (ahead.size === 0) return { removed: [] }
+    // The list reaches back only to what the request has reported.
+    const isBehindRequest = [...ahead.keys()].some(
+      (actor) => watermarks.of(actor).applied < this.#pull.appliedOf(actor),
+    )
+    if (this.#superseded === undefined || isBehindRequest) return { removed: [], next: 'proof' }
+    const items = this.supersededIn(change, most + 1)
+    for (const item of items) change.remove(item)
+    this.expose(change)
+    if (items.length > most) return { removed: items, next: 'commit' }
+    watermarks.applyPull(ahead, this.#superseded)
+    return { removed: items }
+  }
+
+  /** A search has shown that the replica has all that the answerer had at the opening, removals included (O9). */
+  advance(change: Change): void {
+    for (const [actor, applied] of this.ahead(change)) change.watermarks.advance(actor, applied)
+    this.expose(change)
+  }
+
+  /** The same for an unverified replica. What it has beyond the answerer is out of order, except its own writes. */
+  verify(change: Change, self: string): void {
+    const { replica } = change
+    const marks = new Map(this.#marks)
+    for (const [actor, seen] of replica.context) {
+      const head = change.head(actor)
+      const applied = isOwnRun(replica, self, actor) ? head : this.#markOf(actor).applied
+      if (applied !== intervals.head(seen) || marks.has(actor)) {
+        marks.set(actor, { applied, exposed: head })
+      }
+    }
+    change.watermarks.verify(marks)
+    this.expose(change)
+  }
+}
+
+interface Decoded {
+  marks: Marks
+  superseded: ContextPart | undefined
+}

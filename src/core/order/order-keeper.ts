@@ -1,0 +1,206 @@
+/**
+ * When this replica keeps order at all, when it stops waiting for writes that nobody has, and what it says about both.
+ *
+ * Rules: docs/internals/order.md#the-rules
+ */
+import { toBinary, toHex } from '../dots/bytes.ts'
+import type { ActorId } from '../dots/bytes.ts'
+import { peerOf } from '../dots/dot.ts'
+import type { CoreEffect } from '../events.ts'
+import type { Change } from '../map/change.ts'
+import type { Replica } from '../map/replica.ts'
+import type { Now } from '../now.ts'
+import { PERSISTENT_MS } from '../peers/peer.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { EngineOptions } from '../settings.ts'
+import type { Work } from '../work.ts'
+import { NO_MARKS } from './watermarks.ts'
+import type { OrderVerdict } from './watermarks.ts'
+
+export interface Member {
+  peer: string
+  /** Empty while unknown. */
+  name: string
+}
+
+export interface OrderStatus {
+  state: OrderVerdict
+  /** `off`: those that keep no order. `catching-up`: the known writers that are out of order. */
+  members: Member[]
+  /** Whether the writes of all other daemons are in order. */
+  isPartial: boolean
+  /** For how long the state has not been `kept`. */
+  forMs: number
+}
+
+export interface OrderKeeperHost {
+  options: EngineOptions
+  replica: Replica
+  peers: ReadonlyMap<string, Peer>
+  /** Whether there is no other member that could verify this replica. */
+  isAlone(): boolean
+  now(): Now
+  submit(work: Work): void
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+}
+
+export class OrderKeeper {
+  readonly #host: OrderKeeperHost
+  #older: Member[] = []
+  /** Of the member list when `#older` was made; -1 if the links have changed since. */
+  #revision = -1
+  /** For each actor that is out of order, the monotonic time since which no peer has offered more of it. */
+  readonly #stuckSince = new Map<ActorId, number>()
+  /** Monotonic. */
+  #lostAt: number | undefined
+  #isCommitting = false
+
+  constructor(host: OrderKeeperHost) {
+    this.#host = host
+  }
+
+  peersChanged(): void {
+    this.#revision = -1
+  }
+
+  /** A peer has sent its watermarks. It has more of the `offered` actors than this replica. */
+  heard(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
+    const { mono } = this.#host.now()
+    peer.watermarks = { at: mono, isVerified }
+    for (const actor of offered) if (this.#stuckSince.has(actor)) this.#stuckSince.set(actor, mono)
+  }
+
+  /**
+   * Whether a proof against a peer verifies this replica. If no linked peer is verified, the order of what a complete one has is
+   * presumed. Otherwise no fleet could begin to keep order after an upgrade.
+   */
+  mayVerify(peer: Peer): boolean {
+    if (this.#host.replica.watermarks.isOff || !peer.complete) return false
+    if (peer.watermarks?.isVerified === true) return true
+    return [...this.#host.peers.values()].every(
+      ({ watermarks }) => watermarks?.isVerified === false,
+    )
+  }
+
+  verified(peer: Peer): void {
+    if (peer.watermarks?.isVerified === true) return
+    const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'
+    this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
+  }
+
+  /** After every event. */
+  advance(): void {
+    const { watermarks } = this.#host.replica
+    this.#findOlder()
+    if (watermarks.isKept && this.#lostAt === undefined) return
+    this.#noteState()
+    if (this.#isCommitting) return
+    const { isVerified } = watermarks.state
+    if (watermarks.isOff) {
+      if (isVerified) this.#commit((change) => change.watermarks.distrust())
+    } else if (isVerified) this.#writeOffLost()
+    else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
+      this.#commit((change) => change.watermarks.verify(NO_MARKS))
+    }
+  }
+
+  #findOlder(): void {
+    const { options, peers, replica } = this.#host
+    const revision = options.members?.revision ?? 0
+    if (revision === this.#revision) return
+    this.#revision = revision
+    const older = new Map<string, string>()
+    for (const { isReachable, record } of options.members?.entries() ?? []) {
+      if (isReachable && !record.isOrdered) older.set(record.peer, record.name)
+    }
+    // A hello is newer than a record.
+    for (const { id, hello, isOrdered } of peers.values()) {
+      if (isOrdered) older.delete(id)
+      else if (hello !== undefined) older.set(id, hello.name)
+    }
+    this.#older = Array.from(older, ([peer, name]) => ({ peer, name }))
+    replica.watermarks.isOff = older.size > 0
+  }
+
+  #noteState(): void {
+    const { isKept, isOff, outOfOrder } = this.#host.replica.watermarks
+    const { mono } = this.#host.now()
+    if (!isKept && !isOff && this.#lostAt === undefined) this.#host.count('orderLost', 1)
+    this.#lostAt = isKept ? undefined : (this.#lostAt ?? mono)
+    for (const actor of outOfOrder)
+      if (!this.#stuckSince.has(actor)) this.#stuckSince.set(actor, mono)
+    if (this.#stuckSince.size === outOfOrder.length) return
+    const still = new Set(outOfOrder)
+    for (const actor of this.#stuckSince.keys())
+      if (!still.has(actor)) this.#stuckSince.delete(actor)
+  }
+
+  /** Writes are lost if every linked peer was asked and lacks them, and their writer is among those or gone (O9). */
+  #writeOffLost(): void {
+    const { mono } = this.#host.now()
+    for (const [actor, since] of this.#stuckSince) {
+      if (mono - since < PERSISTENT_MS) continue
+      const peers = [...this.#host.peers.values()]
+      if (peers.length === 0 && !this.#host.isAlone()) return
+      if (peers.some(({ watermarks }) => (watermarks?.at ?? -Infinity) < since)) continue
+      if (this.#mayReturn(actor)) this.#stuckSince.set(actor, mono)
+      else return this.#writeOff(actor)
+    }
+  }
+
+  #mayReturn(actor: ActorId): boolean {
+    const expected = this.#host.options.members?.expected() ?? []
+    return expected.some(
+      ({ record: { peer } }) => !this.#host.peers.has(peer) && this.#hashOf(peer) === peerOf(actor),
+    )
+  }
+
+  #writeOff(actor: ActorId): void {
+    const { applied, exposed } = this.#host.replica.watermarks.of(actor)
+    this.#commit((change) => change.watermarks.advance(actor, exposed))
+    this.#host.count('orderWrittenOff', 1)
+    const message =
+      'some writes were lost with the only disk that had them, and later writes of the same daemon are shown without them. This daemon no longer waits for them'
+    const fields = { code: 'ORDER_BROKEN', actor: toHex(actor), from: applied + 1, to: exposed }
+    this.#host.emit({ type: 'log', level: 'error', message, fields })
+  }
+
+  /** One at a time, because the state that asks for it lasts until it is stored. After a failure the engine is replaced. */
+  #commit(run: (change: Change) => void): void {
+    this.#isCommitting = true
+    const done = (committed: boolean): void => void (this.#isCommitting = !committed)
+    this.#host.submit({ bytes: 0, durable: false, run, done })
+  }
+
+  #hashOf(peer: string): string | undefined {
+    const hash = this.#host.options.peerHashOf?.(peer)
+    return hash && toBinary(hash)
+  }
+
+  status({ mono }: Now): OrderStatus {
+    const { verdict: state, outOfOrder } = this.#host.replica.watermarks
+    const forMs = Math.round(mono - (this.#lostAt ?? mono))
+    if (state === 'off') return { state, members: [...this.#older], isPartial: false, forMs }
+    const writers = new Set<string | undefined>(outOfOrder.map(peerOf))
+    const known = writers.size === 0 ? [] : [...this.#known()]
+    const members = known
+      .filter(([peer]) => writers.has(this.#hashOf(peer)))
+      .map(([peer, name]) => ({ peer, name }))
+    return {
+      state,
+      members,
+      isPartial: members.length > 0 && members.length === writers.size,
+      forMs,
+    }
+  }
+
+  /** The names of members and linked peers by their ids. */
+  #known(): Map<string, string> {
+    const known = new Map<string, string>()
+    for (const { record } of this.#host.options.members?.entries() ?? [])
+      known.set(record.peer, record.name)
+    for (const { id, hello } of this.#host.peers.values()) known.set(id, hello?.name ?? '')
+    return known
+  }
+}
