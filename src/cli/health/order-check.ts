@@ -35,5 +35,5 @@ export const order: Check = {
     if (orderWrittenOff === 0) return undefined
     return 'Some writes were lost with their only disk, and later ones are shown without them. The log names them under ORDER_BROKEN.'
   },
-  fine: orderWords,
+  fine: (status) => `of writes: ${orderWords(status)}`,
 }
