@@ -28,6 +28,7 @@ describe('what a daemon remembers of the members', () => {
     told: Map<string, PeerReport>
     book: Set<string>
     atAddress: string | undefined
+    removed?: string
   }
 
   beforeEach(async () => {
@@ -72,6 +73,7 @@ describe('what a daemon remembers of the members', () => {
       transport: transport as FleetTransport,
       bootstrap,
       allows: () => true,
+      isRemoved: (peer) => peer === world.removed,
       linked: () => world.linked,
       dots: () => 10,
       changed: () => undefined,
@@ -238,6 +240,13 @@ describe('what a daemon remembers of the members', () => {
         })
       }
     }
+
+    it('drops a silent member that is removed from the roster', async () => {
+      const members = await cutOff({})
+      world.removed = 'b'
+      assert.deepEqual([look(members), members.list.silent()], [['me self'], []])
+      await members.stop()
+    })
 
     it('has a fleet by its roster if the file is lost', async () => {
       const members = await start([], { roster, keepsRoster: true })

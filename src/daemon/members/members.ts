@@ -229,8 +229,9 @@ export class Members implements MemberView {
    * that, so it is retired when no path leads to it.
    */
   #retireRemoved(host: MembersHost): void {
-    for (const { record, isReachable } of this.list.entries()) {
-      if (record.isGone || isReachable || host.isRemoved?.(record.peer) !== true) continue
+    for (const { record } of [...this.list.entries(), ...this.list.silent()]) {
+      if (record.isGone || this.isReachable(record.peer) || host.isRemoved?.(record.peer) !== true)
+        continue
       this.list.retire(record.peer, nowOfProcess())
     }
   }

@@ -151,6 +151,22 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
+  it('is not done alone while one member has left and another only fell silent', () => {
+    const world = new World(3)
+    const [a, b, laptop] = world.nodes
+    world.do(a, 'SET session v EX 100')
+    world.fleet.split([laptop])
+    world.do(a, 'PERSIST session')
+    world.fleet.pass(ROUNDS_MS)
+    const [list, now] = [world.fleet.lists.of(laptop), world.fleet.now(laptop)]
+    list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
+    list.retire(b.id, now)
+    world.fleet.pass(2 * HOUR_MS)
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.equal(world.shows(laptop, 'session'), 'v')
+  })
+
   it('is done by a quorum after expiry.hold; the member counts and logs what it had extended', () => {
     const world = new World(3)
     const [a, , away] = world.nodes

@@ -405,6 +405,7 @@ export class Collector {
     const { members, hasPeers } = this.#host.options
     const others = [...members!.entries()].filter((entry) => entry !== members!.self)
     const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
+    if (members!.silent().length > 0) return true
     if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
     this.#setHadFleet(false)
     return false
