@@ -19,6 +19,7 @@ import path from 'node:path'
 import { build } from 'esbuild'
 import { bundlePage } from './page.ts'
 import { removeStale } from './stale.ts'
+import { UNBUNDLED } from './unbundled.ts'
 
 /** This file runs in dist/src/build. */
 const DIST = path.resolve(import.meta.dirname, '../..')
@@ -44,7 +45,7 @@ const { metafile } = await build({
   target: 'node20.19',
   // Many packages contain both forms, and only ES modules can be reduced to the parts that are used.
   mainFields: ['module', 'main'],
-  external: ['classic-level', '@node-rs/crc32', 'lua-redis-wasm'],
+  external: UNBUNDLED,
   banner: { js: REQUIRE },
   minifyWhitespace: true,
   lineLimit: 120,

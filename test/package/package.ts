@@ -1,13 +1,24 @@
 /**
  * `npm run package-check`: the package as users get it. Packs it, looks at what is inside, installs it globally into an empty
  * prefix and as a library into an empty project, and uses both: daemons that agree, commands, help, profiles, completion,
- * types. Needs the registry, and a minute or two; so it is for the night and for releases, not for `npm test`.
+ * types. Then the same with the archive and the .deb for this machine. Needs the registry, and some minutes; so it is for the
+ * night and for releases, not for `npm test`.
+ *
+ * As root, `npm run package-check -- ROOT` also installs, upgrades and removes the .deb in a root that debootstrap has made.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import path from 'node:path'
 import { freePort, PROJECT_ROOT, until } from '../support/daemons.ts'
@@ -113,16 +124,21 @@ async function globally(tarball: string): Promise<void> {
   run(work, 'npm', 'install', '--global', '--prefix', prefix, '--no-audit', '--no-fund', tarball)
   step(`npm install -g into an empty prefix: hearsay ${run(work, 'hearsay', '--version').trim()}`)
   step(`it takes ${parseInt(run(work, 'du', '-sm', prefix))} MB on disk`)
+  await useInstalled(path.join(prefix, 'lib/node_modules/hearsay'))
+}
+
+/** The programs are those in the PATH. */
+async function useInstalled(home: string): Promise<void> {
   const settings = run(work, 'hearsay', 'help', 'config')
   for (const profile of settings.match(/\/\S+\.yaml/g)?.slice(0, 3) ?? []) {
-    if (profile.startsWith(prefix)) assert.ok(existsSync(profile), `${profile} is not there`)
+    if (profile.startsWith(home)) assert.ok(existsSync(profile), `${profile} is not there`)
   }
   for (const shell of ['bash', 'zsh', 'fish']) {
     assert.match(run(work, 'hearsay', 'completion', shell), /network-key/)
   }
   step('help, profiles and completion are there')
   const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
-  const profile = path.join(prefix, 'lib/node_modules/hearsay/config/one-machine.yaml')
+  const profile = path.join(home, 'config/one-machine.yaml')
   await daemon('a', '--config', profile, '--listen', address)
   await daemon('b', '--config', profile, '--bootstrap', address)
   hearsay('a', 'put', 'greeting', 'hello')
@@ -142,6 +158,45 @@ async function globally(tarball: string): Promise<void> {
     child.kill('SIGTERM')
     await until('a clean end', () => child.exitCode === 0)
   }
+  for (const name of ['a', 'b']) rmSync(path.join(work, name), { recursive: true })
+}
+
+async function forMachines(debianRoot: string | undefined): Promise<void> {
+  const builder = path.join(PROJECT_ROOT, 'dist/src/build/packages/packages.js')
+  const [archive = '', deb = ''] = run(work, process.execPath, builder, process.arch).split('\n')
+  run(work, 'tar', '-xzf', archive)
+  run(work, 'dpkg-deb', '-x', deb, 'deb')
+  const unpacked = path.join(work, path.basename(archive, '.tar.gz'))
+  // The Node of this machine must not be used.
+  mkdirSync(path.join(work, 'no-node'))
+  writeFileSync(path.join(work, 'no-node/node'), '#!/bin/sh\nexit 1\n', { mode: 0o755 })
+  const usual = env['PATH']
+  for (const [file, bin, home] of [
+    [archive, `${unpacked}/bin`, unpacked],
+    [deb, `${work}/deb/usr/bin`, `${work}/deb/usr/lib/hearsay`],
+  ] as const) {
+    step(`${path.basename(file)}, without Node`)
+    env['PATH'] = `${bin}:${work}/no-node:/usr/bin:/bin`
+    await useInstalled(home)
+  }
+  env['PATH'] = `${usual}:/usr/sbin:/sbin`
+  if (debianRoot === undefined)
+    return step('the .deb was not installed: name a Debian root for that')
+  copyFileSync(deb, path.join(debianRoot, 'tmp/hearsay.deb'))
+  const script = readFileSync(path.join(PROJECT_ROOT, 'test/package/debian-root.sh'), 'utf8')
+  const apart = ['--pid', '--fork', '--kill-child', '--mount-proc', `--root=${debianRoot}`]
+  run(
+    work,
+    'unshare',
+    ...apart,
+    '/usr/bin/env',
+    '-i',
+    'PATH=/usr/sbin:/usr/bin:/sbin:/bin',
+    'sh',
+    '-c',
+    script,
+  )
+  step('in a Debian root it installs, replicates, and keeps its data in an upgrade and a purge')
 }
 
 /** These parts are separate files, a thread or WebAssembly, and a start does not need them. */
@@ -224,6 +279,7 @@ try {
   const tarball = pack()
   await globally(tarball)
   asLibrary(tarball)
+  await forMachines(process.argv[2] === undefined ? undefined : path.resolve(process.argv[2]))
   step('all is well')
 } finally {
   for (const child of running) child.kill('SIGKILL')
