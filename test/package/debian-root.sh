@@ -1,5 +1,5 @@
 #!/bin/sh
-# The life of /tmp/hearsay.deb in a Debian root without Node. It runs as root inside that root.
+# The life of /tmp/hearsay.deb in a Debian root without Node. It runs as root inside that root, with a free port as $1.
 set -eux
 ! command -v node || exit 1
 as() { user=$1; shift; setpriv --reuid "$user" --regid "$user" --init-groups env HOME="$(getent passwd "$user" | cut -d: -f6)" "$@"; }
@@ -20,10 +20,10 @@ id ann || useradd --create-home ann
 usermod -a -G hearsay ann
 
 # An ordinary user writes to the machine's daemon, and reads from one of her own.
-echo 'listen: [/ip4/127.0.0.1/tcp/4001]' >>/etc/hearsay/hearsay.yaml
+echo "listen: [/ip4/127.0.0.1/tcp/$1]" >>/etc/hearsay/hearsay.yaml
 service
 own=$(as ann mktemp -d)
-as ann hearsayd --data "$own" --bootstrap 127.0.0.1:4001 >/dev/null &
+as ann hearsayd --data "$own" --bootstrap "127.0.0.1:$1" >/dev/null &
 as ann hearsay --socket "$own/hearsay.sock" ready --wait 60
 as ann hearsay put greeting hello --wait 1
 test "$(as ann hearsay --socket "$own/hearsay.sock" get greeting)" = hello

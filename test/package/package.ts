@@ -195,6 +195,8 @@ async function forMachines(debianRoot: string | undefined): Promise<void> {
     'sh',
     '-c',
     script,
+    'sh',
+    String(await freePort()),
   )
   step('in a Debian root it installs, replicates, and keeps its data in an upgrade and a purge')
 }

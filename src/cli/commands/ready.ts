@@ -1,11 +1,17 @@
+import { existsSync } from 'node:fs'
+import { setTimeout } from 'node:timers/promises'
 import { Command } from 'commander'
 
+import { surroundings } from '../../config/config.ts'
+import { findSocket } from '../../config/find-socket.ts'
 import { awaitReady } from '../../control/client/await-ready.ts'
 import { notReady } from '../../control/client/http.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printJson, printLine } from '../output/output.ts'
+
+const POLL_MS = 200
 
 interface Options extends GlobalOptions {
   wait?: string | true
@@ -33,11 +39,22 @@ it is ready, 1 if it is syncing, and 4 if there is no daemon.`,
 }
 
 async function ready(options: Options): Promise<void> {
-  const withinMs = waitMsOf(options)
+  const withinMs = await awaitSocket(options.socket, waitMsOf(options))
   const answer = await withClient(options, (client) => awaitReady(client, withinMs), null)
   if (options.json === true) await printJson(answer)
   else if (answer.ready) await printLine('ready')
   if (!answer.ready) throw notReady()
+}
+
+/** The daemon that starts may be this user's or the machine's, and each has its own socket. Returns the time that is left. */
+async function awaitSocket(named: string | undefined, withinMs: number): Promise<number> {
+  let leftMs = withinMs
+  for (const until = performance.now() + withinMs; leftMs > 0; leftMs = until - performance.now()) {
+    const { path, others } = findSocket(surroundings(), named)
+    if (others.length === 0 || existsSync(path)) break
+    await setTimeout(Math.min(POLL_MS, leftMs))
+  }
+  return Math.max(0, leftMs)
 }
 
 function waitMsOf({ wait }: Options): number {
