@@ -119,8 +119,10 @@ const MEANINGS: Record<ErrorCode, string> = {
     'Not every connected daemon is known to have all writes yet. The answer names those that are behind. "hearsay converged --wait 60" keeps asking.',
 }
 
-/** Codes that appear only in the log of a daemon. */
+/** Codes that appear only in the log of a daemon, or in a warning of the Node client. */
 const LOGGED: Record<string, string> = {
+  HEARSAY_UNKNOWN_OPTION:
+    'A program gave hearsay/client an option that this method does not have. The call went on without it.',
   NOT_DRAINED:
     'The daemon stopped before a peer had stored its last changes. Keep its data directory, and start it again to pass them on.',
   REMOVED_FROM_FLEET:
