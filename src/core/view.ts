@@ -1,7 +1,5 @@
 /** What a shell may read of an engine between events. All answers are copies. */
 import type { ActorId } from './dots/bytes.ts'
-import { head } from './dots/intervals.ts'
-import type { Dot } from './map/item.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
 import type { EngineHost } from './host.ts'
 import { missedSince } from './map/change-log/missed.ts'
@@ -76,13 +74,6 @@ export class EngineView {
 
   get actor(): ActorId | undefined {
     return this.#parts.writes.writer?.actor
-  }
-
-  /** Of the latest durable write of this run. */
-  get latestDot(): Dot | undefined {
-    const { actor } = this
-    const counter = actor === undefined ? 0 : head(this.#parts.replica.context.get(actor))
-    return actor === undefined || counter === 0 ? undefined : { actor, counter }
   }
 
   /** As of `now`, not of the latest event: a replica that is partitioned may have none for long. */

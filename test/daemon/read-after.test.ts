@@ -72,6 +72,9 @@ describe('a read after a token of another daemon', function () {
       ['deleted', (await writer.delete(utf8('deleted'))).token],
     )
     await Promise.all([writer.stop(), third.stop()])
+    const restarted = await daemons.start('writer', SETTINGS)
+    tokens.push(['deleted', (await restarted.delete(utf8('deleted'))).token])
+    await restarted.stop()
 
     const reader = await daemons.start('reader', SETTINGS)
     for (const [key, token] of tokens) {
@@ -83,7 +86,7 @@ describe('a read after a token of another daemon', function () {
     await reader.connect(await addressOf(await daemons.start('writer', SETTINGS)))
     for (const [key, token] of tokens) {
       const { statusCode, headers } = await read(key, token, 30_000)
-      assert.notEqual(statusCode, 504)
+      assert.equal(statusCode, key === 'deleted' ? 404 : 200)
       assert.ok(Number(headers['hearsay-awaited']) > 0)
     }
   })

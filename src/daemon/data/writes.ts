@@ -79,13 +79,13 @@ function elementView(element: Uint8Array): Pick<Written, 'value' | 'valueBase64'
  * elsewhere. A write that changed nothing names the earlier writes that may be the reason. `hasTyped`: it was written together with an operation of a data type.
  */
 function tokenOf(
-  { map, view }: CoreDriver,
+  { map }: CoreDriver,
   key: string,
   { dot, dots, held, removed }: LocalResult,
   hasTyped: boolean,
 ): string {
   if (dot === undefined) {
-    const made = view.latestDot
+    const made = map.watermarks.lastDot
     return encodeToken(key, [...held, ...latestChanges(map, key)], made && { made, gone: [] })
   }
   const isHeld = held.some((one) => one.actor === dot.actor && one.counter === dot.counter)
