@@ -231,6 +231,9 @@ expiry:
   # A full daemon deletes expired keys without waiting for absent members, rather than refuse a write. own: only keys that it
   # created. all: any, which suits a hub; an extension that it has not received is then lost, whoever created the key.
   evict: own
+  # A string that is written here with a TTL gets a fixed one if its key begins with one of these, in any database. For Redis
+  # clients, which cannot say "--fixed". EXPIRE, PERSIST, APPEND and INCR are refused on such a key.
+  fixedPrefixes: []
   # How often garbage collection deletes expired values. Sooner if memory is short.
   purgeInterval: 10s
 

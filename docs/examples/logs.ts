@@ -1,16 +1,17 @@
 /**
  * Log lines from many machines, read in chronological order on any of them.
  *
- * Each day is a list. Concurrent pushes are ordered by time, so a line that arrives late is still in its place. A list is capped,
- * and expires a day after its last line.
+ * Each line has its own key, which begins with its time. So a line that arrives late is still in its place. It expires after a day.
+ * The TTL is fixed, so freeing it waits for no machine.
  */
+import { randomUUID } from 'node:crypto'
 import { connect } from 'hearsay/client'
 import type { Client } from 'hearsay/client'
 
 const TTL_MS = 24 * 60 * 60 * 1000
-const LINES_MAX = 100_000
-
-const keyOf = (day: Date): string => `log/${day.toISOString().slice(0, 10)}`
+/** These tell apart, and keep in order, the lines of one millisecond. */
+const RUN = randomUUID().slice(0, 8)
+let lines = 0
 
 export async function log(
   map: Client,
@@ -18,22 +19,20 @@ export async function log(
   text: string,
   at = new Date(),
 ): Promise<void> {
-  const key = keyOf(at)
-  await map.batch([
-    { op: 'rpush', key, value: `${at.toISOString().slice(11, 19)} ${machine}: ${text}` },
-    { op: 'ltrim', key, start: -LINES_MAX, stop: -1 },
-    { op: 'expire', key, ttlMs: TTL_MS },
-  ])
+  const time = at.toISOString()
+  const key = `log/${time}/${RUN}/${String(lines++).padStart(12, '0')}`
+  await map.put(key, `${time.slice(11, 19)} ${machine}: ${text}`, { ttlMs: TTL_MS, fixed: true })
 }
 
-/** The last lines of a day. */
-export function tail(map: Client, count: number, day = new Date()): Promise<string[]> {
-  return map.lrange(keyOf(day), { start: -count })
+/** The lines from a moment on. */
+export async function* since(map: Client, from: Date): AsyncGenerator<string, void> {
+  for await (const { value } of map.list('log/', { after: `log/${from.toISOString()}` }))
+    yield value
 }
 
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
   const map = await connect({ waitForReady: true })
   await log(map, 'web-1', 'order 17 is paid')
-  for (const line of await tail(map, 10)) console.log(line)
+  for await (const line of since(map, new Date(Date.now() - 60_000))) console.log(line)
 }

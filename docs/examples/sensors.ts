@@ -2,7 +2,7 @@
  * Devices that are often offline, and catch up.
  *
  * A device writes to its local daemon, with or without a network. Each reading has its own key, so nothing is overwritten.
- * It expires everywhere after 30 days.
+ * It expires everywhere after 30 days. The TTL is fixed, so freeing it waits for no device.
  */
 import { connect } from 'hearsay/client'
 import type { Client } from 'hearsay/client'
@@ -11,7 +11,10 @@ const TTL_MS = 30 * 24 * 60 * 60 * 1000
 
 /** For the device. `at`: when it was measured. */
 export async function record(map: Client, device: string, at: Date, value: number): Promise<void> {
-  await map.put(`readings/${device}/${at.toISOString()}`, String(value), { ttlMs: TTL_MS })
+  await map.put(`readings/${device}/${at.toISOString()}`, String(value), {
+    ttlMs: TTL_MS,
+    fixed: true,
+  })
 }
 
 /** For a reader on any machine, in chronological order. */

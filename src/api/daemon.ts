@@ -53,6 +53,8 @@ export interface SiblingView {
   /** The writer's timestamp: milliseconds, and the tick within that millisecond. It is informational; it does not order events. */
   time: { ms: number; tick: number }
   expiresAt?: number
+  /** The TTL is fixed. */
+  fixed?: true
   /** Peer id of the writer if this daemon knows it, otherwise 16 hexadecimal digits of its hash. */
   writer: string
 }
@@ -68,6 +70,8 @@ export interface EntryView {
 export interface WriteOptions {
   /** Absolute expiry. */
   expiresAt?: number
+  /** Makes the TTL a fixed one: it cannot be changed, and costs less. Needs an expiry. */
+  fixed?: boolean
   /** Replace only the values that this token names, not all that the daemon has now. Throws BAD_TOKEN. */
   token?: string
 }
@@ -78,6 +82,7 @@ export type Mutation =
       key: Uint8Array
       value: Uint8Array
       expiresAt?: number
+      fixed?: boolean
       token?: string
       /** For a key that is written back as it was: `limits.siblings` does not apply. */
       anySiblings?: boolean

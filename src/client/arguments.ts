@@ -84,7 +84,7 @@ export const METHODS = {
   ready: { before: 0, options: { waitMs: number, signal } },
   get: GET,
   getAll: GET,
-  put: { before: 2, options: { ...CONFIRM, ttlMs: number }, isStrict: true },
+  put: { before: 2, options: { ...CONFIRM, ttlMs: number, fixed: flag }, isStrict: true },
   lease: { before: 2, options: { ttlMs: number, onStatus: listener }, isStrict: true },
   delete: { before: 1, options: { ...CONFIRM, token: text } },
   list: {

@@ -63,6 +63,8 @@ export interface ConfirmOptions {
 export interface PutOptions extends ConfirmOptions {
   /** The value expires after this time. */
   ttlMs?: number
+  /** The TTL cannot be changed, and costs less: for readings, log lines and caches. */
+  fixed?: boolean
 }
 
 export interface ListOptions {
@@ -101,7 +103,7 @@ export interface WatchOptions {
 }
 
 /** A misspelt one would be ignored, and a value kept forever that was meant to expire. */
-const PUT_FIELDS = new Set(['ttlMs', 'wait', 'timeoutMs'])
+const PUT_FIELDS = new Set(['ttlMs', 'fixed', 'wait', 'timeoutMs'])
 const LEASE_FIELDS = new Set(['ttlMs', 'check', 'toleratedFailures', 'onStatus'])
 
 /**

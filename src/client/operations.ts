@@ -9,7 +9,7 @@ import type { Value } from './text.ts'
 
 /** One write. `ttlMs`: the key expires after this time. */
 export type Write =
-  | { op: 'put'; key: string; value: Value; ttlMs?: number }
+  | { op: 'put'; key: string; value: Value; ttlMs?: number; fixed?: boolean }
   | { op: 'delete'; key: string }
   | { op: 'incr'; key: string; by?: number | bigint }
   | { op: 'hset'; key: string; field: string; value: Value }
@@ -35,6 +35,7 @@ const FIELDS = new Set([
   'op',
   'key',
   'ttlMs',
+  'fixed',
   ...ARGUMENTS.filter((name) => name !== 'beside' && name !== 'expiresAt'),
 ])
 
@@ -54,7 +55,14 @@ export function operationOf(write: Write): Operation {
 function translated(write: Write): Operation {
   const { op } = write
   const key = bytesOfKey(write.key)
-  if (op === 'put') return { op, key, value: bytesOfValue(write.value), ...expiryOf(write.ttlMs) }
+  if (op === 'put')
+    return {
+      op,
+      key,
+      value: bytesOfValue(write.value),
+      ...expiryOf(write.ttlMs),
+      ...fixedOf(write.fixed),
+    }
   if (op === 'delete') return { op, key }
   if (op === 'expire') return { op, key, expiresAt: Date.now() + spanOf(write.ttlMs) }
   if (!isOperationName(op)) {
@@ -86,6 +94,12 @@ function translatedArgument({ name, type }: Argument, value: unknown): unknown {
 
 function expiryOf(ttlMs: number | undefined): { expiresAt?: number } {
   return ttlMs === undefined ? {} : { expiresAt: Date.now() + spanOf(ttlMs) }
+}
+
+function fixedOf(fixed: unknown): { fixed?: boolean } {
+  if (fixed === undefined) return {}
+  if (typeof fixed !== 'boolean') throw wrongType('fixed', 'a boolean', fixed)
+  return { fixed }
 }
 
 function spanOf(ttlMs: number): number {

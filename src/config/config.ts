@@ -256,6 +256,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
       grace: 10 * MINUTE_MS,
       hold: EXPIRY_HOLD_MS,
       evict: 'own',
+      fixedPrefixes: [],
       purgeInterval: 10 * SECOND_MS,
     },
     connections: {

@@ -349,6 +349,10 @@ export function settingsSchema(base: PathBase) {
       hold: duration('24h', SECOND, 3650 * DAY),
       grace: duration('10m', MINUTE, 30 * DAY),
       evict: oneOf('own', 'all'),
+      fixedPrefixes: list(
+        'prefixes of keys',
+        word('a prefix of keys, such as cache:', /^.{1,1024}$/su),
+      ),
       purgeInterval: duration('10s', 100 * MS, DAY),
     }),
     connections: section({

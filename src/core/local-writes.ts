@@ -59,6 +59,7 @@ interface Write extends WriteRequest {
 
 export class LocalWrites {
   readonly #host: LocalWritesHost
+  readonly #fixedPrefixes: readonly string[]
   #writer: Writer | undefined
   /** In this run, under any actor. */
   mayHaveWritten = false
@@ -73,6 +74,8 @@ export class LocalWrites {
 
   constructor(host: LocalWritesHost) {
     this.#host = host
+    const { fixedPrefixes = [] } = host.options.settings.expiry
+    this.#fixedPrefixes = fixedPrefixes.map((one) => toBinary(new TextEncoder().encode(one)))
   }
 
   get writer(): Writer | undefined {
@@ -231,6 +234,7 @@ export class LocalWrites {
       latest: Math.max(wall, this.#host.committedAt()),
       hash,
       limits: settings.limits,
+      fixedPrefixes: this.#fixedPrefixes,
       isWhole,
     }
     const { lastDot } = change.watermarks

@@ -56,6 +56,8 @@ export interface CoreSettings {
     hold?: number
     /** Whose expired keys a full daemon deletes without confirmations. If absent, `own`. */
     evict?: 'own' | 'all'
+    /** A put with a TTL gets a fixed one if its key begins with one of these. */
+    fixedPrefixes?: readonly string[]
     purgeInterval: number
   }
 }

@@ -107,6 +107,7 @@ export interface Change {
   by?: string
   score?: string
   expiresAt?: number
+  fixed?: true
   token?: string
 }
 

@@ -223,6 +223,7 @@ describe('config', () => {
         'expiry.hold': ['1h', '2h', 7_200_000],
         'expiry.grace': ['1m', '2m', 120_000],
         'expiry.evict': ['own', 'all', 'all'],
+        'expiry.fixedPrefixes': ['a/', 'b/', ['b/']],
         'expiry.purgeInterval': ['1s', '2s', 2000],
         'connections.wanted': ['6', '7', 7],
         'connections.max': ['2', '3', 3],

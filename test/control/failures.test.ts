@@ -25,6 +25,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'WRONG_KIND',
     'NOT_AN_INTEGER',
     'NOT_A_NUMBER',
+    'FIXED_TTL',
     'NEEDS_UPGRADE',
     'OUT_OF_RANGE',
     'NOT_CONVERGED',

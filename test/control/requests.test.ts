@@ -122,7 +122,7 @@ describe('control: requests', () => {
       [
         'PUT',
         '/v1/keys/a?colour=1',
-        /^unknown parameter colour; known are ttl, expires-at, wait, t/,
+        /^unknown parameter colour; known are ttl, expires-at, fixed, wait, t/,
       ],
       ['PUT', '/v1/keys/a?ttl=soon', /^ttl: expected an integer from 1 to \d+, found soon$/],
       ['PUT', '/v1/keys/a?ttl=0', /^ttl: expected .* found 0$/],

@@ -284,7 +284,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a write is refused although a round can make room',
     world,
     file: 'expiry/gc/relief.js',
-    find: `replica.bytes + bytes <= replica.memory.capacity`,
+    find: `!this.#lacksRoom(bytes)`,
     replace: `true`,
   },
   {
@@ -300,8 +300,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a full daemon evicts the keys of others',
     world,
     file: 'expiry/gc/eviction.js',
-    find: `creator === undefined ||`,
-    replace: `true ||`,
+    find: `creator === undefined || peerOf(creatorOf(id).actor) === creator`,
+    replace: `true`,
   },
   {
     name: 'E11 last',

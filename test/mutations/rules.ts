@@ -234,8 +234,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R12 grace',
     what: 'expired items are purged at once',
     file: 'map/purge.js',
-    find: `this.#dueBefore(now.wall - this.#settings.skew - this.#settings.grace)`,
-    replace: `this.#dueBefore(now.wall)`,
+    find: `return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace);`,
+    replace: `return 0;`,
   },
   {
     name: 'R12 doubt',

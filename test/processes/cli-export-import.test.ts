@@ -34,6 +34,19 @@ describe('export and import', function () {
 
   after(() => Promise.all([from.close(), to.close()]))
 
+  it('keep a fixed TTL, which cannot be changed', async () => {
+    await from.ok('put', 'reading', '19.5', '--ttl', '1h', '--fixed')
+    const file = to.path('fixed.jsonl')
+    writeFileSync(file, await from.ok('export'))
+    await to.ok('import', file)
+    for (const home of [from, to]) {
+      assert.match(await home.ok('get', 'reading', '--json'), /"fixed":true/)
+      await assert.rejects(home.ok('persist', 'reading'), /fixed TTL/)
+      await home.ok('del', 'reading')
+    }
+    await assert.rejects(from.ok('put', 'reading', '1', '--fixed'), /--fixed needs --ttl/)
+  })
+
   it('keep bytes, expiry and concurrent values', async () => {
     await from.ok('put', 'plain', 'text\nof two lines')
     await from.ok('put', '00ff', 'fe01', '--hex')

@@ -111,6 +111,11 @@ describe('the light client', function () {
     await assert.rejects(refused, coded('WRONG_KIND'))
     assert.equal(await map.get('a'), '1')
     assert.deepEqual(await map.batch([]), [])
+    await map.put('f1', '1', { ttlMs: 60_000, fixed: true })
+    await map.batch([{ op: 'put', key: 'f2', value: '1', ttlMs: 60_000, fixed: true }])
+    await assert.rejects(map.expire('f1', 5_000), coded('FIXED_TTL'))
+    await assert.rejects(map.incr('f2'), coded('FIXED_TTL'))
+    await assert.rejects(map.put('f1', '1', { fixed: true }), /"fixed" needs a TTL/)
     const misspelt = { op: 'put', key: 'a', value: '2', ttl: 5 } as const
     await assert.rejects(map.batch([misspelt]), /unknown field "ttl"; did you mean "ttlMs"/)
     await assert.rejects(map.put('a', '2', { ttl: 5 } as object), coded('BAD_REQUEST'))

@@ -203,13 +203,13 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
   }
 
   /** A command on counters, hashes and sets. Returns a list for its result, which is empty until it has run. */
-  command<T>(node: SimNode, run: Command<T>, isWhole = false): T[] {
+  command<T>(node: SimNode, run: Command<T>, isWhole = false, bytes = 0): T[] {
     const values: T[] = []
     const id = ++this.#ids
     const keeping: Command<void> = (txn) => {
       values.push(run(txn))
     }
-    this.dispatch(node, { type: 'command', id, run: keeping, bytes: 0, isWhole })
+    this.dispatch(node, { type: 'command', id, run: keeping, bytes, isWhole })
     return values
   }
 

@@ -23,7 +23,7 @@ export function batchCommand(): Command {
       `
 Each line is a JSON object:
   {"op": "put", "key": K, "value": V}       also "expiresAt", in milliseconds
-                                            since 1970
+                                            since 1970, and "fixed": true
   {"op": "delete", "key": K}
   {"op": "incr", "key": K, "by": 5}         "hincr" takes a "field", too
   {"op": "hset", "key": K, "field": F, "value": V}, and "hdel"
@@ -61,7 +61,11 @@ async function naming<T>(name: string, task: () => Promise<T>): Promise<T> {
     return await task()
   } catch (error) {
     if (error instanceof HearsayError) {
-      if (!['BAD_REQUEST', 'WRONG_KIND', 'NOT_AN_INTEGER', 'NOT_A_NUMBER'].includes(error.code))
+      if (
+        !['BAD_REQUEST', 'WRONG_KIND', 'NOT_AN_INTEGER', 'NOT_A_NUMBER', 'FIXED_TTL'].includes(
+          error.code,
+        )
+      )
         throw error
       throw new HearsayError(error.code, `${name}: ${error.message}`, { cause: error })
     }

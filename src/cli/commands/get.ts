@@ -141,7 +141,8 @@ async function printEntry(entry: EntryView, form: Form, nameOf: NameOf): Promise
 
 function siblingRows(sibling: SiblingView, form: Form, now: number, nameOf: NameOf): string[][] {
   const { dot, time, expiresAt } = sibling
-  const expiry = expiresAt === undefined ? [] : [['expires', whenWithSpan(expiresAt, now)]]
+  const fixed = sibling.fixed === true ? ', fixed' : ''
+  const expiry = expiresAt === undefined ? [] : [['expires', whenWithSpan(expiresAt, now) + fixed]]
   return [
     ['value  ', valueText(sibling, form)],
     ['written', `${whenWithSpan(time.ms, now)} by ${nameOf(sibling.writer)}`],

@@ -15,6 +15,7 @@ import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions {
   ttl?: string
+  fixed?: boolean
   versionToken?: string
   wait?: string
   timeout?: string
@@ -30,6 +31,7 @@ export function putCommand(): Command {
     .argument('<key>')
     .argument('<value>', 'the value; "-" reads it from standard input')
     .option('--ttl <duration>', 'TTL of the value: 500ms, 90s, 10m, 24h, 7d')
+    .option('--fixed', 'the TTL cannot be changed; cheaper, for readings and caches')
     .option(
       '--version-token <token>',
       'replace only the values that this token names ("get --all" prints it)',
@@ -42,6 +44,7 @@ export function putCommand(): Command {
   return withExamples(withFormOptions(command), [
     'hearsay put greeting hello',
     'hearsay put services/api 10.0.0.5:8080 --ttl 30s',
+    'hearsay put readings/ship/1200 19.5 --ttl 7d --fixed',
     'hearsay put config/app - < app.json',
     'hearsay put --hex 00ff cafe',
     'hearsay put -- -key-with-a-dash value',
@@ -54,7 +57,8 @@ async function put(key: string, value: string, options: Options): Promise<void> 
   const form = formOf(options)
   const keyBytes = parseKey(key, form, 'KEY')
   const ttl = options.ttl === undefined ? undefined : parseDurationFlag('--ttl', options.ttl, TTL)
-  const token = options.versionToken
+  const { versionToken: token, fixed = false } = options
+  if (fixed && ttl === undefined) throw new HearsayError('BAD_ARGUMENT', '--fixed needs --ttl')
   if (value.startsWith('@') && existsSync(value.slice(1))) {
     sayOnTerminal(
       `the value is the text ${value}; to write the content of the file, type - < ${value.slice(1)}`,
@@ -67,7 +71,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
       namingFlag(
         '--version-token',
         client.put(keyBytes, valueBytes, {
-          ...(ttl === undefined ? {} : { ttlMs: ttl }),
+          ...(ttl === undefined ? {} : { ttlMs: ttl, fixed }),
           ...(token === undefined ? {} : { token: parseToken('--version-token', token) }),
           ...confirmOptions(options),
         }),

@@ -49,6 +49,7 @@ const OF_THE_LINE: ReadonlySet<ErrorCode> = new Set([
   'WRONG_KIND',
   'NOT_AN_INTEGER',
   'NOT_A_NUMBER',
+  'FIXED_TTL',
   'OUT_OF_RANGE',
 ])
 
@@ -176,7 +177,7 @@ export class Import {
       return
     }
     const token = siblings.length > 1 ? await this.#tokenBefore(key) : undefined
-    for (const [i, { value, expiresAt }] of siblings.toReversed().entries()) {
+    for (const [i, { value, expiresAt, fixed }] of siblings.toReversed().entries()) {
       if (this.#failure !== undefined) return
       this.#underWay.set(++this.#sent, { line, key, lastOfKey: i === siblings.length - 1 })
       yield {
@@ -184,6 +185,7 @@ export class Import {
         key,
         value,
         ...(expiresAt === undefined ? {} : { expiresAt }),
+        ...(fixed && { fixed }),
         // Without a token, because a token may not name all values that are there.
         ...(token === undefined || i === 0 ? {} : { token }),
       }

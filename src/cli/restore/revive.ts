@@ -124,9 +124,10 @@ function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey>
   for (const name of keys) {
     const key = fromBinary(name)
     const shown = restorable(shownOf(replica, name, Date.now()))
-    const siblings = shown.map(({ value, expiry }) => ({
+    const siblings = shown.map(({ value, expiry, item }) => ({
       value,
       ...(expiry === 0 ? {} : { expiresAt: expiry }),
+      ...(item.isFixed && { fixed: true as const }),
     }))
     const [first] = siblings
     if (first === undefined) continue

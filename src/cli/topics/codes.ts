@@ -34,6 +34,8 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The key has too many concurrent values. Read them with "hearsay get KEY --all", then write the right one without a token: it replaces all. See "hearsay help siblings".',
   WRONG_KIND:
     'The command does not fit the data type of the key. "hearsay type KEY" prints the type.',
+  FIXED_TTL:
+    'The key has a fixed TTL. Nothing can change it, and the value cannot be incremented or appended to. Replace the key with a put, or delete it.',
   NOT_A_NUMBER:
     'An increment met a value that is no number, or its result would be none, such as inf plus -inf. The value is unchanged.',
   NEEDS_UPGRADE:

@@ -11,6 +11,8 @@ duration is a number with ms, s, m, h or d.
   Lease     "hearsay register KEY VALUE -- COMMAND" renews the key while the
             command runs.
   Keep      "hearsay persist KEY": then it stays.
+  Fix       "put --ttl 1h --fixed": for readings, logs and caches. It cannot be
+            changed, takes less memory, and is freed without other members.
   Inspect   "hearsay ttl KEY" prints the remaining TTL.
   Notify    "hearsay watch" prints "- KEY" when the key is gone.
 

@@ -142,7 +142,7 @@ export class ControlClient extends DaemonClient {
 
   async put(key: Uint8Array, value: Uint8Array, options: PutOptions = {}): Promise<Written> {
     const { wait, timeoutMs: timeout } = options
-    const expiry = { ttl: options.ttlMs, 'expires-at': options.expiresAt }
+    const expiry = { ttl: options.ttlMs, 'expires-at': options.expiresAt, fixed: options.fixed }
     const path = keyPath(key) + queryOf({ ...expiry, wait, timeout })
     const timeoutMs = this.#requests.waitMs(options)
     const headers = { 'content-type': header.BYTES, ...ifMatch(options.token) }

@@ -3,7 +3,7 @@
  *
  *     entry     {"key":K,"token":T,"siblings":[S, …]}   the winner is first; an export has no token
  *     S         {"value":V,"kind":"register","time":{"ms":1,"tick":0},"dot":{"actor":A,"counter":1},"writer":W,
- *                "expiresAt":E}; a counter has its digits as value; a collection has an empty value and "size":N
+ *                "expiresAt":E,"fixed":true}; a counter has its digits as value; a collection has an empty value and "size":N
  *     change    an entry, and "cursor":C; "siblings":[] and no token if nothing of the key is visible any more
  *     notice    {"key":"","siblings":[],"notice":"caught-up","cursor":C}
  *     listed    {"key":K,"siblingCount":1,"token":T,"time":…,"dot":…,"writer":W,"expiresAt":E,"value":V}
@@ -15,6 +15,7 @@ import {
   bytesOf,
   expiryField,
   expiryOf,
+  fixedOf,
   parseObject,
   required,
   tokenOf,
@@ -30,6 +31,7 @@ export interface ListedKey {
   time: { ms: number; tick: number }
   writer: string
   expiresAt?: number
+  fixed?: true
   /** Absent for a plain string. */
   kind?: SiblingView['kind']
   /** Fields of a hash, members of a set. */
@@ -41,12 +43,14 @@ function kindFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string 
   return size === undefined ? `"kind":"${kind}"` : `"kind":"${kind}","size":${size}`
 }
 
-function stampFields(sibling: Pick<SiblingView, 'time' | 'dot' | 'writer' | 'expiresAt'>): string {
+function stampFields(
+  sibling: Pick<SiblingView, 'time' | 'dot' | 'writer' | 'expiresAt' | 'fixed'>,
+): string {
   const { time, dot, writer } = sibling
   return (
     `"time":{"ms":${time.ms},"tick":${time.tick}},` +
     `"dot":{"actor":${JSON.stringify(dot.actor)},"counter":${dot.counter}},` +
-    `"writer":${JSON.stringify(writer)}${expiryField(sibling.expiresAt)}`
+    `"writer":${JSON.stringify(writer)}${expiryField(sibling)}`
   )
 }
 
@@ -104,7 +108,7 @@ export function siblingOf(object: JsonObject): SiblingView {
   const { kind, size, dot, time, writer } = object as unknown as SiblingView
   const value = required(object, 'value')
   const sized = size === undefined ? {} : { size }
-  return { dot, kind, ...sized, value, time, writer, ...expiryOf(object) }
+  return { dot, kind, ...sized, value, time, writer, ...expiryOf(object), ...fixedOf(object) }
 }
 
 export function entryOfJson(object: JsonObject): WatchEvent {
@@ -133,6 +137,7 @@ export function listedOfJson(text: string): ListedKey {
     time,
     writer,
     ...expiryOf(object),
+    ...fixedOf(object),
     ...(kind === undefined ? {} : { kind }),
     ...(size === undefined ? {} : { size }),
     ...(value === undefined ? {} : { value }),

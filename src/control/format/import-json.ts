@@ -10,7 +10,7 @@ import {
 } from '../../core/data-types/table.ts'
 import type { CollectionType, Part } from '../../core/data-types/table.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
-import { askedExpiryOf, bad, objectOf, refuseUnknownFields, required } from './json.ts'
+import { askedExpiryOf, fixedOf, bad, objectOf, refuseUnknownFields, required } from './json.ts'
 import type { JsonObject } from './json.ts'
 import { partOfJson } from './parts.ts'
 import { restoreOperations } from './restore-operations.ts'
@@ -28,12 +28,13 @@ export interface ImportedKey {
 export interface ImportedValue {
   value: Uint8Array
   expiresAt?: number
+  fixed?: true
   /** Written by a later version: this version does not know its value. */
   unknownKind?: true
 }
 
 const BYTE_FIELDS = ['key', 'keyBase64', 'value', 'valueBase64']
-const STAMP_FIELDS = ['kind', 'size', 'time', 'dot', 'writer', 'expiresAt']
+const STAMP_FIELDS = ['kind', 'size', 'time', 'dot', 'writer', 'expiresAt', 'fixed']
 /** The fields of a mutation, a listed key, and a plain pair. */
 const VALUE_FIELDS = new Set([...BYTE_FIELDS, ...STAMP_FIELDS, 'op', 'token', 'siblingCount'])
 /** The fields of a line of export or watch, and of what `get --json` prints. */
@@ -114,5 +115,5 @@ function importedValue(object: JsonObject): ImportedValue {
   const value = valueOf(object)
   const isKnown = object.kind === undefined || KNOWN_KINDS.has(object.kind)
   const unknown = isKnown ? {} : { unknownKind: true as const }
-  return { value, ...askedExpiryOf(object), ...unknown }
+  return { value, ...askedExpiryOf(object), ...fixedOf(object), ...unknown }
 }

@@ -32,8 +32,9 @@ export function bytesField(name: BytesName, bytes: Uint8Array): string {
   return `"${name}Base64":"${buffer.toString('base64')}"`
 }
 
-export function expiryField(expiresAt: number | undefined): string {
-  return expiresAt === undefined ? '' : `,"expiresAt":${expiresAt}`
+export function expiryField({ expiresAt, fixed }: { expiresAt?: number; fixed?: boolean }): string {
+  const expiry = expiresAt === undefined ? '' : `,"expiresAt":${expiresAt}`
+  return fixed === true ? `${expiry},"fixed":true` : expiry
 }
 
 export function bad(message: string): HearsayError {
@@ -111,6 +112,12 @@ export function askedExpiryOf(object: JsonObject): { expiresAt?: number } {
   // Zero has always meant that there is none.
   if (expiresAt === undefined || expiresAt === 0) return {}
   return { expiresAt: checkExpiry(expiresAt, '"expiresAt"') }
+}
+
+export function fixedOf({ fixed }: JsonObject): { fixed?: true } {
+  if (fixed === undefined || fixed === false) return {}
+  if (fixed !== true) throw bad('"fixed" must be true or false')
+  return { fixed }
 }
 
 export function tokenOf(object: JsonObject): { token?: string } {

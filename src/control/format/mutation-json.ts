@@ -1,7 +1,7 @@
 /**
  * Writes in JSON, one object for each write. POST /v1/write, POST /v1/batch and `hearsay batch` read them.
  *
- *     put      {"op":"put","key":K,"value":V,"expiresAt":E,"token":T}
+ *     put      {"op":"put","key":K,"value":V,"expiresAt":E,"fixed":true,"token":T}
  *     delete   {"op":"delete","key":K,"token":T}
  *     others   {"op":"hset","key":K,"field":F,"value":V}, with the arguments that `OPERATIONS` lists
  *
@@ -17,6 +17,7 @@ import {
   bad,
   bytesField,
   expiryField,
+  fixedOf,
   parseObject,
   refuseUnknownFields,
   required,
@@ -61,7 +62,7 @@ function plainField(name: string, value: number | boolean): string {
 
 /** The fields that each write may have. */
 const FIELDS: Record<string, Set<string>> = {
-  put: new Set([...KEY, 'value', 'valueBase64', 'expiresAt', 'token']),
+  put: new Set([...KEY, 'value', 'valueBase64', 'expiresAt', 'fixed', 'token']),
   delete: new Set([...KEY, 'token']),
 }
 for (const [op, all] of Object.entries(OPERATIONS)) {
@@ -97,9 +98,7 @@ export function mutationJson(mutation: Operation): string {
     return `{${[start, ...rest].join(',')}}`
   }
   const value =
-    mutation.op === 'put'
-      ? `,${bytesField('value', mutation.value)}${expiryField(mutation.expiresAt)}`
-      : ''
+    mutation.op === 'put' ? `,${bytesField('value', mutation.value)}${expiryField(mutation)}` : ''
   const token = mutation.token === undefined ? '' : `,"token":${JSON.stringify(mutation.token)}`
   return `{${start}${value}${token}}`
 }
@@ -164,7 +163,7 @@ export function mutationOfObject(object: JsonObject): Operation {
   if (op === 'delete') return { op, key, ...tokenOf(object) }
   if (op !== 'put') return { op, key, ...argumentsOf(op, object) } as Operation
   const value = required(object, 'value')
-  return { op, key, value, ...askedExpiryOf(object), ...tokenOf(object) }
+  return { op, key, value, ...askedExpiryOf(object), ...fixedOf(object), ...tokenOf(object) }
 }
 
 /** Names that other programs have. */

@@ -11,7 +11,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import * as z from 'zod'
 import type { WriteOptions, Written } from '../../api/daemon.ts'
-import { text } from '../../api/fields.ts'
+import { flag, text } from '../../api/fields.ts'
 import { HearsayError } from '../../errors.ts'
 import * as header from '../format/headers.ts'
 import { checkExpiry } from '../format/json.ts'
@@ -35,6 +35,9 @@ const expiry = z.int().min(1).max(EXPIRY_MS_MAX)
 const PutQuery = z.strictObject({
   ttl: expiry.describe('time to live from now on, milliseconds').exactOptional(),
   'expires-at': expiry.describe('wall clock, milliseconds since 1970').exactOptional(),
+  fixed: flag
+    .describe('makes the TTL a fixed one: it cannot be changed, and costs less')
+    .exactOptional(),
   ...WaitQuery.shape,
 })
 const WRITTEN = answer('written, and on disk', named('Written'), {
@@ -80,7 +83,11 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const options = { ...tokenOf(request), ...expiryOf(request.query) }
+      const options = {
+        ...tokenOf(request),
+        ...expiryOf(request.query),
+        ...(request.query.fixed === true && { fixed: true }),
+      }
       const value = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
       const written = await daemon.put(keyOf(request), value, options)
       return sendWritten(context, request, reply, written)

@@ -23,7 +23,7 @@ import { WriteSession } from '../server/write-session.ts'
 export const WRITE_ROUTE = '/v1/write'
 
 const EXPIRY = 'give "expiresAt" in the line'
-const INSTEAD = { ttl: EXPIRY, 'expires-at': EXPIRY }
+const INSTEAD = { ttl: EXPIRY, 'expires-at': EXPIRY, fixed: 'give "fixed" in the line' }
 
 export function writeRoute(app: App, context: ControlContext): void {
   app.removeAllContentTypeParsers()

@@ -39,7 +39,13 @@ function withBytes(names: BytesName[], fields: z.ZodRawShape = {}): z.ZodType {
 }
 
 export const Time = z.strictObject({ ms, tick: count })
-const stamp = { dot: DotView, time: Time, writer: text, expiresAt: wallClock.exactOptional() }
+const stamp = {
+  dot: DotView,
+  time: Time,
+  writer: text,
+  expiresAt: wallClock.exactOptional(),
+  fixed: z.literal(true).describe('The TTL is fixed.').exactOptional(),
+}
 
 const kind = z
   .enum(VALUE_KINDS)
@@ -145,6 +151,7 @@ export const Mutation = z.xor([
   withBytes(['key', 'value'], {
     op: z.literal('put'),
     expiresAt: wallClock.exactOptional(),
+    fixed: z.boolean().describe('Makes the TTL a fixed one.').exactOptional(),
     token,
   }),
   withBytes(['key'], { op: z.literal('delete'), token }),

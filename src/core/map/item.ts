@@ -88,7 +88,8 @@ const HAS_COUNTS = 1
 const HAS_DEADLINE = 2
 const IS_EXAMINED = 4
 const IS_TOMBSTONE = 8
-const FLAGS = 16
+const IS_FIXED = 16
+const FLAGS = 32
 
 export class Item implements Dot, Stamp {
   readonly key: string
@@ -98,7 +99,7 @@ export class Item implements Dot, Stamp {
   /** The 64 bits of the timestamp, as small integers. Milliseconds as a number would be one more object on the heap. */
   readonly #stampHigh: number
   readonly #stampLow: number
-  /** When every replica drops it by itself (R12): a TTL of format 1, or the expiry of a tombstone. Wall-clock milliseconds; 0 for never. */
+  /** When every replica drops it by itself (R12): a fixed TTL, one of format 1, or the expiry of a tombstone. Wall-clock milliseconds; 0 for never. */
   readonly expiry: number
   /** Undefined in format 1. */
   generation: string | undefined
@@ -123,7 +124,8 @@ export class Item implements Dot, Stamp {
     this.#kind =
       fields.kind * FLAGS +
       (fields.tallies === undefined ? 0 : HAS_COUNTS) +
-      (fields.deadline === 0 ? 0 : HAS_DEADLINE)
+      (fields.deadline === 0 ? 0 : HAS_DEADLINE) +
+      (hasFixedTtl(fields) ? IS_FIXED : 0)
     this.#stampHigh = (fields.ms / TICKS) | 0
     this.#stampLow = (fields.ms << 16) | fields.tick
     this.expiry = fields.expiry
@@ -156,6 +158,11 @@ export class Item implements Dot, Stamp {
   /** Whether it carries counter shards, or a reset (`data-types/counter/shards.ts`). */
   get hasCounts(): boolean {
     return (this.#kind & HAS_COUNTS) !== 0
+  }
+
+  /** Whether it is a string whose `expiry` nothing may change (E18). */
+  get isFixed(): boolean {
+    return (this.#kind & IS_FIXED) !== 0
   }
 
   /** Remembers the answer of `examine`, which decodes the shards: each index asks for it. */
@@ -225,6 +232,10 @@ export class Item implements Dot, Stamp {
   }
 }
 
+function hasFixedTtl({ isFixed, kind, expiry, generation }: Envelope): boolean {
+  return isFixed === true && kind === KIND_REGISTER && expiry !== 0 && generation === undefined
+}
+
 /** Whether daemons of format 1 could not read it. */
 export function isOfFormat2({ generation, key }: Item): boolean {
   return generation !== undefined || (isLongName(key) && countedLength(key) <= KEY_BYTES_MAX)
@@ -237,6 +248,7 @@ export interface NewItem extends Dot, Stamp {
   /** What was counted, or reset: the encoded shards. */
   tallies?: Uint8Array
   lifetime?: Lifetime | undefined
+  isFixed?: boolean | undefined
 }
 
 export function makeRegister(item: NewItem, hash: Hash): Item {
@@ -259,6 +271,7 @@ export function makeItem(kind: number, item: NewItem, hash: Hash): Item {
     fields.generation = fromBinary(item.lifetime.generation)
     if (item.lifetime.deadline !== NEVER) fields.deadline = item.lifetime.deadline
   }
+  if (item.isFixed === true) fields.isFixed = true
   if (item.tallies !== undefined) fields.tallies = item.tallies as Uint8Array<ArrayBuffer>
   const envelope = Envelope.encode(fields)
   return new Item(fields, envelope, hash(envelope))

@@ -46,6 +46,8 @@ export class MemoryBound {
   /** Since the start. */
   writesRefused = 0
   itemsLeftOut = 0
+  /** By how much the latest refused write would have made the map larger. */
+  refusedBytes = 0
   /** Names of the absent members for which expired data waits. */
   waitsFor = (): string[] => []
 
@@ -87,6 +89,7 @@ export class MemoryBound {
     const bytes = growth()
     if (bytes <= 0 || change.bytes + bytes <= this.#bounds.writes) return undefined
     this.writesRefused++
+    this.refusedBytes = bytes
     const message =
       'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon ' +
       'with more memory ("hearsay doctor" says how). Reads, deletes and other writes still work'

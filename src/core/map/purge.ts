@@ -1,11 +1,10 @@
 /**
  * Expiry. An item is hidden at the moment when it expires. It is purged only at its expiry + the allowed skew of clocks + a
- * grace, and not while the clock is in doubt (R12). A purge takes no dot: every replica purges by the same rule. Digests
+ * grace (a minute for a fixed TTL), and not while the clock is in doubt (R12). A purge takes no dot: every replica purges by the same rule. Digests
  * leave expired items out, so replicas that purge at different moments do not differ.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { invariant } from '../invariant.ts'
 import { boundAt, boundOf, compareBounds } from './replica.ts'
 import type { Bound, Replica } from './replica.ts'
 import type { Item } from './item.ts'
@@ -22,6 +21,8 @@ const PURGED_MAX = 250
 const PAUSE_MS = 5
 /** The place before every item that expires. */
 const FIRST = boundAt(1, 0)
+/** The grace of a fixed TTL (E18). Digests compare what expires after the current minute. */
+const FIXED_GRACE_MS = 60_000
 /** Expiries that one step reports to watchers. */
 const EXPIRIES_PER_STEP = 10_000
 
@@ -78,19 +79,18 @@ export class Purge {
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
     if (clockInDoubt) return
-    const purgeable = this.#dueBefore(now.wall - this.#settings.skew - this.#settings.grace)
+    const purgeable = this.#dueBefore(now.wall - this.#keptMs(this.#replica.hasFixed))
     this.#purgeFrom = FIRST
     const last = purgeable.at(-1)
     if (last === undefined) return
     const next = { ...boundOf(last), counter: last.counter + 1 }
-    const due = purgeable.filter((item) => !host.keeps(item))
+    const isDue = ({ expiry, isFixed }: Item): boolean => expiry + this.#keptMs(isFixed) < now.wall
+    const due = purgeable.filter((item) => isDue(item) && !host.keeps(item))
     host.submit({
       bytes: 0,
       durable: false,
       run: (change) => {
         for (const item of due) {
-          const isPurgeable = item.expiry + this.#settings.skew + this.#settings.grace < now.wall
-          invariant(isPurgeable, 'R12', 'an item is purged before its time')
           if (change.held(item.actor, item.counter) === item) change.purge(item)
         }
       },
@@ -100,6 +100,12 @@ export class Purge {
         this.#purgeFrom = next
       },
     })
+  }
+
+  /** For how long an item stays after its expiry. */
+  #keptMs(isFixed: boolean): number {
+    const { skew, grace } = this.#settings
+    return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace)
   }
 
   /** Whether an expiry was reported that has not happened, because the clock was set back since. */

@@ -12,6 +12,7 @@ export interface Refusal {
     | 'WRONG_KIND'
     | 'NOT_AN_INTEGER'
     | 'NOT_A_NUMBER'
+    | 'FIXED_TTL'
     | 'NEEDS_UPGRADE'
     | 'OUT_OF_RANGE'
     | 'WRITE_TOO_LARGE'

@@ -135,6 +135,7 @@ export class Replica {
   #ofKinds = 0
   #ofFormat2 = 0
   #expiring = 0
+  #fixed = 0
   /** How many items those keys have that have more than one. */
   readonly #crowded = new Map<string, number>()
 
@@ -156,6 +157,11 @@ export class Replica {
   /** Whether it holds an item with an expiry of its own. */
   get expires(): boolean {
     return this.#expiring > 0
+  }
+
+  /** Whether it holds a string with a fixed TTL. */
+  get hasFixed(): boolean {
+    return this.#fixed > 0
   }
 
   /** Whether it holds an item that format 1 does not have. */
@@ -335,6 +341,7 @@ export class Replica {
     this.#recent.replace(old, item)
     this.#countGeneration(old, -1)
     this.#countGeneration(item, 1)
+    if (old.isFixed) this.keyCounts.count(old, 0)
     this.keyCounts.count(item, 0)
     this.#leave(old)
   }
@@ -349,6 +356,7 @@ export class Replica {
   #countGeneration(item: Item, by: 1 | -1): void {
     if (isOfFormat2(item)) this.#ofFormat2 += by
     if (item.expiry !== 0) this.#expiring += by
+    if (item.isFixed) this.#fixed += by
     if (isTombstone(item)) {
       this.tombstones.items += by
       this.tombstones.bytes += by * sizeOf(item)

@@ -17,6 +17,7 @@ export interface Envelope {
   tallies?: Uint8Array<ArrayBuffer>
   generation?: Uint8Array<ArrayBuffer>
   deadline: number
+  isFixed?: boolean
 }
 
 export namespace Envelope {
@@ -89,6 +90,11 @@ export namespace Envelope {
           w.uint64Number(obj.deadline)
         }
 
+        if (obj.isFixed != null) {
+          w.uint32(104)
+          w.bool(obj.isFixed)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -154,6 +160,10 @@ export namespace Envelope {
             }
             case 12: {
               obj.deadline = reader.uint64Number()
+              break
+            }
+            case 13: {
+              obj.isFixed = reader.bool()
               break
             }
             default: {
@@ -255,6 +265,13 @@ export namespace Envelope {
               }
               break
             }
+            case 13: {
+              yield {
+                field: `${prefix}.isFixed`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -327,6 +344,11 @@ export namespace Envelope {
     value: number
   }
 
+  export interface EnvelopeIsFixedFieldEvent {
+    field: '$.isFixed'
+    value: boolean
+  }
+
   export function encode (obj: Partial<Envelope>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Envelope.codec())
   }
@@ -335,7 +357,7 @@ export namespace Envelope {
     return decodeMessage(buf, Envelope.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Envelope>): Generator<EnvelopeActorFieldEvent | EnvelopeCounterFieldEvent | EnvelopeKindFieldEvent | EnvelopeKeyFieldEvent | EnvelopeFieldFieldEvent | EnvelopeMsFieldEvent | EnvelopeTickFieldEvent | EnvelopeExpiryFieldEvent | EnvelopeValueFieldEvent | EnvelopeTalliesFieldEvent | EnvelopeGenerationFieldEvent | EnvelopeDeadlineFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Envelope>): Generator<EnvelopeActorFieldEvent | EnvelopeCounterFieldEvent | EnvelopeKindFieldEvent | EnvelopeKeyFieldEvent | EnvelopeFieldFieldEvent | EnvelopeMsFieldEvent | EnvelopeTickFieldEvent | EnvelopeExpiryFieldEvent | EnvelopeValueFieldEvent | EnvelopeTalliesFieldEvent | EnvelopeGenerationFieldEvent | EnvelopeDeadlineFieldEvent | EnvelopeIsFixedFieldEvent> {
     return streamMessage(buf, Envelope.codec(), opts)
   }
 }

@@ -16,6 +16,8 @@ export function checkTypes(operation: Operation): void {
     // Without a value it writes an empty one.
     if (operation.value !== undefined) bytes('value', operation.value)
     moment(operation.expiresAt ?? 0)
+    const { fixed = false } = operation
+    if (typeof fixed !== 'boolean') throw wrongType('fixed', 'a boolean', fixed)
   }
   return token(operation.token)
 }

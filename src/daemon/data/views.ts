@@ -139,6 +139,7 @@ export class Views {
       ...(size === undefined ? {} : { size }),
       time: { ms: item.ms, tick: item.tick },
       ...(expiry === 0 ? {} : { expiresAt: expiry }),
+      ...(item.isFixed && kind === 'register' ? { fixed: true } : {}),
       writer: this.#peerOfActor.get(peer) ?? toHex(peer),
     }
   }

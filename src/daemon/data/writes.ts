@@ -49,8 +49,10 @@ function localOperation(operation: Operation): LocalOperation {
   }
   const observed = operation.token === undefined ? undefined : decodeToken(key, operation.token)
   if (operation.op === 'delete') return { op: 'delete', key, observed }
-  const { value, expiresAt, anySiblings = false } = operation
-  return { op: 'put', key, value, expiry: Math.floor(expiresAt ?? 0), anySiblings, observed }
+  const { value, expiresAt, fixed: isFixed = false, anySiblings = false } = operation
+  const expiry = Math.floor(expiresAt ?? 0)
+  if (isFixed && expiry === 0) throw new HearsayError('BAD_REQUEST', '"fixed" needs a TTL')
+  return { op: 'put', key, value, expiry, isFixed, anySiblings, observed }
 }
 
 function writtenView(token: string, { dot, superseded, outcome }: LocalResult): Written {

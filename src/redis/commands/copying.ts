@@ -5,6 +5,7 @@ import {
   cellName,
   cellPrefix,
   entriesInOrder,
+  hasFixedTtl,
   isTombstone,
   kindOf,
   MODULES,
@@ -78,7 +79,8 @@ function transferring(from: string, to: string, takesAway: boolean): Step {
     if (cells !== undefined) return cells(txn)
     const value = bytesAt(txn, from)
     if (value === null) return
-    setString(txn, to, value, endOf(txn, from), {})
+    const end = endOf(txn, from)
+    setString(txn, to, value, hasFixedTtl(txn, from, txn.wall) ? { fixed: end } : end, {})
     if (takesAway) removeKey(txn, from)
   })
 }

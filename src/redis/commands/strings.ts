@@ -1,6 +1,6 @@
 /** Strings and counters. */
 import { increment, removeKey, setString } from '../../core/data-types/index.ts'
-import type { Until, WriteTransaction } from '../../core/data-types/index.ts'
+import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { VALUE_BYTES_MAX } from '../../control/format/limits.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
@@ -55,7 +55,7 @@ function setting(
   notify: Notify,
 ): Write {
   const progress = {}
-  let decided: { until: Until; reply: Reply } | undefined
+  let decided: { until: number | 'keep'; reply: Reply } | undefined
   return (txn) => {
     if (decided === undefined) {
       const before = gets === true ? bytesAt(txn, key) : null

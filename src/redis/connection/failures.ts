@@ -16,6 +16,7 @@ export function failureInside(error: unknown): Failure | undefined {
 const REFUSALS: Readonly<Record<string, string>> = {
   WRONG_KIND: WRONG_TYPE,
   NOT_AN_INTEGER,
+  FIXED_TTL: 'ERR the key has a fixed TTL: it can only be replaced or deleted',
   OUT_OF_RANGE: 'ERR increment or decrement would overflow',
 }
 

@@ -117,7 +117,13 @@ function Content({ name, entry, nameOf, again }: ContentProps) {
         <div>
           <dt>Expiry</dt>
           <dd>
-            <Expiry name={name} at={shown.expiresAt} now={now} again={again} />
+            <Expiry
+              name={name}
+              at={shown.expiresAt}
+              isFixed={shown.fixed === true}
+              now={now}
+              again={again}
+            />
           </dd>
         </div>
       </dl>

@@ -9,11 +9,12 @@ import { moment } from '../time.tsx'
 interface Props {
   name: string
   at: number | undefined
+  isFixed: boolean
   now: number
   again: () => void
 }
 
-export function Expiry({ name, at, now, again }: Props) {
+export function Expiry({ name, at, isFixed, now, again }: Props) {
   const [text, setText] = useState('')
   const { run, failure, isRunning } = useAction()
   const ms = parseDuration(text.trim())
@@ -32,11 +33,12 @@ export function Expiry({ name, at, now, again }: Props) {
       again()
     })
   }
+  const when =
+    at === undefined ? 'never' : `in ${span(Math.max(0, at - now))}, at ${moment(at, now)}`
+  if (isFixed) return <span>{when}, fixed</span>
   return (
     <form class="expiry" onSubmit={set}>
-      <span>
-        {at === undefined ? 'never' : `in ${span(Math.max(0, at - now))}, at ${moment(at, now)}`}
-      </span>
+      <span>{when}</span>
       <input
         class="short writes"
         aria-label="TTL"

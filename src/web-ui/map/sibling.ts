@@ -13,6 +13,7 @@ export interface Sibling {
   time: { ms: number }
   writer: string
   expiresAt?: number
+  fixed?: true
 }
 
 export interface Values {

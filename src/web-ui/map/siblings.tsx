@@ -61,8 +61,8 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
     }
     const text = siblings.map(({ value = '' }) => value).join('\n')
     const replaced = isText ? token : undefined
-    const { expiresAt } = siblings[0]!
-    return <ValueEditor {...{ name, text, expiresAt, close }} token={replaced} />
+    const { expiresAt, fixed } = siblings[0]!
+    return <ValueEditor {...{ name, text, expiresAt, fixed, close }} token={replaced} />
   }
   return (
     <div class="siblings">
@@ -105,8 +105,8 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
 }
 
 function putting(key: string, sibling: Sibling, token: string): Change {
-  const { value, valueBase64, expiresAt } = sibling
+  const { value, valueBase64, expiresAt, fixed } = sibling
   const content = valueBase64 === undefined ? { value: value ?? '' } : { valueBase64 }
-  const expiry = expiresAt === undefined ? {} : { expiresAt }
+  const expiry = expiresAt === undefined ? {} : { expiresAt, ...(fixed && { fixed }) }
   return { op: 'put', key, token, ...content, ...expiry }
 }

@@ -18,7 +18,7 @@ interface Props {
 
 export function TextValue({ name, sibling, token, again }: Props) {
   const [isEdited, setEdited] = useState(false)
-  const { value, expiresAt } = sibling
+  const { value, expiresAt, fixed } = sibling
   const [isRaw, setRaw] = useState(false)
   const formatted = useMemo(
     () => (value === undefined || value.length > CHARACTERS_MAX ? undefined : formattedJson(value)),
@@ -29,7 +29,7 @@ export function TextValue({ name, sibling, token, again }: Props) {
       setEdited(false)
       if (isWritten) again()
     }
-    return <ValueEditor {...{ name, token, expiresAt, close }} text={value ?? ''} />
+    return <ValueEditor {...{ name, token, expiresAt, fixed, close }} text={value ?? ''} />
   }
   const shown = shownValue(sibling)
   const isLong = shown.length > CHARACTERS_MAX

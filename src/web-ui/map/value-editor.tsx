@@ -13,6 +13,7 @@ interface Props {
   /** Of the key as it is now. Absent if the key has values of several types: then all of them are replaced. */
   token: string | undefined
   expiresAt: number | undefined
+  fixed: true | undefined
   /** `isWritten`: false after a cancel. */
   close: (isWritten: boolean) => void
 }
@@ -20,7 +21,7 @@ interface Props {
 /** A text area turns every line end into a line feed. So those of a text that has only these are put back. */
 const ONLY_CRLF = /^(?:[^\r\n]|\r\n)*$/
 
-export function ValueEditor({ name, text: first, token, expiresAt, close }: Props) {
+export function ValueEditor({ name, text: first, token, expiresAt, fixed, close }: Props) {
   const [text, setText] = useState<string>()
   /** Of the values that the user saw: what others write meanwhile is not replaced. */
   const [seen] = useState(token)
@@ -30,7 +31,7 @@ export function ValueEditor({ name, text: first, token, expiresAt, close }: Prop
   const save = (event: Event): void => {
     event.preventDefault()
     void run(async () => {
-      const expiry = expiresAt === undefined ? {} : { expiresAt }
+      const expiry = expiresAt === undefined ? {} : { expiresAt, ...(fixed && { fixed }) }
       const replaced = seen === undefined ? {} : { token: seen }
       const value = text === undefined ? first : hasCrlf ? text.replaceAll('\n', '\r\n') : text
       await write({ op: 'put', key: name, value, ...replaced, ...expiry })

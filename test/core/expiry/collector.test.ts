@@ -1,66 +1,8 @@
 /** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/expiry.md). */
 import assert from 'node:assert/strict'
-import type { CoreEffect } from '../../../src/core/events.ts'
 import { decodeLink } from '../../../src/core/wire/link.ts'
-import { PURGE_INTERVAL_MS, RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
-import type { FleetShape } from '../../simulation/expiry/redis-fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
-
-const HOUR_MS = 3_600_000
-/** Enough for another member to take over, and for the records to follow the values. */
-const ROUNDS_MS = 6 * PURGE_INTERVAL_MS
-
-class World {
-  readonly fleet: RedisFleet
-  readonly effects: CoreEffect[] = []
-
-  constructor(nodes: number, shape: Partial<FleetShape> = {}) {
-    this.fleet = new RedisFleet({ seed: 1, nodes, hold: HOUR_MS, ...shape })
-    this.fleet.observers.push({
-      after: (_node, _event, effects) => void this.effects.push(...effects),
-    })
-    this.fleet.form()
-  }
-
-  get nodes(): [SimNode, SimNode, SimNode, SimNode, SimNode] {
-    return this.fleet.nodes as World['nodes']
-  }
-
-  do(node: SimNode, ...lines: string[]): void {
-    for (const line of lines) this.fleet.send(node, [line.split(' ')], () => undefined)
-    this.fleet.pass(200)
-  }
-
-  shows(node: SimNode, key: string): string {
-    return [...this.fleet.view(node, key).cells].map((cell) => cell.join('')).join()
-  }
-
-  held(): number[] {
-    return this.fleet.nodes.map((node) => node.live.replica.size)
-  }
-
-  waitsFor(node: SimNode): string[] {
-    return node.live.garbage(this.fleet.now(node).wall).waitsFor.map(({ name }) => name)
-  }
-
-  refusals(): string[] {
-    return this.effects.flatMap((one) =>
-      one.type === 'commanded' && !one.outcome.ok ? [one.outcome.refusal.code] : [],
-    )
-  }
-
-  logged(code: string): Record<string, unknown>[] {
-    return this.effects.flatMap((one) =>
-      one.type === 'log' && one.fields['code'] === code ? [one.fields] : [],
-    )
-  }
-
-  /** Its map may grow by this much. */
-  limit(node: SimNode, bytes: number): void {
-    const writes = node.live.replica.bytes + bytes
-    node.live.replica.memory.set({ writes, peers: writes * 1.1 })
-  }
-}
+import { HOUR_MS, ROUNDS_MS, World } from './world.ts'
 
 describe('garbage collection', () => {
   for (const [nodes, isStar] of [
@@ -294,6 +236,18 @@ describe('garbage collection', () => {
       assert.deepEqual(a.live.replica.siblings('k39'), [])
     })
   }
+
+  it('evicts for a write that takes more memory than its size says, when it is sent again', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    for (let i = 0; i < 40; i++) world.do(a, `SET k${i} ${'v'.repeat(10_000)} EX 20`)
+    world.fleet.crash(b)
+    world.fleet.pass(ROUNDS_MS)
+    world.limit(a, 2_000)
+    const line = `SADD s ${Array.from({ length: 20 }, (_, i) => i).join(' ')}`
+    for (const _attempt of [1, 2]) world.do(a, line)
+    assert.deepEqual([world.refusals(), world.fleet.view(a, 's').cells.size], [['MEMORY_FULL'], 20])
+  })
 
   it('applies the delete of a counter on a peer that has no room, and counts its tombstone', () => {
     const world = new World(2)

@@ -1,17 +1,15 @@
 /** Plays the recipe docs/examples/logs.ts on three daemons. */
 import type { Client } from 'hearsay/client'
-import { log, tail } from '../../../docs/examples/logs.ts'
-import { nextMillisecond } from './scene.ts'
+import { log, since } from '../../../docs/examples/logs.ts'
 import type { Scene } from './scene.ts'
 
 export async function play({ berlin, oslo, rome, partition, heal }: Scene): Promise<void> {
   const at = (time: string): Date => new Date(`2030-01-01T${time}Z`)
-  const write = async (map: Client, machine: string, text: string, time: string): Promise<void> => {
-    await log(map, machine, text, at(time))
-    await nextMillisecond()
-  }
-  const show = async (title: string, map: Client, count = 10): Promise<void> => {
-    console.log([title, ...(await tail(map, count, at('12:00:00')))].join('\n  '))
+  const write = (map: Client, machine: string, text: string, time: string): Promise<void> =>
+    log(map, machine, text, at(time))
+  const show = async (title: string, map: Client, from = '12:00:00'): Promise<void> => {
+    console.log(title)
+    for await (const line of since(map, at(from))) console.log(`  ${line}`)
   }
   await write(berlin, 'berlin', 'order 17 is taken', '12:00:00')
   await partition()
@@ -22,5 +20,5 @@ export async function play({ berlin, oslo, rome, partition, heal }: Scene): Prom
   await write(berlin, 'berlin', 'order 17 is sent', '12:00:03')
   await heal()
   await show('read in oslo, when rome is back:', oslo)
-  await show('read in rome, the last two lines:', rome, 2)
+  await show('read in rome, from 12:00:02 on:', rome, '12:00:02')
 }

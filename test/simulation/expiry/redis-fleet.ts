@@ -112,7 +112,7 @@ export class RedisFleet extends Fleet {
   /** Several commands are a transaction. `ran` is called before they are durable. */
   send(node: SimNode, commands: readonly Words[], ran: (all: Exchange[]) => void): void {
     const run = (txn: WriteTransaction): void => ran(commands.map((words) => exchange(txn, words)))
-    this.command(node, run, commands.length > 1)
+    this.command(node, run, commands.length > 1, commands.flat().join('').length)
   }
 
   view(node: SimNode, key: string): View {

@@ -3,6 +3,7 @@
  * `read/key-ends.ts` keeps the ends up to date.
  *
  * Invariant: after a commit, a key has an entry if it has held items and is not visible for ever. So a plain string costs nothing.
+ * A lone string with a fixed TTL is its own entry, and is not in `#byKey`.
  */
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
@@ -18,11 +19,11 @@ const RESERVED = DATABASE_COUNT
 interface End {
   readonly key: string
   /** Wall-clock milliseconds. */
-  readonly until: number
+  readonly expiry: number
 }
 
 function compare(a: End, b: End): number {
-  return a.until - b.until || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1)
+  return a.expiry - b.expiry || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1)
 }
 
 function placeOf(key: string): number {
@@ -50,23 +51,33 @@ export class KeyCounts {
     const key = keyOfCell(item.key)
     const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isOfKinds(item)
     if (!isPlain || (this.#byKey.size > 0 && this.#byKey.has(key))) this.touched.add(key)
+    if (item.isFixed) this.#dropLone(item)
     if (keys !== 0 && isCell(key)) this.#held[placeOf(key)]! += keys
   }
 
-  /** `NEVER` also for a key without held items. */
-  setEnd(key: string, until: number): void {
+  /** `NEVER` also for a key without held items. `strings`: those under its own name. */
+  setEnd(key: string, expiry: number, strings: readonly Item[]): void {
+    for (const item of strings) if (item.isFixed) this.#dropLone(item)
     const old = this.#byKey.get(key)
-    if ((old?.until ?? NEVER) === until) return
+    if ((old?.expiry ?? NEVER) === expiry) return
     const ends = (this.#ends[placeOf(key)] ??= new RangeIndex({ compare }))
     if (old !== undefined) ends.delete(old)
-    if (until === NEVER) return void this.#byKey.delete(key)
-    const end = { key, until }
+    const [only, other] = strings
+    const isLone = other === undefined && only?.isFixed === true && only.expiry === expiry
+    if (isLone) ends.insert(only)
+    if (isLone || expiry === NEVER) return void this.#byKey.delete(key)
+    const end = { key, expiry }
     this.#byKey.set(key, end)
     ends.insert(end)
   }
 
+  #dropLone(item: Item): void {
+    if (!this.#byKey.has(item.key)) this.#ends[placeOf(item.key)]?.delete(item)
+  }
+
+  /** False for a lone string with a fixed TTL, which is quick to read. */
   hasEnded(key: string, wallMs: number): boolean {
-    return (this.#byKey.get(key)?.until ?? NEVER) <= wallMs
+    return (this.#byKey.get(key)?.expiry ?? NEVER) <= wallMs
   }
 
   visible(database: number, wallMs: number): number {
@@ -94,12 +105,12 @@ export class KeyCounts {
     let average = 0
     for (let at = 0; at < samples; at++) {
       const rank = Math.floor(((at + 0.5) * keys) / samples)
-      average += (this.expiringAt(database, wallMs, rank)!.until - wallMs) / samples
+      average += (this.expiringAt(database, wallMs, rank)!.expiry - wallMs) / samples
     }
     return average
   }
 
   #ended(database: number, wallMs: number): number {
-    return this.#ends[database]?.rank(({ until }) => (until <= wallMs ? -1 : 1)) ?? 0
+    return this.#ends[database]?.rank(({ expiry }) => (expiry <= wallMs ? -1 : 1)) ?? 0
   }
 }

@@ -41,6 +41,7 @@ export function convertTimed(
   const hasEnd = (keyTtlOf(txn, key)?.until ?? 0) !== 0
   const isTimed = (item: Item): boolean =>
     item.generation === undefined &&
+    !item.isFixed &&
     (hasEnd || item.expiry !== 0) &&
     isVisible(item, wall) &&
     !isHiddenBy(state, item) &&

@@ -75,12 +75,12 @@ export function replaceString(
   txn: WriteTransaction,
   key: string,
   value: Uint8Array,
-  until: number,
+  { until, isFixed }: { until: number; isFixed: boolean },
   observed?: readonly Item[],
 ): Dot {
   if (!txn.hasKinds) {
     const dot = txn.nextDot
-    txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until })
+    txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until, isFixed })
     return dot
   }
   const shown = isOver(txn, key, txn.wall) ? [] : visible(txn, key)
@@ -91,12 +91,12 @@ export function replaceString(
   const { over } = generationsOf(txn, key)
   const dot = txn.nextDot
   if (until === 0 || (minus.size === 0 && !hasTtl)) {
-    txn.mutate(key, items, { value, expiry: until, counts })
+    txn.mutate(key, items, { value, expiry: until, isFixed, counts })
     if (hasTtl) writeEnd(txn, key, { until, goesOn: [], over })
     return dot
   }
   const expiry = momentFor(cellEnd(txn, until), undefined, over)
-  txn.mutate(key, items, { value, expiry, counts })
+  txn.mutate(key, items, { value, expiry, isFixed, counts })
   writeEnd(txn, key, { until, goesOn: [], over }, expiry)
   return dot
 }
@@ -192,7 +192,8 @@ export function setExpiry(
   // If it has begun, the key was there, and may have reached its new end since.
   if (kindOf(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
-    for (const item of visible(txn, key)) renew(txn, key, item, { expiry: until })
+    for (const item of visible(txn, key))
+      if (!item.isFixed) renew(txn, key, item, { expiry: until })
     return true
   }
   const { goesOn, over } = generationsOf(txn, key)

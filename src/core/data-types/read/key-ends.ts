@@ -1,5 +1,6 @@
 /** When keys stop being visible, for `cells/key-counts.ts`. */
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
@@ -10,13 +11,16 @@ import { expiryOf, isTombstone, kindOf } from './reading.ts'
 export function updateKeyEnds(replica: Replica, wallMs: number): void {
   const { keyCounts } = replica
   if (keyCounts.touched.size === 0) return
-  for (const key of keyCounts.touched) keyCounts.setEnd(key, endOf(replica, key, wallMs))
+  for (const key of keyCounts.touched) {
+    const strings = replica.findSiblings(key)
+    keyCounts.setEnd(key, endOf(replica, key, strings, wallMs), strings)
+  }
   keyCounts.touched.clear()
 }
 
-function endOf(replica: Replica, key: string, wallMs: number): number {
+function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: number): number {
   if (replica.cellCounts.of(key) === undefined) {
-    const [only, other] = replica.findSiblings(key)
+    const [only, other] = strings
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
     // Nearly every key with a TTL is a single string.
     if (other === undefined && only.kind === KIND_REGISTER && !only.hasCounts) {

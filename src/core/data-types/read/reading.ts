@@ -125,6 +125,12 @@ export function readCellOf(
   return readCell(unexpiredIn(view, key, name, wallMs), wallMs)
 }
 
+/** Whether the key shows a string with a fixed TTL (E18). */
+export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean {
+  if (!view.siblings(key).some(({ isFixed }) => isFixed)) return false
+  return readCellOf(view, key, key, wallMs)?.register?.isFixed === true
+}
+
 /** `undefined` if the key does not exist. */
 export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | undefined {
   const string = readCellOf(view, key, key, wallMs)

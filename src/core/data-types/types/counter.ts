@@ -15,7 +15,7 @@ import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
 import { isWithinBounds, OWN_SHARDS_MAX, together } from '../counter/shards.ts'
 import * as format1 from '../format1/writing.ts'
 import { bytesOf, decimalIn, integerOf, readCellOf } from '../read/reading.ts'
-import { joined, needKind } from '../write/key-writes.ts'
+import { joined, needKind, needLooseTtl } from '../write/key-writes.ts'
 import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { Operations } from './module.ts'
@@ -79,6 +79,7 @@ export function addToCell(
   { key, name, exists }: { key: string; name: string; exists: boolean },
   by: Increment,
 ): void {
+  if (name === key) needLooseTtl(txn, key)
   const { items, ...ttl } =
     txn.format === 1
       ? format1.beginIncrement(txn, key, name)

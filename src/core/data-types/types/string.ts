@@ -6,15 +6,16 @@
 import { NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { leaveTombstones } from '../counter/resets.ts'
-import { hasEnd } from '../format1/expiry-writes.ts'
+import { generationsOf, hasEnd } from '../format1/expiry-writes.ts'
+import { momentFor } from '../format1/expiry.ts'
 import * as format1 from '../format1/writing.ts'
 import { expiryOf, kindOf } from '../read/reading.ts'
-import { clearCells, joined } from '../write/key-writes.ts'
+import { clearCells, joined, needLooseTtl } from '../write/key-writes.ts'
 import type { Progress } from '../write/key-writes.ts'
-import type { WriteTransaction } from '../write/transaction.ts'
+import type { NewCell, WriteTransaction } from '../write/transaction.ts'
 
-/** The TTL of a new string: a moment in wall-clock milliseconds, 0 for none, or the one that the key has. */
-export type Until = number | 'keep'
+/** The TTL of a new string: a moment in wall-clock milliseconds, 0 for none, the one that the key has, or a fixed one. */
+export type Until = number | 'keep' | { fixed: number }
 
 /**
  * SET: a register that replaces everything, also what has expired (E4). It is written first, and hides the rest of a large
@@ -48,9 +49,12 @@ export function replaceString(
   until: Until,
   observed?: readonly Item[],
 ): Dot {
+  if (typeof until === 'object') return putFixed(txn, key, value, until.fixed, observed)
+  if (until === 'keep') needLooseTtl(txn, key)
+  else if (until !== 0 && txn.wantsFixedTtl(key)) return putFixed(txn, key, value, until, observed)
   if (txn.format === 1) {
-    const expiry = until === 'keep' ? expiryOf(txn, key, txn.wall) : until
-    return format1.replaceString(txn, key, value, expiry, observed)
+    const end = until === 'keep' ? expiryOf(txn, key, txn.wall) : until
+    return format1.replaceString(txn, key, value, { until: end, isFixed: false }, observed)
   }
   const lifetime =
     until === 'keep'
@@ -59,10 +63,36 @@ export function replaceString(
   // A plain string is the same in both formats, unless a TTL of format 1 could hide it.
   const isPlain =
     lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasEnd(txn, key)
+  return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
+}
+
+/** An item with an expiry of its own, in no generation (E18). */
+function putFixed(
+  txn: WriteTransaction,
+  key: string,
+  value: Uint8Array,
+  until: number,
+  observed?: readonly Item[],
+): Dot {
+  if (txn.format === 1)
+    return format1.replaceString(txn, key, value, { until, isFixed: true }, observed)
+  // What is left of a TTL of format 1 hides items by the last digits of their expiry.
+  const expiry = hasEnd(txn, key)
+    ? momentFor(until, undefined, generationsOf(txn, key).over)
+    : until
+  return put(txn, key, { value, expiry, isFixed: true }, observed)
+}
+
+function put(
+  txn: WriteTransaction,
+  key: string,
+  cell: NewCell & { value: Uint8Array },
+  observed?: readonly Item[],
+): Dot {
   // Checked first, because tombstones are written before the string.
-  txn.checkValue(value)
+  txn.checkValue(cell.value)
   const gone = leaveTombstones(txn, key, key, observed ?? txn.siblings(key))
   const dot = txn.nextDot
-  txn.mutate(key, gone, isPlain ? { value } : { value, lifetime })
+  txn.mutate(key, gone, cell)
   return dot
 }

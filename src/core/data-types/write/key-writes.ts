@@ -20,7 +20,7 @@ import type { Converting } from '../format1/converting.ts'
 import { removeKeyTtl } from '../format1/expiry-writes.ts'
 import * as format1 from '../format1/writing.ts'
 import { ranksOf } from '../read/ordered.ts'
-import { hasValue, kindOf, shownGenerations } from '../read/reading.ts'
+import { hasFixedTtl, hasValue, kindOf, shownGenerations } from '../read/reading.ts'
 import type { KeyKind } from '../read/reading.ts'
 import { BY_TAG, labelOf, PART_TAGS } from '../table.ts'
 import type { Collection, PartTag } from '../table.ts'
@@ -187,6 +187,8 @@ export function setExpiry(
   until: number,
   progress: Progress,
 ): boolean {
+  if (until === 0 || until > txn.wall) needLooseTtl(txn, key)
+  else if (hasFixedTtl(txn, key, txn.wall)) return removeKey(txn, key)
   if (txn.format === 1) return format1.setExpiry(txn, key, until, progress)
   const deadline = until === 0 ? NEVER : until
   if (progress.hasRecords !== true) {
@@ -205,6 +207,12 @@ export function setExpiry(
   if (progress.isDelete === true) removeKey(txn, key)
   else convertTimed(txn, key, deadline, progress)
   return true
+}
+
+/** For a write that changes the TTL of a key, or keeps it for another value (E18). */
+export function needLooseTtl(txn: WriteTransaction, key: string): void {
+  if (!hasFixedTtl(txn, key, txn.wall)) return
+  throw new RefusedWrite('FIXED_TTL', 'the key has a fixed TTL: it can only be replaced or deleted')
 }
 
 export function writeRecord(txn: WriteTransaction, key: string, lifetime: Lifetime): void {

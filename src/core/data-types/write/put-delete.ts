@@ -19,6 +19,7 @@ import * as format1 from '../format1/writing.ts'
 import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
 import { PART_TAGS } from '../table.ts'
 import { replaceString, setString } from '../types/string.ts'
+import type { Until } from '../types/string.ts'
 import { clearCell, removeKey } from './key-writes.ts'
 import type { Progress } from './key-writes.ts'
 import { RefusedWrite } from './transaction.ts'
@@ -33,6 +34,8 @@ export interface LocalMutation {
   value?: Uint8Array
   /** Wall-clock milliseconds; 0 for none. */
   expiry?: number
+  /** `expiry` is a fixed TTL. */
+  isFixed?: boolean
   /** The items that the writer had seen, if they are not those that are held now. */
   observed?: readonly Dot[] | undefined
   /** For a key that is restored unchanged: `limits.siblings` does not apply. */
@@ -45,16 +48,20 @@ export function putOrDelete(
   mutation: LocalMutation,
   progress: Progress,
 ): void {
-  const { op, key, value = NO_BYTES, expiry = 0, observed } = mutation
+  const { op, key, value = NO_BYTES, observed } = mutation
   if (observed !== undefined) writeObserved(txn, mutation, observed, progress)
   else if (txn.siblings(key).some(isOfLaterVersion) && isOnlyString(txn, key)) {
     const known = txn.siblings(key).filter((item) => !isOfLaterVersion(item))
     writeObserved(txn, { ...mutation, anySiblings: true }, known, progress)
-  } else if (op === 'put') setString(txn, key, value, expiry, progress)
+  } else if (op === 'put') setString(txn, key, value, untilOf(mutation), progress)
   else {
     progress.foundNothing ??= txn.format > 1 && kindOf(txn, key, txn.wall) === undefined
     removeKey(txn, key)
   }
+}
+
+function untilOf({ expiry = 0, isFixed = false }: LocalMutation): Until {
+  return isFixed && expiry !== 0 ? { fixed: expiry } : expiry
 }
 
 /** No release writes this field of an envelope. A later one may, for a part of a key: that stays unless a token names it. */
@@ -69,7 +76,7 @@ function writeObserved(
   observed: readonly Dot[],
   progress: Progress,
 ): void {
-  const { op, key, value = NO_BYTES, expiry = 0, anySiblings = false } = mutation
+  const { op, key, value = NO_BYTES, anySiblings = false } = mutation
   checkToken(txn, key, observed)
   const held = txn.format === 1 ? format1.itemsOf(txn, key) : txn.siblings(key)
   const gone = held.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
@@ -87,7 +94,7 @@ function writeObserved(
     const message = `the key would have more than ${txn.siblingsMax} concurrent values: read them all, and write the right one without a version token, which replaces all`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
   }
-  progress.written = replaceString(txn, key, value, expiry, gone)
+  progress.written = replaceString(txn, key, value, untilOf(mutation), gone)
 }
 
 function checkToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {

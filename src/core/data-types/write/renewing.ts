@@ -39,7 +39,14 @@ export function renew(
   const copies = held.length === 1 ? held : copiesOf(txn, item, held)
   // The latest of them, because they are in this order.
   const [after = item] = copies
-  const cell = { kind: item.kind, value: item.value(), expiry, counts, after }
+  const cell = {
+    kind: item.kind,
+    value: item.value(),
+    expiry,
+    isFixed: item.isFixed,
+    counts,
+    after,
+  }
   txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
 }
 

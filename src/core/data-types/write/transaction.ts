@@ -29,6 +29,7 @@ import { valueTooLarge } from '../../map/refusal.ts'
 import type { Refusal, WriteLimits } from '../../map/refusal.ts'
 import { CellNames, cellPrefix, isCell, isRecordName, parseCell } from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
+import { nameInDatabase } from '../cells/databases.ts'
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 import type { Emptiness, MapView } from '../cells/map-view.ts'
@@ -96,6 +97,8 @@ export interface TransactionHost {
   latest: number
   hash: Hash
   limits: WriteLimits
+  /** `expiry.fixedPrefixes`, as binary strings. */
+  fixedPrefixes?: readonly string[]
   /** Whether it is one of several commands that are written together or not at all. */
   isWhole: boolean
 }
@@ -104,6 +107,8 @@ export interface NewCell {
   kind?: number
   value?: Uint8Array
   expiry?: number
+  /** `expiry` is a fixed TTL. */
+  isFixed?: boolean
   /** Absent for an item of format 1. */
   lifetime?: Lifetime
   counts?: Counts
@@ -242,6 +247,11 @@ export class WriteTransaction implements MapView {
   /** How many concurrent values a write may leave. */
   get siblingsMax(): number {
     return this.#host.limits.siblings
+  }
+
+  /** Whether the settings make every TTL of a put of this key a fixed one. */
+  wantsFixedTtl(key: string): boolean {
+    return this.#host.fixedPrefixes?.some((one) => nameInDatabase(key).startsWith(one)) === true
   }
 
   /** Counter of the next mutation. */
@@ -384,12 +394,30 @@ export class WriteTransaction implements MapView {
   }
 
   #make(name: string, gone: readonly Item[], cell: NewCell): Item {
-    const { kind = KIND_REGISTER, value = NO_BYTES, expiry = 0, lifetime, counts, after } = cell
+    const {
+      kind = KIND_REGISTER,
+      value = NO_BYTES,
+      expiry = 0,
+      isFixed,
+      lifetime,
+      counts,
+      after,
+    } = cell
     const { hash, wall } = this.#host
     this.checkValue(value)
     const counter = ++this.#head
     const { ms, tick } = after === undefined ? nextStamp(wall, gone) : nextStamp(0, [after])
-    const fields = { actor: this.actor, counter, ms, tick, key: name, value, expiry, lifetime }
+    const fields = {
+      actor: this.actor,
+      counter,
+      ms,
+      tick,
+      key: name,
+      value,
+      expiry,
+      lifetime,
+      isFixed,
+    }
     if (counts === undefined || counts.plus.size + counts.minus.size === 0) {
       return makeItem(kind, fields, hash)
     }

@@ -288,7 +288,7 @@ export class Collector {
 
   /** Writes that wait get no round, or have waited long enough for one. */
   #relieve(): void {
-    if (this.#relief.isWaiting) this.#relief.finish(this.#reach(), 0)
+    if (this.#relief.isWaiting) this.#relief.finish(this.#reach())
   }
 
   #reach(): Reach {
@@ -454,8 +454,7 @@ export class Collector {
     this.#hurryAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
-    // What a round of all members has left, the next one frees.
     if (this.#relief.isWaiting || peers.size > 0)
-      this.#relief.finish(isEveryone ? 'none' : this.#reach(), deleted)
+      this.#relief.finish(this.#reach(), { deleted, isEveryone })
   }
 }

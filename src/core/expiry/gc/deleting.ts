@@ -50,6 +50,20 @@ export function deleting(generations: readonly Generation[], version: number): C
   }
 }
 
+/** Deletes those of the items that are still held. Returns how many. */
+export function deletingItems(items: readonly Item[]): Command<number> {
+  let at = 0
+  let count = 0
+  return (txn) => {
+    for (; at < items.length; at++) {
+      if (txn.isFull) throw new Unfinished()
+      const item = items[at]!
+      if (txn.siblings(item.key).includes(item)) count += remove(txn, item.key, [item])
+    }
+    return count
+  }
+}
+
 /** One dot for each item: a member that was away may then apply as many removals as it has missed (E10). */
 function remove(txn: WriteTransaction, name: string, items: readonly Item[]): number {
   for (const item of items) txn.mutate(name, [item])

@@ -4,6 +4,9 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { peerOf } from '../../data-types/counter/shards.ts'
+import type { Item } from '../../map/item.ts'
+import { sizeOf } from '../../map/item.ts'
+import { boundAt } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
 import { creatorOf } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
@@ -25,4 +28,22 @@ export function generationsToEvict(
   let count = 0
   for (let left = bytes; left > 0 && count < garbage.length; count++) left -= garbage[count]!.bytes
   return garbage.slice(0, count)
+}
+
+/** The same for strings whose fixed TTL is over. Nobody can have extended them, so the oldest go first (E18). */
+export function fixedToEvict(
+  replica: Replica,
+  wall: number,
+  bytes: number,
+  creator: string | undefined,
+): Item[] {
+  const items: Item[] = []
+  let left = bytes
+  for (const item of replica.hasFixed ? replica.fromBound(boundAt(1, 0)) : []) {
+    if (left <= 0 || item.expiry > wall) break
+    if (!item.isFixed || (creator !== undefined && peerOf(item.actor) !== creator)) continue
+    items.push(item)
+    left -= sizeOf(item)
+  }
+  return items
 }

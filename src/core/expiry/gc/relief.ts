@@ -6,11 +6,13 @@
 import { toBinary } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'
 import type { Command } from '../../data-types/write/transaction.ts'
+import { boundAt } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
+import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
-import { deleting } from './deleting.ts'
-import { generationsToEvict } from './eviction.ts'
+import { deleting, deletingItems } from './deleting.ts'
+import { fixedToEvict, generationsToEvict } from './eviction.ts'
 import type { Mark } from './mark.ts'
 import { RELIEF_SHARE } from './verdict.ts'
 
@@ -24,6 +26,7 @@ const NAMED_MAX = 20
 export interface ReliefHost {
   options: EngineOptions
   replica: Replica
+  clock: ClockMonitor
   now(): Now
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
@@ -63,32 +66,77 @@ export class Relief {
   holds(bytes: number): boolean {
     const { replica } = this.#host
     const { mono, wall } = this.#host.now()
-    if (replica.bytes + bytes <= replica.memory.capacity || mono < this.#futileUntil) return false
-    if (replica.generations.garbage(wall).items === 0) return false
+    if (!this.#lacksRoom(bytes) || mono < this.#futileUntil) return false
+    const hasFixed =
+      replica.hasFixed && replica.rank(boundAt(1, wall + 1)) > replica.rank(boundAt(1, 0))
+    if (!hasFixed && replica.generations.garbage(wall).items === 0) return false
     this.#waitsUntil ??= mono + WRITES_WAIT_MS
     return true
   }
 
-  /** The wait for a round is over. Evicts if that is still needed, and lets the writes go on. `freed`: items, by that round. */
-  finish(reach: Reach, freed: number): void {
+  /** The wait for a round is over. Evicts if that is still needed, and lets the writes go on. */
+  finish(reach: Reach, round = { deleted: 0, isEveryone: false }): void {
     if (this.#isEvicting) return
-    const { replica } = this.#host
-    const { capacity, leavesOut } = replica.memory
-    const wanted = replica.bytes + this.#host.queuedBytes()
-    const isStarved = this.isWaiting ? wanted > capacity : leavesOut
-    if (!isStarved) return this.#release(false)
+    if (!this.#isStarved()) return this.#release(false)
     this.#isEvicting = true
-    this.#evictGenerations(reach, wanted - (1 - RELIEF_SHARE) * capacity, (count) => {
+    const stages = [this.#evictFixed.bind(this)]
+    // What a round of all members has left, the next one frees.
+    if (!round.isEveryone) stages.push(this.#evictGenerations.bind(this))
+    const next = (count: number): void => {
+      const stage = this.#isStarved() ? stages.shift() : undefined
+      if (stage !== undefined) return stage(reach, (more) => next(count + more))
       this.#isEvicting = false
-      this.#release(freed + count === 0)
+      this.#release(count === 0)
+    }
+    next(round.deleted)
+  }
+
+  /** Whether the writes that wait would be refused; without any, whether values of peers are skipped. */
+  #isStarved(): boolean {
+    if (this.isWaiting) return this.#lacksRoom(this.#host.queuedBytes())
+    return this.#host.replica.memory.leavesOut && this.#excess() > 0
+  }
+
+  /** A request of many small parts takes more memory than its size says. The latest refusal shows how much. */
+  #lacksRoom(requestBytes: number): boolean {
+    const { bytes, memory } = this.#host.replica
+    const reserve = Math.min(memory.refusedBytes, (RELIEF_SHARE / 2) * memory.capacity)
+    return bytes + Math.max(requestBytes, reserve) > memory.capacity
+  }
+
+  /** Bytes to free. */
+  #excess(): number {
+    const { bytes, memory } = this.#host.replica
+    return bytes + this.#host.queuedBytes() - (1 - RELIEF_SHARE) * memory.capacity
+  }
+
+  #creatorFor(reach: Reach): string | undefined {
+    return reach === 'own' ? toBinary(this.#host.options.peerHash) : undefined
+  }
+
+  /** By a clock that is trusted, these are only deleted a little early. */
+  #evictFixed(reach: Reach, done: (count: number) => void): void {
+    const now = this.#host.now()
+    const { doubt } = this.#host.clock.state(now)
+    if (doubt && reach === 'none') return done(0)
+    const creator = doubt ? this.#creatorFor(reach) : undefined
+    const items = fixedToEvict(this.#host.replica, now.wall, this.#excess(), creator)
+    if (items.length === 0) return done(0)
+    this.#host.write(deletingItems(items), (count = 0) => {
+      if (doubt && count > 0) this.#report(count, [])
+      done(count)
     })
   }
 
-  #evictGenerations(reach: Reach, bytes: number, done: (count: number) => void): void {
-    const { replica, options } = this.#host
+  #evictGenerations(reach: Reach, done: (count: number) => void): void {
+    const { replica } = this.#host
     if (reach === 'none') return done(0)
-    const creator = reach === 'own' ? toBinary(options.peerHash) : undefined
-    const evicted = generationsToEvict(replica, this.#host.now().wall, bytes, creator)
+    const evicted = generationsToEvict(
+      replica,
+      this.#host.now().wall,
+      this.#excess(),
+      this.#creatorFor(reach),
+    )
     if (evicted.length === 0) return done(0)
     const keys = evicted.filter(({ values }) => values > 0).length
     const absent = replica.memory.waitsFor()
