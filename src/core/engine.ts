@@ -15,7 +15,7 @@
  */
 import { Change } from './map/change.ts'
 import type { CoreEffect, CoreEvent } from './events.ts'
-import { keepingRecords } from './expiry/gc/deleting.ts'
+import { keeping } from './expiry/gc/deleting.ts'
 import { EngineHost } from './host.ts'
 import { renewing } from './data-types/write/renewing.ts'
 import type { Meta } from './map/records/record-layout.ts'
@@ -190,8 +190,8 @@ export class Engine extends EngineView {
     const sync = this.#host.commits.begin(change, () => {
       holdBack.release(change)
       // Only peers remove a record before its values.
-      const keeping = format.isProvisional ? undefined : keepingRecords(change)
-      return keeping && writes.workOf(keeping)
+      const kept = format.isProvisional ? undefined : keeping(change)
+      return kept && writes.workOf(kept)
     })
     if (change.empty) return this.#finish(true)
     this.#commitBeganAt = now.mono

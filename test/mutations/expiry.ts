@@ -439,4 +439,27 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     find: `txn.isCollecting = true;`,
     replace: `;`,
   },
+  {
+    name: 'K18',
+    what: 'a daemon deletes the tombstones of others early',
+    world,
+    file: 'data-types/counter/forgetting.js',
+    find: `whose === 'own' &&`,
+    replace: `false &&`,
+  },
+  {
+    name: 'K18 repeat',
+    what: 'a part does not repeat the tombstone that goes',
+    world,
+    file: 'data-types/counter/forgetting.js',
+    find: `if (item.kind !== KIND_PART || isTombstone(item))`,
+    replace: `if (true)`,
+    also: [
+      {
+        file: 'data-types/counter/forgetting.js',
+        find: `if (lost.length === 0)`,
+        replace: `if (true)`,
+      },
+    ],
+  },
 ]

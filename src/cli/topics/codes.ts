@@ -149,6 +149,8 @@ const LOGGED: Record<string, string> = {
     'A large deletion was held back for the time of the setting repair.removalHold. Nobody refused it, so the keys are deleted now.',
   REMOVALS_HELD:
     'A peer says that very many keys were deleted, and nothing proves it. The keys are kept until you decide: "hearsay removals".',
+  RESETS_FORGOTTEN:
+    'Tombstones of deleted counters took much memory, so the oldest were deleted before their seven days were over. Restoring an earlier backup can undo those resets; with whose=all, so can a member that is away. Give the daemon more memory, or let such counters expire instead of deleting them.',
   STORE_MISSING:
     'The data directory was in use before, but its store is missing. The daemon starts with an empty store, and copies the map from its peers.',
   EXPIRED_EVICTED:

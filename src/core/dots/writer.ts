@@ -11,19 +11,27 @@ export interface Writer {
   head: number
   /** Counter of its latest increment of a cell (K7). */
   counted?: Map<string, number>
+  /** Of those names. */
+  countedBytes?: number
 }
 
 /** For how many cells a run remembers its latest increment. If it forgets one, this only costs a shard. */
 const COUNTED_MAX = 65_536
+const COUNTED_BYTES_MAX = 2 * 1024 * 1024
+/** What is left of them when some are forgotten. */
+const KEPT_SHARE = 15 / 16
 
 export function rememberCount(writer: Writer, name: string, counter: number): void {
   const counted = (writer.counted ??= new Map())
-  counted.delete(name)
+  let bytes = (writer.countedBytes ?? 0) + (counted.delete(name) ? 0 : name.length)
   counted.set(name, counter)
-  if (counted.size <= COUNTED_MAX) return
-  // Many at once: a Map searches past all its deleted entries to find the oldest.
-  for (const oldest of counted.keys()) {
-    if (counted.size <= COUNTED_MAX - COUNTED_MAX / 16) return
-    counted.delete(oldest)
+  if (counted.size > COUNTED_MAX || bytes > COUNTED_BYTES_MAX) {
+    // Many at once: a Map searches past all its deleted entries to find the oldest.
+    for (const oldest of counted.keys()) {
+      if (counted.size <= KEPT_SHARE * COUNTED_MAX && bytes <= KEPT_SHARE * COUNTED_BYTES_MAX) break
+      counted.delete(oldest)
+      bytes -= oldest.length
+    }
   }
+  writer.countedBytes = bytes
 }

@@ -43,6 +43,11 @@ export const COUNTERS: readonly CounterEntry[] = [
     from: 'counters.expiredEvicted',
   },
   {
+    name: 'hearsay_resets_forgotten_total',
+    help: 'Tombstones of counters that this daemon has deleted early, because its memory was short.',
+    from: 'counters.resetsForgotten',
+  },
+  {
     name: 'hearsay_items_left_out_total',
     help: 'Values of peers that were not taken because the memory is full; anti-entropy fetches them when there is room.',
     from: 'counters.itemsLeftOut',

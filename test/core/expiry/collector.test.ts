@@ -253,7 +253,7 @@ describe('garbage collection', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
-    for (const { live } of [a, b]) live.replica.memory.set({ writes: 0, peers: 0 })
+    b.live.replica.memory.set({ writes: 0, peers: 0 })
     world.do(a, 'DEL n')
     assert.deepEqual([world.refusals(), world.shows(b, 'n')], [[], ''])
     assert.deepEqual(b.live.replica.tombstones, { items: 1, bytes: b.live.replica.bytes })

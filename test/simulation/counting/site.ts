@@ -8,6 +8,7 @@ import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
 import { isOver, keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
 import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { compactCell } from '../../../src/core/data-types/compaction/compaction.ts'
+import { forgettingResets, keepingResets } from '../../../src/core/data-types/counter/forgetting.ts'
 import { sweep } from '../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotText } from '../../../src/core/map/item.ts'
@@ -95,8 +96,11 @@ export class Site {
   }
 
   /** One commit: first durable, then sent (R6), all in one message. */
-  write<T>(run: (txn: WriteTransaction) => T, isWhole = true): T {
-    const change = new Change(this.replica, this.wall)
+  write<T>(
+    run: (txn: WriteTransaction) => T,
+    isWhole = true,
+    change = new Change(this.replica, this.wall),
+  ): T {
     const txn = new WriteTransaction({
       change,
       writer: this.writer,
@@ -128,7 +132,14 @@ export class Site {
   change(run: (change: Change) => void): void {
     const change = new Change(this.replica, this.wall)
     run(change)
-    change.apply()
+    const kept = keepingResets(change)
+    if (kept === undefined) change.apply()
+    else this.write(kept, true, change)
+  }
+
+  /** As when its memory is short. */
+  forgetResets(): void {
+    this.write(forgettingResets(Infinity, 'own'))
   }
 
   /** Also what the other one has removed: a dot may be covered here before its removal is applied. */

@@ -31,6 +31,8 @@ export class World implements Surroundings {
   readonly #loss: number
   readonly #hasCopies: boolean
   readonly #hasBadClocks: boolean
+  /** Its daemons are short of memory. */
+  readonly #isShort: boolean
   #runs = 0
   #net: { to: Site; deltas: Delta[] }[] = []
   #pulls: { a: Site; b: Site; steps: Generator<void> }[] = []
@@ -47,6 +49,8 @@ export class World implements Surroundings {
     const resetRate = random.float() * 0.3
     this.#hasCopies = random.chance(0.5)
     this.#hasBadClocks = random.chance(0.3)
+    // An older disk can undo a reset whose tombstone was deleted early (K18).
+    this.#isShort = format === 2 && !this.#hasCopies && seed % 2 === 0
     const say = this.#say.bind(this)
     this.#clients = new Clients({ random, account: this.#account, resetRate, say })
     this.#sites = Array.from({ length: count }, (_, slot) => new Site(slot, this))
@@ -79,6 +83,7 @@ export class World implements Surroundings {
       for (let i = 0; i < steps; i++) {
         this.#step()
         if (i % 10 === 0) this.#checkRanks()
+        if (this.#isShort && i % 7 === 0) this.#random.pick(this.#sites).forgetResets()
       }
       this.#heal()
       this.#check(`epoch ${epoch}`)

@@ -90,6 +90,8 @@ export class HistoryRun {
   /** Nodes that have had such a limit. What they began under it may end later. */
   readonly #isShort = new Set<SimNode>()
   readonly #confirmed = new Map<SimNode, number>()
+  /** A full node has deleted the tombstones of others, and has logged RESETS_FORGOTTEN. */
+  #hasLostResets = false
   #hasSwitched = false
   #hadWrongClock = false
   #commands = 0
@@ -199,6 +201,7 @@ export class HistoryRun {
     for (const effect of effects) {
       if (effect.type === 'log' && effect.fields['code'] === 'EXTENSION_LOST')
         this.#alarm(node, effect.fields['keys'] as string[])
+      if (effect.type === 'log' && effect.fields['whose'] === 'all') this.#hasLostResets = true
       if (effect.type !== 'commanded') continue
       const { outcome } = effect
       if (!outcome.ok && outcome.refusal.code === 'MEMORY_FULL' && this.#isShort.has(node)) {
@@ -273,6 +276,7 @@ export class HistoryRun {
     const hold = this.#isShort.size > 0 ? 0 : this.#history.hold
     for (const { oracle } of this.#keys.values()) {
       oracle.isExcused ||= this.#hadWrongClock
+      oracle.mayUndoResets = this.#hasLostResets
       oracle.allowCollection(readers, hold, this.#judgedAt, fleet.time)
     }
     this.#judgedAt = fleet.time
@@ -380,7 +384,9 @@ export class HistoryRun {
     this.#rooms.set(node, bytes)
     if (bytes > 0) this.#isShort.add(node)
     const writes = bytes || Infinity
-    if (node.isOn) node.live.replica.memory.set({ writes, peers: 2 * writes })
+    if (!node.isOn) return
+    node.live.replica.memory.set({ writes, peers: 2 * writes })
+    this.fleet.dispatch(node, { type: 'tick' })
   }
 
   #checkFreed(node: SimNode): void {

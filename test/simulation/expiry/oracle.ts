@@ -91,6 +91,8 @@ export class KeyOracle {
   isExcused = false
   /** Whether values may have been collected without some member. */
   mayBeForced = false
+  /** Whether increments that a reset has removed may return. */
+  mayUndoResets = false
   readonly #key: string
   readonly #writes: Write[] = []
   readonly #ttls: Ttl[] = []
@@ -250,7 +252,8 @@ export class KeyOracle {
       )
       let ban: Verdict['ban']
       if (!mayKnow(known, write.stamp)) ban = ['invented', 'which cannot have arrived']
-      else if (remover !== undefined) ban = ['returned', `which ${remover.label} removed`]
+      else if (remover !== undefined && !(write.isIncrement && this.mayUndoResets))
+        ban = ['returned', `which ${remover.label} removed`]
       else if (latest <= wall) ban = ['outlived', `which expired at ${timeText(latest)}`]
       const isKept = surelyKnows(known, write.stamp) && write.mayBeRemovedBy.length === 0
       const mustBeLive = isKept && !write.mayBeCollected && earliest > wall

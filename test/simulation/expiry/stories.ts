@@ -280,6 +280,18 @@ export const STORIES: readonly Story[] = [
     steps: '0: INCRBY k 1 | pass 100 | memory 1 | 0: DEL k | pass 100 | expect k nil',
   },
   {
+    name: 'a daemon repeats a reset in its part before it deletes the tombstone',
+    nodes: 2,
+    steps:
+      '0: INCRBY k 1 | pass 500 | split 0 | 1: DEL k | 0: INCRBY k 4 | pass 100 | heal | expect k 4 | room 0 2000 | pass 1000 | expect k 4',
+  },
+  {
+    name: 'a daemon keeps the tombstone of an absent one that still counts',
+    nodes: 2,
+    steps:
+      '0: INCRBY k 1 | pass 500 | 1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 2000 | pass 1000 | heal | expect k 16',
+  },
+  {
     name: 'DBSIZE follows when a plain string goes, and its expired sibling stays',
     seed: 592,
     nodes: 5,

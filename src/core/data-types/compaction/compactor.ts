@@ -30,6 +30,7 @@ const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
 /** For each one that is forgotten, its counter keeps one shard longer. */
 const UNDATED_MAX = 65_536
+const UNDATED_BYTES_MAX = 2 * 1024 * 1024
 
 interface CompactorHost {
   replica: Replica
@@ -60,6 +61,7 @@ export class Compactor {
   readonly #swept = new Set<string>()
   /** Counters in which this daemon has counted before its clock was trusted; undefined once it is. */
   #undated: Set<string> | undefined = new Set()
+  #undatedBytes = 0
   #dateAt: number
 
   constructor(host: CompactorHost, { mono }: Now) {
@@ -155,7 +157,11 @@ export class Compactor {
   }
 
   #addUndated(name: string): void {
-    if (this.#undated !== undefined && this.#undated.size < UNDATED_MAX) this.#undated.add(name)
+    const undated = this.#undated
+    if (undated === undefined || undated.has(name)) return
+    if (undated.size >= UNDATED_MAX || this.#undatedBytes >= UNDATED_BYTES_MAX) return
+    undated.add(name)
+    this.#undatedBytes += name.length
   }
 
   /** What was counted in doubt gets a time as soon as the clock is trusted. */

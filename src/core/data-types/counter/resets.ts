@@ -2,18 +2,18 @@
  * The tombstones that a put or a delete leaves of a counter (K1, E5).
  *
  * The tombstone of what was visible belongs to no generation. It must outlive the new value, and a counter that is reset every
- * second keeps one tombstone, not one for each generation. The tombstone of what has expired matters only if that generation returns, so it
+ * second keeps one tombstone for each daemon that counted (K18), not one for each generation. The tombstone of what has expired matters only if that generation returns, so it
  * belongs to that generation and is collected with it.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
-import { tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
+import { tombstoneExpiry, isCurrent, isPartOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, unexpired } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
-import { NO_SHARDS, together } from './shards.ts'
+import { NO_SHARDS, only, peersOf, together } from './shards.ts'
 import type { Shard, Shards } from './shards.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 
@@ -40,24 +40,44 @@ export function leaveTombstones(
     if (isUnexpired(item)) shown.push(item)
     else if (item.generation !== undefined) hidden.set(id, [...(hidden.get(id) ?? []), item])
   }
-  writeTombstone(txn, name, shown)
+  writeTombstones(txn, name, shown)
   for (const [generation, some] of hidden) {
-    writeTombstone(txn, name, some, { generation, deadline: deadlineOfItem(txn, key, some[0]!) })
+    if (some.every(isTombstone)) continue
+    const lifetime = { generation, deadline: deadlineOfItem(txn, key, some[0]!) }
+    writeTombstone(txn, name, some, together(some.map(countsOf)).plus, lifetime)
   }
   const left = txn.siblings(name)
   return items.filter((item) => left.includes(item) && !isTombstone(item))
 }
 
+/** One for each daemon whose counts are reset, so that each can delete its own early (K18). */
+function writeTombstones(txn: WriteTransaction, name: string, items: readonly Item[]): void {
+  const { plus } = together(items.map(countsOf))
+  const peers = peersOf(together(items.filter((item) => !isTombstone(item)).map(countsOf)))
+  let left = items
+  for (const peer of peers) {
+    const own = left.filter((item) => isPartOf(item, peer))
+    // A reset counts as one change towards the limit of a transaction.
+    if (left !== items) txn.allowOneMore()
+    left = left.filter((item) => !own.includes(item))
+    writeTombstone(txn, name, own, only(plus, peer), undefined, items)
+  }
+}
+
+/** In the place of the parts among `items`. It outlasts `dated`. */
 function writeTombstone(
   txn: WriteTransaction,
   name: string,
   items: readonly Item[],
-  lifetime?: Lifetime,
+  seen: Shards,
+  lifetime: Lifetime | undefined,
+  dated = items,
 ): void {
-  if (items.every(isTombstone)) return
-  const minus = latestShards(together(items.map(countsOf)).plus)
   const parts = items.filter(({ kind }) => kind === KIND_PART)
-  const tombstone = { counts: { plus: NO_SHARDS, minus }, expiry: tombstoneExpiry(txn, items) }
+  const tombstone = {
+    counts: { plus: NO_SHARDS, minus: latestShards(seen) },
+    expiry: tombstoneExpiry(txn, dated),
+  }
   txn.mutate(name, parts, { kind: KIND_PART, ...tombstone, ...(lifetime && { lifetime }) })
 }
 

@@ -14,7 +14,6 @@ import type { Change } from '../../map/change.ts'
 import type { RoundHistory } from '../../map/records/record-layout.ts'
 import { boundAt } from '../../map/replica.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { ClockMonitor } from '../../self/clock.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import { Confirmations, covers } from './confirmations.ts'
@@ -43,10 +42,8 @@ const NO_ROUND = '\0'.repeat(ROUND_ID_BYTES)
 
 export interface CollectorHost
   extends ReliefHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
-  clock: ClockMonitor
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
-  isComplete(): boolean
   /** Asks for a commit, which stores the history. */
   store(): void
 }
@@ -231,6 +228,7 @@ export class Collector {
     if (clock.jumps !== this.#steady.jumps)
       this.#steady = { jumps: clock.jumps, last: this.#host.lastDot() }
     this.#followMembers()
+    this.#relief.tombstones.advance()
     if (mono >= this.#relief.deadline()) this.#relieve()
     if (this.#isRunning) return
     const interval = options.settings.expiry.purgeInterval

@@ -5,6 +5,7 @@
  */
 import { cellsAfter } from '../../data-types/cells/cell-items.ts'
 import { isRecordName, parseCell } from '../../data-types/cells/cells.ts'
+import { keepingResets } from '../../data-types/counter/forgetting.ts'
 import { Unfinished } from '../../data-types/write/transaction.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
 import { followsGeneration, generationOf, latestDeadline } from '../generation.ts'
@@ -70,12 +71,23 @@ function remove(txn: WriteTransaction, name: string, items: readonly Item[]): nu
   return items.length
 }
 
+/** What a commit must write again, because it removes that too early. Undefined if there is nothing. */
+export function keeping(change: Change): Command<void> | undefined {
+  if (!change.hasKinds) return undefined
+  const commands = [keepingRecords(change), keepingResets(change)].filter(
+    (one) => one !== undefined,
+  )
+  if (commands.length === 0) return undefined
+  return (txn) => {
+    for (const command of commands) command(txn)
+  }
+}
+
 /**
  * Repair can remove the last record of a generation before its values. They would be back, with the TTL that their writers
  * knew. So the record is written again in the same commit (E9). Undefined if the change has removed no last record.
  */
-export function keepingRecords(change: Change): Command<void> | undefined {
-  if (!change.hasKinds) return undefined
+function keepingRecords(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
   for (const item of change.removed) {
     const { key: name } = item

@@ -4,16 +4,14 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import type { CoreEffect } from '../../events.ts'
-import type { Command } from '../../data-types/write/transaction.ts'
 import { boundAt } from '../../map/replica.ts'
-import type { Replica } from '../../map/replica.ts'
-import type { Now } from '../../now.ts'
 import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
 import { deleting, deletingItems } from './deleting.ts'
 import { fixedToEvict, generationsToEvict } from './eviction.ts'
 import type { Mark } from './mark.ts'
+import { TombstoneLimit } from './tombstone-limit.ts'
+import type { TombstoneLimitHost } from './tombstone-limit.ts'
 import { RELIEF_SHARE } from './verdict.ts'
 
 /** How long writes wait for a round. */
@@ -23,15 +21,9 @@ const FUTILE_MS_MIN = 2_000
 /** Members that one line of the log names. */
 const NAMED_MAX = 20
 
-export interface ReliefHost {
+export interface ReliefHost extends TombstoneLimitHost {
   options: EngineOptions
-  replica: Replica
   clock: ClockMonitor
-  now(): Now
-  emit(effect: CoreEffect): void
-  count(name: string, by: number): void
-  /** `done` gets undefined if the command was refused. */
-  write(command: Command<number>, done: (count: number | undefined) => void): void
   /** Writes that waited for memory may resume. */
   release(): void
   /** Of the local writes that wait. */
@@ -44,6 +36,7 @@ export type Reach = 'none' | 'own' | 'all'
 export class Relief {
   readonly #host: ReliefHost
   readonly #mark: Mark
+  readonly tombstones: TombstoneLimit
   /** Monotonic times: until when the writes wait, if any do; and before which none is made to wait. */
   #waitsUntil: number | undefined
   #futileUntil = -Infinity
@@ -52,6 +45,7 @@ export class Relief {
   constructor(host: ReliefHost, mark: Mark) {
     this.#host = host
     this.#mark = mark
+    this.tombstones = new TombstoneLimit(host)
   }
 
   get isWaiting(): boolean {
@@ -69,7 +63,8 @@ export class Relief {
     if (!this.#lacksRoom(bytes) || mono < this.#futileUntil) return false
     const hasFixed =
       replica.hasFixed && replica.rank(boundAt(1, wall + 1)) > replica.rank(boundAt(1, 0))
-    if (!hasFixed && replica.generations.garbage(wall).items === 0) return false
+    if (!hasFixed && replica.tombstones.items + replica.generations.garbage(wall).items === 0)
+      return false
     this.#waitsUntil ??= mono + WRITES_WAIT_MS
     return true
   }
@@ -82,6 +77,10 @@ export class Relief {
     const stages = [this.#evictFixed.bind(this)]
     // What a round of all members has left, the next one frees.
     if (!round.isEveryone) stages.push(this.#evictGenerations.bind(this))
+    stages.push(
+      (_, done) => this.tombstones.forget(this.#excess(), 'own', done),
+      this.#evictResets.bind(this),
+    )
     const next = (count: number): void => {
       const stage = this.#isStarved() ? stages.shift() : undefined
       if (stage !== undefined) return stage(reach, (more) => next(count + more))
@@ -145,6 +144,13 @@ export class Relief {
       if (keys > 0 && count > 0) this.#report(keys, absent)
       done(count)
     })
+  }
+
+  /** The last resort, and only if it helps (K18). */
+  #evictResets(_reach: Reach, done: (count: number) => void): void {
+    const { tombstones, memory } = this.#host.replica
+    if (!this.isWaiting || tombstones.bytes < RELIEF_SHARE * memory.capacity) return done(0)
+    this.tombstones.forget(this.#excess(), 'all', done)
   }
 
   #report(count: number, absent: readonly string[]): void {

@@ -1,0 +1,78 @@
+/**
+ * When tombstones of resets are deleted before their seven days are over (K18).
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { forgettingResets } from '../../data-types/counter/forgetting.ts'
+import type { Command } from '../../data-types/write/transaction.ts'
+import type { CoreEffect } from '../../events.ts'
+import type { Replica } from '../../map/replica.ts'
+import type { Now } from '../../now.ts'
+
+/** Shares of the room for the map: above which a daemon deletes its own tombstones, and how much at a time. */
+const TOMBSTONE_SHARE = 0.1
+const STEP_SHARE = 0.01
+/** Under a steady load of resets, the log says so only this often. */
+const LOG_EVERY_MS = 60 * 60_000
+
+export interface TombstoneLimitHost {
+  replica: Replica
+  now(): Now
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+  isComplete(): boolean
+  /** `done` gets undefined if the command was refused. */
+  write(command: Command<number>, done: (count: number | undefined) => void): void
+}
+
+export class TombstoneLimit {
+  readonly #host: TombstoneLimitHost
+  #isRunning = false
+  /** What the latest attempt could not delete. The next one waits for more. */
+  #leftBytes = 0
+  #loggedAt = { own: -Infinity, all: -Infinity }
+
+  constructor(host: TombstoneLimitHost) {
+    this.#host = host
+  }
+
+  /** After every event. */
+  advance(): void {
+    const { tombstones, memory } = this.#host.replica
+    const [limit, step] = [TOMBSTONE_SHARE * memory.capacity, STEP_SHARE * memory.capacity]
+    this.#leftBytes = Math.min(this.#leftBytes, tombstones.bytes)
+    if (this.#isRunning || tombstones.bytes <= Math.max(limit, this.#leftBytes + Math.max(0, step)))
+      return
+    this.#isRunning = true
+    this.forget(tombstones.bytes - limit + step, 'own', () => {
+      this.#isRunning = false
+      this.#leftBytes = tombstones.bytes
+    })
+  }
+
+  /** `done` gets how many were deleted. */
+  forget(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
+    const { replica } = this.#host
+    // A daemon that is still syncing may lack the parts that must repeat them.
+    if (replica.format === 1 || replica.tombstones.items === 0 || !this.#host.isComplete())
+      return done(0)
+    this.#host.write(forgettingResets(bytes, whose), (count = 0) => {
+      if (count > 0) this.#report(count, whose)
+      done(count)
+    })
+  }
+
+  #report(count: number, whose: 'own' | 'all'): void {
+    const { mono } = this.#host.now()
+    this.#host.count('resetsForgotten', count)
+    if (mono < this.#loggedAt[whose] + LOG_EVERY_MS) return
+    this.#loggedAt[whose] = mono
+    const risk = whose === 'own' ? 'an earlier backup' : 'an earlier backup or an absent member'
+    this.#host.emit({
+      type: 'log',
+      level: 'warn',
+      message: `memory is short, so tombstones of deleted counters were deleted early: ${risk} can bring their totals back`,
+      fields: { code: 'RESETS_FORGOTTEN', count, whose },
+    })
+  }
+}

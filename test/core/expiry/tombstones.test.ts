@@ -1,0 +1,66 @@
+/** Tombstones of resets on daemons that are short of memory (K18, K19). */
+import assert from 'node:assert/strict'
+import { isTombstone } from '../../../src/core/data-types/counter/item-counts.ts'
+import { World } from './world.ts'
+
+describe('tombstones of resets', () => {
+  it('stay below a tenth of the room, also of counters that several daemons have counted', () => {
+    const world = new World(3)
+    const [a, b, away] = world.nodes
+    for (const node of world.fleet.nodes) world.limit(node, 100_000)
+    world.do(a, 'INCRBY n0 5')
+    world.fleet.split([away])
+    for (let i = 0; i < 200; i++) {
+      world.do(b, `INCR n${i}`)
+      world.do(a, `INCR n${i}`, `DEL n${i}`)
+    }
+    assert.deepEqual(world.refusals(), [])
+    assert.ok(a.live.replica.tombstones.bytes < 12_000, `${a.live.replica.tombstones.bytes} bytes`)
+    assert.deepEqual(
+      [a.live.replica.siblings('n0').length, a.live.replica.siblings('n199').length],
+      [0, 2],
+    )
+    assert.deepEqual(
+      world.logged('RESETS_FORGOTTEN').map(({ whose }) => whose),
+      ['own', 'own'],
+    )
+    world.do(away, 'INCRBY n0 100')
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.equal(world.shows(a, 'n0'), '100')
+  })
+
+  it('are written again when they are removed from over a part that they cancel', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'INCR n')
+    world.fleet.split([a])
+    world.do(a, 'INCRBY n 10')
+    world.do(b, 'DEL n')
+    world.fleet.heal()
+    world.fleet.agree()
+    world.fleet.command(b, (txn) => txn.mutate('n', txn.siblings('n').filter(isTombstone)))
+    world.fleet.pass(1_000)
+    assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
+  })
+
+  it('of another daemon go only when a write would be refused', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    for (let i = 0; i < 50; i++) world.do(b, `INCR n${i}`, `DEL n${i}`)
+    world.fleet.crash(b)
+    world.limit(a, 1_000)
+    world.fleet.pass(60_000)
+    assert.equal(a.live.replica.tombstones.items, 50)
+    world.do(a, `SET k ${'v'.repeat(2_000)}`)
+    assert.deepEqual(world.refusals(), [])
+    assert.deepEqual(
+      world.logged('RESETS_FORGOTTEN').map(({ whose }) => whose),
+      ['all'],
+    )
+    assert.deepEqual(
+      [a.live.replica.siblings('n0').length, a.live.replica.siblings('n49').length],
+      [0, 1],
+    )
+  })
+})
