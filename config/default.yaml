@@ -160,11 +160,13 @@ repair:
   # A session without progress for this long is aborted; the changes that it has brought stay. Each piece of a large value counts
   # as progress, so a transfer may take any time.
   sessionTimeout: 30s
-  # How much data of a pull is sent to a peer before it confirms. Needs up to sessionsMax times as much memory. At most this much
-  # is sent in each round trip. So an RTT of 200ms limits a pull to 5 MiB/s with 1MiB, and to 10 MiB/s with 2MiB, which is all
-  # that a connection carries. More helps only if the disk of the receiving daemon is slow. From 64KiB to 16MiB.
+  # The most data of a pull that is sent to a peer before it confirms; a slow link gets less. Needs up to sessionsMax times as much
+  # memory. At most this much is sent in each round trip. So an RTT of 200ms limits a pull to 5 MiB/s with 1MiB, and to 10 MiB/s
+  # with 2MiB, which is all that a connection carries. More helps only if the disk of the receiving daemon is slow.
+  # From 64KiB to 16MiB.
   windowBytes: 1MiB
-  # How many peers this daemon answers at a time. The next one is told "busy", and tries again later. From 1 to 64.
+  # How many peers this daemon answers at a time, besides those on slow links. The next one is told "busy", and tries again
+  # later. From 1 to 64.
   sessionsMax: 4
   # Rate limit for all peers that pull from this daemon together, to keep the latency of clients low. From 64KiB to
   # 1024MiB. While programs read or write, it also sends at most 10,000 keys a second.

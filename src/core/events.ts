@@ -37,6 +37,8 @@ export type CoreEvent =
   | { type: 'linkDown'; peer: string; silentMs?: number }
   /** A part of a large message from or to the peer has arrived. */
   | { type: 'linkProgress'; peer: string }
+  /** Gossip for the peer was dropped because its link is behind. The link has room now. */
+  | { type: 'gossipSkipped'; peer: string }
   /** What is sent to the peer may not arrive, or arrives again. */
   | { type: 'linkSuspect'; peer: string; isSuspect: boolean }
   | { type: 'message'; peer: string; bytes: Uint8Array }

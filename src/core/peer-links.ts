@@ -31,6 +31,7 @@ import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
 import type { LinkBodies, LinkType } from './wire/link.ts'
 import { OrderKeeper } from './order/order-keeper.ts'
 import { toBinary } from './dots/bytes.ts'
+import { isSentToNeighbour } from './peers/parallel-pulls.ts'
 
 /** If a peer has not said hello by then, it never will. */
 const HELLO_TIMEOUT_MS = 15_000
@@ -175,6 +176,11 @@ export class PeerLinks {
     const peer = this.peers.get(id)
     peer?.restartTimeouts(this.#host.now().mono)
     peer?.session?.progress()
+  }
+
+  gossipSkipped(id: string): void {
+    const peer = this.peers.get(id)
+    if (peer !== undefined) this.#schedule.gossipSkipped(peer)
   }
 
   suspect(id: string, isSuspect: boolean): void {
@@ -374,6 +380,11 @@ export class PeerLinks {
       },
       recent: () => this.#host.recent.at(this.#host.now().mono),
       mayPull: () => this.pulls.mayBegin(this.#host.now().mono),
+      isMetered: this.#host.options.metered === true,
+      isSentToNeighbour: (transfer) => {
+        const peer = peerOf()
+        return peer !== undefined && isSentToNeighbour(peer, this.peers.values(), transfer)
+      },
       complete: () => this.#host.complete(),
       isCatchingUp: () => this.isCatchingUp(),
       keepsHearsay: () => this.keepsHearsay(),

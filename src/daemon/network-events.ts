@@ -31,6 +31,7 @@ export function networkEvents(host: NetworkEventsHost): TransportHandlers {
       driver.handle({ type: 'linkDown', peer, ...(silentMs === 0 ? {} : { silentMs }) }),
     message: (peer, bytes) => driver.handle({ type: 'message', peer, bytes }),
     progress: (peer) => driver.handle({ type: 'linkProgress', peer }),
+    gossipSkipped: (peer) => driver.handle({ type: 'gossipSkipped', peer }),
     suspect: (peer, isSuspect) => driver.handle({ type: 'linkSuspect', peer, isSuspect }),
     gossip: (author, bytes, from) => {
       if (!gossips) return 'ignore'

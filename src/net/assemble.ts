@@ -31,7 +31,9 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
   const { encrypters } = gate
   const addresses = { listen, announce, ports: book }
   const node = await createNode({ ...addresses, privateKey, topic, encrypters, gate, tuning })
-  const gossip = new Gossip(node.services.pubsub, topic, counters)
+  const gossip = new Gossip(node.services.pubsub, topic, counters, (peer, payload) =>
+    links.admitsGossip(peer, payload),
+  )
   const payloads = new Payloads({
     gossip,
     counters,

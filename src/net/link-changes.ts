@@ -62,6 +62,10 @@ export class LinkChanges implements LinksEvents {
     this.#host.guard('progress', () => this.#handlers.progress?.(peer))
   }
 
+  gossipSkipped(peer: PeerId): void {
+    this.#host.guard('gossipSkipped', () => this.#handlers.gossipSkipped?.(peer))
+  }
+
   suspect(peer: PeerId, isSuspect: boolean): void {
     const message = isSuspect ? 'peer answers late; gossip goes around it' : 'peer answers again'
     this.#host.log.info({ peer }, message)

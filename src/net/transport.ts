@@ -48,6 +48,8 @@ export interface TransportHandlers {
   message(peer: PeerId, bytes: Uint8Array): void
   /** A large message from or to the peer is in flight, and a further part has arrived. */
   progress?(peer: PeerId): void
+  /** Gossip for the peer was dropped because its link is behind. The link has room now. */
+  gossipSkipped?(peer: PeerId): void
   /** What is sent to the peer may not arrive, or arrives again. The link stays up. */
   suspect?(peer: PeerId, isSuspect: boolean): void
   /** `from` is the connected peer that sent it here: the author itself, or another one. */
@@ -84,6 +86,8 @@ export interface TransportCounters {
   /** Further copies of payloads that had arrived before. */
   gossipDuplicates: number
   gossipRejected: number
+  /** Payloads that were not sent to a neighbour because its link was behind. Absent up to 0.3.0. */
+  gossipSkipped?: number
   gossipBytesPublished: number
   gossipBytesReceived: number
   gossipStreamsReopened: number
@@ -111,6 +115,7 @@ export function zeroCounters(): TransportCounters {
     gossipReceived: 0,
     gossipDuplicates: 0,
     gossipRejected: 0,
+    gossipSkipped: 0,
     gossipBytesPublished: 0,
     gossipBytesReceived: 0,
     gossipStreamsReopened: 0,

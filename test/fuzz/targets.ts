@@ -127,6 +127,8 @@ function linkTarget(type: LinkType, samples: Uint8Array[]): Target {
   }
 }
 
+const FRESH = { fresh: true, isPaused: false }
+
 /** A replica with the items of a sample store, both as the asker and as the answerer. */
 class LinkUse {
   readonly #replica = sampleReplica()
@@ -141,6 +143,8 @@ class LinkUse {
     send: () => 1,
     recent: () => new Map(),
     mayPull: () => true,
+    isMetered: false,
+    isSentToNeighbour: () => false,
     complete: () => true,
     isCatchingUp: () => false,
     keepsHearsay: () => false,
@@ -154,11 +158,11 @@ class LinkUse {
       case 'digestAnswer':
         return this.#digest(message.body)
       case 'pullBuckets': {
-        const pull = new PullAsk(message.body.session, true, this.#replica, SIZES)
+        const pull = new PullAsk(message.body.session, FRESH, this.#replica, SIZES)
         return pull.narrow(message.body, new Set()) !== 'malformed'
       }
       case 'pullOpen': {
-        const pull = new PullAsk(message.body.session, true, this.#replica, SIZES)
+        const pull = new PullAsk(message.body.session, FRESH, this.#replica, SIZES)
         return pull.open(message.body) !== 'malformed'
       }
       case 'chunk':

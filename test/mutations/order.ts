@@ -49,8 +49,8 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
     name: 'O4 recent',
     what: 'an atomic pull leaves recent dots to gossip',
     file: 'anti-entropy/answerer.js',
-    find: `this.#begin(scope, NOTHING, new RemovedSince(session, true))`,
-    replace: `this.#begin(scope, this.#host.recent(), new RemovedSince(session, true))`,
+    find: `this.#removed, whole, NOTHING,`,
+    replace: `this.#removed, whole, this.#host.recent(),`,
   },
   {
     name: 'O5 list',

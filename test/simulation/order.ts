@@ -79,6 +79,7 @@ export class OrderWorld {
     this.#full = odd(0.25) ? this.fleet.nodes.at(-1) : undefined
     this.#doomed = odd(0.25) ? this.fleet.nodes.at(-1) : undefined
     this.fleet.nodes[0]!.isOlder = shape === 'mesh' && odd(0.2)
+    if (odd(0.3)) random.pick(this.fleet.nodes).bandwidth = 8_000
     // So little memory that the logs forget, and the hold-back queue overflows.
     const memory = odd(0.3) ? { writes: 16 * 4_000, peers: Infinity } : ROOMY
     this.fleet.observers.push({
@@ -188,6 +189,7 @@ export class OrderWorld {
     this.#full?.engine?.replica.memory.set(ROOMY)
     this.#full = undefined
     for (const node of fleet.nodes.filter(({ isOlder }) => isOlder)) this.#upgrade(node)
+    for (const node of fleet.nodes) node.bandwidth = Infinity
     fleet.heal()
     fleet.faults.gossipLoss = gossipLoss / 3
   }

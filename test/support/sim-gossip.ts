@@ -15,6 +15,7 @@
  */
 import { Seeded } from './seeded.ts'
 import type { SimNetwork, Span, Station } from './sim-network.ts'
+import type { CoreEvent } from '../../src/core/events.ts'
 
 export interface GossipFaults {
   gossipDelay: Span
@@ -27,6 +28,7 @@ export interface GossipHost<Node extends Station> {
   readonly seed: number
   readonly time: number
   readonly faults: GossipFaults
+  dispatch(node: Node, event: CoreEvent): void
   schedule(delay: number, run: () => void): void
   /** Hands a payload to the node; says whether it is worth passing on. */
   take(node: Node, payload: Payload<Node>, from: Node): 'forward' | 'ignore' | 'reject'
@@ -59,6 +61,9 @@ interface Subscriber<Node extends Station> {
   forwards: boolean
   random: Seeded
 }
+
+/** Gossip for a slow line is dropped if that is busy for longer. */
+const BEHIND_MS = 2_000
 
 export class SimGossip<Node extends Station> {
   readonly #host: GossipHost<Node>
@@ -124,6 +129,7 @@ export class SimGossip<Node extends Station> {
   /** `hops`: from the author to `to`. */
   #hop(from: Node, to: Node, payload: Payload<Node>, hops: number, afterMs = 0): void {
     if (!this.#links.hears(from, to)) return
+    if (this.#links.backlogMs(from, to) > BEHIND_MS) return this.#skip(from, to)
     const { gossipLoss, gossipDuplicate, gossipDelay } = this.#host.faults
     const random = this.#random(from, to)
     if (random.chance(gossipLoss)) return
@@ -132,6 +138,13 @@ export class SimGossip<Node extends Station> {
       const delay = afterMs + random.int(gossipDelay[0], gossipDelay[1])
       this.#host.schedule(delay, () => this.#arrive(to, from, payload, hops, copy > 0))
     }
+  }
+
+  /** As `src/net/link/gossip-window.ts`: the sender learns of it when the line has room. */
+  #skip(from: Node, to: Node): void {
+    this.#host.schedule(Math.ceil(this.#links.backlogMs(from, to)), () =>
+      this.#host.dispatch(from, { type: 'gossipSkipped', peer: to.id }),
+    )
   }
 
   #arrive(node: Node, from: Node, payload: Payload<Node>, hops: number, forced: boolean): void {

@@ -4,7 +4,8 @@
  * As over the real transport, a link has two lanes. Each keeps the order of its messages, but `control` overtakes what
  * waits on `bulk`. A direction may have a bandwidth. Then messages wait for those before them, up to the limit of the send
  * queue, and further ones are dropped. If a link is cut, the messages in flight are lost, and each end learns of it some
- * time later. A *deaf* direction loses messages while the link still seems fine, until the pings notice it. Lost links are
+ * time later. A machine may have a slow line that all its links share. Control messages then wait for up to a second behind bulk, as
+ * with the flow control of a real link. A *deaf* direction loses messages while the link still seems fine, until the pings notice it. Lost links are
  * dialled again. Everything random about a direction comes from its own stream.
  */
 import type { CoreEvent } from '../../src/core/events.ts'
@@ -22,6 +23,8 @@ export interface Station {
   /** Whether its process exists, and whether it can get events now. */
   readonly isOn: boolean
   readonly awake: boolean
+  /** Of its own line, bytes a second in each direction. */
+  readonly bandwidth?: number
   /** Whether it takes gossip that this peer passes on. */
   hears(peer: string): boolean
 }
@@ -69,6 +72,8 @@ interface Wire<Node extends Station> {
 }
 
 export const REDIAL_MS: Span = [100, 1_000]
+const LINE_QUEUE_MS = 1_000
+const PROGRESS_MS = 500
 const DETECT_MS: Span = [0, 3_000]
 /** Pings every 15 s. A peer that does not answer two of them is gone. */
 const DEAD_MS: Span = [15_000, 45_000]
@@ -79,6 +84,8 @@ export class SimNetwork<Node extends Station> {
   /** By the index of the other end. */
   readonly #wiresByNode = new Map<Node, Wire<Node>[]>()
   readonly #topology: (a: Node, b: Node) => boolean
+  /** For the slow lines, when the bytes given to each direction so far have passed. */
+  readonly #lines = new Map<Node, { up: number; down: number }>()
   /** Links of the node came or went. */
   changed: ((node: Node) => void) | undefined
   messages = 0
@@ -190,15 +197,17 @@ export class SimNetwork<Node extends Station> {
 
   /** Nothing is blocked, deaf or overloaded any more, and every missing link is dialled. */
   heal(): void {
+    const clogs = (a: Node, b: Node): boolean => this.backlogMs(a, b) + this.backlogMs(b, a) > 0
     for (const row of this.#wires) {
       for (const wire of row ?? []) {
         if (wire === undefined) continue
         wire.blocked = false
         const clogged = wire.ways.some(({ deaf, freeAt }) => deaf || freeAt > this.#host.time)
-        if (clogged) this.#lose(wire, REDIAL_MS)
+        if (clogged || clogs(...wire.ends)) this.#lose(wire, REDIAL_MS)
         if (!wire.up) this.#redial(wire, REDIAL_MS)
       }
     }
+    this.#lines.clear()
   }
 
   /** Whether there is a link, and room in its queue. */
@@ -209,7 +218,8 @@ export class SimNetwork<Node extends Station> {
     this.bytes += bytes.length
     if (!wire.up || way.deaf) return wire.up
     const { faults, time } = this.#host
-    const leaves = this.#leaves(way, lane, bytes.length)
+    const leaves =
+      this.#overLine(from, to, lane, bytes.length) ?? this.#leaves(way, lane, bytes.length)
     if (leaves === undefined) {
       this.dropped++
       return false
@@ -224,12 +234,45 @@ export class SimNetwork<Node extends Station> {
       })
       return true
     }
+    if (this.backlogMs(from, to) > 0) this.#reportProgress(wire, from, to, at)
     this.#host.schedule(at - time, () => {
       if (wire.epoch === epoch) {
         this.#host.dispatch(to, { type: 'message', peer: from.id, bytes })
       }
     })
     return true
+  }
+
+  /** For how long a slow line between the two is busy. */
+  backlogMs(from: Node, to: Node): number {
+    const freeAt = Math.max(this.#lines.get(from)?.up ?? 0, this.#lines.get(to)?.down ?? 0)
+    return Math.max(freeAt - this.#host.time, 0)
+  }
+
+  /** When the last byte has passed the slow line of either end; undefined if neither has one. */
+  #overLine(from: Node, to: Node, lane: Lane, bytes: number): number | undefined {
+    const [up, down] = [from.bandwidth ?? Infinity, to.bandwidth ?? Infinity]
+    if (up === Infinity && down === Infinity) return undefined
+    const [node, direction] = up <= down ? [from, 'up' as const] : [to, 'down' as const]
+    const line = this.#lines.get(node) ?? { up: 0, down: 0 }
+    this.#lines.set(node, line)
+    const { time } = this.#host
+    const takes = (bytes / Math.min(up, down)) * 1000
+    const start = Math.max(line[direction], time)
+    line[direction] = start + takes
+    return Math.ceil((lane === 'control' ? Math.min(start, time + LINE_QUEUE_MS) : start) + takes)
+  }
+
+  /** Both ends hear of a long transfer while it lasts. */
+  #reportProgress(wire: Wire<Node>, from: Node, to: Node, until: number): void {
+    const { epoch } = wire
+    if (this.#host.time + PROGRESS_MS >= until) return
+    this.#host.schedule(PROGRESS_MS, () => {
+      if (wire.epoch !== epoch) return
+      this.#host.dispatch(to, { type: 'linkProgress', peer: from.id })
+      this.#host.dispatch(from, { type: 'linkProgress', peer: to.id })
+      this.#reportProgress(wire, from, to, until)
+    })
   }
 
   /** When the last byte is sent; undefined if the queue is full. Control overtakes bulk, but uses the same bandwidth. */

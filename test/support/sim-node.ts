@@ -31,6 +31,8 @@ export class SimNode implements Station {
   corrupts: { only: Corruption; chance: number } | undefined
   /** It is a later version: it says so, and sends fields and messages that others do not know. */
   ahead = false
+  /** Of its own line, which all its links share: bytes a second in each direction. */
+  bandwidth = Infinity
   /** It is a release that keeps no order of writes. */
   isOlder = false
   /** The run whose random numbers it has: a process that was set back to an earlier moment draws the same again. */

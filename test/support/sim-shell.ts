@@ -71,6 +71,7 @@ const EVENT_CODES: Record<CoreEvent['type'], number> = {
   linkSuspect: 23,
   last: 24,
   follow: 25,
+  gossipSkipped: 26,
 }
 
 export interface ShellHost {

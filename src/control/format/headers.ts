@@ -8,7 +8,7 @@ export const VERSION_HEADER = 'hearsay-version'
 /** On every answer about the map. */
 export const COMPLETENESS_HEADER = 'hearsay-completeness'
 /** On every answer about the map: whether the writes of other daemons show whole and in order. */
-export const ORDER_HEADER = 'hearsay-order'
+const ORDER_HEADER = 'hearsay-order'
 /** On a read with `after`: how many changes its token names. With 0, nothing was awaited. */
 export const AWAITED_HEADER = 'hearsay-awaited'
 /** How many siblings the key has. */

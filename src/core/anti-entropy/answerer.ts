@@ -1,7 +1,7 @@
 /**
  * The answering side of anti-entropy for one peer. It has no state except the one pull that it sends.
  *
- * Pulls are limited by the credit of the asker (for what it has committed), by the daemon's rate limit in bytes per
+ * Pulls are limited by the credit of the asker (`pull/transfer.ts`), by the daemon's rate limit in bytes per
  * second, and by the number of pulls that are answered at a time. If there are too many, the answer is "busy", with the
  * time after which to ask again.
  *
@@ -23,14 +23,18 @@ import { answerResolve } from './ranges/resolve.ts'
 import { RemovedSince } from './pull/removed-since.ts'
 import type { RepairSizes } from './sizes.ts'
 import { decodeMarks } from '../order/watermarks.ts'
+import type { Marks } from '../order/watermarks.ts'
 import { answerOrder } from './pull/pull-order.ts'
 import type { Asker } from './pull/pull-order.ts'
 import type { PullScope } from './pull/pull-answer.ts'
+import { Transfer } from './pull/transfer.ts'
 
 const BUCKET_HASH_BYTES = 8
 const NOTHING: ContextPart = new Map()
 /** How long a refused asker should wait, milliseconds, before jitter. */
 const BUSY_RETRY_MS = 1_000
+/** A transfer without progress for this long may never arrive. */
+const STALLED_MS = 10_000
 
 export interface AnswererHost {
   replica: Replica
@@ -45,6 +49,10 @@ export interface AnswererHost {
   recent(): ContextPart
   /** Whether one more pull may be answered now. */
   mayPull(): boolean
+  /** Whether this daemon's own link is known to be slow. */
+  isMetered: boolean
+  /** Whether the asker can get some of these dots from a peer to which they are on their way (R17). */
+  isSentToNeighbour(transfer: Transfer): boolean
   complete(): boolean
   /** Whether a peer has, or may have, something that is in flight to this replica. */
   isCatchingUp(): boolean
@@ -58,6 +66,12 @@ export interface AnswererHost {
 export class Answerer {
   readonly #host: AnswererHost
   #pull: PullAnswer | undefined
+  /** Of the latest pull. Its last chunks are in flight after that has ended. */
+  #transfer: Transfer | undefined
+  /** Whether the link was slow when that was last seen. */
+  #isSlow = false
+  /** Gossip for the peer was dropped, so its next pull must leave nothing to gossip. */
+  hasSkippedGossip = false
   /** For the latest session, until it is over because nothing of it arrived for long. */
   #removed: RemovedSince | undefined
   /** Until the next request: the context when buckets were compared, and those that differed. */
@@ -72,6 +86,17 @@ export class Answerer {
 
   get pulling(): boolean {
     return this.#pull !== undefined
+  }
+
+  /** Whether it sends a pull that takes one of `repair.sessionsMax` slots. One that waits for a slow link does not. */
+  get holdsSlot(): boolean {
+    return this.pulling && this.#transfer?.isSlow(this.#host.mono()) !== true
+  }
+
+  /** What is on its way to the peer. */
+  get transfer(): Transfer | undefined {
+    const isAlive = this.#host.mono() - this.#progressAt < STALLED_MS
+    return isAlive && (this.pulling || this.#transfer?.isInFlight) ? this.#transfer : undefined
   }
 
   /** Monotonic time when the current pull times out, unless the asker sends something. */
@@ -95,9 +120,12 @@ export class Answerer {
     else if (message.type === 'rangesAsk') this.#onRanges(message.body)
     else if (message.type === 'resolve') this.#onResolve(message.body)
     else if (message.type === 'sessionEnd' && this.#removed?.session === message.body.session) {
-      this.#pull = undefined
-      this.#removed = undefined
+      this.#abort()
     }
+  }
+
+  #abort(): void {
+    this.#pull = this.#transfer = this.#removed = undefined
   }
 
   /** After each commit. */
@@ -109,7 +137,7 @@ export class Answerer {
 
   /** Whether there is something to send, and the asker has room for it. */
   get waits(): boolean {
-    return this.#pull !== undefined && !this.#pull.done && this.#pull.ready
+    return this.#pull !== undefined && !this.#pull.done && this.#transfer!.isOpen
   }
 
   /** Sends the next chunk to a waiting asker, and returns its size. */
@@ -117,7 +145,7 @@ export class Answerer {
     const pull = this.#pull!
     const chunk = pull.nextChunk()
     const bytes = this.#host.send('chunk', chunk)
-    pull.spend(bytes)
+    this.#transfer!.sent(bytes)
     this.#endIfDone()
     return { bytes, keys: keysOf(chunk) }
   }
@@ -157,35 +185,52 @@ export class Answerer {
     if (hasSummary || (buckets === undefined && replica.context.actors > sizes.actorsPerPull)) {
       return this.#sendBuckets(wire)
     }
-    const scope = { theirs, buckets }
-    const { order } = wire
-    const context = order && !replica.watermarks.isOff && this.#wholeContext(scope)
-    this.#compared = undefined
-    this.#begin(scope, wire.fresh ? NOTHING : this.#host.recent(), this.#removed)
-    // If all that is missing is left to gossip, the pull is empty. Otherwise order needs all of it (O4).
-    if (context && (wire.fresh || !this.#pull!.done)) {
-      this.#beginOrdered(session, { context, marks, isVerified: order.isVerified })
-    } else this.#host.send('pullOpen', this.#pull!.opening())
+    const { pull, asker } = this.#plan(wire, { theirs, buckets }, marks, this.#removed)
+    const { windowBytes, isMetered } = this.#host
+    const sending = { session, dots: pull.dots, isPaused: wire.isPaused }
+    const transfer = new Transfer(sending, windowBytes, this.#host.mono())
+    if ((isMetered || this.#isSlow) && this.#host.isSentToNeighbour(transfer))
+      return this.#yield(session)
+    this.#pull = pull
+    this.#transfer = transfer
+    this.hasSkippedGossip = false
+    const order = asker && {
+      ...answerOrder(replica, this.#host.self, asker, pull.differing),
+      isAtomic: pull.makeAtomic(),
+    }
+    this.#host.send('pullOpen', { ...pull.opening(), ...(order && { order }) })
     this.#endIfDone()
     // In the same step, which ends most pulls: nothing that they report is removed between the two.
     this.#host.serve()
   }
 
-  #begin(scope: PullScope, recent: ContextPart, removed: RemovedSince): PullAnswer {
-    const { replica, sizes, windowBytes } = this.#host
-    this.#removed = removed
-    return (this.#pull = new PullAnswer(replica, removed, scope, recent, windowBytes, sizes))
-  }
-
-  /** It covers all actors, so nothing that was removed before it matters. */
-  #beginOrdered(session: number, asker: Asker): void {
-    const scope = { theirs: asker.context, buckets: undefined }
-    const pull = this.#begin(scope, NOTHING, new RemovedSince(session, true))
-    const order = answerOrder(this.#host.replica, this.#host.self, asker, pull.differing)
-    this.#host.send('pullOpen', {
-      ...pull.opening(),
-      order: { ...order, isAtomic: pull.makeAtomic() },
-    })
+  /** `asker` is present if the pull keeps order. */
+  #plan(
+    { session, fresh, order }: PullRequest,
+    scope: PullScope,
+    marks: Marks,
+    removed: RemovedSince,
+  ): { pull: PullAnswer; asker?: Asker } {
+    const { replica, sizes } = this.#host
+    const context = order && !replica.watermarks.isOff && this.#wholeContext(scope)
+    this.#compared = undefined
+    const isFresh = fresh || this.hasSkippedGossip
+    if (!context || !isFresh) {
+      const pull = new PullAnswer(
+        replica,
+        removed,
+        scope,
+        isFresh ? NOTHING : this.#host.recent(),
+        sizes,
+      )
+      // If all that is missing is left to gossip, the pull is empty. Otherwise order needs all of it (O4).
+      if (!context || pull.done) return { pull }
+    }
+    // It covers all actors, so nothing that was removed before it matters.
+    this.#removed = new RemovedSince(session, true)
+    const whole = { theirs: context, buckets: undefined }
+    const asker = { context, marks, isVerified: order.isVerified }
+    return { pull: new PullAnswer(replica, this.#removed, whole, NOTHING, sizes), asker }
   }
 
   /** The asker's context, if all of it is known: in the buckets that were equal, it is this replica's of that moment. */
@@ -195,6 +240,11 @@ export class Answerer {
     if (compared?.differing.every((bucket) => buckets.has(bucket)) !== true) return undefined
     const equal = [...compared.context].filter(([actor]) => !buckets.has(bucketOf(actor)))
     return new Map([...theirs, ...equal])
+  }
+
+  #yield(session: number): void {
+    this.#abort()
+    this.#refuse(session)
   }
 
   #refuse(session: number): void {
@@ -225,8 +275,13 @@ export class Answerer {
   }
 
   #onCredit(wire: LinkBodies['credit']): void {
-    if (this.#pull?.session !== wire.session) return
-    this.#pull.addCredit(wire.bytes)
+    const transfer = this.#transfer
+    if (transfer?.session !== wire.session) return
+    const mono = this.#host.mono()
+    if (!transfer.isOpen && wire.bytes > 0) this.#isSlow = transfer.isSlow(mono)
+    transfer.credit(wire.bytes, mono)
+    if (this.pulling && this.#isSlow && this.#host.isSentToNeighbour(transfer))
+      this.#yield(wire.session)
   }
 
   #onRanges(wire: LinkBodies['rangesAsk']): void {

@@ -79,13 +79,18 @@ export class SessionChannel {
   }
 
   violation(what: string): void {
-    this.send('sessionEnd', {
-      session: this.id,
-      code: 'PROTOCOL_VIOLATION',
-      retryMs: 0,
-      fromAsker: true,
-    })
+    this.#abort('PROTOCOL_VIOLATION')
     this.end('failed', `malformed ${what}`)
+  }
+
+  /** Ends a pull that has begun, because it is not needed now. */
+  postpone(reason: string): void {
+    this.#abort('POSTPONED')
+    this.end('postponed', reason)
+  }
+
+  #abort(code: string): void {
+    this.send('sessionEnd', { session: this.id, code, retryMs: 0, fromAsker: true })
   }
 
   end(outcome: Receipt['outcome'], reason?: string): void {

@@ -31,8 +31,10 @@ export interface SessionHost extends TrustInPeer {
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
   submit(work: Work): void
   compared(theirs: Digest, comparison: Comparison): Plan
-  /** Whether a pull may begin. There is one at a time, so that two peers never send the same changes, and none for nothing. */
-  mayPull(): boolean
+  /** Whether a pull may begin (`peers/parallel-pulls.ts`). `isUrgent`: a proof waits for it, and it is small. */
+  pullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
+  /** Whether a probe may go on, now that its opening has arrived. */
+  mayContinue(): boolean
   /** The whole context of the answerer is known: what is missing here, and whether the answerer is complete. */
   missing(part: Map<ActorId, Intervals>, wholeContext: boolean): void
   pulled(complete: boolean): void

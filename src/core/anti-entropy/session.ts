@@ -102,8 +102,9 @@ export class RepairSession {
     this.#channel.progressAt = mono
   }
 
-  get pulling(): boolean {
-    return this.#pull?.isUnderWay === true
+  /** The pull that is under way. */
+  get pull(): PullStep | undefined {
+    return this.#pull?.isUnderWay === true ? this.#pull : undefined
   }
 
   /** See `SessionProgress`. */
@@ -163,6 +164,15 @@ export class RepairSession {
     return this.#pull?.dropStaged() ?? 0
   }
 
+  /** Ends a slow pull whose dots have all arrived another way. */
+  endIfOvertaken(now: Now): void {
+    const { pull } = this
+    if (pull === undefined || pull.missing.size === 0 || !pull.isSlow(now.mono) || pull.isBehind)
+      return
+    this.#channel.now = now
+    this.#channel.postpone('another pull has brought its changes')
+  }
+
   /** Aborts the session. Everything that was committed stays. */
   fail(reason: string, now: Now): void {
     this.#channel.now = now
@@ -200,10 +210,9 @@ export class RepairSession {
     // A full replica lacks many dots, and must still get the expiry records among them (E11).
     const small =
       prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
-    if (!this.thorough && !small && !host.mayPull()) {
-      return this.#channel.end('postponed', 'another pull is in progress, or the store has failed')
-    }
-    this.#startPull()
+    const start = this.thorough ? 'now' : host.pullStart(small)
+    if (start !== 'later') return this.#startPull(start === 'probe')
+    this.#channel.end('postponed', 'another pull is in progress, or the store has failed')
   }
 
   get #needsWatermarks(): boolean {
@@ -211,12 +220,12 @@ export class RepairSession {
     return !isOff && (!isKept || this.#plan.ranges !== 'none')
   }
 
-  #startPull(): void {
+  #startPull(isPaused = false): void {
     const { prove, includeRecent: isNew } = this.#options
-    const includeRecent = isNew || prove || this.thorough || this.#needsWatermarks
+    const fresh = isNew || prove || this.thorough || this.#needsWatermarks
     const done = (): void => this.#afterPull()
     this.#phase = 'pull'
-    this.#pull = new PullStep(this.#channel, this.#view, this.#taken, includeRecent, done)
+    this.#pull = new PullStep(this.#channel, this.#view, this.#taken, { fresh, isPaused }, done)
     this.#pull.begin()
   }
 

@@ -1,6 +1,6 @@
 /**
  * The replica in memory: the context, the held items and their three orders.
- * `docs/internals/protocol.md` explains the words, and the rules R1 to R16.
+ * `docs/internals/protocol.md` explains the words, and the rules R1 to R17.
  *
  * Invariants
  * - Everything here is committed: a `Change` is applied only when its batch is in the store. So every read, digest and

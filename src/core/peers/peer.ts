@@ -273,6 +273,11 @@ export class Peer {
     return isUnreported || (this.dotsBehind(context) ?? 0) > 0
   }
 
+  /** The next comparisons follow each other quickly again, however long the two have differed. */
+  expectChange(): void {
+    this.#provisional = 0
+  }
+
   /** How long to wait for the next comparison if the usual time between two is `interval`. */
   nextIn(interval: number): number {
     // One difference that did not go away proves nothing yet. The second starts the range step.

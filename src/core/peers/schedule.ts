@@ -75,6 +75,13 @@ export class Schedule {
     this.#soon(peer)
   }
 
+  /** Gossip for a peer was dropped. A digest makes it pull. */
+  gossipSkipped(peer: Peer): void {
+    peer.answerer.hasSkippedGossip = true
+    peer.expectChange()
+    this.#soon(peer)
+  }
+
   #anyIdle(): Peer | undefined {
     const idle = [...this.#peers.values()].filter(
       (peer) => peer.session === undefined && peer.hello !== undefined,

@@ -30,6 +30,7 @@ import type { Staging } from '../order/staging.ts'
 import { orderWaitOf } from '../settings.ts'
 import { toBinary } from '../dots/bytes.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
+import { mayContinue, pullStart } from './parallel-pulls.ts'
 
 export interface SessionsHost {
   options: EngineOptions
@@ -102,6 +103,12 @@ export class Sessions {
     // The exchange serves this side as well, unless it has a session of its own in progress.
     if (peer.session === undefined) {
       this.#start(peer, { thorough: false, prove: false }).askFrom(theirs, mine, theirs.clock)
+    } else if (
+      peer.session.pull?.isSlow(now.mono) === true &&
+      theirs.dots > (peer.dots?.seen ?? 0)
+    ) {
+      // The pull was opened before these dots, and gossip for a slow link may be dropped.
+      peer.askAgain = true
     }
     return true
   }
@@ -155,10 +162,15 @@ export class Sessions {
         if (theirs.dots > 0 && replica.context.dots === 0) completeness.lacks()
         return peer.compared(theirs, comparison, now, options.sizes.fill)
       },
-      mayPull: () =>
-        !this.#host.storeFailed() &&
-        ![...peers.values()].some((other) => other.session?.pulling) &&
-        replica.memory.mayPull(replica.bytes, this.#host.now().mono),
+      pullStart: (isUrgent) => {
+        const { mono } = this.#host.now()
+        const start = pullStart(peer, peers.values(), isUrgent, mono)
+        if (isUrgent || start === 'later') return start
+        return !this.#host.storeFailed() && replica.memory.mayPull(replica.bytes, mono)
+          ? start
+          : 'later'
+      },
+      mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
       missing: (part, wholeContext) => {
         this.#noteRollback(peer, part)
         if (part.size > 0) completeness.lacks()
@@ -219,7 +231,11 @@ export class Sessions {
     this.#keepReceipt(peer, receipt)
     schedule.ended(peer, receipt)
     peer.postponed = receipt.outcome === 'postponed'
-    if (session?.brought === true || session?.pulling === true) schedule.pullFromNext()
+    if (session?.brought === true) {
+      for (const other of peers.values()) other.session?.endIfOvertaken(this.#host.now())
+    }
+    const wasInterrupted = session?.pull !== undefined && !peer.postponed
+    if (session?.brought === true || wasInterrupted) schedule.pullFromNext()
     proofs.finished(peer, session, receipt)
     if (peer.waiting.length === 0) return this.#proveNext(peer, receipt)
     // Someone asked for a repair while only a comparison was running. They get a session of their own, if the link still

@@ -3953,6 +3953,7 @@ export interface PullRequest {
   buckets: Uint8Array<ArrayBuffer>
   context: ActorIntervals[]
   order?: OrderAsk
+  isPaused: boolean
 }
 
 export namespace PullRequest {
@@ -3997,6 +3998,11 @@ export namespace PullRequest {
           OrderAsk.codec().encode(obj.order, w)
         }
 
+        if ((obj.isPaused != null && obj.isPaused !== false)) {
+          w.uint32(248)
+          w.bool(obj.isPaused)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -4006,7 +4012,8 @@ export namespace PullRequest {
           fresh: false,
           summary: uint8ArrayAlloc(0),
           buckets: uint8ArrayAlloc(0),
-          context: []
+          context: [],
+          isPaused: false
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -4045,6 +4052,10 @@ export namespace PullRequest {
               obj.order = OrderAsk.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.order
               })
+              break
+            }
+            case 31: {
+              obj.isPaused = reader.bool()
               break
             }
             default: {
@@ -4119,6 +4130,13 @@ export namespace PullRequest {
 
               break
             }
+            case 31: {
+              yield {
+                field: `${prefix}.isPaused`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -4186,6 +4204,11 @@ export namespace PullRequest {
     value: boolean
   }
 
+  export interface PullRequestIsPausedFieldEvent {
+    field: '$.isPaused'
+    value: boolean
+  }
+
   export function encode (obj: Partial<PullRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, PullRequest.codec())
   }
@@ -4194,7 +4217,7 @@ export namespace PullRequest {
     return decodeMessage(buf, PullRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PullRequest>): Generator<PullRequestSessionFieldEvent | PullRequestFreshFieldEvent | PullRequestSummaryFieldEvent | PullRequestBucketsFieldEvent | PullRequestContextActorFieldEvent | PullRequestContextIntervalsFieldEvent | PullRequestOrderMarksActorFieldEvent | PullRequestOrderMarksAppliedFieldEvent | PullRequestOrderMarksExposedFieldEvent | PullRequestOrderIsVerifiedFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PullRequest>): Generator<PullRequestSessionFieldEvent | PullRequestFreshFieldEvent | PullRequestSummaryFieldEvent | PullRequestBucketsFieldEvent | PullRequestContextActorFieldEvent | PullRequestContextIntervalsFieldEvent | PullRequestOrderMarksActorFieldEvent | PullRequestOrderMarksAppliedFieldEvent | PullRequestOrderMarksExposedFieldEvent | PullRequestOrderIsVerifiedFieldEvent | PullRequestIsPausedFieldEvent> {
     return streamMessage(buf, PullRequest.codec(), opts)
   }
 }

@@ -108,6 +108,11 @@ export const COUNTERS: readonly CounterEntry[] = [
     from: 'counters.writesAbandoned',
   },
   {
+    name: 'hearsay_gossip_messages_skipped_total',
+    help: 'Broadcasts that were not sent to a neighbour because its link was behind; anti-entropy sends the current state.',
+    from: 'transport.gossipSkipped',
+  },
+  {
     name: 'hearsay_gossip_messages_published_total',
     help: 'Broadcasts of this daemon.',
     from: 'transport.gossipPublished',

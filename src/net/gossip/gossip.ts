@@ -16,6 +16,7 @@ import type { StreamsWatched } from '../libp2p/patches/gossip-streams.ts'
 import { OUTBOUND_BYTES_MAX, PatchedGossipsub } from '../libp2p/patches/gossipsub.ts'
 import { withKeyObject } from './signing.ts'
 import type { GossipVerdict, TransportCounters } from '../transport.ts'
+import type { GossipPayload } from '../link/gossip-window.ts'
 
 /** A payload as it arrives, before it is checked. */
 interface WireMessage {
@@ -130,8 +131,16 @@ export class Gossip extends GossipStreams {
   readonly #patched: PatchedGossipsub
   readonly #topic: string
 
-  constructor(service: GossipService, topic: string, counters: TransportCounters) {
+  constructor(
+    service: GossipService,
+    topic: string,
+    counters: TransportCounters,
+    admits: (peer: string, payload: GossipPayload) => boolean = () => true,
+  ) {
     const patched = new PatchedGossipsub(service, () => counters.gossipDuplicates++)
+    patched.gatePayloads((peer, { bytes, topic: its, send }) =>
+      admits(peer, { bytes, isMessage: its !== topic, send }),
+    )
     super(patched.streams)
     this.#gossipsub = service
     this.#patched = patched

@@ -5,8 +5,8 @@
  * has ended it, but the peer still reads the last messages. Both streams are closed when either of them fails, when the
  * peer stops reading while a message is being sent, or when a frame breaks the rules. A new link is a new object.
  *
- * If both ends speak ACKED_LINK_PROTOCOL, frames are acknowledged. That gives flow control (`flow-control.ts`) and cheap
- * pings (`failure-detector.ts`). Versions up to 0.2.0 speak only LINK_PROTOCOL.
+ * If both ends speak ACKED_LINK_PROTOCOL, frames are acknowledged. That gives flow control (`flow-control.ts`, and
+ * `gossip-window.ts` for gossip) and cheap pings (`failure-detector.ts`). Versions up to 0.2.0 speak only LINK_PROTOCOL.
  */
 import { pipe } from 'it-pipe'
 import type { Connection, Stream } from '@libp2p/interface'
@@ -29,6 +29,8 @@ import { timeoutSignal, awakeTimeout } from '../deadlines.ts'
 import { SendQueue } from './send-queue.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { Lane, TransportCounters } from '../transport.ts'
+import { GossipWindow } from './gossip-window.ts'
+import type { GossipPayload } from './gossip-window.ts'
 
 export const LINK_PROTOCOL = '/hearsay/1'
 export const ACKED_LINK_PROTOCOL = '/hearsay/link/2'
@@ -57,12 +59,20 @@ export interface LinkEvents {
   message(bytes: Uint8Array): void
   /** A part of a large message has arrived, here or at the peer. */
   progress?(): void
+  /** Gossip was dropped, and the link has room now. */
+  gossipSkipped?(): void
   suspect?(isSuspect: boolean): void
   /** The last call. `violation` says that the peer broke the framing. */
   down(reason: string, violation: boolean): void
 }
 
 type LinkState = 'opening' | 'up' | 'leaving' | 'down'
+
+interface Acks {
+  flow: FlowControl
+  detector: FailureDetector
+  gossip: GossipWindow
+}
 
 export class Link {
   readonly connection: Connection
@@ -78,7 +88,7 @@ export class Link {
   #inbound: Stream | undefined
   #received: ReturnType<typeof read> | undefined
   #writing = false
-  #exchangeMessage = false
+  #queuedThisTick = false
   #upAt = 0
   #connectedAt = 0
   /** Monotonic times of the last frame, and of the last frame or gossip. */
@@ -87,7 +97,7 @@ export class Link {
   #progressAt = -Infinity
   #isDead = false
   /** Absent without acknowledgements. */
-  #acks: { flow: FlowControl; detector: FailureDetector } | undefined
+  #acks: Acks | undefined
 
   constructor(
     connection: Connection,
@@ -125,7 +135,7 @@ export class Link {
 
   /** Whether something was queued in this turn of the event loop, so that it cannot have been sent yet. */
   get hasJustQueued(): boolean {
-    return this.#state === 'up' && this.#exchangeMessage
+    return this.#state === 'up' && this.#queuedThisTick
   }
 
   /** For how long the peer had been silent, if the link has ended for that. */
@@ -204,7 +214,14 @@ export class Link {
         this.connection.abort(new Error('no answer in time'))
       },
     })
-    this.#acks = { flow, detector }
+    const gossip = new GossipWindow({
+      ping: () => this.#acknowledge(flow, pingAfterMs),
+      isIdle: () => this.#queue.messages === 0,
+      dropped: (payloads) =>
+        (this.#counters.gossipSkipped = (this.#counters.gossipSkipped ?? 0) + payloads),
+      skipped: () => this.#events.gossipSkipped?.(),
+    })
+    this.#acks = { flow, detector, gossip }
     this.#frameAt = this.#receivedAt = performance.now()
     // Tells the peer how often to ping, and measures the idle round-trip time.
     this.#acknowledge(flow, pingAfterMs)
@@ -229,7 +246,7 @@ export class Link {
     this.heard()
     this.#frameAt = this.#receivedAt
     const ack = this.#acks && decodeAck(frame)
-    if (this.#acks !== undefined) this.#count(frame, ack, this.#acks.flow, this.#acks.detector)
+    if (this.#acks !== undefined) this.#count(frame, ack, this.#acks)
     if (ack !== undefined) return
     const message = assembler.push(frame)
     if (this.#state !== 'up') return
@@ -239,12 +256,7 @@ export class Link {
     this.#events.message(message.bytes)
   }
 
-  #count(
-    frame: Uint8ArrayList,
-    ack: Ack | undefined,
-    flow: FlowControl,
-    detector: FailureDetector,
-  ): void {
+  #count(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
     if (flow.received(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#acknowledge(flow, 0)
     if (ack === undefined) return
     const isNews = ack.position > flow.acked
@@ -253,6 +265,7 @@ export class Link {
     }
     detector.peerPingsAfter(ack.pingAfterMs)
     detector.acknowledged(ack.position)
+    gossip.acknowledged(ack.position)
     if (!isNews || this.#queue.messages === 0) return
     this.#progress()
     this.#startWriting()
@@ -290,12 +303,17 @@ export class Link {
     this.#acks?.detector.probe()
   }
 
+  /** See `GossipWindow`. Without acknowledgements all gossip is sent. */
+  admitsGossip(payload: GossipPayload): boolean {
+    return this.#state !== 'up' || this.#acks?.gossip.admits(payload) !== false
+  }
+
   /** Queues a message. False if there is no room or the link is not up. */
   send(lane: Lane, bytes: Uint8Array): boolean {
     if (this.#state !== 'up' || !this.#queue.push(lane, bytes)) return false
-    if (!this.#exchangeMessage) {
-      this.#exchangeMessage = true
-      queueMicrotask(() => (this.#exchangeMessage = false))
+    if (!this.#queuedThisTick) {
+      this.#queuedThisTick = true
+      queueMicrotask(() => (this.#queuedThisTick = false))
     }
     this.#startWriting()
     return true
@@ -332,6 +350,7 @@ export class Link {
     this.#left = left
     this.#cancelWait = awakeTimeout(withinMs, () => this.end(reason))
     this.#acks?.detector.stop()
+    this.#acks?.gossip.stop()
     this.#startWriting()
     this.#events.down(reason, false)
   }
@@ -345,6 +364,7 @@ export class Link {
     if (this.#state === 'down') return
     this.#cancelWait()
     this.#acks?.detector.stop()
+    this.#acks?.gossip.stop()
     const wasLeaving = this.#isLeaving()
     this.#state = 'down'
     this.#counters.messagesDropped += this.#queue.messages

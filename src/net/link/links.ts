@@ -15,6 +15,7 @@ import type { LinkTuning } from './link.ts'
 import type { Log } from '../../log.ts'
 import { awakeTimeout } from '../deadlines.ts'
 import type { Lane, PeerId, TransportCounters } from '../transport.ts'
+import type { GossipPayload } from './gossip-window.ts'
 
 export interface LinksTuning extends LinkTuning {
   /** How long two connections to one peer may exist at the same time, so that streams that are being opened on them get ready. */
@@ -43,6 +44,7 @@ export interface LinksEvents {
   down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void
   message(peer: PeerId, bytes: Uint8Array): void
   progress?(peer: PeerId): void
+  gossipSkipped?(peer: PeerId): void
   suspect?(peer: PeerId, isSuspect: boolean): void
   /** One of several connections to a peer was closed. */
   connectionsChanged(peer: PeerId): void
@@ -131,6 +133,11 @@ export class Links {
   /** Gossip has arrived from the peer. */
   heard(peer: PeerId): void {
     this.#peers.get(peer)?.link?.heard()
+  }
+
+  /** See `GossipWindow`. */
+  admitsGossip(peer: PeerId, payload: GossipPayload): boolean {
+    return this.#peers.get(peer)?.link?.admitsGossip(payload) ?? true
   }
 
   checkLiveness(stepMs: number): void {
@@ -313,6 +320,7 @@ export class Links {
       },
       message: (bytes) => this.#events.message(peer, bytes),
       progress: () => this.#events.progress?.(peer),
+      gossipSkipped: () => this.#events.gossipSkipped?.(peer),
       suspect: (isSuspect) => this.#events.suspect?.(peer, isSuspect),
       down: (reason, violation) => this.#lost(peer, state, link, reason, violation),
     })

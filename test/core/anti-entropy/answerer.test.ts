@@ -38,6 +38,8 @@ class Side {
     },
     recent: () => new Map(),
     mayPull: () => true,
+    isMetered: false,
+    isSentToNeighbour: () => false,
     complete: () => true,
     isCatchingUp: () => false,
     keepsHearsay: () => false,
@@ -94,7 +96,7 @@ function begun(): {
   const [first, second] = [item(one!, 2), item(other!, 2)]
   side.replica.insert(first)
   side.replica.context.add(one!, [2, 2])
-  const ask = new PullAsk(7, true, asker, SIZES)
+  const ask = new PullAsk(7, { fresh: true, isPaused: false }, asker, SIZES)
   const [answer] = side.answer(ask.firstRequest(context))
   assert.ok(answer?.type === 'pullBuckets')
   return { side, ask, differing: answer.body, first, second }

@@ -87,7 +87,6 @@ describe('core: pull answers', () => {
         new RemovedSince(1),
         { theirs, buckets: undefined },
         new Map(),
-        1,
         drawSizes(random),
       )
       const told = new Set<string>()
@@ -117,7 +116,7 @@ describe('core: pull answers', () => {
       const theirs = randomContext(random)
       const removed = new RemovedSince(1)
       const scope = { theirs, buckets: undefined }
-      const pull = new PullAnswer(replica, removed, scope, new Map(), 1, drawSizes(random))
+      const pull = new PullAnswer(replica, removed, scope, new Map(), drawSizes(random))
       const gone = new Set<string>()
       const told = new Set<string>()
       while (!pull.done) {
@@ -152,7 +151,7 @@ describe('core: pull answers', () => {
     const removed = { actor: OTHER, counter: 1 }
     replica.removals.add({ actor: WRITER, counter: 1, removed, key: 'deleted elsewhere' })
     const scope = { theirs: new Map([[OTHER, [1, 1]]]), buckets: undefined }
-    const pull = new PullAnswer(replica, new RemovedSince(1), scope, new Map(), 1_000_000, SIZES)
+    const pull = new PullAnswer(replica, new RemovedSince(1), scope, new Map(), SIZES)
     let chunks = 0
     while (!pull.done && chunks < CHUNKS_MAX) {
       pull.nextChunk()

@@ -16,6 +16,7 @@ function newAnswerer(name: string, served: string[], chunks = Infinity, keys = K
   const one = {
     servedAs: 0,
     pulling: true,
+    holdsSlot: true,
     get waits() {
       return left > 0
     },

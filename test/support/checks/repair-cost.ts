@@ -144,5 +144,5 @@ function countIntervals(context: Context): number {
 }
 
 function pullsOf({ live }: SimNode): number {
-  return [...live.links.peers.values()].filter(({ session }) => session?.pulling === true).length
+  return [...live.links.peers.values()].filter(({ session }) => session?.pull !== undefined).length
 }

@@ -55,7 +55,6 @@ export class PullAnswer {
   #todo: DotRange[] = []
   readonly #removed: RemovedSince
   readonly #sizes: RepairSizes
-  #credit: number
   /** Of an atomic pull, the last one first. */
   #planned: ChunkBuilder[] = []
 
@@ -64,7 +63,6 @@ export class PullAnswer {
     removed: RemovedSince,
     scope: PullScope,
     recent: ContextPart,
-    windowBytes: number,
     sizes: RepairSizes,
   ) {
     this.session = removed.session
@@ -72,7 +70,6 @@ export class PullAnswer {
     this.#replica = replica
     this.#removed = removed
     this.#scope = scope
-    this.#credit = windowBytes
     const ctx0 = replica.context.snapshot()
     for (const [actor, mine] of actorsInScope(ctx0, scope.buckets)) {
       const theirs = intervalsIn(scope.theirs, actor)
@@ -100,6 +97,11 @@ export class PullAnswer {
     return { session: this.session, context: encodeContext(this.#open) }
   }
 
+  /** What is sent. Ask before the first chunk. */
+  get dots(): ContextPart {
+    return gather(this.#todo)
+  }
+
   /** The actors in which the two contexts differ. */
   get differing(): Iterable<ActorId> {
     return this.#open.keys()
@@ -116,7 +118,7 @@ export class PullAnswer {
   #isSmall(): boolean {
     const { atomic = ATOMIC } = this.#sizes
     let [count, bytes] = [0, 0]
-    for (const item of this.#replica.heldOf(gather(this.#todo))) {
+    for (const item of this.#replica.heldOf(this.dots)) {
       bytes += item.envelopeBytes
       if (++count > atomic.items || bytes > atomic.bytes) return false
     }
@@ -133,19 +135,6 @@ export class PullAnswer {
 
   get done(): boolean {
     return this.#todo.length === 0 && this.#planned.length === 0
-  }
-
-  /** Whether the asker has room for another chunk. */
-  get ready(): boolean {
-    return this.#credit > 0
-  }
-
-  addCredit(bytes: number): void {
-    this.#credit += bytes
-  }
-
-  spend(bytes: number): void {
-    this.#credit -= bytes
   }
 
   nextChunk(): Chunk {

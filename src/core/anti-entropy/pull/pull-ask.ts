@@ -26,9 +26,12 @@ import type { Change } from '../../map/change.ts'
 
 const NONE = new Uint8Array(0)
 
+/** `fresh`: nothing is left to gossip. `isPaused`: only the opening is sent before the first credit. */
+export type PullManner = Pick<PullRequest, 'fresh' | 'isPaused'>
+
 export class PullAsk {
   readonly #session: number
-  readonly #includeRecent: boolean
+  readonly #how: PullManner
   readonly #sizes: RepairSizes
   /** The asker's context as it was sent. */
   readonly #reported: ContextSnapshot
@@ -41,11 +44,11 @@ export class PullAsk {
   /** Whether differing buckets were left out because of their size. */
   moreBuckets = false
 
-  constructor(session: number, includeRecent: boolean, replica: Replica, sizes: RepairSizes) {
+  constructor(session: number, how: PullManner, replica: Replica, sizes: RepairSizes) {
     const { context, watermarks } = replica
     this.#order = watermarks.isOff ? undefined : watermarks.state
     this.#session = session
-    this.#includeRecent = includeRecent
+    this.#how = how
     this.#sizes = sizes
     this.#reported = context.snapshot()
   }
@@ -75,7 +78,7 @@ export class PullAsk {
     const inline = this.#reported.actors <= this.#sizes.actorsInline
     return {
       session: this.#session,
-      fresh: this.#includeRecent,
+      ...this.#how,
       summary: inline ? NONE : context.bucketHashes(),
       buckets: NONE,
       context: inline ? encodeContext(new Map(this.#reported)) : [],
@@ -113,7 +116,7 @@ export class PullAsk {
     }
     return {
       session: this.#session,
-      fresh: this.#includeRecent,
+      ...this.#how,
       summary: NONE,
       buckets: packNumbers([...chosen]),
       context: encodeContext(context),

@@ -47,9 +47,10 @@ export class PullScheduler {
 
   /** Whether there is room for another pull. */
   mayBegin(mono: number): boolean {
-    let pulls = 0
-    for (const answerer of this.#answerers()) if (answerer.pulling) pulls++
-    return pulls < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.has(mono))
+    const answerers = [...this.#answerers()]
+    const pulls = answerers.filter(({ pulling }) => pulling).length
+    const slots = answerers.filter(({ holdsSlot }) => holdsSlot).length
+    return slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.has(mono))
   }
 
   /** A client of this daemon reads or writes. */

@@ -24,6 +24,8 @@ import type { SessionProgress } from '../session-progress.ts'
 import { PullOrder } from './pull-order.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { ATOMIC } from '../sizes.ts'
+import { isSlow } from './transfer.ts'
+import type { PullManner } from './pull-ask.ts'
 
 /** A chunk that has arrived. */
 interface Arrived {
@@ -39,33 +41,38 @@ export class PullStep {
   isCovered = false
   /** Whether `applied` can advance only after a search has found the removals (O9). */
   needsProof = false
+  /** Monotonic time of the first request. */
+  readonly since: number
+  /** Whether it brings dots that a slower pull brings too. */
+  overtakes = false
+  #bytes = 0
   readonly #channel: SessionChannel
   readonly #view: PeerView
   readonly #taken: SessionProgress
-  readonly #includeRecent: boolean
+  readonly #how: PullManner
   readonly #done: () => void
   #pull: PullAsk | undefined
   /** Buckets that were pulled. The next session gets what they still lack; otherwise this one would never end. */
   readonly #bucketsDone = new Set<number>()
-  /** For all pulls of this step. */
-  readonly #missing = new Map<ActorId, Intervals>()
+  /** What the answerer had and this replica lacked, for all pulls of this step. */
+  readonly missing = new Map<ActorId, Intervals>()
   /** Dead dots whose effect the chunks have not reported (R13). */
   #untold = 0
   /** Absent unless chunks are staged. `bytes` is their memory, and the times are monotonic. */
   #staged: { chunks: Arrived[]; bytes: number; since: number; progressAt: number } | undefined
 
-  /** @param includeRecent whether nothing is left to gossip */
   constructor(
     channel: SessionChannel,
     view: PeerView,
     taken: SessionProgress,
-    includeRecent: boolean,
+    how: PullManner,
     done: () => void,
   ) {
     this.#channel = channel
     this.#view = view
     this.#taken = taken
-    this.#includeRecent = includeRecent
+    this.#how = how
+    this.since = channel.host.mono()
     this.#done = done
   }
 
@@ -76,21 +83,26 @@ export class PullStep {
   /** Whether something has not arrived that the peer named first in a pull. */
   get isBehind(): boolean {
     const { context } = this.#channel.host.replica
-    return [...this.#missing].some(
+    return [...this.missing].some(
       ([actor, missing]) => intervals.subtract(missing, context.get(actor)).length > 0,
     )
+  }
+
+  isSlow(mono: number): boolean {
+    return isSlow(this.#bytes, mono - this.since)
   }
 
   begin(): void {
     const { id, host } = this.#channel
     const { context } = host.replica
-    this.#pull = new PullAsk(id, this.#includeRecent, host.replica, host.sizes)
+    this.#pull = new PullAsk(id, this.#how, host.replica, host.sizes)
     this.#channel.ask('pullRequest', this.#pull.firstRequest(context))
   }
 
   handle(message: LinkMessage, bytes: number): void {
     const pull = this.#pull
     if (pull === undefined) return
+    this.#bytes += bytes
     if (message.type === 'pullOpen') this.#onOpen(pull, message.body)
     else if (message.type === 'pullBuckets' && !pull.opened) this.#onBuckets(pull, message.body)
     else if (message.type === 'chunk' && pull.opened) this.#onChunk(pull, message.body, bytes)
@@ -112,13 +124,17 @@ export class PullStep {
     for (const [actor, theirs] of open) {
       this.#view.reports(actor, theirs)
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
-      if (lacking.length > 0) this.#missing.set(actor, lacking)
+      if (lacking.length > 0) this.missing.set(actor, lacking)
     }
-    host.missing(new Map(this.#missing), !pull.moreBuckets)
+    host.missing(new Map(this.missing), !pull.moreBuckets)
+    if (this.#how.isPaused) {
+      if (!host.mayContinue()) return this.#channel.postpone('another pull brings the same changes')
+      this.#channel.send('credit', { session: this.#channel.id, bytes: 0 })
+    }
     if (wire.order === undefined) return
     this.order = PullOrder.of(pull, this.#view, wire.order)
     if (this.order === undefined) return this.#channel.violation('opening')
-    const offered = [...this.#missing.keys(), ...this.order.ahead(host.replica).keys()]
+    const offered = [...this.missing.keys(), ...this.order.ahead(host.replica).keys()]
     host.watermarks(this.order.isVerified, offered)
     if (!this.order.isAtomic || host.stagingMs < 0) return
     this.#staged = { chunks: [], bytes: 0, since: host.mono(), progressAt: host.mono() }

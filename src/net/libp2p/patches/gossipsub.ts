@@ -4,6 +4,8 @@
  * A peer that asks for missed payloads (IWANT) would get all of them in one message, and a message above 4 MiB is not sent
  * at all. So they are sent in several messages, and only as many as the stream has room for. Anti-entropy brings the rest.
  *
+ * gossipsub has no backpressure. So each payload passes a gate on its way to a peer, which may delay or drop it.
+ *
  * gossipsub uses the wall clock. If the clock was set back, it would not forget what it has seen, and a peer that was once
  * removed from the mesh could not return, for as long as the clock was set back. So its caches are replaced, and its
  * backoffs are limited.
@@ -16,6 +18,8 @@ import { SeenCache } from './seen-cache.ts'
 
 interface Internals extends GossipSubStreams {
   sendRpc(peer: string, rpc: Rpc): boolean
+  /** Encodes the message once for all peers. */
+  sendRpcInBatch(peers: Set<string>, rpc: Rpc): void
   opts: { idontwantMinDataSize: number; seenTTL: number }
   /** The ids of payloads of the last `seenTTL` whose author was proved, by the result of the option `fastMsgIdFn`. */
   fastMsgIdCache: SeenCache<string>
@@ -27,6 +31,7 @@ interface Internals extends GossipSubStreams {
 
 const MEMBERS: Members = {
   sendRpc: 'function',
+  sendRpcInBatch: 'function',
   connect: 'function',
   'opts.idontwantMinDataSize': 'number',
   'opts.seenTTL': 'number',
@@ -42,8 +47,18 @@ const MEMBERS: Members = {
 /** What gossipsub sends in one message: payloads and control messages. */
 interface Rpc {
   subscriptions: unknown[]
-  messages: { data?: Uint8Array }[]
+  messages: { data?: Uint8Array; topic?: string }[]
+  control?: unknown
 }
+
+/** True if the payload goes to the peer now. Otherwise the gate may call `send` later. */
+export type PayloadGate = (
+  peer: string,
+  payload: { bytes: number; topic: string | undefined; send: () => void },
+) => boolean
+
+/** Signature, key, topic and framing of a payload. */
+const ENVELOPE_BYTES = 200
 
 /** If more bytes than this wait for one peer, its stream is reset. */
 export const OUTBOUND_BYTES_MAX = 16 * 1024 * 1024
@@ -67,6 +82,30 @@ export class PatchedGossipsub {
     internals.publishedMessageIds = new SeenCache(seenTTL)
     splitLargeMessages(internals)
     this.#internals = internals
+  }
+
+  gatePayloads(gate: PayloadGate): void {
+    const internals = this.#internals
+    const sendRpc = internals.sendRpc.bind(internals)
+    const sendRpcInBatch = internals.sendRpcInBatch.bind(internals)
+    const admits = (peer: string, message: Rpc['messages'][number]): boolean =>
+      gate(peer, {
+        bytes: ENVELOPE_BYTES + (message.data?.length ?? 0),
+        topic: message.topic,
+        send: () => sendRpc(peer, { subscriptions: [], messages: [message] }),
+      })
+    internals.sendRpc = (peer, rpc) => {
+      const messages = rpc.messages.filter((message) => admits(peer, message))
+      if (messages.length === rpc.messages.length) return sendRpc(peer, rpc)
+      return messages.length === 0 && rpc.control === undefined
+        ? true
+        : sendRpc(peer, { ...rpc, messages })
+    }
+    internals.sendRpcInBatch = (peers, rpc) => {
+      const [message] = rpc.messages
+      const now = message && new Set([...peers].filter((peer) => admits(peer, message)))
+      sendRpcInBatch(now ?? peers, rpc)
+    }
   }
 
   get streams(): GossipSubStreams {

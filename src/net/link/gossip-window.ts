@@ -1,0 +1,165 @@
+/**
+ * Flow control for the gossip to one neighbour.
+ *
+ * gossipsub hands every payload to the connection at once. On a slow link that is a queue of minutes, which replays every overwrite.
+ * So only about a second of gossip may be unconfirmed. A ping on the link follows it through the same connection, and its answer
+ * confirms it. Further payloads wait here.
+ *
+ * If they wait for long, the link is *behind*. Deltas are then dropped, and anti-entropy sends the current state instead. Pub/Sub
+ * messages cannot be fetched, so they go on waiting, within a limit.
+ */
+import { RecentBytes } from '../../core/recent-bytes.ts'
+
+/** Two seconds at 64 kbit/s. */
+const WINDOW_BYTES_MIN = 16 * 1024
+const PINGS_PER_WINDOW = 4
+/** A link is behind if a payload has waited for this long, or so much waits. */
+const WAIT_MS_MAX = 2_000
+const WAITING_BYTES_MAX = 8 * 1024 * 1024
+/** Messages that wait for longer are of no use any more. */
+const MESSAGE_WAIT_MS_MAX = 30_000
+/** How often a link that is behind is looked at. */
+const CHECK_MS = 1_000
+/** Gossip resumes if less than this was offered since the last look. Otherwise it is tried again with backoff. */
+const CALM_BYTES = WINDOW_BYTES_MIN / 4
+const RETRY_MS_MAX = 32_000
+
+export interface GossipPayload {
+  bytes: number
+  /** Whether it is a Pub/Sub message. */
+  isMessage: boolean
+  send(): void
+}
+
+export interface GossipWindowHost {
+  /** Sends a ping, and returns the position that its answer will acknowledge. */
+  ping(): number
+  /** Whether no message waits for the link. */
+  isIdle(): boolean
+  dropped(payloads: number): void
+  /** Deltas were dropped, and the link has room for a pull now. */
+  skipped(): void
+}
+
+export class GossipWindow {
+  readonly #host: GossipWindowHost
+  readonly #recent = new RecentBytes()
+  /** Bytes of gossip since the link came up. */
+  #sent = 0
+  #confirmed = 0
+  #pinged = 0
+  readonly #pings: { position: number; sent: number }[] = []
+  #waiting: (GossipPayload & { since: number })[] = []
+  #waitingBytes = 0
+  /** Absent while gossip flows. Times are monotonic. */
+  #behind: { timer: NodeJS.Timeout; retryAt: number; offered: number; isOwed: boolean } | undefined
+  #retryMs = WAIT_MS_MAX
+  #resumedAt = -Infinity
+
+  constructor(host: GossipWindowHost) {
+    this.#host = host
+  }
+
+  get isBehind(): boolean {
+    return this.#behind !== undefined
+  }
+
+  /** True if the caller sends the payload now. Otherwise it is sent later, or dropped. */
+  admits(payload: GossipPayload): boolean {
+    const now = performance.now()
+    if (this.#behind !== undefined && !payload.isMessage) {
+      this.#behind.offered += payload.bytes
+      this.#behind.isOwed = true
+      this.#host.dropped(1)
+      return false
+    }
+    if (this.#waiting.length === 0 && this.#hasRoom(now)) {
+      this.#sent += payload.bytes
+      queueMicrotask(() => this.#pingIfDue(performance.now()))
+      return true
+    }
+    this.#waiting.push({ ...payload, since: now })
+    this.#waitingBytes += payload.bytes
+    this.#flow(now)
+    return false
+  }
+
+  /** The peer has received all frames of the link up to `position`. */
+  acknowledged(position: number): void {
+    const now = performance.now()
+    while (this.#pings[0] !== undefined && this.#pings[0].position <= position) {
+      const { sent } = this.#pings.shift()!
+      this.#recent.add(sent - this.#confirmed, now)
+      this.#confirmed = sent
+    }
+    if (this.#waiting.length > 0) this.#flow(now)
+  }
+
+  #window(now: number): number {
+    return WINDOW_BYTES_MIN + this.#recent.add(0, now)
+  }
+
+  #hasRoom(now: number): boolean {
+    return this.#sent - this.#confirmed < this.#window(now)
+  }
+
+  #flow(now: number): void {
+    this.#dropLate(now)
+    while (this.#waiting.length > 0 && this.#hasRoom(now)) {
+      const payload = this.#waiting.shift()!
+      this.#waitingBytes -= payload.bytes
+      this.#sent += payload.bytes
+      payload.send()
+    }
+    this.#pingIfDue(now)
+  }
+
+  #pingIfDue(now: number): void {
+    const unpinged = this.#sent - this.#pinged
+    const isNeeded = this.#waiting.length > 0 && this.#pings.length === 0
+    if (unpinged === 0 || (!isNeeded && unpinged < this.#window(now) / PINGS_PER_WINDOW)) return
+    this.#pinged = this.#sent
+    this.#pings.push({ position: this.#host.ping(), sent: this.#sent })
+  }
+
+  #dropLate(now: number): void {
+    const [oldest] = this.#waiting
+    const isFull = this.#waitingBytes > WAITING_BYTES_MAX
+    const waitMs = this.#behind === undefined ? WAIT_MS_MAX : MESSAGE_WAIT_MS_MAX
+    if (oldest === undefined || (!isFull && now - oldest.since < waitMs)) return
+    const before = this.#waiting
+    let room = WAITING_BYTES_MAX / 2
+    this.#waiting = before.filter(
+      ({ isMessage, since, bytes }) =>
+        isMessage && now - since < MESSAGE_WAIT_MS_MAX && (room -= bytes) >= 0,
+    )
+    this.#waitingBytes = this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0)
+    this.#host.dropped(before.length - this.#waiting.length)
+    if (this.#behind === undefined) this.#fallBehind(now)
+  }
+
+  #fallBehind(now: number): void {
+    const isAgain = now - this.#resumedAt < RETRY_MS_MAX
+    this.#retryMs = isAgain ? Math.min(2 * this.#retryMs, RETRY_MS_MAX) : WAIT_MS_MAX
+    const timer = setInterval(() => this.#check(), CHECK_MS).unref()
+    this.#behind = { timer, retryAt: now + this.#retryMs, offered: Infinity, isOwed: true }
+  }
+
+  #check(): void {
+    const behind = this.#behind!
+    const now = performance.now()
+    const isCalm = behind.offered < CALM_BYTES
+    behind.offered = 0
+    if (!this.#host.isIdle()) return
+    if (behind.isOwed) this.#host.skipped()
+    behind.isOwed = false
+    if (this.#pings.length > 0 || (!isCalm && now < behind.retryAt)) return
+    this.#resumedAt = now
+    this.stop()
+  }
+
+  stop(): void {
+    clearInterval(this.#behind?.timer)
+    this.#behind = undefined
+  }
+}
