@@ -15,13 +15,14 @@ import type { SimNode } from '../support/fleet.ts'
 import { Seeded } from '../support/seeded.ts'
 import type { Failure } from './batch.ts'
 import { failureOf } from './shrink.ts'
-import { ORDER_WAIT_MS } from '../../src/core/settings.ts'
 
 const FAULTS_MS = 15_000
 /** After the faults, while writes and some loss go on. */
 const RETURN_MS = 60_000
 /** Without writes. Longer than a full member waits between two pulls, and than the wait before a write-off. */
 const SETTLE_MS = 10 * 60_000
+/** `order.wait` of most worlds: longer than all partitions of one together. */
+const PATIENT_MS = 60_000
 const SMALL = new Uint8Array(8)
 /** One is sent by gossip, the other is announced. */
 const LARGE = [new Uint8Array(15_000), new Uint8Array(20_000)]
@@ -50,7 +51,7 @@ export class OrderWorld {
       settings: {
         ...SETTINGS,
         repair: { ...SETTINGS.repair, windowBytes: random.pick([20_000, 2 ** 20]) },
-        order: { wait: odd(0.4) ? random.pick([0, 1_000]) : ORDER_WAIT_MS },
+        order: { wait: odd(0.4) ? random.pick([0, 1_000]) : PATIENT_MS },
       },
       sizes: {
         ...SIZES,

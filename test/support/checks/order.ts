@@ -15,7 +15,6 @@ import type { Dot } from '../../../src/core/dots/dot.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import type { Replica } from '../../../src/core/map/replica.ts'
 import { short } from '../fleet-text.ts'
 import type { Fleet, Observer, SimNode } from '../fleet.ts'
 import { readBatch } from './batch-account.ts'
@@ -182,11 +181,12 @@ export class OrderOracle implements Observer {
       previous === undefined || replica.context.covers(previous.actor, previous.counter)
     check(hasPrevious, 'order', shows(`has ${short(last)} without the run before`))
     for (const mutation of run.mutations.slice((checked.get(actor) ?? 0) + 1, last.counter + 1)) {
-      const kept = heldAmong(replica, mutation.supersedes)
+      const kept = this.#shownAmong(node, mutation.supersedes)
       check(kept === undefined, 'order', () => {
         return shows(`holds ${short(kept!)}, which ${short(mutation)} has superseded`)()
       })
-      if (mutation.isLasting && heldAmong(replica, [mutation]) === undefined) absent.add(mutation)
+      if (mutation.isLasting && this.#shownAmong(node, [mutation]) === undefined)
+        absent.add(mutation)
     }
     checked.set(actor, last.counter)
   }
@@ -214,15 +214,20 @@ export class OrderOracle implements Observer {
       for (const mutation of this.#runs.get(actor)?.mutations.slice(1, counter + 1) ?? []) {
         const isApplied =
           replica.context.covers(actor, mutation.counter) &&
-          heldAmong(replica, mutation.supersedes) === undefined
+          this.#shownAmong(node, mutation.supersedes) === undefined
         check(isApplied, 'confirmation', () => {
           return `${node.id} has answered for ${short({ actor, counter })} without the effect of ${short(mutation)}`
         })
       }
     }
   }
-}
 
-function heldAmong(replica: Replica, dots: readonly Dot[]): Dot | undefined {
-  return dots.find(({ actor, counter }) => replica.held(actor, counter) !== undefined)
+  /** An item that has expired by the node's own clock is left to its purge (R12). */
+  #shownAmong(node: SimNode, dots: readonly Dot[]): Dot | undefined {
+    const { wall } = this.#fleet.now(node)
+    return dots.find(({ actor, counter }) => {
+      const item = node.live.replica.held(actor, counter)
+      return item !== undefined && (item.expiry === 0 || item.expiry > wall)
+    })
+  }
 }
