@@ -1,7 +1,7 @@
 /** The members of the fleet: how programs next to a running daemon see and change them. */
 import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
-import { count, flag, text, texts, wallClock } from './fields.ts'
+import { count, flag, ms, text, texts, wallClock } from './fields.ts'
 import type { AllowChange } from './requests.ts'
 import type { RosterAdmin } from './roster.ts'
 
@@ -49,6 +49,19 @@ export const Member = z.strictObject({
     )
     .exactOptional(),
   behind: count.describe('changes that this daemon has and the peer does not').exactOptional(),
+  behindMs: ms
+    .describe(
+      'For how long, at least, the oldest of them had been here at the last comparison. Only for connected daemons. Milliseconds.',
+    )
+    .exactOptional(),
+  ahead: count
+    .describe(
+      'Changes that a connected peer has and this daemon does not; absent if none is known.',
+    )
+    .exactOptional(),
+  aheadMs: ms
+    .describe('For how long changes of it have been missing here. Milliseconds.')
+    .exactOptional(),
   cause: z
     .enum(['network-key', 'refused', 'unreachable'])
     .describe('Why it is not connected, by the last attempt: as a code and as text.')

@@ -60,6 +60,10 @@ export const PeerStatus = z.strictObject({
       'Replication lag: changes that the peer has and this daemon lacks, by the last comparison; absent while unknown.',
     )
     .exactOptional(),
+  dotsSeen: count.describe('Changes that the peer had at the last comparison.').exactOptional(),
+  dotsAhead: count
+    .describe('Changes that this daemon had then, and the peer lacked; absent while unknown.')
+    .exactOptional(),
   clockOffsetMs: z
     .number()
     .describe(
@@ -80,6 +84,19 @@ export const PeerStatus = z.strictObject({
     )
     .exactOptional(),
   stuckMs: ms.describe('For how many milliseconds they have not become fewer.').exactOptional(),
+  aheadMs: ms
+    .describe(
+      'How far the peer was behind at the last comparison: for how long, at least, the oldest change that it lacked had been here. Absent if it lacked none. Milliseconds.',
+    )
+    .exactOptional(),
+  aheadStuckMs: ms
+    .describe('For how many milliseconds it had got no change by then.')
+    .exactOptional(),
+  stalledLinks: count
+    .describe(
+      'Connections in a row with that peer on which changes waited, and nothing moved for ten seconds; absent once data moves.',
+    )
+    .exactOptional(),
   differsMs: ms
     .describe(
       'For how long every comparison with that peer has differed; absent if the last one agreed. Milliseconds.',

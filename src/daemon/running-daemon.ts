@@ -179,7 +179,7 @@ export class RunningDaemon implements Daemon {
         }),
       )
       this.#refuseAfterFailure()
-      this.membership.start(config.bootstrap, this.#driver)
+      this.membership.start(config.bootstrap, this.#driver, this.#health)
       await this.membership.startRoster()
       this.#stopPolling = everySecond(() => this.lastHour())
       this.#redis = await startRedisServer({

@@ -70,6 +70,20 @@ describe('members for people', () => {
     assert.equal(memberLines(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
+  it('have their lag in time, and this daemon that to the member that is furthest ahead', () => {
+    const linked = { state: 'linked' as const, addresses: [] }
+    const all: Member[] = [
+      { name: 'a', state: 'self', addresses: [], behind: 0 },
+      { ...linked, name: 'b', behind: 310, behindMs: 42_000, ahead: 2, aheadMs: 100 },
+      { ...linked, name: 'c', behind: 1, behindMs: 300, ahead: 70, aheadMs: 9_000 },
+    ]
+    const lines = memberLines(all, NOW, (_format, text) => text).slice(1, 4)
+    assert.deepEqual(
+      lines.map((line) => line.split(/ {2,}/)[2]),
+      ['70 (9s)', '310 (42s)', '1'],
+    )
+  })
+
   it('can be named on the command line if that is unambiguous', () => {
     assert.equal(findPeer(members, 'c'), X)
     assert.equal(findPeer(members, 'twin …BBBBBBBy'), Y)

@@ -139,6 +139,67 @@ describe('the watch over peers', () => {
     assert.deepEqual(observe(at({}), 9_000), {})
   })
 
+  it('takes any arrival for progress, although the peer writes faster', () => {
+    const watch = new PeerMonitor()
+    for (const [second, dots] of [10, 500, 400].entries())
+      watch.observe([behind(dots)], 1, second * 1_000)
+    assert.equal(watch.times(peer, 2_000).stuckMs, 0)
+  })
+
+  const compared = (mono: number, dotsSeen: number, dotsAhead: number) =>
+    at({ dotsSeen, dotsAhead, lastDigest: { at: mono, agreed: false } })
+
+  it('reports the age of the oldest change that a peer lacked, as of the last comparison', () => {
+    const watch = new PeerMonitor()
+    const lagOf = (one: PeerStatus, second: number) => {
+      watch.observe([one], 100, second * 1_000)
+      const { aheadMs, aheadStuckMs } = watch.times(one, second * 1_000)
+      return [aheadMs, aheadStuckMs]
+    }
+    watch.observe([], 39, 0)
+    watch.observe([], 89, 40_000)
+    watch.observe([], 100, 90_000)
+    assert.deepEqual(lagOf(compared(100, 39, 61), 100), [60_000, 0])
+    assert.deepEqual(lagOf(compared(100, 39, 61), 105), [60_000, 0])
+    assert.deepEqual(lagOf(compared(110, 39, 61), 110), [70_000, 10_000])
+    assert.deepEqual(lagOf(compared(120, 89, 11), 120), [30_000, 0])
+    assert.deepEqual(lagOf(compared(130, 100, 0), 130), [undefined, undefined])
+  })
+
+  it('never overstates that age, and takes changes in flight for no lag, after hours of writes', () => {
+    const watch = new PeerMonitor()
+    const end = 20_000
+    for (let second = 0; second < end; second++) watch.observe([], second, second * 1_000)
+    const lagOf = (lacks: number) => {
+      watch.observe([compared(lacks, end - lacks, lacks)], end, end * 1_000)
+      return watch.times(peer, end * 1_000).aheadMs! / 1_000
+    }
+    assert.equal(lagOf(1), 0)
+    for (const lacks of [60, 3_600, 18_000]) {
+      assert.ok(lagOf(lacks) < lacks && lagOf(lacks) > lacks * 0.85, String(lagOf(lacks)))
+    }
+  })
+
+  for (const [end, waiting] of [
+    ['receiver', behind(5)],
+    ['sender', { ...compared(0, 1, 5), unansweredMs: 12_000 }],
+  ] as const) {
+    it(`counts the connections in a row that stall, at the ${end}`, () => {
+      const watch = new PeerMonitor()
+      const stalls = (connectedAt: number, one: PeerStatus) => {
+        for (const mono of [0, 12_000])
+          watch.observe([{ ...one, connectedAt }], 6, connectedAt + mono)
+        return watch.times(one, connectedAt + 12_000).stalledLinks
+      }
+      assert.deepEqual([stalls(0, waiting), stalls(30_000, waiting)], [1, 2])
+      watch.observe([], 6, 50_000)
+      assert.equal(stalls(60_000, waiting), 3)
+      assert.deepEqual([stalls(90_000, peer), stalls(120_000, waiting)], [undefined, 1])
+      watch.observe([], 6, 140_000)
+      assert.equal(stalls(86_400_000, waiting), 1)
+    })
+  }
+
   it('begins again with a new link, and forgets peers that left', () => {
     const watch = new PeerMonitor()
     watch.observe([behind(1)], 1, 0)

@@ -79,7 +79,7 @@ describe('members of a fleet', () => {
     const [gone, there, far, strange] = [id('gone'), id('there'), id('far'), id('strange')]
     const linkTo = (peer: string, name: string, lacks?: number): [string, LinkedMember] => {
       const link = { ...linkedPeer, peer, name, release: '0.3.0' }
-      return [peer, lacks === undefined ? link : { ...link, lacks }]
+      return [peer, lacks === undefined ? link : { ...link, lag: { behind: lacks } }]
     }
     const entries = [
       x(REACHABLE),

@@ -117,11 +117,15 @@ describe('the membership of a daemon with one link', () => {
       log,
     })
     state = { hello: { name: 'b', release: '0.2.0' } as PeerState['hello'] }
-    membership.start([], {
-      handle: () => undefined,
-      peers: () => new Map([['b', state as PeerState]]),
-      dots: 10,
-    })
+    membership.start(
+      [],
+      {
+        handle: () => undefined,
+        peers: () => new Map([['b', state as PeerState]]),
+        dots: 10,
+      },
+      { timesOf: () => ({ aheadMs: 9_000, behindMs: 4_000 }) },
+    )
   })
   afterEach(async () => {
     await membership.stop()
@@ -133,8 +137,14 @@ describe('the membership of a daemon with one link', () => {
     assert.deepEqual(membership.members()[0], b)
     // It has 7 changes. 2 of them are not among the 10 here.
     state = { ...state, dots: { seen: 7, behind: 3 }, dotsBehind: 2 }
-    assert.deepEqual(membership.members()[0], { ...b, behind: 5 })
-    state.lastDigest = { at: 0, agreed: true }
+    assert.deepEqual(membership.members()[0], {
+      ...b,
+      behind: 5,
+      behindMs: 9_000,
+      ahead: 2,
+      aheadMs: 4_000,
+    })
+    state = { ...state, dotsBehind: 0, lastDigest: { at: 0, agreed: true } }
     assert.deepEqual(membership.members()[0], { ...b, behind: 0 })
   })
 

@@ -17,7 +17,8 @@ export function membersCommand(): Command {
       `
 Missing daemons come first, with the reason below the table. BEHIND is the
 number of changes that this daemon has and the other one lacks, by their last
-comparison.
+comparison, and from 5s on the age of the oldest. For this daemon it is what
+it lacks itself, and since when.
 
   connected        connected to this daemon
   known            reached through other daemons: behind a hub, or in a fleet of

@@ -11,16 +11,8 @@ import { memberChecks } from './member-checks.ts'
 import { rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
 import { clock, heap, loop } from './machine-checks.ts'
-import {
-  completeness,
-  difference,
-  doubts,
-  gossip,
-  lag,
-  lost,
-  removals,
-  silence,
-} from './peer-checks.ts'
+import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
+import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
 
 /** The most important first. */
@@ -35,6 +27,7 @@ export const CHECKS: readonly Check[] = [
   ...memberChecks,
   completeness,
   silence,
+  packets,
   lag,
   difference,
   order,

@@ -2,6 +2,7 @@
 import type { Check } from './check.ts'
 import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
 import { printable } from '../options/bytes.ts'
+import { MTU_HINT } from './lag-checks.ts'
 import { otherKey } from './member-checks.ts'
 import { namesIn } from '../output/names.ts'
 import { isSilent } from '../output/peer-lines.ts'
@@ -107,36 +108,10 @@ export const silence: Check = {
     if (silent.length === 0) return undefined
     return (
       `No answer from ${namesOf(silent, status)}. Check that it is running, reachable and not overloaded. ` +
-      'It catches up when it answers again.'
+      `It catches up when it answers again. ${MTU_HINT}`
     )
   },
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'every connected peer answers'),
-}
-
-/** How long a pull of many changes may take without bringing one. Longer than every timeout and retry in it. */
-const STUCK_MS = 3 * MINUTE_MS
-
-export const lag: Check = {
-  name: 'lag',
-  problem(status) {
-    const nameOf = namesIn(status)
-    const stuck = status.peers.filter(({ stuckMs = 0 }) => stuckMs >= STUCK_MS)
-    if (stuck.length === 0) return undefined
-    const each = stuck.map((peer) => {
-      const { dotsBehind = 0, behindMs = 0, stuckMs = 0, lastReceipt } = peer
-      const why = lastReceipt?.outcome === 'failed' ? ` (${lastReceipt.reason ?? 'failed'})` : ''
-      return `${count(dotsBehind, 'change')} of ${nameOf(peer)} missing for ${span(behindMs)}, none came for ${span(stuckMs)}${why}`
-    })
-    return (
-      `Repair is stuck: ${each.join('; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
-      'daemons.'
-    )
-  },
-  fine: ({ peers }) => {
-    const dots = peers.reduce((most, peer) => Math.max(most, peer.dotsBehind ?? 0), 0)
-    if (dots > 0) return `${count(dots, 'change')} behind; they are being copied`
-    return peers.length === 0 ? NOBODY : 'up to date with all peers'
-  },
 }
 
 /** After the last change, everything has arrived within this time, and was compared twice. */
@@ -152,7 +127,8 @@ export const difference: Check = {
     const nameOf = namesIn(status)
     const limitMs = quietMs >= QUIET_MS ? DIFFERS_QUIET_MS : DIFFERS_BUSY_MS
     const differing = peers.filter(
-      (peer) => (peer.differsMs ?? 0) >= limitMs && (peer.dotsBehind ?? 0) === 0,
+      (peer) =>
+        (peer.differsMs ?? 0) >= limitMs && (peer.dotsBehind ?? 0) === 0 && !isCatchingUp(peer),
     )
     if (differing.length === 0) return undefined
     const each = differing.map((peer) => `${nameOf(peer)} for ${span(peer.differsMs ?? 0)}`)
@@ -162,6 +138,11 @@ export const difference: Check = {
     )
   },
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'no peer has had different data for long'),
+}
+
+/** The peer lacks changes, and gets them. That is lag, however long it takes. */
+function isCatchingUp({ aheadStuckMs = Infinity }: PeerStatus): boolean {
+  return aheadStuckMs < DIFFERS_QUIET_MS
 }
 
 export const lost: Check = {

@@ -10,6 +10,7 @@ import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { peerLines } from '../output/peer-lines.ts'
 import { bytesInWords, count, instant, number, span } from '../../text/quantities.ts'
+import { lag } from './lag-checks.ts'
 import { orderWords } from './order-check.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
@@ -39,6 +40,9 @@ function verdict(status: Status, now: number, style: Style): string[] {
   }
   const { peers } = status
   const agreeing = peers.filter((peer) => peer.lastDigest?.agreed === true).length
+  // The note of the lag says more than the comparisons do.
+  if (lag.note?.(status, now) !== undefined)
+    return ['Complete, but not all have caught up.', ...notes]
   if (agreeing < peers.length) return [`Complete, and ${differing(peers, agreeing)}`, ...notes]
   const state = peers.length === 0 ? 'no peer is connected' : agreement(agreeing)
   if (notes.length > 0) return [`Complete, and ${state}.`, ...notes]

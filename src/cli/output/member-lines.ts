@@ -4,6 +4,7 @@ import { printable } from '../options/bytes.ts'
 import { namesAmong } from './names.ts'
 import { table } from './output.ts'
 import type { Style } from './output.ts'
+import { lagTime } from './peer-lines.ts'
 import { count, number, placeOf, span } from '../../text/quantities.ts'
 
 export function memberLines(members: readonly Member[], now: number, style: Style): string[] {
@@ -12,13 +13,21 @@ export function memberLines(members: readonly Member[], now: number, style: Styl
   const rows = members.map((member) => [
     nameOf(member),
     stateOf(member, nameOf, members, now),
-    member.behind === undefined ? '?' : number(member.behind),
+    behindOf(member, members),
     versionOf(member),
     placeOf(member.addresses[0] ?? '?'),
   ])
   const [first = '', ...lines] = table([header, ...rows])
   const coloured = lines.map((line, i) => (isMissing(members[i]!) ? style('yellow', line) : line))
   return [style('dim', first), ...coloured, '', ...totals(members), ...reasons(members, nameOf)]
+}
+
+/** This daemon is as far behind as the member that is furthest ahead of it. */
+function behindOf({ state, behind, behindMs }: Member, members: readonly Member[]): string {
+  if (state !== 'self') return behind === undefined ? '?' : number(behind) + lagTime(behindMs)
+  const most = (field: 'ahead' | 'aheadMs'): number =>
+    members.reduce((max, member) => Math.max(max, member[field] ?? 0), 0)
+  return number(most('ahead')) + lagTime(most('aheadMs'))
 }
 
 /** A connected daemon has said which version it is, unless it is the first one. */

@@ -11,6 +11,18 @@ const CLOCK_OFFSET_SHOWN_MS = 30_000
 /** A peer answers within milliseconds, a busy one within a second. A longer silence is shown. */
 const SILENCE_SHOWN_MS = 2_000
 
+/** Changes that are in flight for a shorter time are usual. */
+const LAG_SHOWN_MS = 5_000
+
+export function isLag(ms: number | undefined): ms is number {
+  return ms !== undefined && ms >= LAG_SHOWN_MS
+}
+
+/** The time after a number of changes; empty if it is not worth mentioning. */
+export function lagTime(ms: number | undefined): string {
+  return isLag(ms) ? ` (${span(ms)})` : ''
+}
+
 export function peerLines(
   peers: readonly PeerStatus[],
   nameOf: NameOf,
@@ -49,17 +61,20 @@ export function isSilent(peer: PeerStatus): boolean {
 
 export function stateOf(peer: PeerStatus): string {
   if (isSilent(peer)) return `no answer for ${span(peer.unansweredMs ?? 0)}`
-  const behind = peer.dotsBehind ?? 0
-  if (peer.repairing) return behind > 0 ? `repairing, ${lacking(behind)}` : 'repairing'
+  const lacks = lacking(peer)
+  if (peer.repairing) return ['repairing', ...lacks].join(', ')
   if (peer.lastDigest === undefined) return 'not compared'
   if (peer.lastDigest.agreed) return peer.complete === false ? 'agrees, syncing itself' : 'agrees'
-  if (behind > 0) return `differs, ${lacking(behind)}`
+  if (lacks.length > 0) return ['differs', ...lacks].join(', ')
   // Both may have received the missing changes by now. The next comparison comes soon and will tell.
   return peer.dotsBehind === 0 ? 'differed, we lack nothing' : 'differs'
 }
 
-function lacking(dots: number): string {
-  return `we lack ${count(dots, 'change')}`
+function lacking({ dotsBehind = 0, behindMs, dotsAhead = 0, aheadMs }: PeerStatus): string[] {
+  return [
+    ...(dotsBehind > 0 ? [`we lack ${count(dotsBehind, 'change')}${lagTime(behindMs)}`] : []),
+    ...(isLag(aheadMs) ? [`it lacks ${count(dotsAhead, 'change')}${lagTime(aheadMs)}`] : []),
+  ]
 }
 
 function colourOf(peer: PeerStatus): 'green' | 'yellow' {

@@ -6,6 +6,7 @@ import type { Log } from '../../log.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
 import { EventLoopMonitor } from './event-loop-monitor.ts'
 import { PeerMonitor } from './peer-monitor.ts'
+import type { PeerTimes } from './peer-monitor.ts'
 
 /** A disk answers within milliseconds, a bad one within a second. After this time it counts as failed. */
 const COMMIT_TIMEOUT_MS = 10_000
@@ -42,6 +43,11 @@ export class Health {
     const mono = performance.now()
     this.#peers.observe(peers, this.#sources.dots(), mono)
     return peers.map((peer) => ({ ...peer, ...this.#peers.times(peer, mono) }))
+  }
+
+  /** As `withTimes` last found them. */
+  timesOf(peer: string): PeerTimes {
+    return this.#peers.times({ peer }, performance.now())
   }
 
   /** Since the map last changed, as `withTimes` found it. */

@@ -3,76 +3,121 @@
  * whether this is the usual short delay or a problem.
  */
 import type { PeerStatus } from '../../api/daemon.ts'
+import { Arrivals } from './arrivals.ts'
+
+/** A connection has stalled if changes wait, and nothing moves for this long. The failure detector takes longer. */
+const STALLED_MS = 10_000
+/** A stall counts for the next connection if that comes within this time. It covers the backoff of a metered device. */
+const STALL_KEPT_MS = 20 * 60_000
 
 interface Seen {
-  /** The connection to which these times belong. */
-  connectedAt: number
+  /** At the latest reading. Its connection is the one to which these times belong. */
+  peer: PeerStatus
   /** When the connection was first seen. */
   since: number
   behindSince: number | undefined
-  /** Smallest number of missing changes since then, and when it last became smaller. */
-  leastBehind: number
+  /** When the missing changes last became fewer. */
   progressAt: number
   differsSince: number | undefined
+  /** As of the last comparison. */
+  ahead: Pick<PeerStatus, 'aheadMs' | 'aheadStuckMs'>
+  /** The last comparison at which the peer lacked nothing, or had more than before. */
+  peerProgressAt: number
+  isStalled: boolean
+  /** Connections in a row before this one that have ended stalled. */
+  stalledBefore: number
 }
 
-export type PeerTimes = Pick<PeerStatus, 'linkedMs' | 'behindMs' | 'stuckMs' | 'differsMs'>
+export type PeerTimes = Pick<
+  PeerStatus,
+  'linkedMs' | 'behindMs' | 'stuckMs' | 'differsMs' | 'aheadMs' | 'aheadStuckMs' | 'stalledLinks'
+>
 
 export class PeerMonitor {
   readonly #seen = new Map<string, Seen>()
-  #dots = -1
-  #changedAt = 0
+  /** Of peers whose last connection has ended stalled. */
+  readonly #stalls = new Map<string, { links: number; endedAt: number }>()
+  readonly #arrivals = new Arrivals()
 
   /** Milliseconds since the map last changed, at the latest reading. */
   quietMs(mono: number): number {
-    return Math.max(0, Math.round(mono - this.#changedAt))
+    return Math.max(0, Math.round(mono - this.#arrivals.changedAt))
   }
 
   /** Reads the state of all peers once. `dots` is the number of changes seen here. */
   observe(peers: readonly PeerStatus[], dots: number, mono: number): void {
-    if (dots !== this.#dots) {
-      this.#dots = dots
-      this.#changedAt = mono
+    this.#arrivals.note(dots, mono)
+    const linked = new Map(peers.map(({ peer, connectedAt }) => [peer, connectedAt]))
+    for (const [id, { peer, isStalled, stalledBefore }] of this.#seen) {
+      if (linked.get(id) === peer.connectedAt) continue
+      this.#seen.delete(id)
+      if (isStalled) this.#stalls.set(id, { links: stalledBefore + 1, endedAt: mono })
     }
-    const linked = new Set(peers.map(({ peer }) => peer))
-    for (const peer of this.#seen.keys()) if (!linked.has(peer)) this.#seen.delete(peer)
+    for (const [id, { endedAt }] of this.#stalls) {
+      if (mono - endedAt > STALL_KEPT_MS) this.#stalls.delete(id)
+    }
     for (const peer of peers) this.#note(peer, mono)
   }
 
-  times(peer: PeerStatus, mono: number): PeerTimes {
-    const seen = this.#seen.get(peer.peer)
+  times({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerTimes {
+    const seen = this.#seen.get(peer)
     if (seen === undefined) return {}
     const { since, behindSince, progressAt, differsSince } = seen
+    const stalledLinks = seen.stalledBefore + Number(seen.isStalled)
     return {
       linkedMs: Math.round(mono - since),
       ...(behindSince === undefined
         ? {}
         : { behindMs: Math.round(mono - behindSince), stuckMs: Math.round(mono - progressAt) }),
       ...(differsSince === undefined ? {} : { differsMs: Math.round(mono - differsSince) }),
+      ...seen.ahead,
+      ...(stalledLinks === 0 ? {} : { stalledLinks }),
     }
   }
 
   #note(peer: PeerStatus, mono: number): void {
-    let seen = this.#seen.get(peer.peer)
-    if (seen === undefined || seen.connectedAt !== peer.connectedAt) {
-      seen = {
-        connectedAt: peer.connectedAt,
-        since: mono,
-        behindSince: undefined,
-        leastBehind: 0,
-        progressAt: mono,
-        differsSince: undefined,
+    const known = this.#seen.get(peer.peer)
+    const seen = known ?? this.#begin(peer, mono)
+    const before = seen.peer
+    seen.peer = peer
+    const { dotsBehind = 0, dotsAhead = 0, dotsSeen = 0, unansweredMs = 0, lastDigest } = peer
+    const hasReceived = dotsBehind < (before.dotsBehind ?? 0)
+    if (hasReceived || seen.behindSince === undefined) seen.progressAt = mono
+    seen.behindSince = dotsBehind === 0 ? undefined : (seen.behindSince ?? mono)
+    seen.differsSince = lastDigest?.agreed === false ? (seen.differsSince ?? mono) : undefined
+
+    if (dotsAhead === 0 || dotsSeen > (before.dotsSeen ?? 0)) seen.peerProgressAt = mono
+    // Between comparisons nothing is known of the peer, so these times do not run on.
+    if (dotsAhead === 0) seen.ahead = {}
+    else if (known === undefined || lastDigest?.at !== before.lastDigest?.at) {
+      seen.ahead = {
+        aheadMs: Math.round(this.#arrivals.lagMs(dotsSeen, mono)),
+        aheadStuckMs: Math.round(mono - seen.peerProgressAt),
       }
-      this.#seen.set(peer.peer, seen)
     }
-    const behind = peer.dotsBehind ?? 0
-    if (behind === 0) seen.behindSince = undefined
-    else if (seen.behindSince === undefined || behind < seen.leastBehind) {
-      seen.behindSince ??= mono
-      seen.leastBehind = behind
-      seen.progressAt = mono
+
+    if (hasReceived || dotsAhead < (before.dotsAhead ?? 0) || lastDigest?.agreed === true) {
+      seen.isStalled = false
+      seen.stalledBefore = 0
+    } else if (Math.max(mono - seen.progressAt, dotsAhead > 0 ? unansweredMs : 0) >= STALLED_MS) {
+      seen.isStalled = true
     }
-    if (peer.lastDigest?.agreed === false) seen.differsSince ??= mono
-    else seen.differsSince = undefined
+  }
+
+  #begin(peer: PeerStatus, mono: number): Seen {
+    const seen: Seen = {
+      peer,
+      since: mono,
+      behindSince: undefined,
+      progressAt: mono,
+      differsSince: undefined,
+      ahead: {},
+      peerProgressAt: mono,
+      isStalled: false,
+      stalledBefore: this.#stalls.get(peer.peer)?.links ?? 0,
+    }
+    this.#stalls.delete(peer.peer)
+    this.#seen.set(peer.peer, seen)
+    return seen
   }
 }

@@ -2,6 +2,7 @@
 import type { DaemonConfig } from '../../config/config.ts'
 import { toBinary, toHex } from '../../core/dots/bytes.ts'
 import type { Receipt } from '../../core/anti-entropy/receipt.ts'
+import type { PeerState } from '../../core/status.ts'
 import type { PeerStatus, RepairReceipt, Status } from '../../api/daemon.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { DataDirectory } from '../../store/data-dir.ts'
@@ -115,6 +116,7 @@ export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] 
       ...(hello === undefined ? {} : { name: hello.name }),
       ...(lastDigest === undefined ? {} : { lastDigest }),
       ...(dotsBehind === undefined ? {} : { dotsBehind }),
+      ...(peer.dots === undefined ? {} : { dotsSeen: peer.dots.seen, dotsAhead: dotsAhead(peer) }),
       ...(clockOffsetMs === undefined ? {} : { clockOffsetMs }),
       ...(unansweredMs === undefined ? {} : { unansweredMs }),
       ...(lastReceipt === undefined
@@ -122,6 +124,12 @@ export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] 
         : { lastReceipt: receiptView(neighbour.peer, lastReceipt) }),
     }
   })
+}
+
+/** What is here and not there is the difference in numbers, and what is there and not here. */
+export function dotsAhead({ dots, dotsBehind = 0, lastDigest }: PeerState): number {
+  if (dots === undefined || lastDigest?.agreed === true) return 0
+  return Math.max(0, dots.behind + dotsBehind)
 }
 
 export function receiptView(peer: PeerId, receipt: Receipt): RepairReceipt {

@@ -17,9 +17,9 @@ import type { Notes } from './member-file.ts'
 
 /** A linked daemon that has said hello. */
 export interface LinkedMember extends Neighbour, About {
-  /** How many changes it had seen at the last comparison, and how many of the changes here it lacked. */
+  /** How many changes it had seen at the last comparison. */
   dots?: number
-  lacks?: number
+  lag?: Pick<Member, 'behind' | 'behindMs' | 'ahead' | 'aheadMs'>
 }
 
 export interface Knowledge {
@@ -141,8 +141,7 @@ function memberOf(peer: PeerId, knowledge: Knowledge, signs: Signs): Member {
   }
   if (link !== undefined) {
     const addresses = member.addresses.length > 0 ? member.addresses : [link.address]
-    const behind = link.lacks === undefined ? {} : { behind: link.lacks }
-    return { ...member, addresses, state: 'linked', ...behind }
+    return { ...member, addresses, state: 'linked', ...link.lag }
   }
   // It gets the changes through others, so the last comparison says nothing.
   if (entry?.isReachable === true)

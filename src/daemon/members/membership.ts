@@ -20,6 +20,9 @@ import type { Neighbour, PeerId } from '../../net/transport.ts'
 import type { FleetRoster } from '../../roster/fleet-roster.ts'
 import type { AllowList } from './allow-list.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
+import type { Health } from '../health/health.ts'
+import type { PeerTimes } from '../health/peer-monitor.ts'
+import { dotsAhead } from '../health/status.ts'
 import { isHidden } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import type { Members } from './members.ts'
@@ -56,7 +59,11 @@ export class FleetMembership implements Membership {
   }
 
   /** From now on it is noted who is there; the transport must run until `stop`. */
-  start(bootstrap: readonly string[], driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>): void {
+  start(
+    bootstrap: readonly string[],
+    driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>,
+    health: Pick<Health, 'timesOf'>,
+  ): void {
     const { members, allow, transport, log } = this.#parts
     this.#hasBootstrap = bootstrap.length > 0
     this.#changed = () => driver.handle({ type: 'tick' })
@@ -68,7 +75,9 @@ export class FleetMembership implements Membership {
       isRemoved: (peer) => this.roster?.network.isRemoved(peer) === true,
       linked: () => {
         const peers = driver.peers()
-        return transport.neighbours().flatMap((one) => linkedMember(one, peers.get(one.peer)))
+        return transport
+          .neighbours()
+          .flatMap((one) => linkedMember(one, peers.get(one.peer), health.timesOf(one.peer)))
       },
       dots: () => driver.dots,
       changed: this.#changed,
@@ -199,14 +208,22 @@ export class FleetMembership implements Membership {
 }
 
 /** One that has said hello; others may be refused yet. */
-function linkedMember(neighbour: Neighbour, peer: PeerState | undefined): LinkedMember[] {
+function linkedMember(
+  neighbour: Neighbour,
+  peer: PeerState | undefined,
+  times: PeerTimes,
+): LinkedMember[] {
   if (peer?.hello === undefined) return []
-  const { dots, dotsBehind = 0, lastDigest } = peer
+  const { dots, dotsBehind = 0 } = peer
   const { name, release } = peer.hello
   const member = { ...neighbour, name, ...(release === undefined ? {} : { release }) }
   if (dots === undefined) return [member]
-  // What is here and not there is the difference in numbers, and what is there and not here.
-  const missing = dots.behind + dotsBehind
-  const lacks = lastDigest?.agreed === true ? 0 : Math.max(0, missing)
-  return [{ ...member, dots: dots.seen, lacks }]
+  const behind = dotsAhead(peer)
+  // The times are those of this daemon: it is ahead of a member that is behind.
+  const lag = {
+    behind,
+    ...(behind === 0 ? {} : { behindMs: times.aheadMs ?? 0 }),
+    ...(dotsBehind === 0 ? {} : { ahead: dotsBehind, aheadMs: times.behindMs ?? 0 }),
+  }
+  return [{ ...member, dots: dots.seen, lag }]
 }

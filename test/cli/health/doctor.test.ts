@@ -107,10 +107,33 @@ describe('hearsay doctor', () => {
     assert.match(text, /1,200 changes of edge-8 missing for 20m, none came for 4m/)
     assert.match(text, /\(no progress\)\. Run "hearsay repair"/)
     const busy = { ...behind, behindMs: 20 * MINUTE_MS, stuckMs: 500 }
-    const findings = examine({ peers: [busy] })
-    assert.ok(findings.every(({ level }) => level === 'ok'))
-    assert.ok(
-      findings.some(({ text: said }) => said === '1,200 changes behind; they are being copied'),
+    assert.deepEqual(remarks(busy), [
+      'note: This daemon has been behind edge-8 for 20m, and lacks 1,200 changes.',
+    ])
+    assert.deepEqual(remarks({ ...busy, behindMs: 1_000 }), [])
+  })
+
+  const remarks = (one: typeof peer): string[] =>
+    examine({ peers: [one], quietMs: 10 * MINUTE_MS })
+      .filter(({ level }) => level !== 'ok')
+      .map(({ level, text }) => `${level}: ${text}`)
+
+  it('a peer that is behind and gets nothing, but not one that catches up', () => {
+    const lastDigest = { at: NOW, agreed: false }
+    const times = { differsMs: 9 * MINUTE_MS, aheadMs: 8 * MINUTE_MS, aheadStuckMs: 0 }
+    const slow = { ...peer, ...times, lastDigest, dotsAhead: 300 }
+    assert.deepEqual(remarks(slow), ['note: edge-8 is 8m behind, and lacks 300 changes.'])
+    assert.match(
+      remarks({ ...slow, aheadStuckMs: 5 * MINUTE_MS }).join(),
+      /problem: The data differs/,
+    )
+  })
+
+  it('the MTU, when one connection after the other stalls', () => {
+    assert.deepEqual(remarks({ ...peer, stalledLinks: 1 }), [])
+    assert.match(
+      remarks({ ...peer, stalledLinks: 2 }).join(),
+      /^note: Connections with edge-8 .* MTU/,
     )
   })
 

@@ -239,6 +239,16 @@ All is well: complete, and the connected peer agrees.
     assert.match(verdict({ peers: [peer, caughtUp] }), /^Complete, and up to date with all peers/)
   })
 
+  it('says how far either end is behind', () => {
+    const differing = { ...peer, lastDigest: { at: NOW, agreed: false } }
+    const here = plain({ peers: [{ ...differing, dotsBehind: 7, behindMs: 40_000 }] })
+    assert.match(here, /not all have caught up\.\nThis daemon has been behind edge-8 for 40s/)
+    assert.match(here, /differs, we lack 7 changes \(40s\)/)
+    const there = plain({ peers: [{ ...differing, dotsAhead: 7, aheadMs: 40_000 }] })
+    assert.match(there, /edge-8 is 40s behind, and lacks 7 changes/)
+    assert.match(there, /differs, it lacks 7 changes \(40s\)/)
+  })
+
   it('cannot be changed by control characters in the name of a peer', () => {
     assert.match(plain({ peers: [{ ...peer, name: 'a\u001b[2J' }] }), /a\\x1b\[2J  agrees/)
   })

@@ -1,0 +1,77 @@
+/** Checks of replication lag: who is behind, by how much, and whether that is getting better. */
+import type { PeerStatus } from '../../api/daemon.ts'
+import { count, span } from '../../text/quantities.ts'
+import { namesIn } from '../output/names.ts'
+import { isLag } from '../output/peer-lines.ts'
+import type { Check } from './check.ts'
+
+/** How long a pull of many changes may take without bringing one. Longer than every timeout and retry in it. */
+const STUCK_MS = 3 * 60_000
+const NAMED_MAX = 5
+
+export const MTU_HINT =
+  'If small packets pass, as those of ping, large ones may vanish: check the MTU of the path, above all of a tunnel or VPN.'
+
+export const lag: Check = {
+  name: 'lag',
+  problem(status) {
+    const nameOf = namesIn(status)
+    const stuck = status.peers.filter(({ stuckMs = 0 }) => stuckMs >= STUCK_MS)
+    if (stuck.length === 0) return undefined
+    const each = stuck.map((peer) => {
+      const { dotsBehind = 0, behindMs = 0, stuckMs = 0, lastReceipt } = peer
+      const why = lastReceipt?.outcome === 'failed' ? ` (${lastReceipt.reason ?? 'failed'})` : ''
+      return `${count(dotsBehind, 'change')} of ${nameOf(peer)} missing for ${span(behindMs)}, none came for ${span(stuckMs)}${why}`
+    })
+    return (
+      `Repair is stuck: ${each.join('; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
+      `daemons. ${MTU_HINT}`
+    )
+  },
+  note(status) {
+    const nameOf = namesIn(status)
+    const here = worst(status.peers, 'behindMs')
+      .slice(0, 1)
+      .map(
+        (peer) =>
+          `This daemon has been behind ${nameOf(peer)} for ${span(peer.behindMs ?? 0)}, and lacks ${count(peer.dotsBehind ?? 0, 'change')}.`,
+      )
+    const others = worst(status.peers, 'aheadMs')
+    const there = others
+      .slice(0, NAMED_MAX)
+      .map(
+        (peer) =>
+          `${nameOf(peer)} is ${span(peer.aheadMs ?? 0)} behind, and lacks ${count(peer.dotsAhead ?? 0, 'change')}.`,
+      )
+    if (others.length > NAMED_MAX) there.push('"hearsay members" shows the others.')
+    return [...here, ...there].join(' ') || undefined
+  },
+  fine: ({ peers }) => {
+    const dots = peers.reduce((most, peer) => Math.max(most, peer.dotsBehind ?? 0), 0)
+    if (dots > 0) return `${count(dots, 'change')} behind; they are being copied`
+    return peers.length === 0 ? 'no peer is connected' : 'up to date with all peers'
+  },
+}
+
+/** Those whose time is worth mentioning, the longest first. */
+function worst(peers: readonly PeerStatus[], time: 'behindMs' | 'aheadMs'): PeerStatus[] {
+  return peers.filter((peer) => isLag(peer[time])).sort((a, b) => (b[time] ?? 0) - (a[time] ?? 0))
+}
+
+/** One stall may be a pulled cable. A second one, after a handshake and a comparison have passed, is a pattern. */
+const STALLS_NOTED = 2
+
+export const packets: Check = {
+  name: 'packets',
+  problem: () => undefined,
+  note(status) {
+    const stalled = status.peers.filter(({ stalledLinks = 0 }) => stalledLinks >= STALLS_NOTED)
+    if (stalled.length === 0) return undefined
+    const names = stalled.slice(0, NAMED_MAX).map(namesIn(status)).join(', ')
+    return (
+      `Connections with ${names} open, and then stall as soon as data is sent. Small packets pass, and large ones seem to ` +
+      'vanish: lower the MTU of the interface, or clamp the TCP MSS on the router or tunnel.'
+    )
+  },
+  fine: () => 'no sign that large ones vanish',
+}
