@@ -96,6 +96,5 @@ describe('the gossip window of a link', () => {
     await clock.tickAsync(10_000)
     const messages = [...line.arrived.keys()].filter((name) => name.startsWith('message'))
     assert.equal(messages.length, 10)
-    assert.equal(line.window.isBehind, false)
   })
 })

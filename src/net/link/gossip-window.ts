@@ -60,10 +60,6 @@ export class GossipWindow {
     this.#host = host
   }
 
-  get isBehind(): boolean {
-    return this.#behind !== undefined
-  }
-
   /** True if the caller sends the payload now. Otherwise it is sent later, or dropped. */
   admits(payload: GossipPayload): boolean {
     const now = performance.now()

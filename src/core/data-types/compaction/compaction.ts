@@ -13,6 +13,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
+import { peerOf } from '../../dots/dot.ts'
 import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -28,7 +29,6 @@ import {
   knows,
   MEMORY_MS,
   only,
-  peerOf,
   peersOf,
   settled,
   together,

@@ -7,7 +7,8 @@ import { ACTOR_BYTES, isCounter } from '../../dots/dot.ts'
 import { Tallies } from '../../wire/messages.ts'
 import type { Shard as WireShard } from '../../wire/messages.ts'
 import { parseDecimal } from './decimals.ts'
-import { shardId, PEER_BYTES } from './shards.ts'
+import { PEER_BYTES } from '../../dots/dot.ts'
+import { shardId } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
 
 /** In one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */

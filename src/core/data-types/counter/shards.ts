@@ -11,14 +11,13 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
+import { PEER_BYTES, peerOf } from '../../dots/dot.ts'
 import { negated, sumOfDecimals } from './decimals.ts'
 
 /** For how long a daemon may be partitioned, or how old a restored disk may be, while counters stay exact. */
 export const MEMORY_MS = 7 * 24 * 60 * 60_000
 /** A shard that ended this long ago becomes part of the past. */
 const PAST_AFTER_MS = 2 * MEMORY_MS
-/** The part of an actor id that names the daemon. Alone it names the past of that daemon. */
-export const PEER_BYTES = 8
 /** Shards of one daemon. With more it does not count, so that an item can still be read after a reset of those of several daemons. */
 export const OWN_SHARDS_MAX = 4_096
 
@@ -53,11 +52,7 @@ export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): strin
   return `${actor}${start}`
 }
 
-/** The part of an actor id, or of a past's name, that names the daemon. */
-export function peerOf(actor: string): string {
-  return actor.slice(-PEER_BYTES)
-}
-
+/** The name of a past is only the part of an actor id that names the daemon. */
 function isPast({ actor }: Shard): boolean {
   return actor.length === PEER_BYTES
 }

@@ -37,7 +37,7 @@ import { COLLECTIONS, PART_TAGS } from '../table.ts'
 import type { Collection } from '../table.ts'
 import { SHORT_STEP_WORK, workOf } from './step-work.ts'
 import { isTombstone } from '../counter/item-counts.ts'
-import { peerOf } from '../counter/shards.ts'
+import { peerOf } from '../../dots/dot.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
 

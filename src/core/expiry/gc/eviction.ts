@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { peerOf } from '../../data-types/counter/shards.ts'
+import { peerOf } from '../../dots/dot.ts'
 import type { Item } from '../../map/item.ts'
 import { sizeOf } from '../../map/item.ts'
 import { boundAt } from '../../map/replica.ts'
