@@ -36,6 +36,8 @@ export class OrderWorld {
   readonly #isHard: boolean
   readonly #workload: { large: number; keys: number; paceMs: number; crashes: boolean }
   #full: SimNode | undefined
+  /** A crash has lost the end of a node's first sync. It does that again, which is not atomic. */
+  #repeatsFirstSync = false
   /** It is lost with its disk at some moment. */
   readonly #doomed: SimNode | undefined
 
@@ -84,7 +86,11 @@ export class OrderWorld {
     // So little memory that the logs forget, and the hold-back queue overflows.
     const memory = odd(0.3) ? { writes: 16 * 4_000, peers: Infinity } : ROOMY
     this.fleet.observers.push({
-      started: (node) => node.live.replica.memory.set(node === this.#full ? FULL : memory),
+      started: (node) => {
+        node.live.replica.memory.set(node === this.#full ? FULL : memory)
+        const { state } = node.live.completeness(this.fleet.now(node))
+        this.#repeatsFirstSync ||= this.fleet.time > 0 && state === 'syncing'
+      },
     })
   }
 
@@ -111,7 +117,8 @@ export class OrderWorld {
     check(isKept(), 'return to order', () => 'never')
     check(isOver(), 'convergence', () => 'the nodes differ')
     check(isLost || !this.#running.some(hasWrittenOff), 'false alarm', () => 'nothing was lost')
-    check(this.#isHard || this.oracle.commits.notKept === 0, 'order given up', () => {
+    const mayLeaveOrder = this.#isHard || this.#repeatsFirstSync
+    check(mayLeaveOrder || this.oracle.commits.notKept === 0, 'order given up', () => {
       return `after ${this.oracle.commits.notKept} commits of an ordinary world`
     })
   }
