@@ -10,24 +10,27 @@ import {
   ForTag,
   IfTag,
   Liquid,
+  toValue,
   UnlessTag,
 } from 'liquidjs'
 import type { Context, Operators, Value } from 'liquidjs'
 
-import { booleanOf, decimalOf, Flag, likeDefault } from './template-values.ts'
+import { booleanOf, Compared, Decimal, decimalOf, Flag, likeDefault } from './template-values.ts'
 
 const RENDER_MS_MAX = 60_000
 /** Characters and array elements that one rendering may create. */
 const RENDER_MEMORY_MAX = 500_000_000
 
 const names = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/))
-/** These take collections and objects. Every other filter makes text or a number of its input and its arguments. */
+/** These and `TO_JSON` take collections and objects. Every other filter makes text or a number of its input and its arguments. */
 const OF_STRUCTURES =
   names(`first last reverse sort sort_natural size map sum compact concat push unshift pop shift slice
-  where reject where_exp reject_exp group_by group_by_exp has has_exp find find_exp find_index find_index_exp uniq sample
-  json jsonify inspect`)
+  where reject where_exp reject_exp group_by group_by_exp has has_exp find find_exp find_index find_index_exp uniq sample`)
+const TO_JSON = names('json jsonify inspect')
 const JOINING = names('join array_to_sentence_string')
 const ARITHMETIC = names('abs at_least at_most ceil divided_by floor minus plus modulo times round')
+/** People mean "off" by these too, but `to_boolean` does not know them. */
+const LIKE_OFF = /^\s*(?:|disabled?|none|null|n|f)\s*$/i
 
 export type Warn = (message: string) => void
 
@@ -52,6 +55,11 @@ export function strictLiquid(warn: Warn): Liquid {
   return liquid
 }
 
+/** For what works on characters, where Liquid would take the number or the boolean. */
+function storedText(value: unknown): unknown {
+  return value instanceof Compared ? String(value) : value
+}
+
 /** Liquid would write "[object Object]", and the set of 443 and 80 as 44380. It makes the text of what this returns. */
 function asText(value: unknown, warn: Warn): unknown {
   if (value instanceof Flag) return value.toString()
@@ -71,22 +79,66 @@ function asText(value: unknown, warn: Warn): unknown {
 function guardFilters(liquid: Liquid, warn: Warn): void {
   const text = (value: unknown): unknown => asText(value, warn)
   for (const [name, filter] of Object.entries(liquid.filters)) {
-    if (OF_STRUCTURES.has(name)) continue
     const handler = typeof filter === 'function' ? filter : filter.handler
     liquid.registerFilter(name, function (input: unknown, ...args: unknown[]): unknown {
+      if (TO_JSON.has(name)) {
+        if (input instanceof Flag && input.mayBeNumber) {
+          warn(`${name} writes 0 and 1 as texts; read them with "| to_boolean" or "| to_number"`)
+        }
+        return handler.call(this, input, ...args)
+      }
+      if (OF_STRUCTURES.has(name)) {
+        if (Array.isArray(input)) warnOfTexts(name, input, args, warn)
+        return handler.call(this, storedText(input), ...args)
+      }
       if (name === 'default') {
-        const isFlag = input instanceof Flag
-        return isFlag ? input : likeDefault(handler.call(this, input, ...args), args[0])
+        // Liquid would replace false, so that `default: true` could never be off.
+        const isKept = input instanceof Compared || (input === false && args[0] === true)
+        return likeDefault(isKept ? input : handler.call(this, input, ...args), args[0])
       }
       const own = JOINING.has(name) && Array.isArray(input) ? input.map(text) : text(input)
       const others = args.map(text)
-      const isWord = (one: unknown) => typeof one === 'string' && decimalOf(one) === undefined
-      if (ARITHMETIC.has(name) && [own, ...others].some(isWord)) {
-        warn(`${name} takes a text that is no number for 0; "| to_number" refuses it`)
-      }
+      if (ARITHMETIC.has(name)) for (const one of [own, ...others]) warnOfOperand(name, one, warn)
       return handler.call(this, own, ...others)
     })
   }
+}
+
+function warnOfOperand(filter: string, operand: unknown, warn: Warn): void {
+  const number = decimalOf(toValue(operand))
+  if (typeof operand === 'string' && number === undefined) {
+    warn(`${filter} takes a text that is no number for 0; "| to_number" refuses it`)
+  }
+  if (number?.abs().gt(Number.MAX_SAFE_INTEGER) === true) {
+    warn(`${filter} rounds a number beyond 2^53`)
+  }
+}
+
+/** Filters that compare or test the elements do so without the operators and the tags, which would warn. */
+function warnOfTexts(filter: string, elements: unknown[], args: unknown[], warn: Warn): void {
+  const values = () => elements.map((one) => fieldOf(one, args[0]))
+  if (filter.startsWith('sort') && elements.length > 1 && values().every(isNumberAsText)) {
+    warn(`${filter} compares texts, so "10" comes before "9"; "sort_numeric" compares numbers`)
+  }
+  if (!['where', 'reject'].includes(filter) || args.length !== 1) return
+  if (!values().some((one) => isTrueByAccident(one))) return
+  warn(
+    `${filter} takes "false" and 0 for true; write ${filter}_exp: "item", "item.FIELD | to_boolean"`,
+  )
+}
+
+/** `path` is as in `sort: "size.width"`. Without it, the element itself. */
+export function fieldOf(element: unknown, path: unknown): unknown {
+  if (typeof path !== 'string') return element
+  let value = element
+  for (const name of path.split('.')) {
+    value = value instanceof Object ? (value as Record<string, unknown>)[name] : undefined
+  }
+  return value
+}
+
+function isNumberAsText(value: unknown): boolean {
+  return typeof value === 'string' && decimalOf(value) !== undefined
 }
 
 function operators(warn: Warn): Operators {
@@ -100,21 +152,32 @@ function operators(warn: Warn): Operators {
   }
   for (const name of ['<', '<=', '>', '>=']) {
     guard(name, (...both) => {
-      if (!both.every((one) => typeof one === 'string' && decimalOf(one) !== undefined)) return
+      if (!both.every(isNumberAsText)) return
       warn(`"${name}" compares two texts, so "10" is less than "9"; read them with "| to_number"`)
     })
   }
   for (const name of ['and', 'or', 'not']) {
     guard(name, (...both) => both.forEach((one) => warnIfTrueByAccident(one, warn)))
   }
+  const contains = defaultOperators['contains'] as (...operands: unknown[]) => boolean
+  all['contains'] = (whole: unknown, part: unknown) =>
+    contains(storedText(whole), Array.isArray(whole) ? part : storedText(part))
   return all
 }
 
+function isTrueByAccident(condition: unknown): boolean {
+  if (condition instanceof Decimal) return condition.equals(0)
+  return typeof condition === 'string' && booleanOf(condition) === false
+}
+
 function warnIfTrueByAccident(condition: unknown, warn: Warn): void {
-  if (typeof condition !== 'string' || booleanOf(condition) !== false) return
-  warn(
-    `the text ${JSON.stringify(condition)} counts as true; read it with "get: false" or "| to_boolean"`,
-  )
+  const what = condition instanceof Decimal ? 'counter' : 'text'
+  const problem = () => `the ${what} ${JSON.stringify(condition)} counts as true`
+  if (isTrueByAccident(condition)) {
+    warn(`${problem()}; read it with "get: false" or "| to_boolean"`)
+  } else if (typeof condition === 'string' && LIKE_OFF.test(condition)) {
+    warn(`${problem()}; compare it with "==" or "!="`)
+  }
 }
 
 function guardTags(liquid: Liquid, warn: Warn): void {

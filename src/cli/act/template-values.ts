@@ -20,7 +20,15 @@ export function decimalOf(value: unknown): Big | undefined {
 }
 
 /** Liquid compares a value by these methods if it has all five. */
-abstract class Compared extends Drop {
+export abstract class Compared extends Drop {
+  /** As it is stored. */
+  abstract override toString(): string
+
+  /** That of the text, as for every other value of the map. */
+  get size(): number {
+    return String(this).length
+  }
+
   /** NaN if the two cannot be compared. */
   protected abstract compare(other: unknown): number
 
@@ -67,6 +75,10 @@ export class Decimal extends Compared {
     return String(Number(this.#digits)) === this.#digits ? Number(this.#digits) : this.#digits
   }
 
+  override toString(): string {
+    return this.#digits
+  }
+
   /** `sort` compares with the operators of JavaScript, and `join` asks for a string. */
   [Symbol.toPrimitive](hint: string): number | string {
     return hint === 'string' ? this.#digits : Number(this.#digits)
@@ -86,7 +98,17 @@ export class Flag extends Compared {
     const value: unknown = toValue(other)
     if (typeof value === 'boolean') return value === this.valueOf() ? 0 : Number.NaN
     if (typeof value === 'number') return Number(this.#text) - value
-    return value === this.#text ? 0 : Number.NaN
+    if (typeof value !== 'string') return Number.NaN
+    return value === this.#text ? 0 : this.#text < value ? -1 : 1
+  }
+
+  /** `get: false` may also stand for "a number, or none". */
+  get mayBeNumber(): boolean {
+    return decimalOf(this.#text) !== undefined
+  }
+
+  override toJSON(): unknown {
+    return this.mayBeNumber ? this.#text : this.valueOf()
   }
 
   override valueOf(): boolean {
@@ -100,7 +122,8 @@ export class Flag extends Compared {
 
 /** Other text stays text, because `get: false` may also stand for "a path, or none". */
 export function likeDefault(value: unknown, fallback: unknown): unknown {
-  const isFlag =
-    typeof fallback === 'boolean' && typeof value === 'string' && booleanOf(value) !== undefined
-  return isFlag ? new Flag(value) : value
+  if (typeof fallback !== 'boolean') return value
+  // Every other counter is true already.
+  if (value instanceof Decimal && value.equals(0)) return new Flag(String(value))
+  return typeof value === 'string' && booleanOf(value) !== undefined ? new Flag(value) : value
 }

@@ -1,6 +1,7 @@
 /** Liquid templates that read the map, with a few filters of their own. Values are data, never templates. */
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
+import type { Big } from 'big.js'
 import { LiquidError, toValue } from 'liquidjs'
 
 import { COLLECTIONS, columnsOf, isCollection } from '../../core/data-types/table.ts'
@@ -10,7 +11,7 @@ import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { say } from '../output/output.ts'
-import { strictLiquid } from './strict-liquid.ts'
+import { fieldOf, strictLiquid } from './strict-liquid.ts'
 import { booleanOf, Decimal, decimalOf, Flag, likeDefault } from './template-values.ts'
 import type { Item, View } from './view.ts'
 
@@ -40,6 +41,7 @@ export async function loadTemplate(file: string): Promise<Template> {
   liquid.registerFilter('parse_json', parseJson)
   liquid.registerFilter('to_boolean', toBoolean)
   liquid.registerFilter('to_number', toNumber)
+  liquid.registerFilter('sort_numeric', sortNumeric)
   const daemon = {
     get name() {
       return view.daemonName()
@@ -142,11 +144,23 @@ function toBoolean(input: unknown): boolean {
   throw new Error('to_boolean: the value is none of true, yes, on, 1, false, no, off, 0')
 }
 
-function toNumber(input: unknown): unknown {
+function numberOf(input: unknown, filter: string): Big {
   const number = decimalOf(input instanceof Flag ? String(input) : toValue(input))
-  if (number === undefined) throw new Error('to_number: the value is no decimal number')
-  const exact = new Decimal(number.toFixed())
+  if (number === undefined) throw new Error(`${filter}: the value is no decimal number`)
+  return number
+}
+
+function toNumber(input: unknown): unknown {
+  const exact = new Decimal(numberOf(input, 'to_number').toFixed())
   return typeof exact.valueOf() === 'number' ? exact.valueOf() : exact
+}
+
+function sortNumeric(input: unknown, path?: unknown): unknown[] {
+  if (!Array.isArray(input)) throw new Error('sort_numeric needs a collection before it')
+  return input
+    .map((element: unknown) => ({ element, by: numberOf(fieldOf(element, path), 'sort_numeric') }))
+    .sort((a, b) => a.by.cmp(b.by))
+    .map(({ element }) => element)
 }
 
 function parseJson(text: unknown, ...fallback: unknown[]): unknown {

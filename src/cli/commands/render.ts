@@ -53,6 +53,7 @@ A template is one file, without includes. It has these filters, too:
   "NAME" | env         an environment variable; it takes a default, too
   TEXT | to_boolean    true, yes, on, 1, or false, no, off, 0; or an error
   TEXT | to_number     a decimal number, or an error
+  LIST | sort_numeric  sorts numbers, which "sort" takes for texts
 
 daemon.name is the name of the daemon. A counter is a number, a hash an object
 and a set an array. Every text is true, also "false", unless it is read with a
