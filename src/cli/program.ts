@@ -52,7 +52,7 @@ import { typeCommand } from './commands/type.ts'
 import { verifyCommand } from './commands/verify.ts'
 import { watchCommand } from './commands/watch.ts'
 import { webCommand } from './commands/web.ts'
-import { explainWrongUsage } from './usage.ts'
+import { explainWrongUsage, warnOfRepeatedOptions } from './usage.ts'
 
 const COMMANDS: Record<string, (() => Command)[]> = {
   'Commands:': [
@@ -149,6 +149,7 @@ Examples:
     }
   }
   explainWrongUsage(hearsay)
+  hearsay.commands.forEach(warnOfRepeatedOptions)
   return hearsay
 }
 

@@ -1,6 +1,7 @@
 /** The text after a wrong command line: the error of the parser, a hint, and how to use the command. */
 import type { Command, CommanderError } from 'commander'
 
+import { say } from './output/output.ts'
 import { topicText } from './topics/index.ts'
 
 const STOPPING =
@@ -56,6 +57,20 @@ export function explainWrongUsage(command: Command): void {
     throw error
   })
   command.commands.forEach(explainWrongUsage)
+}
+
+/** The parser keeps only the last value, so the first of two checks would never run. A script may override on purpose. */
+export function warnOfRepeatedOptions(command: Command): void {
+  for (const option of command.options) {
+    if (!option.required || option.variadic || option.parseArg !== undefined) continue
+    const values = new Set<string>()
+    command.on(`option:${option.name()}`, (value: string) => {
+      const isSecond = values.size === 1 && !values.has(value)
+      values.add(value)
+      if (isSecond) say(`warning: ${option.long} is given more than once; only the last one counts`)
+    })
+  }
+  command.commands.forEach(warnOfRepeatedOptions)
 }
 
 function explain(command: Command, { code, message }: CommanderError): void {

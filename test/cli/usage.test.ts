@@ -20,6 +20,14 @@ describe('wrong usage', () => {
     await shows('allow', { code: 2, err: out })
   })
 
+  it('is a warning if an option has two values', async () => {
+    const warning = 'hearsay: warning: --check is given more than once; only the last one counts'
+    const warnings = async (options: string) =>
+      (await type(`render ${options}`)).err.split('\n').filter((line) => line.includes('warning'))
+    assert.deepEqual(await warnings('--check a --check b --check c'), [warning])
+    assert.deepEqual(await warnings('--check a --check a --timeout 1s'), [])
+  })
+
   const cases: [line: string, hint?: string][] = [
     ['put k two words', 'a value with spaces needs quotes around it'],
     ['get two words'],
