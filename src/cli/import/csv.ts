@@ -36,6 +36,8 @@ interface Header {
 interface Row {
   line: number
   cells: string[]
+  /** A quoted cell has several lines, and each of them could as well be a row. */
+  mayBeSeveral: boolean
 }
 
 export function looksLikeCsv(line: string): boolean {
@@ -52,7 +54,11 @@ export function hasCsvHeader(text: string): boolean {
 }
 
 /** With `keyColumn` each row becomes a hash. */
-export function readCsv(text: string, leftOut: LeftOut, keyColumn?: string): FileKey[] {
+export function readCsv(
+  text: string,
+  leftOut: LeftOut,
+  keyColumn?: string,
+): { keys: FileKey[]; warning?: string } {
   const candidates = headersOf(text)
   const header =
     keyColumn === undefined
@@ -61,7 +67,11 @@ export function readCsv(text: string, leftOut: LeftOut, keyColumn?: string): Fil
   if (header === undefined) throw noHeader(text, candidates, keyColumn)
   if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
   const rows = rowsOf(text, header)
-  return keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
+  const keys = keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
+  const doubtful = rows.find(({ mayBeSeveral }) => mayBeSeveral)
+  if (doubtful === undefined) return { keys }
+  const warning = `the quotation marks that begin on line ${doubtful.line} make one cell of lines that look like rows. If the marks are text, put each such cell in quotation marks, and double the ones inside`
+  return { keys, warning }
 }
 
 /** Each of the first lines with each separator. Within a line, those with more columns come first. */
@@ -184,7 +194,10 @@ function noHeader(text: string, candidates: readonly Header[], keyColumn?: strin
   const likely = likelyHeader(candidates, text)
   const names = likely?.names ?? []
   if (keyColumn !== undefined) {
-    if (names.length === 0) {
+    if (/^- +[^\s:]+:(?:\s|$)/.test(names[0] ?? '') || names[0] === '---') {
+      return badFile('--key is for CSV and JSON, and this file looks like YAML: convert it to JSON')
+    }
+    if (names.length === 0 || /^(?:\/[/*]|```)/.test(names[0]!)) {
       return badFile(
         '--key is for CSV with a header and for JSON objects, and this file is neither',
       )
@@ -203,7 +216,7 @@ function noHeader(text: string, candidates: readonly Header[], keyColumn?: strin
 }
 
 /** Those below the header that are not blank. */
-function rowsOf(text: string, { at, line: first, separator, isPadded }: Header): Row[] {
+function rowsOf(text: string, { at, line: first, separator, isPadded, names }: Header): Row[] {
   const bytes = Buffer.from(text.slice(at))
   // Not the option `ltrim`, which would also trim the first cell.
   const delimiter = [separator]
@@ -218,9 +231,12 @@ function rowsOf(text: string, { at, line: first, separator, isPadded }: Header):
     const written = bytes.toString('utf8', from, to)
     if (written.includes('"') && !isUnambiguous(written, cells, delimiter)) throw badQuotes(line)
     const isBlank = cells.length === 1 ? cells[0]!.trim() === '' : cells.every((one) => one === '')
-    if (from > 0 && !isBlank) rows.push({ line, cells })
+    const lines = written.split(/\r\n?|\n/)
+    // Many programs write TSV without any quoting. With another separator, they quote.
+    const mayBeSeveral = separator === '\t' && areRows(lines, names)
+    if (from > 0 && !isBlank) rows.push({ line, cells, mayBeSeveral })
     // The library counts a CRLF inside a cell as two lines.
-    line += written.split(/\r\n?|\n/).length - 1
+    line += lines.length - 1
     from = to
   }
   try {
@@ -231,6 +247,14 @@ function rowsOf(text: string, { at, line: first, separator, isPadded }: Header):
     throw badQuotes(line)
   }
   return rows
+}
+
+function areRows(lines: readonly string[], names: readonly string[]): boolean {
+  const filled = lines.filter((line) => line !== '')
+  return (
+    filled.length > 1 &&
+    filled.every((line) => line.includes('\t') && fits(line.split('\t'), names))
+  )
 }
 
 /**

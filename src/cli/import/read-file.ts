@@ -176,7 +176,10 @@ function readText(
     return { form: JSON_SETTINGS, keys: distinct(readJsonSettings(text, leftOut)) }
   if (format === 'yaml')
     return { form: 'YAML', keys: distinct(readYamlSettings(text, leftOut, document)) }
-  if (format === 'csv') return { form: 'CSV', keys: distinct(readCsv(text, leftOut, key), ofRows) }
+  if (format === 'csv') {
+    const table = readCsv(text, leftOut, key)
+    return { ...table, form: 'CSV', keys: distinct(table.keys, ofRows) }
+  }
   if (format === 'properties')
     return { form: 'Java properties', keys: distinct(readProperties(text, leftOut)) }
   const read = { form: 'a .env file', keys: readEnvFile(text, leftOut, literal) }

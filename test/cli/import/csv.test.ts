@@ -7,7 +7,7 @@ import { readKeys } from '../../../src/cli/import/read-file.ts'
 import { pieces, read, readRedis, refusal as refusalOf } from './reading.ts'
 
 const pairs = (text: string) =>
-  readCsv(text, new LeftOut()).map(({ key }) =>
+  readCsv(text, new LeftOut()).keys.map(({ key }) =>
     [key.key, key.siblings[0]!.value].map((bytes) => Buffer.from(bytes).toString()),
   )
 
@@ -35,6 +35,13 @@ describe('import: CSV', () => {
       yield Buffer.from('sep=,\r\nkey,value\r\na,b\r\n')
     }
     assert.equal((await readKeys(file(), new LeftOut())).form, 'CSV')
+  })
+
+  it('warns if two marks in a TSV file make one cell of several rows', async () => {
+    const warningOf = async (rows: string) =>
+      (await readKeys(pieces(Buffer.from(`key\tvalue\n${rows}`), 1000), new LeftOut())).warning
+    assert.match((await warningOf('a\t1\nb\t"open\nc\t2\nd\t27"\n')) ?? '', /begin on line 3 /)
+    assert.equal(await warningOf('a\t"two\nlines"\nb\t27"\n'), undefined)
   })
 
   it('names a column that it cannot take, and the line of a cell too many', () => {
@@ -145,6 +152,8 @@ describe('import: a catalogue in CSV', () => {
     ['[{"id":1},\n7]', 'id', 2, /^--key needs JSON objects/],
     ['{"products":[{"id":1}]}', 'id', 1, /take that out first: jq/],
     ['[{"id":1,"a/b":1,"a":{"b":2}}]', 'id', 1, /^two fields are called "a\/b"$/],
+    ['- id: 1\n  n: a\n', 'id', undefined, /looks like YAML: convert it to JSON$/],
+    ['// shop\n[{"id":1}]', 'id', undefined, /this file is neither$/],
     ['a,b,c\n1,2\n', 'a', 2, /^2 columns, but the header has 3$/],
     ['a,b\n1,2,3\n', 'a', 2, /^3 columns, but the header has 2$/],
     ['a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
