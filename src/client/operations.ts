@@ -106,11 +106,16 @@ function spanOf(ttlMs: number): number {
   if (Number.isSafeInteger(ttlMs) && ttlMs > 0) return ttlMs
   throw new HearsayError(
     'BAD_REQUEST',
-    `ttlMs must be an integer of milliseconds above 0, not ${ttlMs}`,
+    `ttlMs must be an integer of milliseconds above 0, not ${shown(ttlMs)}`,
   )
 }
 
 function wholeOf(by: number | bigint = 1, name = 'by'): bigint {
   if (typeof by === 'bigint' || Number.isSafeInteger(by)) return BigInt(by)
-  throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${by}`)
+  throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${shown(by)}`)
+}
+
+/** Without quotes, a number from the environment would look right. */
+function shown(value: unknown): string {
+  return typeof value === 'string' ? `the string ${JSON.stringify(value)}` : String(value)
 }

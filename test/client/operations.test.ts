@@ -26,6 +26,7 @@ const bad = (message: RegExp) => ({ code: 'BAD_REQUEST', message })
 const REFUSED: [object, object][] = [
   [{ op: 'expire', ttlMs: 0 }, bad(/^ttlMs must be an integer .* above 0, not 0$/)],
   [{ op: 'expire', ttlMs: 1.5 }, bad(/^ttlMs must be an integer/)],
+  [{ op: 'incr', by: '5' as never }, bad(/^by must be an integer, not the string "5"$/)],
   [{ op: 'incr', by: 2 ** 53 }, bad(/^by must be an integer/)],
   [{ op: 'put', value: 'v', ttl: 5 }, bad(/did you mean "ttlMs"/)],
   [{ op: 'incr', ttlMs: 5 }, bad(/^incr does not take ttlMs: add .*'expire'/)],
