@@ -336,14 +336,6 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     replace: `if (false)`,
   },
   {
-    name: 'E12 record',
-    what: 'watchers are not told when the removal of a record ends a key',
-    world,
-    file: 'map/change.js',
-    find: `if (isRecord && !generation?.values)`,
-    replace: `if (isRecord)`,
-  },
-  {
     name: 'E13',
     what: 'a daemon switches without waiting for absent members',
     world,

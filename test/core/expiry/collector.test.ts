@@ -1,5 +1,6 @@
 /** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/expiry.md). */
 import assert from 'node:assert/strict'
+import type { Generation } from '../../../src/core/expiry/generation-index.ts'
 import { decodeLink } from '../../../src/core/wire/link.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { HOUR_MS, ROUNDS_MS, World } from './world.ts'
@@ -32,6 +33,23 @@ describe('garbage collection', () => {
     assert.deepEqual(world.held(), [0, 0])
     const told = world.effects.flatMap((one) => (one.type === 'changed' ? [...one.keys] : []))
     assert.deepEqual(told, ['s', 's'])
+  })
+
+  it('tells watchers when the removal of a record ends a key', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET k v')
+    world.fleet.split([a])
+    world.do(a, 'EXPIRE k 1000')
+    world.do(b, 'EXPIRE k 1')
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    const [{ name }] = [...a.live.replica.generations.all()] as [Generation]
+    world.effects.length = 0
+    world.fleet.command(a, (txn) => txn.mutate(name, txn.siblings(name).slice(1)))
+    world.fleet.pass(200)
+    assert.equal(world.shows(b, 'k'), '')
+    assert.equal(world.effects.filter(({ type }) => type === 'changed').length, 2)
   })
 
   it('sends nothing while nothing has expired', () => {

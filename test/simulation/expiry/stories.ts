@@ -19,6 +19,9 @@ const ROUND = '0: SET warm * PX 1000 | pass 40000'
 
 const EXTENDED_BY_1 = '0: SET k 1 PX 5000 | pass 500 | split 1 | 1: PERSIST k'
 
+/** They expire one after the other, so that one does while a round runs. */
+const LEASES = Array.from('abcdefghijkl')
+
 export const STORIES: readonly Story[] = [
   {
     name: 'a logout beside a request that extends the session',
@@ -290,6 +293,21 @@ export const STORIES: readonly Story[] = [
     nodes: 2,
     steps:
       '0: INCRBY k 1 | pass 500 | 1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 2000 | pass 1000 | heal | expect k 16',
+  },
+  {
+    name: 'HDEL removes a field that has expired here and was extended elsewhere',
+    nodes: 2,
+    steps:
+      '0: HSET k a 1; HSET k b 4; PEXPIRE k 2000 | pass 500 | split 0 | 1: PERSIST k | pass 3000 | 0: HDEL k a | pass 100 | heal | expect k b=4',
+  },
+  {
+    name: 'a round fetches an extension that gossip has lost',
+    nodes: 2,
+    steps: [
+      `0: SET warm 1 PX 1000; ${LEASES.map((key, at) => `SET ${key} 1 PX ${8000 + at * 1000}`).join('; ')}`,
+      'pass 500 | gossip 1 | delay 1000 | pass 7300',
+      ...LEASES.map((key) => `1: PERSIST ${key} | pass 1000`),
+    ].join(' | '),
   },
   {
     name: 'DBSIZE follows when a plain string goes, and its expired sibling stays',
