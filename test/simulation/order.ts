@@ -88,8 +88,7 @@ export class OrderWorld {
     this.fleet.observers.push({
       started: (node) => {
         node.live.replica.memory.set(node === this.#full ? FULL : memory)
-        const { state } = node.live.completeness(this.fleet.now(node))
-        this.#repeatsFirstSync ||= this.fleet.time > 0 && state === 'syncing'
+        this.#repeatsFirstSync ||= this.fleet.time > 0 && this.#isSyncing(node)
       },
     })
   }
@@ -99,6 +98,7 @@ export class OrderWorld {
     const { fleet } = this
     fleet.startAll()
     fleet.pass(3_000)
+    fleet.until(() => !fleet.nodes.some((node) => this.#isSyncing(node)), RETURN_MS)
     for (const end = fleet.time + FAULTS_MS; fleet.time < end; this.#pause()) {
       this.#write()
       this.#disturb()
@@ -125,6 +125,10 @@ export class OrderWorld {
 
   get #running(): SimNode[] {
     return this.fleet.nodes.filter(({ isOn }) => isOn)
+  }
+
+  #isSyncing(node: SimNode): boolean {
+    return node.live.completeness(this.fleet.now(node)).state === 'syncing'
   }
 
   #pause(): void {
