@@ -70,6 +70,8 @@ interface Queue {
   applied: number
   bytes: number
   heardAt: number
+  /** When the writer first came back after a silence of `order.wait`. It has that long again to deliver. */
+  returnedAt?: number
   /** The writer was heard after something had waited for too long. */
   isOverdue: boolean
   askAt: number
@@ -282,17 +284,18 @@ export class HoldBack {
     const { mono } = this.#host.now()
     for (const queue of this.#queues.values()) {
       if (queue.author !== peer) continue
+      if (mono - queue.heardAt >= orderWaitOf(this.#host.settings)) queue.returnedAt ??= mono
       queue.heardAt = mono
       if (mono >= this.#passAt(queue)) this.#giveUp(queue)
     }
   }
 
   /** When the oldest of what waits may pass. Infinite while its writer is silent: it may have died with what is missing. */
-  #passAt({ hidden, messages, heardAt, isOverdue }: Queue): number {
+  #passAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
     const waitMs = orderWaitOf(this.#host.settings)
     const [write = Infinity] = hidden.values()
     const [message] = messages.values()
-    const at = Math.min(write, message?.since ?? Infinity) + waitMs
+    const at = Math.max(returnedAt, Math.min(write, message?.since ?? Infinity)) + waitMs
     return isOverdue || at > heardAt + ALIVE_SHARE * waitMs ? Infinity : at
   }
 

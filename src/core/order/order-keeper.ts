@@ -14,7 +14,7 @@ import { PERSISTENT_MS } from '../peers/peer.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Work } from '../work.ts'
-import { NO_MARKS } from './watermarks.ts'
+import { presumedMarks } from './watermarks.ts'
 import type { OrderVerdict } from './watermarks.ts'
 
 export interface Member {
@@ -101,7 +101,7 @@ export class OrderKeeper {
       if (isVerified) this.#commit((change) => change.watermarks.distrust())
     } else if (isVerified) this.#writeOffLost()
     else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
-      this.#commit((change) => change.watermarks.verify(NO_MARKS))
+      this.#commit((change) => change.watermarks.verify(presumedMarks(change.replica.context)))
     }
   }
 

@@ -141,6 +141,18 @@ export function markOf(marks: Marks, actor: ActorId, head: number): Mark {
   return marks.get(actor) ?? { applied: head, exposed: head }
 }
 
+/** The marks of a replica whose order is presumed: all is applied, up to the first gap of each actor. */
+export function presumedMarks(context: ContextView): Marks {
+  const marks = new Map<ActorId, Mark>()
+  for (const [actor, seen] of context) {
+    const [missing] = intervals.gaps(seen)
+    // With too many marks the replica would be unverified again.
+    if (missing === undefined || marks.size >= MARKS_MAX / 2) continue
+    marks.set(actor, { applied: missing - 1, exposed: intervals.head(seen) })
+  }
+  return marks
+}
+
 export function encodeOrderState({ marks, lastRun, ...flags }: OrderState): Uint8Array {
   const run = lastRun === undefined ? {} : { lastRun: fromBinary(lastRun) }
   return OrderRecord.encode({ marks: encodeMarks(marks), ...flags, ...run })

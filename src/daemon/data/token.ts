@@ -72,7 +72,7 @@ export function readToken(key: string, token: string): TokenParts {
   const parts = isWhole ? decodeParts(bytes[0]!, payload) : undefined
   if (parts === undefined) {
     const message =
-      'the version token was not made for this key: use a token from a read of the same key, unchanged'
+      'the version token was not made for this key: use a token from a read or write of the same key, unchanged'
     throw new HearsayError('BAD_TOKEN', message)
   }
   return parts

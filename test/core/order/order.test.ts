@@ -119,6 +119,18 @@ describe('the order of writes', () => {
     assert.deepEqual([world.order(b).state, world.order(b).waitingBytes], ['kept', 0])
   })
 
+  it('gives a writer that returns from an outage time to deliver', () => {
+    const world = new World()
+    const { a, b } = world
+    world.lose(a, put('data'))
+    world.do(a, put('pointer'))
+    world.partition(a, b)
+    world.pass(3 * ORDER_WAIT_MS)
+    world.connect(a, b)
+    world.shows(b, ['data', 'pointer'])
+    assert.equal(world.oracle.commits.notKept, 0)
+  })
+
   it('shows the first write of a run after the last ones of the run before', () => {
     const world = new World({ nodes: 3, topology: (x, y) => x.index === 1 || y.index === 1 })
     const { a, b, c } = world
@@ -305,6 +317,20 @@ describe('the order of writes', () => {
       world.nodes.map((node) => world.order(node).state),
       ['kept', 'kept', 'kept'],
     )
+  })
+
+  it('is not presumed over a gap that an older release has left', () => {
+    const world = new World({ nodes: 3 }, ({ a }) => (a.isOlder = true))
+    const { a, b } = world
+    world.lose(a, put('data'))
+    world.do(a, put('pointer'))
+    world.crash(a, a.disk.batches)
+    world.pass(30_000)
+    assert.deepEqual([world.keys(b), world.order(b).state], [['pointer'], 'catching-up'])
+    a.isOlder = false
+    world.restartWithoutLogs(a)
+    world.shows(b, ['data', 'pointer'])
+    world.returnsToOrder(b)
   })
 
   it('is kept by a new member of a fleet that has had more runs than there are marks', () => {

@@ -16,7 +16,14 @@ import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { supersededBy } from '../../order/superseded-log.ts'
-import { decodeMarks, encodeMarks, isInOrder, markOf, NO_MARKS } from '../../order/watermarks.ts'
+import {
+  decodeMarks,
+  encodeMarks,
+  isInOrder,
+  markOf,
+  NO_MARKS,
+  presumedMarks,
+} from '../../order/watermarks.ts'
 import type { Mark, Marks } from '../../order/watermarks.ts'
 import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
 import type { PeerView } from '../peer-view.ts'
@@ -187,6 +194,9 @@ export class PullOrder {
       if (applied !== intervals.head(seen) || marks.has(actor)) {
         marks.set(actor, { applied, exposed: head })
       }
+    }
+    for (const [actor, mark] of this.isVerified ? NO_MARKS : presumedMarks(replica.context)) {
+      if (mark.applied < (marks.get(actor)?.applied ?? Infinity)) marks.set(actor, mark)
     }
     change.watermarks.verify(marks)
     this.expose(change)
