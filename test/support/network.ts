@@ -45,6 +45,14 @@ export function ip(...args: string[]): string | undefined {
   return status === 0 ? undefined : `ip ${args.join(' ')}: ${error?.message ?? stderr.trim()}`
 }
 
+function throttle(namespace: string, device: string, kbit: number): string | undefined {
+  const queue = ['root', 'tbf', 'rate', `${kbit}kbit`, 'burst', '3k', 'latency', '1s']
+  return (
+    ip('-n', namespace, 'link', 'set', device, 'gso_max_segs', '1') ??
+    ip('netns', 'exec', namespace, 'tc', 'qdisc', 'add', 'dev', device, ...queue)
+  )
+}
+
 export class Namespaces implements Network {
   /** The namespaces of the bridges, one for each site. */
   readonly sites: readonly string[]
@@ -195,25 +203,19 @@ export class Namespaces implements Network {
 
   /** Limits what the daemon of this number sends, with a queue of a second. Returns the reason if that is not possible. */
   throttle(index: number, kbit: number): string | undefined {
-    const name = this.#name(index)
-    const queue = [
-      'qdisc',
-      'add',
-      'dev',
-      'eth',
-      'root',
-      'tbf',
-      'rate',
-      `${kbit}kbit`,
-      'burst',
-      '3k',
-      'latency',
-      '1s',
-    ]
-    return (
-      ip('-n', name, 'link', 'set', 'eth', 'gso_max_segs', '1') ??
-      ip('netns', 'exec', name, 'tc', ...queue)
-    )
+    return throttle(this.#name(index), 'eth', kbit)
+  }
+
+  /** The same for what it receives, in a network of one site. */
+  throttleTo(index: number, kbit: number): string | undefined {
+    return throttle(this.sites[0]!, `port${index}`, kbit)
+  }
+
+  /** Connects a machine to the bridge of a network of one site, or takes it off. The machine is not told. */
+  plug(index: number, isPlugged: boolean): void {
+    const master = isPlugged ? ['master', 'bridge'] : ['nomaster']
+    const refusal = ip('-n', this.sites[0]!, 'link', 'set', `port${index}`, ...master)
+    if (refusal !== undefined) throw new Error(refusal)
   }
 
   /** Bytes that the daemon of this number has sent and received, without the Ethernet headers. */
