@@ -94,7 +94,7 @@ export const PeerStatus = z.strictObject({
     .exactOptional(),
   stalledLinks: count
     .describe(
-      'Connections in a row with that peer on which changes waited, and nothing moved for ten seconds; absent once data moves.',
+      'Connections in a row with that peer on which changes waited, and nothing moved for 20 seconds; absent once data moves.',
     )
     .exactOptional(),
   differsMs: ms

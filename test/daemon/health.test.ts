@@ -182,20 +182,20 @@ describe('the watch over peers', () => {
 
   for (const [end, waiting] of [
     ['receiver', behind(5)],
-    ['sender', { ...compared(0, 1, 5), unansweredMs: 12_000 }],
+    ['sender', { ...compared(0, 1, 5), unansweredMs: 22_000 }],
   ] as const) {
     it(`counts the connections in a row that stall, at the ${end}`, () => {
       const watch = new PeerMonitor()
       const stalls = (connectedAt: number, one: PeerStatus) => {
-        for (const mono of [0, 12_000])
+        for (const mono of [0, 22_000])
           watch.observe([{ ...one, connectedAt }], 6, connectedAt + mono)
-        return watch.times(one, connectedAt + 12_000).stalledLinks
+        return watch.times(one, connectedAt + 22_000).stalledLinks
       }
       assert.deepEqual([stalls(0, waiting), stalls(30_000, waiting)], [1, 2])
-      watch.observe([], 6, 50_000)
+      watch.observe([], 6, 55_000)
       assert.equal(stalls(60_000, waiting), 3)
       assert.deepEqual([stalls(90_000, peer), stalls(120_000, waiting)], [undefined, 1])
-      watch.observe([], 6, 140_000)
+      watch.observe([], 6, 145_000)
       assert.equal(stalls(86_400_000, waiting), 1)
     })
   }

@@ -6,6 +6,7 @@ import { formatKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import type { Finding, Surroundings } from '../health/doctor.ts'
+import { lag } from '../health/lag-checks.ts'
 import { EXIT } from '../exit.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
@@ -80,10 +81,14 @@ async function show(findings: readonly Finding[], problems: number): Promise<voi
     const [colour, mark] = MARKS[level]
     await printLine(`${style(colour, mark)}  ${check.padEnd(width)}  ${text}`)
   }
+  const isLagging = findings.some(({ check, level }) => check === lag.name && level === 'note')
+  const verdict = isLagging
+    ? 'Nothing needs you, but not all have caught up.'
+    : style('green', 'All is well.')
   await printLine('')
   await printLine(
     problems === 0
-      ? style('green', 'All is well.')
+      ? verdict
       : style(
           ['bold', 'yellow'],
           `${count(problems, 'check')} of ${findings.length} ${problems === 1 ? 'needs' : 'need'} you.`,

@@ -5,8 +5,11 @@
 import type { PeerStatus } from '../../api/daemon.ts'
 import { Arrivals } from './arrivals.ts'
 
-/** A connection has stalled if changes wait, and nothing moves for this long. The failure detector takes longer. */
-const STALLED_MS = 10_000
+/**
+ * A connection has stalled if changes wait, and nothing moves for this long. With the default settings a pull shows its first
+ * changes sooner (`order.wait`), and the failure detector takes longer.
+ */
+const STALLED_MS = 20_000
 /** A stall counts for the next connection if that comes within this time. It covers the backoff of a metered device. */
 const STALL_KEPT_MS = 20 * 60_000
 

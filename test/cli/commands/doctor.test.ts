@@ -30,6 +30,14 @@ describe('the command doctor', () => {
     )
   })
 
+  it('does not say that all is well while a peer is behind, but ends with 0', async () => {
+    const peers = status.peers.map((peer) => ({ ...peer, dotsAhead: 9, aheadMs: 60_000 }))
+    assert.match(
+      printed(await doctor({ peers })),
+      /\n\nNothing needs you, but not all have caught up\.\n$/,
+    )
+  })
+
   it('marks and counts problems, and ends with 1', async () => {
     const one = await doctor({ doubts: { removalsHeld: 2, actorsDoubted: 0 } })
     assert.match(one.out, /\n!! {4}removals [^]*\n\n1 check of \d+ needs you\.\n$/)
