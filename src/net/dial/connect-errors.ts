@@ -52,7 +52,7 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
   ],
   [
     /ECONNRESET|EPIPE|Unexpected EOF|connection closed/i,
-    'the peer closed the connection. If it has an allow list or a roster, this daemon may not be on it.',
+    'the peer closed the connection. If it has an allow list or a roster, this daemon may not be on it. If it is, large packets may vanish on the way: check the MTU.',
     'refused',
   ],
   [
