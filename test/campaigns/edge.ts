@@ -15,7 +15,8 @@ import { Readings } from './edge/readings.ts'
 import { SHIFTS, Site } from './edge/site.ts'
 import type { SiteOptions } from './edge/site.ts'
 
-const TURN_MS = 15_000
+/** A device needs half of it to connect and catch up. Only then can it confirm what has expired. */
+const TURN_MS = 20_000
 const CYCLE_MS = SHIFTS * TURN_MS
 /** Longer than a device is offline, so that readings reach the hubs alive. */
 const TTL_MS = 60_000

@@ -5,8 +5,8 @@ import { HearsayError } from '../../../src/errors.ts'
 import { bytes, contents } from '../../support/daemons.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
 
-/** Every device gets the readings of all. Ten of them so use about half of what 64 kbit/s carry in a turn. */
-const EVERY_MS = 2_000
+/** Every device gets the readings of all. Those of ten take a quarter of a turn at 64 kbit/s. */
+const EVERY_MS = 4_000
 const RANDOM_BYTES = 48
 const KINDS = ['kept', 'ttl', 'fixed', 'ttl'] as const
 /** What a client gets from a daemon that is starting or ending. */
