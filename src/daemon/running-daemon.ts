@@ -124,6 +124,7 @@ export class RunningDaemon implements Daemon {
       driver: () => this.#driver,
       members: () => parts.membership.members(),
       expectsPeers: () => parts.membership.expectsPeers(),
+      silent: () => parts.membership.silent(),
     })
     this.#hour = new HourSampler(parts.config.repair.interval, nowOfProcess())
     this.#views.knowPeer(this.peerId)

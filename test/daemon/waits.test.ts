@@ -25,7 +25,12 @@ interface World {
 
 function world(
   answer: (question: Question) => object,
-  { away = [] as string[], far = [] as string[], expectsPeers = false } = {},
+  {
+    away = [] as string[],
+    far = [] as string[],
+    silent = [] as string[],
+    expectsPeers = false,
+  } = {},
 ): World {
   const asked: Question[] = []
   const ask = (question: Question): Promise<Answer> => {
@@ -39,6 +44,7 @@ function world(
       ...far.map((peer) => member(peer, 'known')),
     ],
     expectsPeers: () => expectsPeers,
+    silent: () => silent.map((peer) => ({ ...member(peer, 'away'), name: 'hub' })),
   })
   return { waits, asked }
 }
@@ -80,6 +86,16 @@ describe('a read of recent data', () => {
       await refusal([], { expectsPeers: true }),
       /: no peer is connected, although some are configured or known$/,
     )
+  })
+
+  it('names the members that fell silent, if no peer is connected', async () => {
+    const known = { silent: ['b'], expectsPeers: true }
+    assert.match(
+      await refusal([], known),
+      /ms: hub \(b\) fell silent; if .*forget --fleet --away 0s"$/,
+    )
+    const { waits } = world(() => ({ peers: [{ peer: 'c', ageMs: 1 }] }), known)
+    assert.deepEqual(await waits.freshen(options), { ageMs: 1 })
   })
 
   it('needs all known peers to be connected', async () => {

@@ -33,7 +33,12 @@ describe('writes of clients', () => {
   const time = useStoppedTime()
   beforeEach(async () => (driver = await drivers.open()))
 
-  const waits = new Waits({ driver: () => driver, members: () => [], expectsPeers: () => false })
+  const waits = new Waits({
+    driver: () => driver,
+    members: () => [],
+    expectsPeers: () => false,
+    silent: () => [],
+  })
   const batch = (...operations: Operation[]) =>
     writeAll(driver, operations, { ...SETTINGS.limits, valueBytes: 100 }, waits)
   /** The answer to the first one. */

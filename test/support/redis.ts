@@ -159,7 +159,12 @@ export class RedisWorld {
       driver,
       fleet: {
         status: () => Promise.reject(new Error('a core without a daemon has no status')),
-        waits: new Waits({ driver: () => driver, members: () => [], expectsPeers: () => false }),
+        waits: new Waits({
+          driver: () => driver,
+          members: () => [],
+          expectsPeers: () => false,
+          silent: () => [],
+        }),
       },
       about: { name: 'a', version: '0.0.0', peerId: 'a' },
       memoryBytes: 2 ** 32,

@@ -26,6 +26,8 @@ export interface WaitsHost {
   members(): Member[]
   /** Whether peers are configured or remembered, also if `members` lists none. */
   expectsPeers(): boolean
+  /** Members that are no longer listed, although nobody has said that they are gone. */
+  silent(): Member[]
 }
 
 export class Waits {
@@ -117,7 +119,8 @@ export class Waits {
       .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
     if (away.length > 0) refuse([...stale, ...away], FORGET_HINT)
     if (stale.length > 0) refuse(stale)
-    if (peers.length === 0 && this.#host.expectsPeers()) refuse([])
+    if (peers.length === 0 && this.#host.expectsPeers())
+      throw new HearsayError('TOO_STALE', cutOff(staleMs, this.#host.silent()))
     const ageMs = Math.max(0, ...peers.map((one) => one.ageMs ?? 0))
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
@@ -176,6 +179,14 @@ function tooStale(staleMs: number, reasons: readonly string[]): string {
   return `the data here may be older than ${staleMs} ms: ${why.join('; ')}`
 }
 
+function cutOff(staleMs: number, silent: readonly Member[]): string {
+  const texts = silent.flatMap(({ peer, name }) =>
+    peer === undefined ? [] : [`${called(peer, name)} fell silent`],
+  )
+  return tooStale(staleMs, texts) + (texts.length === 0 ? '' : LAST_HINT)
+}
+
+const LAST_HINT = '; if this daemon is the whole fleet now: "hearsay forget --fleet --away 0s"'
 const FORGET_HINT = '; if one of them will not return: "hearsay forget --fleet NAME"'
 
 /** How many peers one error message names. */

@@ -97,6 +97,10 @@ export class FleetMembership implements Membership {
     this.#parts.members.stopping(leaves)
   }
 
+  silent(): Member[] {
+    return this.#parts.members.silent()
+  }
+
   /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
   expectsPeers(): boolean {
     const { members } = this.#parts
