@@ -36,9 +36,9 @@ Each line is a JSON object:
 "keyBase64", "valueBase64" and so on are for bytes that are not text. A batch
 can change 10,000 strings, fields, members and elements.
 
-A batch is atomic on this daemon. It is no transaction across the fleet: on
-another daemon it arrives atomically only if it is small (60 KiB, without values
-above gossip.inlineBytes).`,
+A batch is atomic. Another daemon shows it whole or not at all, while its status
+says "order kept". It is no transaction across the fleet: concurrent writes
+merge key by key.`,
     )
   return withExamples(withOperationOptions(command), [
     'hearsay batch changes.ndjson',
