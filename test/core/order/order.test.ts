@@ -173,6 +173,19 @@ describe('the order of writes', () => {
     assert.equal(b.live.counters()['repairKeysByRangeStep'], 0)
   })
 
+  it('does not say kept after a long pull has left out a value that was overwritten meanwhile', () => {
+    const sizes = { ...SIZES, atomic: { items: 2, bytes: 50_000 } }
+    const world = new World({ sizes }, ({ settings }) => (settings.repair.windowBytes = 40_000))
+    const { a, b } = world
+    world.faults.bandwidth = 80_000
+    const keys = [1, 2, 3, 4, 5, 6, 7, 8].map((n) => `large${n}`)
+    world.do(a, ...keys.map((key) => put(key, 30_000)))
+    assert.ok(world.until(() => world.keys(b).length > 0, MINUTE_MS))
+    world.lose(a, put('large8'))
+    world.returnsToOrder(b)
+    assert.deepEqual(world.keys(b), keys)
+  })
+
   describe('behind a large value on a slow link', () => {
     function slowValue(): World {
       const world = new World({ nodes: 3 })
