@@ -78,7 +78,7 @@ function facts(status: Status, now: number): string[][] {
   const expired =
     status.itemsExpired === 0
       ? ''
-      : `, and ${number(status.itemsExpired)} expired, to be deleted later${waits === undefined ? '' : `: ${waits}`}`
+      : `, including ${count(status.itemsExpired, 'value')} that expired, to be deleted later${waits === undefined ? '' : `: ${waits}`}`
   const gaps = context.gaps === 0 ? 'no gaps' : count(context.gaps, 'gap')
   const more = context.catchingUp ? '; more are arriving' : ''
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses

@@ -29,7 +29,7 @@ All is well: complete, and the connected peer agrees.
 
   answers  complete
   order    kept
-  keys     2,503, and 12 expired, to be deleted later
+  keys     2,503, including 12 values that expired, to be deleted later
   changes  2,600 seen, of 5 writers, no gaps
   digest   context ${'a'.repeat(32)}  fingerprint ${'b'.repeat(32)}
   clock    fine
