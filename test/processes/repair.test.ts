@@ -68,8 +68,13 @@ describe('repair without gossip', function () {
     await converged([a, b])
     await b.kill()
     for (const i of [7, 77, 177, 277, 477]) await a.client.delete(bytes(`key-${i}`))
-    // After a restart the removal log is empty. Now nobody knows which keys the deletes removed: there are dots without a
-    // key.
+    // 10 MB of deleted keys push these deletes out of the change log, and after a restart the removal log is empty. Now
+    // nobody knows what they removed.
+    const keys = Array.from({ length: 500 }, (_, i) => bytes(`${i}`.padEnd(1_000)))
+    for (let round = 0; round < 20; round++) {
+      await a.client.batch(keys.map((key) => ({ op: 'put', key, value: bytes('') })))
+      await a.client.batch(keys.map((key) => ({ op: 'delete', key })))
+    }
     await a.restart()
     await b.start()
     await converged([a, b])

@@ -34,6 +34,8 @@ const ELSEWHERE: Record<string, string> = {
   'connections.max': 'test/daemon/network-tuning.test.ts',
   'connections.pingAfter': 'test/processes/changing-networks.test.ts',
   'connections.metered': 'test/long/changing-fleets.test.ts',
+  'order.wait': 'test/core/order/order.test.ts',
+  'expiry.evict': 'test/core/expiry/collector.test.ts',
   'upgrade.format': 'test/processes/formats.test.ts',
   drainTimeout: 'test/processes/leave.test.ts',
   bootstrapExpect: 'test/long/changing-fleets.test.ts',
@@ -91,6 +93,7 @@ describe('the setting', function () {
           watchersMax: 1,
         },
         connections: { dialBackoffMax: '1s' },
+        expiry: { fixedPrefixes: ['fixed/'] },
         store: { scrubInterval: '1s' },
       },
     })
@@ -128,6 +131,12 @@ describe('the setting', function () {
     'redis.allowFlush': async () => {
       const client = new WireClient(redisSocket)
       assert.equal(await client.say('FLUSHDB'), '+OK')
+      client.end()
+    },
+    'expiry.fixedPrefixes': async () => {
+      const client = new WireClient(redisSocket)
+      assert.equal(await client.say('SET fixed/k v EX 100'), '+OK')
+      assert.match(await client.say('PERSIST fixed/k'), /^-.*fixed TTL/)
       client.end()
     },
     listen: async () => {

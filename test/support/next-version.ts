@@ -45,8 +45,8 @@ const PATCHES: Patch[] = [
   },
   {
     file: 'core/gossip/codec.js',
-    find: 'Gossip.encode({ actors: table.actors, deltas: batch })',
-    put: `Uint8Array.from([...Gossip.encode({ actors: table.actors, deltas: batch }), ${UNKNOWN_FIELD}])`,
+    find: 'Gossip.encode(gossip)',
+    put: `Uint8Array.from([...Gossip.encode(gossip), ${UNKNOWN_FIELD}])`,
   },
   {
     file: 'core/map/item.js',
