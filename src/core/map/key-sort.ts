@@ -12,6 +12,8 @@ const DIGIT_CHARACTERS = 3
 const CHARACTER_VALUES = 257
 /** A number is a digit times this, plus a position in the input. That fits into the 53 bits of a double. */
 const POSITIONS = 2 ** 28
+/** Common characters that one step skips at most. Without a limit, keys that begin with each other take cubic time. */
+const LOOKAHEAD = 64
 
 /** Stable: items with the same key keep their order. */
 export function sortedByKey<T extends Keyed>(items: readonly T[]): T[] {
@@ -24,7 +26,7 @@ export function sortedByKey<T extends Keyed>(items: readonly T[]): T[] {
   /** The keys of this range have their first `depth` characters in common. */
   function sort(from: number, to: number, depth: number): void {
     const first = keyAt(from)
-    let common = first.length
+    let common = Math.min(first.length, depth + LOOKAHEAD)
     for (let at = from + 1; at < to && common > depth; at++) {
       common = commonLength(first, keyAt(at), depth, common)
     }
