@@ -230,7 +230,8 @@ export class Steps {
   }
 
   #loseItems(node: SimNode, ms: number): void {
-    if (!node.awake || node.broken) return
+    // A commit that removes a lost item would take another one, of which the checks do not know.
+    if (!node.awake || node.broken || this.#checks.isCommitting(node)) return
     const { replica } = node.live
     node.broken = true
     const items = Array.from(replica.fromDot('', 0))

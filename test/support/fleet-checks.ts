@@ -82,6 +82,10 @@ export class FleetChecks implements Observer {
     }
   }
 
+  isCommitting(node: SimNode): boolean {
+    return this.#known.account(node).underWay !== undefined
+  }
+
   /** A replica lost these from its memory and keeps reporting that it has seen them. */
   forgot(items: readonly Item[]): void {
     this.#known.forgot(items)

@@ -68,6 +68,11 @@ export class PullAsk {
     return this.#order?.marks ?? new Map()
   }
 
+  /** Whether the asker has said that it is verified. */
+  get isVerified(): boolean {
+    return this.#order?.isVerified === true
+  }
+
   /** The asker's `applied` as the answerer knows it. */
   appliedOf(actor: ActorId): number {
     return markOf(this.marks, actor, intervals.head(this.#reported.get(actor))).applied

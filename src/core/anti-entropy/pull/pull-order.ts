@@ -137,6 +137,8 @@ export class PullOrder {
   /** The actors of which the answerer has applied more, and how far. */
   ahead({ watermarks }: Change | Replica): Map<ActorId, number> {
     const ahead = new Map<ActorId, number>()
+    // Two unverified sides exchange no marks, and another session may have verified this one since.
+    if (!this.isVerified && !this.#pull.isVerified) return ahead
     for (const [actor, { applied }] of this.theirs) {
       if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
     }

@@ -15,6 +15,7 @@ import type { KeyState } from '../key-state.ts'
 import type { PeerView } from '../peer-view.ts'
 import { encodeResolve } from './resolve.ts'
 import type { SessionProgress } from '../session-progress.ts'
+import type { PullOrder } from '../pull/pull-order.ts'
 import type { PullStep } from '../pull/pull-step.ts'
 
 export class ResolveStep {
@@ -68,7 +69,9 @@ export class ResolveStep {
     const pull = this.#pull
     const order = pull?.order?.hear(wire.exposure) === true ? pull.order : undefined
     const taken =
-      pull?.isCovered === true && order ? states.map((one) => this.#asOfPull(one)) : states
+      pull?.isCovered === true && order
+        ? states.flatMap((one) => this.#asOfPull(one, order))
+        : states
     this.#channel.commit(0, (change) => {
       const before = this.#taken.changes
       this.#take(change, taken, wire.catchingUp)
@@ -80,9 +83,15 @@ export class ResolveStep {
   }
 
   /** Single keys of later writes would break their order. What is left of an answer is damage (O7). */
-  #asOfPull(state: KeyState): KeyState {
+  #asOfPull(state: KeyState, order: PullOrder): KeyState[] {
     const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
-    return { ...state, held: state.held.filter(isOld), items: state.items.filter(isOld) }
+    // A peer that was out of order may have known a removal then, and got the replacement only later (R5).
+    const isDoubtful = !(order.isVerified && order.isInOrder) && state.removed.some(isOld)
+    if (isDoubtful && !state.held.every(isOld)) {
+      this.#taken.leftOpen = true
+      return []
+    }
+    return [{ ...state, held: state.held.filter(isOld), items: state.items.filter(isOld) }]
   }
 
   #take(change: Change, states: readonly KeyState[], catchingUp: boolean): void {
