@@ -107,7 +107,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.name }} has been missing from the fleet for {{ $value | humanizeDuration }}'
-          description: 'Check the machine. "hearsay members" on any other machine says more. If it will not return: "hearsay forget --fleet {{ $labels.name }}".'
+          description: 'Check the machine. "hearsay members" on any other machine says more. If it will not return: "hearsay remove {{ $labels.name }}".'
 
       - alert: HearsayMetricsOld
         # For the textfile collector of node_exporter, which serves the last file forever.

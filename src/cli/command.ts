@@ -13,7 +13,13 @@ import type { FoundSocket } from '../config/find-socket.ts'
 
 export interface GlobalOptions {
   socket?: string
+  data?: string
   json?: boolean
+}
+
+/** The socket of the daemon that the global options or the environment name. */
+export function daemonSocket({ socket, data }: GlobalOptions): FoundSocket {
+  return findSocket(surroundings(), socket, data)
 }
 
 export function withExamples(command: Command, examples: readonly string[]): Command {
@@ -35,7 +41,7 @@ export async function withClient<T>(
   task: (client: ControlClient) => Promise<T>,
   awaited?: string | null,
 ): Promise<T> {
-  const socket = findSocket(surroundings(), options.socket)
+  const socket = daemonSocket(options)
   const client = new ControlClient({ socketPath: socket.path })
   const what = awaited ?? `the daemon at ${socket.path}; is it paused, or very busy?`
   const isSilent = awaited === null || options.json === true || !process.stderr.isTTY

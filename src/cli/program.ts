@@ -14,7 +14,6 @@ import { doctorCommand } from './commands/doctor.ts'
 import { expireCommand } from './commands/expire.ts'
 import { exportCommand } from './commands/export.ts'
 import { fleetCommand } from './commands/fleet.ts'
-import { forgetCommand } from './commands/forget.ts'
 import { getCommand } from './commands/get.ts'
 import { hdelCommand } from './commands/hdel.ts'
 import { helpCommand, topicList } from './commands/help.ts'
@@ -37,6 +36,7 @@ import { putCommand } from './commands/put.ts'
 import { registerCommand } from './commands/register.ts'
 import { readyCommand } from './commands/ready.ts'
 import { removalsCommand } from './commands/removals.ts'
+import { olderForgetCommand, removeCommand } from './commands/remove.ts'
 import { renderCommand } from './commands/render.ts'
 import { repairCommand } from './commands/repair.ts'
 import { restoreCommand } from './commands/restore.ts'
@@ -96,7 +96,8 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     connectCommand,
     fleetCommand,
     leaveCommand,
-    forgetCommand,
+    removeCommand,
+    olderForgetCommand,
     allowCommand,
     idCommand,
     metricsCommand,
@@ -119,7 +120,8 @@ export function program(): Command {
     .version(VERSION, '-v, --version', 'print the version')
     .helpOption('-h, --help', 'explain, with examples')
     .helpCommand(false)
-    .option('--socket <path>', "the daemon's socket (or HEARSAY_SOCKET)")
+    .option('--data <dir>', 'use the daemon with this data directory (or HEARSAY_DATA)')
+    .option('--socket <path>', 'use the daemon at this socket (or HEARSAY_SOCKET)')
     .option('--json', 'write JSON, for programs')
     .configureHelp({ showGlobalOptions: true, subcommandTerm: shortUsage })
     .addHelpText(
@@ -138,14 +140,14 @@ Examples:
   hearsay get greeting
   hearsay watch services/
   hearsay status
-  hearsay --socket /tmp/second/hearsay.sock status`,
+  hearsay --data /tmp/second status`,
     )
   for (const [heading, makes] of Object.entries(COMMANDS)) {
     hearsay.commandsGroup(heading)
     for (const make of makes) {
       const command = make().copyInheritedSettings(hearsay)
       for (const part of command.commands) part.copyInheritedSettings(command)
-      hearsay.addCommand(command)
+      hearsay.addCommand(command, { hidden: make === olderForgetCommand })
     }
   }
   explainWrongUsage(hearsay)

@@ -16,11 +16,15 @@ export interface FoundSocket {
   others: string[]
 }
 
-export function findSocket(at: Surroundings, named: string | undefined): FoundSocket {
-  if (named === '') {
-    throw new HearsayError('BAD_ARGUMENT', '--socket: the path is empty; is a variable not set?')
+/** @param dataDir the data directory of the daemon. A named socket wins over it, and it wins over the environment. */
+export function findSocket(at: Surroundings, named?: string, dataDir?: string): FoundSocket {
+  if (named === '' || dataDir === '') {
+    const flag = named === '' ? '--socket' : '--data'
+    throw new HearsayError('BAD_ARGUMENT', `${flag}: the path is empty; is a variable not set?`)
   }
-  const configured = named ?? pathOfVariable(at.env, 'HEARSAY_SOCKET')
+  if (named !== undefined) return { path: path.resolve(named), others: [] }
+  if (dataDir !== undefined) return { path: defaultSocket(at, path.resolve(dataDir)), others: [] }
+  const configured = pathOfVariable(at.env, 'HEARSAY_SOCKET')
   if (configured !== undefined) return { path: path.resolve(configured), others: [] }
   const data = pathOfVariable(at.env, 'HEARSAY_DATA')
   if (data !== undefined) return { path: defaultSocket(at, path.resolve(data)), others: [] }

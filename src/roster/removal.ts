@@ -1,4 +1,4 @@
-/** What the name in `fleet remove` stands for. A removal is permanent, so a name with several meanings is refused. */
+/** What the name in `hearsay remove --revoke` stands for. A removal is permanent, so a name with several meanings is refused. */
 import type { RemoveRequest } from '../api/requests.ts'
 import type { NamedPeer, Removal } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
@@ -53,9 +53,9 @@ function assertOneMeaning(
   awaited: NamedPeer | undefined,
 ): void {
   const choices = [
-    tickets.length > 0 && `To revoke the ticket: "hearsay fleet remove --ticket ${text}"`,
-    member && `To remove the member permanently: "hearsay fleet remove ${member.peer}"`,
-    awaited && `To wait for the earlier removal: "hearsay fleet remove ${awaited.peer}"`,
+    tickets.length > 0 && `To revoke the ticket: "hearsay remove --ticket ${text}"`,
+    member && `To remove the member permanently: "hearsay remove --revoke ${member.peer}"`,
+    awaited && `To wait for the earlier removal: "hearsay remove --revoke ${awaited.peer}"`,
   ].filter(Boolean)
   if (choices.length < 2) return
   const message = `the name ${JSON.stringify(text)} is ambiguous, so nothing was changed. ${choices.join('. ')}`

@@ -134,7 +134,7 @@ function nameFor(roster: Roster, invite: StatementOf<'invite'>, peer: PeerId): s
   if (forListed && isTaken && listed !== name) {
     throw refusal(
       `the ticket is for the member ${name}, and this data directory has another peer id. To replace that machine, ` +
-        `run "hearsay fleet remove ${namesake.peer}", and invite it again`,
+        `run "hearsay remove --revoke ${namesake.peer}", and invite it again`,
     )
   }
   return listed ?? (uses > 1 || isTaken ? withIdEnd(name, peer) : name)

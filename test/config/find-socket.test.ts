@@ -23,6 +23,13 @@ describe('the socket of a command', () => {
     assert.throws(() => found(env, ''), { code: 'BAD_ARGUMENT', message: /the path is empty/ })
   })
 
+  it('comes from --data before the environment, but not before --socket', () => {
+    const at = { ...user, env: { HEARSAY_SOCKET: '/variable' } }
+    assert.equal(findSocket(at, undefined, '/b').path, '/b/hearsay.sock')
+    assert.equal(findSocket(at, '/flag', '/b').path, '/flag')
+    assert.throws(() => findSocket(at, undefined, ''), { message: /--data: the path is empty/ })
+  })
+
   it("is that of the machine only if it exists and the user's own does not", () => {
     const among = (...there: string[]) => {
       pretendFiles(replace, { [OWN]: there.includes(OWN), [SYSTEM]: there.includes(SYSTEM) })

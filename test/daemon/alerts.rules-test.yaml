@@ -38,7 +38,7 @@ tests:
           - exp_labels: { severity: ticket, job: h, env: prod, peer: 12D3, name: c }
             exp_annotations:
               summary: c has been missing from the fleet for 21m 0s
-              description: 'Check the machine. "hearsay members" on any other machine says more. If it will not return: "hearsay forget --fleet c".'
+              description: 'Check the machine. "hearsay members" on any other machine says more. If it will not return: "hearsay remove c".'
       - eval_time: 30m
         alertname: HearsayNotScraped
         exp_alerts: []

@@ -80,7 +80,7 @@ describe('a read of recent data', () => {
     assert.equal(
       await refusal(peers, { away: ['e'] }),
       'the data here may be older than 100 ms: b was last compared 101 ms ago; ' +
-        'c has not been compared yet; e is not connected; if one of them will not return: "hearsay forget --fleet NAME"',
+        'c has not been compared yet; e is not connected; if one of them will not return: "hearsay remove NAME"',
     )
     assert.match(
       await refusal([], { expectsPeers: true }),
@@ -90,10 +90,7 @@ describe('a read of recent data', () => {
 
   it('names the members that fell silent, if no peer is connected', async () => {
     const known = { silent: ['b'], expectsPeers: true }
-    assert.match(
-      await refusal([], known),
-      /ms: hub \(b\) fell silent; if .*forget --fleet --away 0s"$/,
-    )
+    assert.match(await refusal([], known), /ms: hub \(b\) fell silent; if .*remove --away 0s"$/)
     const { waits } = world(() => ({ peers: [{ peer: 'c', ageMs: 1 }] }), known)
     assert.deepEqual(await waits.freshen(options), { ageMs: 1 })
   })

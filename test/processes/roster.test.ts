@@ -149,11 +149,11 @@ describe(`hearsay fleet${lack}`, function () {
     await clientOf('machine1').invite({ name: 'spare' })
 
     const reinstalled = await type('machine1', 'hearsay fleet invite pump-7').end
-    const advised = /pump-7 is a member already[^]*"(hearsay fleet remove \w+)"/.exec(
+    const advised = /pump-7 is a member already[^]*"(hearsay remove --revoke \w+)"/.exec(
       reinstalled.err,
     )
     assert.equal(
-      await ok('machine1', 'hearsay fleet remove --ticket pump-7'),
+      await ok('machine1', 'hearsay remove --ticket pump-7'),
       'revoked 1 ticket of pump-7',
     )
     await clientOf('machine1').invite({ name: 'pump-7' })

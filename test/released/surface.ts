@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import type { Command } from 'commander'
 
 import type { ControlClient } from '../../src/control/client/client.ts'
 
@@ -56,8 +57,9 @@ export async function surfaceOf(root: string, client: ControlClient): Promise<Su
   const library = await load('index.js')
   const { ERROR_CODES } = library as { ERROR_CODES: string[] }
   const { COMMANDS } = (await load('redis/commands/table.js')) as { COMMANDS: object }
+  const { program } = (await load('cli/program.js')) as { program: () => Command }
   return {
-    commands: await commands(path.join(root, 'bin/hearsay')),
+    commands: commandLines(program()).sort(),
     daemonOptions: await daemonOptions(path.join(root, 'bin/hearsayd')),
     settings: knobPaths()
       .map((knob) => knob.join('.'))
@@ -102,22 +104,18 @@ function httpOf({ paths, components }: Description): string[] {
   return [...found].sort()
 }
 
-/** Read from the completion for fish, which has every command and option on its own line. */
-async function commands(program: string): Promise<string[]> {
-  const { stdout } = await run(process.execPath, [program, 'completion', 'fish'])
-  const found = new Set<string>()
-  for (const line of stdout.split('\n').filter((one) => one.startsWith('complete '))) {
-    const option = / -l (\S+)/.exec(line)?.[1]
-    const seen = [...line.matchAll(/__fish_seen_subcommand_from ([a-z -]+)/g)].map(
-      ([, all]) => all!,
-    )
-    const isTop = / -n 'not __fish_seen_subcommand_from /.test(line)
-    const place = isTop ? '' : seen.map((all) => all.trim()).join(' ')
-    const added = / -a ([a-z-]+)/.exec(line)?.[1]
-    if (option !== undefined) found.add(`${place} --${option}`.trim())
-    else if (added !== undefined) found.add(`${place} ${added}`.trim())
-  }
-  return [...found].sort()
+/** Every option and subcommand under each of its names, also the older spellings that help hides. */
+function commandLines({ options, commands }: Command): string[] {
+  return [
+    '--help',
+    ...options.flatMap(({ long }) => long ?? []),
+    ...commands.flatMap((command) =>
+      [command.name(), ...command.aliases()].flatMap((name) => [
+        name,
+        ...commandLines(command).map((line) => `${name} ${line}`),
+      ]),
+    ),
+  ]
 }
 
 async function daemonOptions(program: string): Promise<string[]> {

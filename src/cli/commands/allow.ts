@@ -1,4 +1,4 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
 import type { AllowView } from '../../api/membership.ts'
@@ -18,7 +18,7 @@ interface AddOptions extends GlobalOptions {
 
 export function allowCommand(): Command {
   const command = new Command('allow')
-    .description('which peers may connect to this daemon')
+    .description('the allow list: an older way to keep peers out, without a roster')
     .addCommand(listCommand())
     .addCommand(addCommand())
     .addCommand(removeCommand())
@@ -31,7 +31,10 @@ the peers on it may: others are disconnected at once, and new changes from them
 are ignored, also if another peer passes them on. What they wrote before stays.
 Each daemon has its own list and keeps it across restarts. To exclude a peer
 from the fleet, remove it on every daemon. Then rotate the secret, because the
-peer knows it ("hearsay network-key rotate").`,
+peer knows it ("hearsay network-key rotate").
+
+With a roster ("hearsay help fleet"), one "hearsay remove --revoke" keeps a
+machine out of the whole fleet.`,
     )
   return withExamples(command, [
     'hearsay allow add --connected       # create a list with all connected peers',
@@ -57,7 +60,7 @@ function addCommand(): Command {
       'peer ids, as "hearsay id" prints them, or names that "hearsay members" shows',
     )
     .option('--connected', 'add all peers that are connected now')
-    .option('--linked', 'the same as --connected')
+    .addOption(new Option('--linked', 'the older spelling of --connected').hideHelp())
     .option('--force', 'create a list although it disconnects peers')
     .action(async (peers: string[], _options: unknown, self: Command) => {
       const { linked, connected = linked, force, ...options } = self.optsWithGlobals<AddOptions>()

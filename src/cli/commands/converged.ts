@@ -7,24 +7,22 @@ import { askUntil } from '../../control/client/ask-until.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { convergedFleetLines, convergedLines } from '../output/converged-text.ts'
-import { parseDurationFlag } from '../options/durations.ts'
+import { olderWaitOption, parseTimeout } from '../options/durations.ts'
+import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, sayOnTerminal } from '../output/output.ts'
 import { withSlowNotices } from '../output/slow-notice.ts'
 import { fleetNames } from '../options/peer-argument.ts'
 import { span } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions {
+interface Options extends GlobalOptions, TimeoutOptions {
   fleet?: true
-  wait?: string
 }
 
 export function convergedCommand(): Command {
   const command = new Command('converged')
     .description('is everything written so far on every connected daemon? exit code 1 if not')
-    .option(
-      '--wait <seconds>',
-      'ask again until the answer is yes, at most this long (30, 90s, 5m)',
-    )
+    .option('--timeout <duration>', 'ask again until the answer is yes, at most this long: 30s, 5m')
+    .addOption(olderWaitOption('--wait <seconds>'))
     .option('--fleet', 'ask every daemon that can be reached, also through others')
     .action(async (_options: unknown, self: Command) => converged(self.optsWithGlobals<Options>()))
     .addHelpText(
@@ -43,14 +41,14 @@ long.`,
     )
   return withExamples(command, [
     'hearsay converged',
-    'hearsay converged --wait 30 && echo "all daemons have it"',
+    'hearsay converged --timeout 30s && echo "all daemons have it"',
     'hearsay converged --fleet',
     'hearsay converged --json | jq .asOf',
   ])
 }
 
 async function converged(options: Options): Promise<void> {
-  const waitMs = options.wait === undefined ? 0 : parseWait(options.wait)
+  const waitMs = parseTimeout(options) ?? 0
   const ask = options.fleet === true ? ofFleet : ofPeers
   const answer = withClient(options, (client) => ask(client, options, waitMs), null)
   const isYes = await withSlowNotices(answer, () => {
@@ -89,9 +87,4 @@ async function show(
   if (options.json === true) await printJson(answer)
   else for (const line of lines) await printLine(line)
   return answer.converged
-}
-
-function parseWait(text: string): number {
-  const plain = { name: 'seconds', ms: 1000 }
-  return parseDurationFlag('--wait', text, { like: '90s or 5m', plain })
 }

@@ -6,7 +6,8 @@ import type { Initialised, Removed } from '../../api/roster.ts'
 import { CONFIRM_MS, TICKET_TTL_MS } from '../../roster/limits.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { parseDurationFlag } from '../options/durations.ts'
+import { olderWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
+import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, say, styleFor, table, sayOnTerminal } from '../output/output.ts'
 import { memberState, namesOf, ticketState } from '../../text/roster.ts'
 import { quote, typed } from '../output/shell-words.ts'
@@ -14,11 +15,11 @@ import { count, span } from '../../text/quantities.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')
-    .description('the roster: invite a machine with a ticket, or remove one permanently')
+    .description('the roster: who may connect, and tickets for new machines')
     .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals()))
     .addCommand(initCommand())
     .addCommand(inviteCommand())
-    .addCommand(removeCommand())
+    .addCommand(olderRemoveCommand(), { hidden: true })
     .addCommand(
       new Command('status')
         .description('who is a member, invited or removed, and who has not confirmed')
@@ -36,15 +37,12 @@ already: so a new machine takes the place of a dead one that had the key.
 A ticket is a secret. Only the daemon that made it can redeem it, so the new
 machine must be able to reach that one.
 
-"remove" exits with 5 if a member has not confirmed: until it has, the removed
-machine may still connect there. The removal stays, and spreads by itself.`,
+"hearsay remove --revoke" takes a machine off the roster.`,
     )
   return withExamples(command, [
     'hearsay fleet init',
     'hearsay fleet invite pump-7',
     'hearsay fleet invite pump --uses 20 --ttl 7d',
-    'hearsay fleet remove pump-7',
-    'hearsay fleet remove --ticket pump',
     'hearsay fleet status',
   ])
 }
@@ -72,14 +70,15 @@ function inviteCommand(): Command {
     )
 }
 
-function removeCommand(): Command {
+function olderRemoveCommand(): Command {
   return new Command('remove')
-    .description('remove a machine permanently, or revoke its ticket')
+    .description('the older spelling of "hearsay remove --revoke"')
     .argument('<name>', 'its name, or its peer id')
     .option('--ticket', 'only revoke the tickets of this name; remove no member')
-    .option('--wait <duration>', 'how long to wait for the members to confirm', '10s')
+    .option('--timeout <duration>', 'how long to wait for the members to confirm (10s)')
+    .addOption(olderWaitOption('--wait <duration>'))
     .action(async (name: string, _options: unknown, self: Command) =>
-      remove(name, self.optsWithGlobals()),
+      revoke(name, self.optsWithGlobals()),
     )
 }
 
@@ -102,9 +101,14 @@ async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void
   const newKey = options.newKey === true
   const made = await withRoster(options, (client) => client.initRoster({ newKey }))
   if (options.json === true) return printJson(made)
-  const hearsay =
-    typed('hearsay') + (options.socket === undefined ? '' : ` --socket ${quote(options.socket)}`)
+  const hearsay = typed('hearsay') + daemonFlag(options)
   for (const line of initLines(made, hearsay)) await printLine(line)
+}
+
+/** The flag that chose the daemon, to repeat it in a proposed command. */
+function daemonFlag({ socket, data }: GlobalOptions): string {
+  if (socket !== undefined) return ` --socket ${quote(socket)}`
+  return data === undefined ? '' : ` --data ${quote(data)}`
 }
 
 function initLines(
@@ -155,7 +159,7 @@ async function invite(
   if (request.uses === 1 && namesake !== undefined) {
     say(
       `${name} is a member already, so the ticket works only with its present data directory. For a new disk, ` +
-        `run "hearsay fleet remove ${namesake.peer}" first, and invite it again`,
+        `run "hearsay remove --revoke ${namesake.peer}" first, and invite it again`,
     )
   }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
@@ -165,15 +169,12 @@ async function invite(
   }
 }
 
-async function remove(
+/** Takes a member off the roster, or revokes only its tickets. Throws TOO_FEW_PEERS unless every member confirms in time. */
+export async function revoke(
   member: string,
-  options: GlobalOptions & { wait: string; ticket?: boolean },
+  options: GlobalOptions & TimeoutOptions & { ticket?: boolean },
 ): Promise<void> {
-  const timeoutMs = parseDurationFlag('--wait', options.wait, {
-    like: '30s or 5m',
-    most: CONFIRM_MS.most,
-    plain: { name: 'seconds', ms: 1000 },
-  })
+  const timeoutMs = parseTimeout(options, CONFIRM_MS.most) ?? CONFIRM_MS.usual
   const task = (client: ControlClient): Promise<Removed> =>
     client.removeMember({ member, timeoutMs, ticketsOnly: options.ticket === true })
   const result = await withRoster(options, task, 'the members to confirm')
@@ -192,7 +193,7 @@ async function remove(
   throw new HearsayError(
     'TOO_FEW_PEERS',
     `not confirmed yet by ${namesOf(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
-      `removal as soon as it meets one that knows. To wait again: "hearsay fleet remove ${removed?.peer}"`,
+      `removal as soon as it meets one that knows. To wait again: "hearsay remove --revoke ${removed?.peer}"`,
   )
 }
 

@@ -27,7 +27,7 @@ Keep its disk, start it again, and repeat this when it is connected. That also
 holds if it has forgotten the other members because of their silence.
 
 The setting members.leaveOnStop does the same at every stop. For a machine that
-is dead already: "hearsay forget --fleet NAME" on any other one.`,
+is dead already: "hearsay remove NAME" on any other one.`,
     )
   return withExamples(command, ['hearsay leave', 'hearsay leave && poweroff'])
 }

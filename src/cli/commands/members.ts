@@ -31,7 +31,7 @@ it lacks itself, and since when.
 
 A daemon that has left is not listed. One that stays away is listed for
 members.forgetAfter: by default 14 days, or for as long as the roster has it.
-"hearsay forget --fleet" ends that now. With --json the state "linked" means
+"hearsay remove" ends that now. With --json the state "linked" means
 connected, and "unreached" means never reached.
 
 With a roster, the last lines say who is invited or removed, and who has not

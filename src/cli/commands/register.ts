@@ -5,8 +5,6 @@ import { Command, Option } from 'commander'
 import { checkOfUrl } from '../../client/health-check.ts'
 import { LEASE_TTL_MS, LeaseKeeper } from '../../client/lease.ts'
 import type { LeaseOptions, LeaseStatus } from '../../client/lease.ts'
-import { surroundings } from '../../config/config.ts'
-import { findSocket } from '../../config/find-socket.ts'
 import { reasonOf } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { ControlClient } from '../../control/client/client.ts'
@@ -22,7 +20,7 @@ import {
   withFormOptions,
 } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
-import { parseCount, withExamples } from '../command.ts'
+import { daemonSocket, parseCount, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { say, warnOfClock } from '../output/output.ts'
@@ -90,7 +88,7 @@ async function register(self: Command): Promise<void> {
   const form = formOf(options)
   const key = parseKey(own[0]!, form, 'KEY')
   const name = formatKey(key, form)
-  const socketPath = findSocket(surroundings(), options.socket).path
+  const socketPath = daemonSocket(options).path
   checkSocketPath(socketPath)
   const value = parseBytes(own[1]!, form, 'VALUE')
   const lease = new LeaseKeeper(new ControlClient({ socketPath }), key, value, {

@@ -1,10 +1,11 @@
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { Command, Option } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
 import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
-import { withClient, withExamples } from '../command.ts'
+import { daemonSocket, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
@@ -13,7 +14,6 @@ import type { WholeMapOptions } from '../whole-map.ts'
 import type { Forecast } from '../restore/forecast.ts'
 
 interface Options extends GlobalOptions, FormOptions, WholeMapOptions {
-  data?: string
   withIdentity?: boolean
   dryRun?: boolean
   revive?: string | true
@@ -33,7 +33,7 @@ export function restoreCommand(): Command {
       new Option(
         '--revive [prefix]',
         'write deleted values again, all of them or those under a prefix',
-      ).conflicts(['data', 'withIdentity', 'dryRun']),
+      ).conflicts(['withIdentity', 'dryRun']),
     )
     .option('--overwrite', 'with --revive: also replace keys that exist')
     .action(async (dir: string, _options: unknown, self: Command) =>
@@ -56,7 +56,7 @@ REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
 exist are skipped, unless you add --overwrite. Expired values are skipped.
 Of a key with several types, only the one that "get" shows is written.
---revive needs a running daemon, and no data directory. It waits for a daemon
+--revive needs a running daemon. It waits for a daemon
 that is syncing, and refuses one that is cut off and older than the backup: a
 key that is missing there may not be deleted. The exit code is then 5.
 
@@ -92,7 +92,7 @@ async function restore(dir: string, options: Options): Promise<void> {
   }
   if (options.dryRun === true) {
     const { forecast } = await import('../restore/forecast.ts')
-    const found = await withClient(options, async (client) => {
+    const found = await withClient(dryRunDaemon(options), async (client) => {
       warnIfIncomplete((await client.ready()).completeness)
       return forecast(client, dir)
     })
@@ -109,6 +109,12 @@ async function restore(dir: string, options: Options): Promise<void> {
     `${data} now has the backup of ${new Date(manifest.at).toISOString()}, ${count(manifest.items, 'value')}. Start hearsayd${key}: its peers ` +
       'send what was written since, and it deletes what they have deleted since',
   )
+}
+
+/** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */
+function dryRunDaemon(options: Options): GlobalOptions {
+  const { data: _data, ...withoutData } = options
+  return options.data && existsSync(daemonSocket(options).path) ? options : withoutData
 }
 
 /** The usual data directory must be named, too: a forgotten flag must not replace its store. */

@@ -10,7 +10,9 @@ export function fishCompletion(program: CommandWords): string {
 function __hearsay_ask
     set -l words (commandline -opc)
     set -l socket
-    set -l i (contains -i -- --socket $words); and set socket --socket $words[(math $i + 1)]
+    for flag in --socket --data
+        set -l i (contains -i -- $flag $words); and set -a socket $flag $words[(math $i + 1)]
+    end
     command $words[1] $socket $argv 2>/dev/null
 end
 

@@ -10,6 +10,8 @@ _hearsay_ask() {
   local -a socket
   [[ -n $opt_args[--socket] ]] && socket=(--socket "\${(Q)opt_args[--socket]}")
   [[ -n $hearsay_socket ]] && socket=(--socket "$hearsay_socket")
+  local data=\${hearsay_data:-\${(Q)opt_args[--data]}}
+  [[ -n $data ]] && socket+=(--data "$data")
   command "\${(Q)hearsay:-hearsay}" $socket "$@" 2>/dev/null
 }
 
@@ -26,7 +28,7 @@ _hearsay_peers() {
 }
 
 _hearsay() {
-  local curcontext=$curcontext state line ret=1 hearsay=$words[1] hearsay_socket=
+  local curcontext=$curcontext state line ret=1 hearsay=$words[1] hearsay_socket= hearsay_data=
   typeset -A opt_args
   _arguments -C ${program.options.map(optionSpec).join(' ')} \\
     '1:command:->command' '*:: :->rest' && ret=0
@@ -40,6 +42,7 @@ ${program.commands.map(({ name, about }) => `        ${quote(`${name}:${about.re
       ;;
     rest)
       hearsay_socket=\${(Q)opt_args[--socket]}
+      hearsay_data=\${(Q)opt_args[--data]}
       case $line[1] in
 ${program.commands.map((one) => commandCase(one, program)).join('\n')}
       esac

@@ -47,7 +47,7 @@ export const expired: Check = {
     if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
     return (
       `Memory is short, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${named(garbage.waitsFor)}, ` +
-      'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay forget --fleet NAME". To delete such data rather than refuse writes, set expiry.evict to all.'
+      'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay remove NAME". To delete such data rather than refuse writes, set expiry.evict to all.'
     )
   },
   note({ counters: { extensionsLost = 0 } }) {

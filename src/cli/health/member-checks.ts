@@ -62,7 +62,7 @@ const members: Check = {
     if (isLong || isIsolated) {
       const nobody = isIsolated ? 'No other daemon is connected. ' : ''
       const gone =
-        away.length > 0 ? '"hearsay forget --fleet NAME"' : 'remove it from the setting bootstrap'
+        away.length > 0 ? '"hearsay remove NAME"' : 'remove it from the setting bootstrap'
       texts.push(
         `${nobody}${absences(missing, status, now)} Check that the machine is on, that hearsayd runs there, and the network ` +
           `between. It catches up when it is back. If it will not return: ${gone}.`,
@@ -91,7 +91,7 @@ function cutOff(status: Status): string | undefined {
   if (status.peers.length > 0 || silent.length === 0) return undefined
   return (
     `No other daemon is connected, and ${listed(silent, silent)} fell silent. So this daemon is not converged or fresh. ` +
-    'If it is the whole fleet now: "hearsay forget --fleet --away 0s".'
+    'If it is the whole fleet now: "hearsay remove --away 0s".'
   )
 }
 

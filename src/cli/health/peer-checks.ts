@@ -67,7 +67,7 @@ function waitingFor({ expected, met, unanswered, existing }: Formation): string 
     texts.slice(0, NAMED_MAX).map(printable).join('; ') +
     (texts.length > NAMED_MAX ? `; and ${texts.length - NAMED_MAX} more` : '')
   if (existing.length > 0) {
-    return `this fleet exists already, and this daemon waits to copy the map from one of: ${some(existing)}. If none of them will return: "hearsay forget --fleet NAME".`
+    return `this fleet exists already, and this daemon waits to copy the map from one of: ${some(existing)}. If none of them will return: "hearsay remove NAME".`
   }
   const silent = unanswered.map(
     ({ address, reason }) => `${address} (${reason.replace(/\.$/, '')})`,

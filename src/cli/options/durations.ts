@@ -1,4 +1,6 @@
 /** Flags that take a duration. */
+import { Option } from 'commander'
+
 import { parseDuration } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
 import { span } from '../../text/quantities.ts'
@@ -26,4 +28,26 @@ export function parseDurationFlag(flag: string, text: string, expected: Expected
   if (ms < least) throw refuse(`a duration from ${span(least)}`)
   if (ms > most) throw refuse(`a duration of at most ${span(most)}`)
   return ms
+}
+
+export interface TimeoutOptions {
+  timeout?: string | undefined
+  /** The older spelling of `timeout`. */
+  wait?: string | undefined
+}
+
+/** A released `--wait` that takes a time. Help hides it, because everywhere else `--wait` is a number of peers. */
+export function olderWaitOption(flags: string): Option {
+  return new Option(flags).hideHelp().conflicts('timeout')
+}
+
+/** Milliseconds of `--timeout`, or of the older `--wait`, where a number without a unit is seconds. Throws BAD_ARGUMENT. */
+export function parseTimeout(
+  { timeout, wait }: TimeoutOptions,
+  most = Number.MAX_SAFE_INTEGER,
+): number | undefined {
+  const expected = { like: '90s or 5m', most }
+  if (timeout !== undefined) return parseDurationFlag('--timeout', timeout, expected)
+  if (wait === undefined) return undefined
+  return parseDurationFlag('--wait', wait, { ...expected, plain: { name: 'seconds', ms: 1000 } })
 }

@@ -95,7 +95,7 @@ export class MemoryBound {
       'with more memory ("hearsay doctor" says how). Reads, deletes and other writes still work'
     const absent = this.waitsFor().slice(0, NAMED_MAX).join(', ')
     if (absent === '') return { code: 'MEMORY_FULL', message }
-    const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay forget --fleet NAME", or set expiry.evict to all`
+    const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay remove NAME", or set expiry.evict to all`
     return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
   }
 

@@ -48,7 +48,7 @@ function report({ outcome, peers, unconfirmed }: DrainResult, leaves: boolean, l
   if (leaves) {
     log.warn(
       { peers },
-      'no peer has confirmed that this daemon leaves. If it is listed as missing, run "hearsay forget --fleet" there',
+      'no peer has confirmed that this daemon leaves. If it is listed as missing, run "hearsay remove" there',
     )
   }
   if (outcome === 'no-peer' && unconfirmed === 0) {

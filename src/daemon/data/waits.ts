@@ -186,8 +186,8 @@ function cutOff(staleMs: number, silent: readonly Member[]): string {
   return tooStale(staleMs, texts) + (texts.length === 0 ? '' : LAST_HINT)
 }
 
-const LAST_HINT = '; if this daemon is the whole fleet now: "hearsay forget --fleet --away 0s"'
-const FORGET_HINT = '; if one of them will not return: "hearsay forget --fleet NAME"'
+const LAST_HINT = '; if this daemon is the whole fleet now: "hearsay remove --away 0s"'
+const FORGET_HINT = '; if one of them will not return: "hearsay remove NAME"'
 
 /** How many peers one error message names. */
 const REASONS_MAX = 5

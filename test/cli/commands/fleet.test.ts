@@ -114,6 +114,13 @@ describe('commands for the fleet', () => {
     await refused('forget far', 1, 'UNKNOWN_PEER')
   })
 
+  it('that revoke what the roster allows', async () => {
+    await refused('remove --revoke far', 1, 'NO_ROSTER')
+    printed(await hearsay(`connect ${world.farAddress}`))
+    printed(await hearsay('fleet init'))
+    assert.match((await hearsay('remove far')).err, /the roster is unchanged; .* --revoke/)
+  })
+
   it('that look after the store', async () => {
     assert.match(printed(await hearsay('verify')), /^OK: \d+ records, /)
     const { damage } = (await json('verify')) as { damage: unknown[] }

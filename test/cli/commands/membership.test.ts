@@ -107,6 +107,17 @@ describe('commands for members', () => {
       assert.deepEqual(await json('forget --away 3h'), [{ peer: idOf('c'), name: 'carla' }])
     })
 
+    it('is what "remove" does, on every member', async () => {
+      const calls: unknown[] = []
+      replace(daemon.membership, 'forget', (...args) => void calls.push(args))
+      await shows('remove anna', { out: 'forgot anna\n' })
+      await shows('remove --away 3h', { out: 'forgot carla\n' })
+      assert.deepEqual(calls, [
+        [ANNA, { fleet: true }],
+        [idOf('c'), { fleet: true }],
+      ])
+    })
+
     it('reports no success if the daemon refuses', async () => {
       const refused = { code: 1, err: said('it is not known (UNKNOWN_PEER)') }
       await shows('forget ben', refused)

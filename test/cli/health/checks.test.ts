@@ -144,7 +144,7 @@ describe('the checks explain', () => {
     [
       'a long absence, once',
       missing(away('c', 5 * MINUTE_MS), away('d', 1_000)),
-      /^! c has been away for 5m, d for 1s\. Check .* "hearsay forget --fleet NAME"\.$/,
+      /^! c has been away for 5m, d for 1s\. Check .* "hearsay remove NAME"\.$/,
     ],
     [
       'that the only address does not answer',

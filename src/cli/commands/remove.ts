@@ -1,4 +1,5 @@
-import { Command } from 'commander'
+/** `hearsay remove`, and its older spelling `hearsay forget`. */
+import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
@@ -9,46 +10,88 @@ import { parseDurationFlag } from '../options/durations.ts'
 import { memberNames } from '../output/member-lines.ts'
 import { printJson, printLine, say } from '../output/output.ts'
 import { findPeer, isPeerIdText } from '../options/peer-argument.ts'
+import { revoke } from './fleet.ts'
 
 interface Options extends GlobalOptions {
   away?: string
   fleet?: boolean
 }
 
-export function forgetCommand(): Command {
-  const command = new Command('forget')
-    .description('forget a daemon that will not return, and disconnect it')
-    .argument('[peer]', 'its name, or its peer id, as "hearsay members" shows it')
-    .option(
-      '--away <duration>',
-      'instead of a peer: forget all daemons that have been away for at least this long',
+interface RemoveOptions extends Options {
+  revoke?: boolean
+  ticket?: boolean
+  timeout?: string
+}
+
+const PEER_ABOUT = 'its name, or its peer id, as "hearsay members" shows it'
+const AWAY_ABOUT = 'instead of a peer: all daemons that have been away for at least this long'
+
+export function removeCommand(): Command {
+  const command = new Command('remove')
+    .description('remove another machine from the fleet')
+    .argument('[peer]', PEER_ABOUT)
+    .addOption(new Option('--away <duration>', AWAY_ABOUT).conflicts(['revoke', 'ticket']))
+    .option('--revoke', 'keep it out permanently; needs a roster and the admin key')
+    .option('--ticket', 'only revoke the tickets of this name; remove no member')
+    .option('--timeout <duration>', 'with --revoke: how long to wait for the members (10s)')
+    .action(async (peer: string | undefined, _options: unknown, self: Command) =>
+      remove(peer, self.optsWithGlobals<RemoveOptions>()),
     )
-    .option('--fleet', 'on every member, not only on this daemon')
-    .action(async (peer: string | undefined, _options: unknown, self: Command) => {
-      const options = self.optsWithGlobals<Options>()
-      if ((peer === undefined) === (options.away === undefined)) {
-        throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
-      }
-      return peer === undefined ? forgetAway(options) : forgetOne(peer, options)
-    })
     .addHelpText(
       'after',
       `
-For a machine that will not return: this daemon stops connecting to it, and no
-longer counts it as missing. With --fleet every member does, also one that is
-offline now. If it still runs, it comes back by itself: use "hearsay leave"
-there, or keep it out with "hearsay allow". If its address is in the setting
-bootstrap, remove it there, too.
+For a machine that will not return. Every member stops dialling it and waiting
+for it, also a member that is offline now. If its address is in the setting
+bootstrap, remove it there, too. A daemon that still runs comes back by itself:
+use "hearsay leave" on its machine, or --revoke if you cannot trust it.
+
+--revoke takes it off the roster ("hearsay help fleet"). The exit code is 5 if a
+member has not confirmed: until it has, the machine may still connect there. The
+revocation stays, and spreads by itself.
 
 After members.forgetAfter a silent daemon is no longer listed, but it may still
 exist. So a daemon without a peer is not converged, fresh or drained until you
-forget the silent ones, too. "hearsay doctor" names them.`,
+remove the silent ones, too. "hearsay doctor" names them.`,
     )
   return withExamples(command, [
-    'hearsay forget --fleet edge-7',
-    'hearsay forget 12D3KooW…',
-    'hearsay forget --away 7d',
+    'hearsay remove edge-7',
+    'hearsay remove --away 7d',
+    'hearsay remove --revoke pump-7    # it was stolen',
+    'hearsay remove --ticket pump',
   ])
+}
+
+export function olderForgetCommand(): Command {
+  const command = new Command('forget')
+    .description('with --fleet, the older spelling of "hearsay remove"')
+    .argument('[peer]', PEER_ABOUT)
+    .option('--away <duration>', AWAY_ABOUT)
+    .option('--fleet', 'on every member, not only on this daemon')
+    .action(async (peer: string | undefined, _options: unknown, self: Command) =>
+      forgetOneOrAway(peer, self.optsWithGlobals<Options>()),
+    )
+  return withExamples(command, ['hearsay forget edge-7    # only on this daemon'])
+}
+
+async function remove(peer: string | undefined, options: RemoveOptions): Promise<void> {
+  if (options.revoke === true || options.ticket === true) {
+    if (peer === undefined) throw new HearsayError('BAD_ARGUMENT', 'name what to revoke')
+    return revoke(peer, options)
+  }
+  if (options.timeout !== undefined) {
+    throw new HearsayError('BAD_ARGUMENT', '--timeout: works only with --revoke')
+  }
+  await forgetOneOrAway(peer, { ...options, fleet: true })
+  if (peer === undefined || options.json === true) return
+  const { roster } = await withClient(options, (client) => client.status())
+  if (roster !== undefined) say('the roster is unchanged; to keep the machine out, add --revoke')
+}
+
+function forgetOneOrAway(peer: string | undefined, options: Options): Promise<void> {
+  if ((peer === undefined) === (options.away === undefined)) {
+    throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
+  }
+  return peer === undefined ? forgetAway(options) : forgetOne(peer, options)
 }
 
 async function forget(
