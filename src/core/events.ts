@@ -39,7 +39,7 @@ export type CoreEvent =
   | { type: 'linkProgress'; peer: string }
   /** Gossip for the peer was dropped because its link is behind. The link has room now. */
   | { type: 'gossipSkipped'; peer: string }
-  /** What is sent to the peer may not arrive, or arrives again. */
+  /** The failure detector suspects the link, or has stopped suspecting it. */
   | { type: 'linkSuspect'; peer: string; isSuspect: boolean }
   | { type: 'message'; peer: string; bytes: Uint8Array }
   | { type: 'gossip'; author: string; deltas: Delta[]; bytes: number }
@@ -48,7 +48,7 @@ export type CoreEvent =
   | { type: 'repair'; id: number; peer: string }
   /** An operator asks whether all linked peers have the same; answered by `convergence` within this time. */
   | { type: 'converged'; id: number; withinMs: number }
-  /** The same for all daemons that can be reached, also through others; answered by `fleetConvergence`. */
+  /** An operator asks whether all reachable daemons have converged, also those behind others; answered by `fleetConvergence`. */
   | { type: 'fleetConverged'; id: number; withinMs: number }
   /** A client waits until this many peers have a write of this replica; answered by `confirmed`. */
   | { type: 'confirm'; id: number; target: Target; peers: number; withinMs: number }

@@ -1,11 +1,11 @@
 /** What the engine provides to its parts: the time, a sink for effects, counters, and the commit queue. */
-import { Commits } from './commits.ts'
+import { CommitQueue } from './commit-queue.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'
 import type { Work } from './work.ts'
 
 export class EngineHost {
-  readonly commits = new Commits()
+  readonly commits = new CommitQueue()
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now
@@ -14,7 +14,7 @@ export class EngineHost {
     this.#now = now
   }
 
-  // Functions of their own, because the parts get them one by one.
+  // These are arrow functions, because the parts receive them one by one.
 
   readonly now = (): Now => this.#now
   readonly emit = (effect: CoreEffect): void => void this.#effects.push(effect)
@@ -23,12 +23,12 @@ export class EngineHost {
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + by)
   }
 
-  /** The next event happens now. */
+  /** Sets the time for the events that follow. */
   begin(now: Now): void {
     this.#now = now
   }
 
-  /** The effects of the event. */
+  /** Returns the effects since `begin`. */
   end(): CoreEffect[] {
     const effects = this.#effects
     this.#effects = []

@@ -22,7 +22,7 @@ import { Sessions } from './peers/sessions.ts'
 import type { SessionsHost } from './peers/sessions.ts'
 import { Questions } from './convergence/questions.ts'
 import { Answerer } from './anti-entropy/answerer.ts'
-import { Budget } from './anti-entropy/pull/budget.ts'
+import { TokenBucket } from './anti-entropy/pull/token-bucket.ts'
 import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
 import { CatchUp } from './peers/catch-up.ts'
 import type { MapIdentity } from './self/map-identity.ts'
@@ -127,7 +127,11 @@ export class PeerLinks {
     }
     this.collector = new Collector(collecting, host.collecting.history)
     const answerers = (): Answerer[] => [...this.peers.values()].map(({ answerer }) => answerer)
-    this.pulls = new PullScheduler(new Budget(repair, now().mono), repair.sessionsMax, answerers)
+    this.pulls = new PullScheduler(
+      new TokenBucket(repair, now().mono),
+      repair.sessionsMax,
+      answerers,
+    )
   }
 
   // Events.
@@ -143,7 +147,7 @@ export class PeerLinks {
     peer.dialled = dialled
     this.peers.set(id, peer)
     this.collector.linkUp(id)
-    this.greeting.say(peer)
+    this.greeting.sendHello(peer)
   }
 
   /** The map has an identity now that some peers do not know yet. */
@@ -156,12 +160,12 @@ export class PeerLinks {
     for (const peer of this.peers.values()) this.greeting.announceFormat(peer)
   }
 
-  /** `silentMs`: for how long nothing had come. */
+  /** Ends everything that belongs to a link. `silentMs`: for how long nothing had come. */
   down(id: string, silentMs = 0): void {
     const peer = this.peers.get(id)
     if (peer === undefined) return
     this.peers.delete(id)
-    this.greeting.ended(peer, false)
+    this.greeting.answerWaiters(peer, false)
     this.#catchUp.left(peer, this.#host.replica.context)
     peer.session?.fail('the link was lost', this.#host.now())
     this.members?.linkLost(peer, silentMs)
@@ -171,7 +175,7 @@ export class PeerLinks {
     this.#host.clock.peerGone(id)
   }
 
-  /** Timeouts of repair measure the lack of progress, not how long one message takes. */
+  /** Restarts the timeouts for a peer. They measure the lack of progress, not how long one message takes. */
   progress(id: string): void {
     const peer = this.peers.get(id)
     peer?.restartTimeouts(this.#host.now().mono)
@@ -305,7 +309,7 @@ export class PeerLinks {
     return this.#neighbours.needsForwarding(author)
   }
 
-  /** See `Schedule`. */
+  /** How many dots in gaps no linked peer has. */
   dotsLost(): number {
     return this.#schedule.dotsLost()
   }
@@ -369,7 +373,7 @@ export class PeerLinks {
     const peerOf = (): Peer | undefined => this.peers.get(id)
     return new Answerer({
       replica: this.#host.replica,
-      self: toBinary(this.#host.options.peerHash),
+      peerHash: toBinary(this.#host.options.peerHash),
       sizes: this.#host.options.sizes,
       windowBytes: this.#host.options.settings.repair.windowBytes,
       timeoutMs: this.#host.options.settings.repair.sessionTimeout,

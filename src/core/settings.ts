@@ -82,7 +82,7 @@ export interface EngineOptions {
   map: Uint8Array
   /** 8 bytes of the peer id's hash. */
   peerHash: Uint8Array
-  /** The same for any peer. Without it, the status cannot name the writers that are out of order. */
+  /** Computes `peerHash` for any peer. Without it, the status cannot name the writers that are out of order. */
   peerHashOf?: (peer: string) => Uint8Array
   /** The id of this peer, as its peers know it. */
   peerId: string

@@ -13,7 +13,7 @@ import type { Doubts } from './trust/trust.ts'
 import type { OrderStatus } from './order/order-keeper.ts'
 
 export interface CoreStatus {
-  /** Absent until the first write of this run. */
+  /** The actor of this run; absent until its first write. */
   actor: ActorId | undefined
   completeness: Completeness
   clock: ClockState
@@ -32,7 +32,7 @@ export interface CoreStatus {
     /** Peers reported changes which are not here yet. After two minutes a change that no peer has is no longer counted. */
     catchingUp: boolean
   }
-  /** With the writes of peers that wait for earlier ones, and the memory of these and of staged pulls. */
+  /** `waitingWrites` counts the writes in the hold-back queue. `waitingBytes` is their memory and that of staged pulls. */
   order: OrderStatus & { waitingWrites: number; waitingBytes: number }
   /** Wall clock when lost records were found that are not all back yet; 0 if there are none. */
   lossAt: number
@@ -43,7 +43,7 @@ export interface CoreStatus {
 
 /** A linked peer. */
 export interface PeerState {
-  /** Absent until the peer has said it. */
+  /** The peer's hello; absent until it has arrived. */
   hello: Hello | undefined
   complete: boolean
   repairing: boolean

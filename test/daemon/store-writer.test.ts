@@ -51,8 +51,8 @@ describe('what writes to the store', () => {
       events.push('replaced')
     }
     writer.commit(BATCH, true, 1)
-    void writer.between(replace)
-    void writer.between(replace)
+    void writer.betweenCommits(replace)
+    void writer.betweenCommits(replace)
     writer.commit(BATCH, true, 1)
     await turns()
     assert.equal(events.join(' '), 'given committed begun replaced begun replaced given committed')

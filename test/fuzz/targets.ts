@@ -135,7 +135,7 @@ class LinkUse {
   #violations = 0
   readonly #answerer = new Answerer({
     replica: this.#replica,
-    self: '',
+    peerHash: '',
     sizes: SIZES,
     windowBytes: 1 << 20,
     timeoutMs: 30_000,
@@ -182,7 +182,7 @@ class LinkUse {
       case 'resolve': {
         const before = this.#violations
         this.#answerer.handle(message)
-        while (this.#answerer.waits) this.#answerer.sendChunk()
+        while (this.#answerer.isReadyToSend) this.#answerer.sendChunk()
         this.#answerer.expire()
         return this.#violations === before
       }

@@ -56,7 +56,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
     name: 'O5 list',
     what: 'a pull does not remove what the missing mutations have superseded',
     file: 'anti-entropy/pull/pull-order.js',
-    find: `const items = this.supersededIn(change, most + 1);`,
+    find: `const items = this.supersededIn(change, itemsMax + 1);`,
     replace: `const items = [];`,
   },
   {

@@ -1,6 +1,7 @@
 /** Each mutation of a rule finds the place that it changes. Otherwise it would count as not noticed. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { transformSync } from 'esbuild'
 import { EXPIRY_MUTATIONS } from './expiry.ts'
 import { KIND_MUTATIONS } from './data-types.ts'
 import { RULE_MUTATIONS } from './rules.ts'
@@ -16,10 +17,17 @@ describe('mutations of the rules', () => {
     ...ORDER_MUTATIONS,
   ]) {
     it(`${mutation.name}: ${mutation.what}`, () => {
-      for (const { file, find } of [mutation, ...(mutation.also ?? [])]) {
-        const code = readFileSync(new URL(file, CORE), 'utf8')
+      const mutated = new Map<string, string>()
+      for (const { file, find, replace } of [mutation, ...(mutation.also ?? [])]) {
+        const code = mutated.get(file) ?? readFileSync(new URL(file, CORE), 'utf8')
         assert.equal(code.split(find).length - 1, 1, `${file} has the place once`)
+        mutated.set(
+          file,
+          code.replace(find, () => replace),
+        )
       }
+      // A mutant that names a private member which was renamed would fail to load, and count as caught.
+      for (const code of mutated.values()) transformSync(code, { logLevel: 'silent' })
     })
   }
 })

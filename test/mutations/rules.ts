@@ -43,8 +43,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R3',
     what: 'the context grows by what a pull opens with, before its ranges have come',
     file: 'anti-entropy/pull/pull-step.js',
-    find: `        host.missing(new Map(this.missing), !pull.moreBuckets);`,
-    replace: `        host.missing(new Map(this.missing), !pull.moreBuckets);
+    find: `        host.onOpened(new Map(this.missing), !pull.moreBuckets);`,
+    replace: `        host.onOpened(new Map(this.missing), !pull.moreBuckets);
         this.#channel.commit(0, (change) => {
             for (const [actor, set] of open)
                 for (let i = 0; i < set.length; i += 2)
@@ -320,7 +320,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R15 word',
     what: 'what a peer says is removed is believed although it claims more than is',
     file: 'anti-entropy/peer-view.js',
-    find: `this.#doubted ? 'ask' : `,
+    find: `this.#hasImplausibleContext ? 'ask' : `,
     replace: ``,
     from: 792_570,
   },

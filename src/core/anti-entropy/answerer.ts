@@ -39,7 +39,7 @@ const STALLED_MS = 10_000
 export interface AnswererHost {
   replica: Replica
   /** The hash of this daemon's peer id, as in its actors. */
-  self: string
+  peerHash: string
   sizes: RepairSizes
   windowBytes: number
   timeoutMs: number
@@ -58,7 +58,7 @@ export interface AnswererHost {
   isCatchingUp(): boolean
   /** Whether dots that are dead here by hearsay must not empty a key elsewhere. */
   keepsHearsay(): boolean
-  /** An asker may wait for its turn now: `PullScheduler`. */
+  /** Lets the `PullScheduler` send the next chunk. */
   serve(): void
   violation(what: string): void
 }
@@ -66,19 +66,19 @@ export interface AnswererHost {
 export class Answerer {
   readonly #host: AnswererHost
   #pull: PullAnswer | undefined
-  /** Of the latest pull. Its last chunks are in flight after that has ended. */
+  /** The transfer of the latest pull. It outlives the pull, whose last chunks are still in flight. */
   #transfer: Transfer | undefined
   /** Whether the link was slow when that was last seen. */
   #isSlow = false
   /** Gossip for the peer was dropped, so its next pull must leave nothing to gossip. */
   hasSkippedGossip = false
-  /** For the latest session, until it is over because nothing of it arrived for long. */
+  /** Removals since the latest session began. They are kept until that session times out. */
   #removed: RemovedSince | undefined
   /** Until the next request: the context when buckets were compared, and those that differed. */
   #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
   #progressAt = 0
-  /** Place in the order in which askers were served; 0 if it was not. */
-  servedAs = 0
+  /** The number of this asker's latest turn in the `PullScheduler`; 0 before the first. */
+  lastTurn = 0
 
   constructor(host: AnswererHost) {
     this.#host = host
@@ -93,7 +93,7 @@ export class Answerer {
     return this.pulling && this.#transfer?.isSlow(this.#host.mono()) !== true
   }
 
-  /** What is on its way to the peer. */
+  /** The transfer that is in flight to the peer, unless it has stalled. */
   get transfer(): Transfer | undefined {
     const isAlive = this.#host.mono() - this.#progressAt < STALLED_MS
     return isAlive && (this.pulling || this.#transfer?.isInFlight) ? this.#transfer : undefined
@@ -128,7 +128,7 @@ export class Answerer {
     this.#pull = this.#transfer = this.#removed = undefined
   }
 
-  /** After each commit. */
+  /** Records what a commit has removed, for the session in progress. */
   committed(change: Change): void {
     const isOver = !this.pulling && this.#host.mono() > this.#progressAt + this.#host.timeoutMs
     if (isOver) this.#removed = this.#compared = undefined
@@ -136,7 +136,7 @@ export class Answerer {
   }
 
   /** Whether there is something to send, and the asker has room for it. */
-  get waits(): boolean {
+  get isReadyToSend(): boolean {
     return this.#pull !== undefined && !this.#pull.done && this.#transfer!.isOpen
   }
 
@@ -190,21 +190,21 @@ export class Answerer {
     const sending = { session, dots: pull.dots, isPaused: wire.isPaused }
     const transfer = new Transfer(sending, windowBytes, this.#host.mono())
     if ((isMetered || this.#isSlow) && this.#host.isSentToNeighbour(transfer))
-      return this.#yield(session)
+      return this.#abortAsBusy(session)
     this.#pull = pull
     this.#transfer = transfer
     this.hasSkippedGossip = false
     const order = asker && {
-      ...answerOrder(replica, this.#host.self, asker, pull.differing),
+      ...answerOrder(replica, this.#host.peerHash, asker, pull.differing),
       isAtomic: pull.makeAtomic(),
     }
     this.#host.send('pullOpen', { ...pull.opening(), ...(order && { order }) })
     this.#endIfDone()
-    // In the same step, which ends most pulls: nothing that they report is removed between the two.
+    // Most pulls have one chunk. It is sent in the same step as the opening, so nothing is removed between the two.
     this.#host.serve()
   }
 
-  /** `asker` is present if the pull keeps order. */
+  /** Plans the answer to a request. `asker` is present if the pull keeps order. */
   #plan(
     { session, fresh, order }: PullRequest,
     scope: PullScope,
@@ -242,7 +242,7 @@ export class Answerer {
     return new Map([...theirs, ...equal])
   }
 
-  #yield(session: number): void {
+  #abortAsBusy(session: number): void {
     this.#abort()
     this.#refuse(session)
   }
@@ -281,7 +281,7 @@ export class Answerer {
     if (!transfer.isOpen && wire.bytes > 0) this.#isSlow = transfer.isSlow(mono)
     transfer.credit(wire.bytes, mono)
     if (this.pulling && this.#isSlow && this.#host.isSentToNeighbour(transfer))
-      this.#yield(wire.session)
+      this.#abortAsBusy(wire.session)
   }
 
   #onRanges(wire: LinkBodies['rangesAsk']): void {

@@ -25,7 +25,7 @@ export interface KeyStateJudge {
    * `ask`: not because of what the answerer has said so far.
    */
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict
-  /** Something that a peer has is in flight to the answerer. */
+  /** Whether the answerer is still receiving changes from its other peers. */
   catchingUp: boolean
   /** Whether an item has expired by the answerer's clock. */
   hasExpired(item: Item): boolean
@@ -60,7 +60,7 @@ export function applyKeyState(change: Change, state: KeyState, judge: KeyStateJu
     toAsk: false,
     leftToExpire: [],
   }
-  for (const item of state.items) takeItem(change, item, state, applied)
+  for (const item of state.items) applyItem(change, item, state, applied)
   applied.missing = state.held.filter((dot) => !change.covers(dot.actor, dot.counter))
   if (applied.missing.length > 0 || state.key === '') return applied
   const siblings = change.siblings(state.key)
@@ -111,7 +111,7 @@ function removeGone(change: Change, gone: readonly Item[], comparison: KeyCompar
       continue
     }
     applied.itemsRemoved++
-    if (mutation === undefined) drop(change, own)
+    if (mutation === undefined) dropOnHearsay(change, own)
     else {
       change.remove(own)
       change.log(mutation, own)
@@ -131,18 +131,18 @@ function removeGone(change: Change, gone: readonly Item[], comparison: KeyCompar
   if (verdict === 'hold' || verdict === 'ask') return
   applied.itemsRemoved += bare.length
   for (const item of bare) {
-    if (verdict === 'heard') drop(change, item)
+    if (verdict === 'heard') dropOnHearsay(change, item)
     else change.drop(item)
   }
 }
 
-/** Nothing but the answerer's context shows it. */
-function drop(change: Change, item: Item): void {
+/** Removes an item, and records that only the answerer's context shows the removal. */
+function dropOnHearsay(change: Change, item: Item): void {
   change.drop(item)
   change.hear(item.actor, [item.counter, item.counter])
 }
 
-function takeItem(change: Change, item: Item, { held }: KeyState, applied: Applied): void {
+function applyItem(change: Change, item: Item, { held }: KeyState, applied: Applied): void {
   if (!change.covers(item.actor, item.counter)) {
     const replaced = (): Item[] => without(change.siblings(item.key), held)
     if (!change.takes(item, replaced)) {
@@ -155,15 +155,15 @@ function takeItem(change: Change, item: Item, { held }: KeyState, applied: Appli
   }
   // Of two contents of one dot, every replica keeps the same. What is dead here stays dead, unless it was another content.
   const own = change.held(item.actor, item.counter)
-  if (own === undefined) return takeBack(change, item, applied)
+  if (own === undefined) return resolveDroppedConflict(change, item, applied)
   if (hashPrefix(own) >= hashPrefix(item)) return
   change.replace(own, item)
   applied.conflicts.push({ kept: item, lost: own })
   applied.itemsAdded++
 }
 
-/** The removed content has another one with the same dot. One of the two is held from now on. */
-function takeBack(change: Change, item: Item, applied: Applied): void {
+/** A dot that is dead here arrives with another content than the removed one. One of the two is held from now on (R14). */
+function resolveDroppedConflict(change: Change, item: Item, applied: Applied): void {
   const dropped = change.replica.dropped.other(item, hashPrefix(item))
   if (dropped === undefined) return
   const [kept, lost] = outlasts(dropped, hashPrefix(item)) ? [dropped, item] : [item, dropped]

@@ -59,10 +59,10 @@ export const CHECK_BYTES = 4
 const STATE_BYTES = 24
 const DOT_BYTES = 9
 const ITEM_BYTES = 6 + CHECK_BYTES
-/** Shared, because nearly every key has none of these. */
+/** One shared empty list, because most lists of most keys are empty. */
 export const NONE: readonly never[] = []
 
-/** Empty lists are left out. */
+/** Encodes a key state without its empty lists. */
 export function encodeKeyState(parts: KeyStateParts, table: ActorTable): WireKeyState {
   const { held, items, removed = NONE, logged = NONE, hearsay = NONE } = parts
   const wire: WireKeyState = {
@@ -99,12 +99,12 @@ export function keyStateBytes(parts: KeyStateParts): number {
   return bytes
 }
 
-/** The same for a key with only this item. */
+/** How many bytes a key with only this item can add to a message. */
 export function loneItemBytes({ key, envelopeBytes }: Item): number {
   return STATE_BYTES + key.length + DOT_BYTES + ITEM_BYTES + envelopeBytes
 }
 
-/** `undefined` if the frame is malformed. A single bad item is skipped and counted instead (R16). */
+/** Returns undefined if the frame is malformed. A single bad item is skipped and counted instead (R16). */
 export function decodeKeyState(
   wire: WireKeyState,
   actors: readonly ActorId[],
@@ -126,12 +126,12 @@ export function decodeKeyState(
   if (key === undefined) {
     return wire.items.length > 0 ? refusedWhole(held, wire.items.length) : undefined
   }
-  const items = those(decoded, (item): item is Item => item?.key === key)
+  const items = filterOrSame(decoded, (item): item is Item => item?.key === key)
   const itemsRefused = decoded.length - items.length
   return { key, held, items, removed, logged, hearsay, itemsRefused }
 }
 
-/** `undefined` if it cannot be decoded, or is not what its sender received or made. */
+/** Decodes an item. Returns undefined if that fails, or if it does not match its sender's check. */
 export function decodeChecked(
   bytes: Uint8Array,
   checks: Uint8Array | undefined,
@@ -150,12 +150,12 @@ function decodeLogged(wire: WireKeyState, actors: readonly ActorId[]): LoggedRem
   return proved.map((removed, index) => ({ mutation: mutations[index]!, removed }))
 }
 
-/** The name of the key is bad, or every item that would have named it. Nothing is done, and its dots stay uncovered. */
+/** The state of a key whose name, or whose every item, is malformed. Nothing is applied, and its dots stay uncovered. */
 export function refusedWhole(held: readonly Dot[], itemsRefused: number): KeyState {
   return { key: '', held, items: [], removed: [], logged: [], hearsay: [], itemsRefused }
 }
 
-/** Nearly always these are all, and then the same array is returned: one that grows takes memory for seventeen. */
-function those<T, U extends T>(all: readonly T[], is: (one: T) => one is U): readonly U[] {
+/** Filters, but returns the same array if all match, as they nearly always do. A new array would reserve room for seventeen elements. */
+function filterOrSame<T, U extends T>(all: readonly T[], is: (one: T) => one is U): readonly U[] {
   return all.every(is) ? all : all.filter(is)
 }

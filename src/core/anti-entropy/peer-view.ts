@@ -19,8 +19,8 @@ export class PeerView {
   readonly #pulls: PullAsk[] = []
   /** The greatest counters that the peer reports of actors in which the two differ. */
   readonly #heads = new Map<ActorId, number>()
-  /** The peer reports more of some actor than is believed (R15). */
-  #doubted = false
+  /** Whether the peer reports an implausibly high counter for some actor (R15). */
+  #hasImplausibleContext = false
   /** This replica's context when the peer's was found to be the same. */
   equalContext: ContextSnapshot | undefined
   /** The peer's wall clock minus this replica's monotonic time, which does not jump meanwhile. */
@@ -30,11 +30,11 @@ export class PeerView {
     this.#host = host
   }
 
-  reports(actor: ActorId, seen: Intervals): void {
+  noteContext(actor: ActorId, seen: Intervals): void {
     this.#heads.set(actor, intervals.head(seen))
   }
 
-  pulled(pull: PullAsk): void {
+  notePull(pull: PullAsk): void {
     this.#pulls.push(pull)
   }
 
@@ -53,20 +53,21 @@ export class PeerView {
   }
 
   /**
-   * A peer that reports more of an actor than is believed may take the actor's next writes for removed (R15). The whole
-   * report counts: one of its ranges may be the gap before something that arrived meanwhile.
+   * Whether the peer's greatest counter for an actor is plausible. If not, it may take the actor's next writes for removed (R15).
+   * The whole report counts: one of its ranges may be the gap before something that arrived meanwhile.
    */
-  believes(change: Change, actor: ActorId): boolean {
+  isPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#heads.get(actor) ?? 0
     if (to === 0) return true
-    const believes = this.#host.believed({ actor, from: to, to }, change.head(actor)) !== undefined
-    if (!believes) this.#doubted = true
-    return believes
+    const isPlausible =
+      this.#host.believed({ actor, from: to, to }, change.head(actor)) !== undefined
+    if (!isPlausible) this.#hasImplausibleContext = true
+    return isPlausible
   }
 
-  /** The replacement of these may belong to an actor of which the peer reports more than is believed. */
+  /** Decides on removals without proof. An implausible context allows none: their replacements may belong to its false part. */
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict {
-    return this.#doubted ? 'ask' : this.#host.mayGo(items, vouched)
+    return this.#hasImplausibleContext ? 'ask' : this.#host.mayGo(items, vouched)
   }
 
   hasExpired({ expiry }: Item): boolean {

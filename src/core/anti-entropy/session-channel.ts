@@ -15,7 +15,7 @@ export class SessionChannel {
   readonly id: number
   readonly host: SessionHost
   readonly receipt = emptyReceipt()
-  /** Monotonic. */
+  /** Monotonic time when the session began. */
   readonly startedAt: number
   /** When the peer last sent something, or the session was aborted. */
   now: Now
@@ -39,13 +39,13 @@ export class SessionChannel {
     this.receipt.messageBytes += this.host.send(type, body)
   }
 
-  /** Sends what the peer has to answer. */
+  /** Sends a request, and counts it as a round trip. */
   ask<T extends LinkType>(type: T, body: LinkBodies[T]): void {
     this.receipt.rounds++
     this.send(type, body)
   }
 
-  /** `after` runs when the change is on disk, unless the session is over. */
+  /** Submits work for a commit. `after` runs when it is stored, unless the session is over. */
   commit(bytes: number, run: (change: Change) => void, after?: () => void): void {
     this.#commitsUnderWay++
     this.host.submit({
@@ -60,7 +60,7 @@ export class SessionChannel {
         this.progressAt = this.host.mono()
         if (!committed) return this.end('failed', 'the store failed')
         after?.()
-        this.#goOn()
+        this.#runNextStep()
       },
     })
   }
@@ -68,10 +68,10 @@ export class SessionChannel {
   /** The next step begins when everything that has arrived is on disk. */
   whenCommitted(next: () => void): void {
     this.#next = next
-    this.#goOn()
+    this.#runNextStep()
   }
 
-  #goOn(): void {
+  #runNextStep(): void {
     if (this.#isOver || this.#commitsUnderWay > 0 || this.#next === undefined) return
     const next = this.#next
     this.#next = undefined
@@ -99,6 +99,6 @@ export class SessionChannel {
     this.receipt.outcome = outcome
     if (reason !== undefined) this.receipt.reason = reason
     this.receipt.durationMs = this.now.mono - this.startedAt
-    this.host.finished(this.receipt)
+    this.host.onFinished(this.receipt)
   }
 }

@@ -21,7 +21,7 @@ export interface SessionHost extends TrustInPeer {
   replica: Replica
   sizes: RepairSizes
   hash: Hash
-  /** Of this daemon's peer id, as in its actors. */
+  /** The hash of this daemon's peer id, as in its actors. */
   peerHash: string
   staging: Staging
   /** For how long an atomic pull may stage its chunks. Below 0, it commits them as they come. */
@@ -35,18 +35,19 @@ export interface SessionHost extends TrustInPeer {
   pullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
   /** Whether a probe may go on, now that its opening has arrived. */
   mayContinue(): boolean
-  /** The whole context of the answerer is known: what is missing here, and whether the answerer is complete. */
-  missing(part: Map<ActorId, Intervals>, wholeContext: boolean): void
-  pulled(complete: boolean): void
+  /** A pull has opened. `part` is what this replica lacks, of the answerer's whole context or of some buckets. */
+  onOpened(part: Map<ActorId, Intervals>, wholeContext: boolean): void
+  /** A pull has ended, and is committed. `complete`: whether the answerer's replica is complete. */
+  onPulled(complete: boolean): void
   /** The answerer has sent its watermarks. It has more of these actors than this replica. */
-  watermarks(isVerified: boolean, offered: Iterable<ActorId>): void
+  onWatermarks(isVerified: boolean, offered: Iterable<ActorId>): void
   /** Whether a proof against this peer would make an unverified replica verified. */
   mayVerify(): boolean
-  /** It has. */
-  verified(): void
+  /** A proof against this peer has made the replica verified. */
+  onVerified(): void
   /** Whether a range step that was not planned may run. */
   maySearch(): boolean
   rangesBegin(): void
   itemsRefused(count: number): void
-  finished(receipt: Receipt): void
+  onFinished(receipt: Receipt): void
 }

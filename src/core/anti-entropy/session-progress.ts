@@ -1,5 +1,5 @@
 /**
- * What a session has taken from the peer, key by key, and what it left open.
+ * The results of a session so far: what it has applied, key by key, and what it could not decide.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -19,18 +19,18 @@ export class SessionProgress {
   readonly #inlineBytes: number
   readonly #heldBackBefore: number
   readonly #keys = new Set<string>()
-  /** About these the peer must be asked. */
+  /** The keys and dots that the resolve step must ask the peer about. */
   readonly candidates: Candidates = { keys: new Set(), dots: [], partial: false }
   /** The peer had items or dead dots that were missing here. */
-  brought = false
+  receivedChanges = false
   /** An item that was too large for gossip has arrived. */
-  large = false
+  receivedLargeItem = false
   /** Removals were held back, so the peer will report them again. */
   heldBack = false
-  /** The same for items that have expired by the peer's clock, but not by this replica's. */
+  /** Some items have expired by the peer's clock, but not by this replica's. The peer will report them again. */
   #leftToExpire = false
   /** Something that the peer named was not decided. */
-  leftOpen = false
+  isUndecided = false
 
   constructor(channel: SessionChannel, view: PeerView, inlineBytes: number) {
     this.#channel = channel
@@ -39,21 +39,21 @@ export class SessionProgress {
     this.#heldBackBefore = channel.host.itemsHeldBack()
   }
 
-  /** Items that have arrived or gone. */
+  /** How many items were added or removed. */
   get changes(): number {
     const { itemsReceived, itemsRemoved } = this.#channel.receipt
     return itemsReceived + itemsRemoved
   }
 
-  /** Another session now would have the same result. */
+  /** Whether the session found only removals that were already held back, so that another one would find the same. */
   get onlyHeldBack(): boolean {
     const isMore = this.#channel.host.itemsHeldBack() > this.#heldBackBefore
     const isRepeated = this.heldBack || this.#leftToExpire
     return isRepeated && this.#channel.receipt.itemsRemoved === 0 && !isMore
   }
 
-  /** Returns the dots of the key whose items did not arrive. `judge` is one of `doubting`. */
-  take(change: Change, state: KeyState, judge: KeyStateJudge): Dot[] {
+  /** Applies the peer's state of a key, and returns the dots whose items did not arrive. `judge` comes from `withPlausibilityCheck`. */
+  applyKey(change: Change, state: KeyState, judge: KeyStateJudge): Dot[] {
     const applied = applyKeyState(change, state, judge)
     const { receipt, now, host, conflicts } = this.#channel
     conflicts.push(...applied.conflicts)
@@ -62,7 +62,7 @@ export class SessionProgress {
     if (applied.leftToExpire.length > 0) {
       this.#leftToExpire = true
       // If readers still see an item here and not there, the two do not agree.
-      if (applied.leftToExpire.some(({ expiry }) => expiry > now.wall)) this.leftOpen = true
+      if (applied.leftToExpire.some(({ expiry }) => expiry > now.wall)) this.isUndecided = true
     }
     receipt.itemsReceived += applied.itemsAdded
     receipt.itemsRemoved += applied.itemsRemoved
@@ -70,30 +70,30 @@ export class SessionProgress {
     receipt.keysChanged = this.#keys.size
     const inlineBytes = this.#inlineBytes
     if (applied.itemsAdded > 0 && state.items.some((item) => item.envelopeBytes > inlineBytes)) {
-      this.large = true
+      this.receivedLargeItem = true
     }
     if (applied.itemsLeftOut + state.itemsRefused > 0) {
-      this.leftOpen = true
+      this.isUndecided = true
       host.itemsRefused(state.itemsRefused)
     } else if (applied.missing.length > 0) this.candidates.keys.add(state.key)
     return applied.missing
   }
 
-  /** Items that were removed because the peer's log names them. */
-  removed(items: readonly Item[]): void {
+  /** Counts items that were removed because the peer's log names them. */
+  countRemoved(items: readonly Item[]): void {
     const { receipt } = this.#channel
     for (const { key } of items) this.#keys.add(key)
     receipt.itemsRemoved += items.length
     receipt.keysChanged = this.#keys.size
   }
 
-  /** A judge for which no dot is dead of an actor of which the peer reports more than is believed. */
-  doubting(change: Change, judge: KeyStateJudge): KeyStateJudge {
+  /** Wraps a judge, so that it calls no dot dead if the peer reports an implausible counter for its actor (R15). */
+  withPlausibilityCheck(change: Change, judge: KeyStateJudge): KeyStateJudge {
     const isDead = (dot: Dot): boolean => {
       if (!judge.isDead(dot)) return false
-      const believes = this.#view.believes(change, dot.actor)
-      if (!believes) this.leftOpen = true
-      return believes
+      const isPlausible = this.#view.isPlausible(change, dot.actor)
+      if (!isPlausible) this.isUndecided = true
+      return isPlausible
     }
     return { ...judge, isDead }
   }

@@ -42,24 +42,24 @@ const PROOF_PULL_DOTS_MAX = 4096
 
 export interface SessionOptions {
   id: number
-  /** The first session on a link: nothing is left to gossip. */
+  /** Whether the pull includes the dots that gossip may still deliver, as in the first session on a link. */
   includeRecent: boolean
   /** An operator asked: compare again at the end, and run the range step without waiting. */
-  thorough: boolean
+  isManual: boolean
   /** Find out whether this replica has everything that the peer has now, removals included. */
   prove: boolean
-  /** For that proof, the pull is enough. */
+  /** The proof need not cover removals, so the pull is enough. */
   itemsOnly?: boolean
   /** Larger items are not sent by gossip. */
   inlineBytes: number
 }
 
 export class RepairSession {
-  readonly thorough: boolean
+  readonly isManual: boolean
   readonly #options: SessionOptions
   readonly #channel: SessionChannel
   readonly #view: PeerView
-  readonly #taken: SessionProgress
+  readonly #progress: SessionProgress
   /** A message that belongs to another phase is ignored. */
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
   #digestsAsked = 0
@@ -75,19 +75,20 @@ export class RepairSession {
   isOutdated = false
 
   constructor(host: SessionHost, options: SessionOptions, now: Now) {
-    this.thorough = options.thorough
+    this.isManual = options.isManual
     this.#options = options
     this.#channel = new SessionChannel(host, options.id, now)
     this.#view = new PeerView(host)
-    this.#taken = new SessionProgress(this.#channel, this.#view, options.inlineBytes)
-    this.#resolve = new ResolveStep(this.#channel, this.#view, this.#taken, () => this.#resolved())
+    this.#progress = new SessionProgress(this.#channel, this.#view, options.inlineBytes)
+    this.#resolve = new ResolveStep(this.#channel, this.#view, this.#progress, () =>
+      this.#onResolved(),
+    )
   }
 
   get id(): number {
     return this.#channel.id
   }
 
-  /** Monotonic. */
   get startedAt(): number {
     return this.#channel.startedAt
   }
@@ -107,21 +108,22 @@ export class RepairSession {
     return this.#pull?.isUnderWay === true ? this.#pull : undefined
   }
 
-  /** See `SessionProgress`. */
-  get brought(): boolean {
-    return this.#taken.brought
+  // `SessionProgress` explains these results.
+
+  get receivedChanges(): boolean {
+    return this.#progress.receivedChanges
   }
 
-  get tookLarge(): boolean {
-    return this.#taken.large
+  get receivedLargeItem(): boolean {
+    return this.#progress.receivedLargeItem
   }
 
   get heldBack(): boolean {
-    return this.#taken.heldBack
+    return this.#progress.heldBack
   }
 
   get onlyHeldBack(): boolean {
-    return this.#taken.onlyHeldBack
+    return this.#progress.onlyHeldBack
   }
 
   /** Begins by asking for the peer's digest. */
@@ -159,7 +161,7 @@ export class RepairSession {
     this.#pull?.progress()
   }
 
-  /** See `PullStep`. */
+  /** Frees the staged chunks of a session that has ended. Returns for how long they had been arriving. */
   dropStaged(): number {
     return this.#pull?.dropStaged() ?? 0
   }
@@ -170,7 +172,7 @@ export class RepairSession {
     if (pull === undefined || pull.missing.size === 0 || !pull.isSlow(now.mono) || pull.isBehind)
       return
     this.#channel.now = now
-    this.#channel.postpone('another pull has brought its changes')
+    this.#channel.postpone('another pull has receivedChanges its changes')
   }
 
   /** Aborts the session. Everything that was committed stays. */
@@ -195,7 +197,7 @@ export class RepairSession {
     // An answer from before the machine slept makes no replica complete as of now.
     const reported = this.isOutdated ? { ...theirs, complete: false } : theirs
     this.#plan = host.compared(reported, comparison)
-    if (this.thorough && contextsEqual && !fingerprintsEqual) {
+    if (this.isManual && contextsEqual && !fingerprintsEqual) {
       this.#plan = { pull: false, ranges: 'all' }
     }
     // Nobody knows the age of a digest that the peer sent by itself.
@@ -210,7 +212,7 @@ export class RepairSession {
     // A full replica lacks many dots, and must still get the expiry records among them (E11).
     const small =
       prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
-    const start = this.thorough ? 'now' : host.pullStart(small)
+    const start = this.isManual ? 'now' : host.pullStart(small)
     if (start !== 'later') return this.#startPull(start === 'probe')
     this.#channel.end('postponed', 'another pull is in progress, or the store has failed')
   }
@@ -222,15 +224,15 @@ export class RepairSession {
 
   #startPull(isPaused = false): void {
     const { prove, includeRecent: isNew } = this.#options
-    const fresh = isNew || prove || this.thorough || this.#needsWatermarks
+    const fresh = isNew || prove || this.isManual || this.#needsWatermarks
     const done = (): void => this.#afterPull()
     this.#phase = 'pull'
-    this.#pull = new PullStep(this.#channel, this.#view, this.#taken, { fresh, isPaused }, done)
+    this.#pull = new PullStep(this.#channel, this.#view, this.#progress, { fresh, isPaused }, done)
     this.#pull.begin()
   }
 
   #afterPull(): void {
-    if (this.#plan.pull && this.thorough && this.#digestsAsked === 1) return this.ask()
+    if (this.#plan.pull && this.isManual && this.#digestsAsked === 1) return this.ask()
     if (this.#mayProveOrder && this.#channel.host.maySearch()) {
       this.#plan = { ...this.#plan, ranges: 'all' }
     }
@@ -238,7 +240,7 @@ export class RepairSession {
     if (this.#plan.ranges === 'none' || failsToProve) return this.#startResolve()
     const scope = { clock: this.#scopeClock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startResolve()
-    this.#ranges = new RangeStep(this.#channel, this.#view, this.#taken, scope, done)
+    this.#ranges = new RangeStep(this.#channel, this.#view, this.#progress, scope, done)
     this.#startRanges(this.#ranges)
   }
 
@@ -258,24 +260,24 @@ export class RepairSession {
     this.#resolve.begin(this.#pull)
   }
 
-  #takeProof(change: Change, order: PullOrder): void {
+  #applyProof(change: Change, order: PullOrder): void {
     const { host } = this.#channel
     if (change.watermarks.isVerified) order.advance(change)
     else if (host.mayVerify()) {
       order.verify(change, host.peerHash)
-      host.verified()
+      host.onVerified()
     }
   }
 
-  #resolved(): void {
+  #onResolved(): void {
     const ranges = this.#ranges
     if (ranges?.findsMore === true) return this.#startRanges(ranges)
-    const { leftOpen, heldBack, changes } = this.#taken
-    const isProof = ranges?.isWhole === true && !leftOpen && !heldBack
+    const { isUndecided, heldBack, changes } = this.#progress
+    const isProof = ranges?.isWhole === true && !isUndecided && !heldBack
     if (this.#options.prove && ranges !== undefined) this.proven = isProof
     const channel = this.#channel
     const order = isProof && this.#mayProveOrder ? this.#pull?.order : undefined
-    if (order !== undefined) channel.commit(0, (change) => this.#takeProof(change, order))
+    if (order !== undefined) channel.commit(0, (change) => this.#applyProof(change, order))
     channel.whenCommitted(() => channel.end(changes > 0 ? 'repaired' : 'equal'))
   }
 }

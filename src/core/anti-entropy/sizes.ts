@@ -47,7 +47,7 @@ export const SIZES: RepairSizes = {
   // The first message of a pull has some 100 KiB then.
   actorsPerPull: 4096,
   listed: 24,
-  // Some milliseconds.
+  // Comparing this many takes some milliseconds.
   compared: 8192,
   fill: 4096,
   candidates: 512,

@@ -1,5 +1,5 @@
 /**
- * Changes that are broadcast: outgoing ones of this replica, and incoming ones that wait for the store.
+ * Gossip in both directions: local deltas go to the outbox, and received ones to the commit queue.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -27,11 +27,11 @@ export interface BroadcastsHost extends Load {
 }
 
 export class Broadcasts {
-  /** Left to gossip by pulls. */
+  /** Dots that pulls leave out, because gossip is still delivering them. */
   readonly recent: RecentDots
   readonly #host: BroadcastsHost
   readonly #outbox: Outbox
-  /** Bytes of others that wait for the store. */
+  /** Bytes of received deltas that wait for a commit. */
   #inboxBytes = 0
 
   constructor(host: BroadcastsHost) {
@@ -44,26 +44,27 @@ export class Broadcasts {
     return this.#outbox.deadline()
   }
 
-  /** Deltas that are on the disk here. A peer that connects later gets them by pull. */
+  /** Queues the deltas of a committed local write. A peer that connects later gets them by pull. */
   add(deltas: readonly Delta[]): void {
     if (!this.#host.hasPeers()) return
     this.recent.add(dotsOf(deltas), this.#host.now().mono)
     this.#outbox.add(deltas)
   }
 
+  /** Emits the payloads whose pause is over. */
   publishDue(): void {
-    for (const bytes of this.#outbox.due(this.#host.now().mono)) {
+    for (const bytes of this.#outbox.flushIfDue(this.#host.now().mono)) {
       this.#host.emit({ type: 'publish', bytes })
     }
   }
 
   /** Payloads that still wait for more deltas. */
   unsent(): Uint8Array[] {
-    return this.#outbox.take(this.#host.now().mono)
+    return this.#outbox.flush(this.#host.now().mono)
   }
 
-  /** Deltas of others. If too many wait for the store, further ones are dropped, and come by pull. */
-  take(author: string, deltas: readonly Delta[], payloadBytes: number): void {
+  /** Queues received deltas for the next commit. Above `limits.inboxBytes` they are dropped, and come by pull. */
+  receive(author: string, deltas: readonly Delta[], payloadBytes: number): void {
     const bytes = payloadBytes + deltas.length * MUTATION_OVERHEAD_BYTES
     const { inboxBytes } = this.#host.settings.limits
     if (this.#inboxBytes > 0 && this.#inboxBytes + bytes > inboxBytes) {
@@ -74,7 +75,7 @@ export class Broadcasts {
     this.#host.submit({
       bytes,
       durable: false,
-      run: (change) => this.#host.holdBack.take(change, author, deltas),
+      run: (change) => this.#host.holdBack.receive(change, author, deltas),
       done: (committed) => {
         this.#inboxBytes -= bytes
         if (!committed) return

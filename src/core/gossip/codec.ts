@@ -18,7 +18,7 @@ import { Gossip } from '../wire/messages.ts'
 import type { Delta as WireDelta } from '../wire/messages.ts'
 import { isCounter } from '../dots/dot.ts'
 
-/** Deltas in one payload. */
+/** The most deltas in one payload. */
 const DELTAS_MAX = 4096
 
 /** Packs deltas, in their order, into as few payloads of at most `bytesMax` as possible. */
@@ -76,7 +76,7 @@ function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDe
   return wire
 }
 
-/** `undefined` if any part of the payload is malformed. Then all of it is refused and not passed on (R16). */
+/** Decodes a payload. If any part is malformed it returns undefined, and the whole payload is refused and not forwarded (R16). */
 export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined {
   let gossip: Gossip
   try {
@@ -89,14 +89,15 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
   const deltas: Delta[] = []
   for (const wire of gossip.deltas) {
     const delta = fromWire(wire, actors, hash)
-    if (delta === undefined || (gossip.isOrdered && !place(delta, wire, actors))) return undefined
+    if (delta === undefined || (gossip.isOrdered && !decodeWriteSpan(delta, wire, actors)))
+      return undefined
     deltas.push(delta)
   }
   return deltas
 }
 
-/** Gives a delta its place among the writes of its daemon. False if that is malformed. */
-function place(delta: Delta, wire: WireDelta, actors: readonly ActorId[]): boolean {
+/** Sets the write that a delta belongs to, and the dot that it follows. Returns false if either is malformed. */
+function decodeWriteSpan(delta: Delta, wire: WireDelta, actors: readonly ActorId[]): boolean {
   const { counter } = delta.dot
   delta.write = { first: counter - wire.earlier, last: counter + wire.later }
   if (!isCounter(delta.write.first) || !isCounter(delta.write.last)) return false

@@ -31,7 +31,7 @@ const STAGING_SHARE = 1 / 4
 const SILENT_MS_MAX = 2 * 60_000
 /** A writer counts as alive for this share of `order.wait` after it was heard. */
 const ALIVE_SHARE = 1 / 5
-const ASK_AGAIN_MS_MAX = 60_000
+const PULL_RETRY_MS_MAX = 60_000
 const SUPERSEDED_DOT_BYTES = 48
 
 export interface HoldBackHost {
@@ -50,15 +50,15 @@ export interface HoldBackHost {
 
 interface HeldWrite {
   span: WriteSpan
-  /** By counter. An announced item is never among them: it comes by pull. */
+  /** The deltas by their counter. An announced item is never among them: it comes by pull. */
   deltas: Map<number, Delta>
   bytes: number
 }
 
-/** What waits of one actor. Times are monotonic. */
+/** The writes and messages of one actor that are held back. Times are monotonic. */
 interface Queue {
   author: string
-  /** By the counter of their first delta, in the order of arrival. */
+  /** The writes by the counter of their first delta, in the order of arrival. */
   writes: Map<number, HeldWrite>
   /** Whole writes that readers do not see yet, with the time since which they wait. */
   hidden: Map<HeldWrite, number>
@@ -74,8 +74,8 @@ interface Queue {
   returnedAt?: number
   /** The writer was heard after something had waited for too long. */
   isOverdue: boolean
-  askAt: number
-  asks: number
+  pullAt: number
+  pulls: number
 }
 
 export class HoldBack {
@@ -94,8 +94,8 @@ export class HoldBack {
     return count
   }
 
-  /** Deltas of one payload. Those that wait are applied by `release`. */
-  take(change: Change, author: string, deltas: readonly Delta[]): void {
+  /** Applies each write of a payload that is whole and next in its order. Holds back the others, until `release` applies them. */
+  receive(change: Change, author: string, deltas: readonly Delta[]): void {
     const { watermarks } = change
     for (const delta of deltas) {
       const { write: span, dot } = delta
@@ -105,26 +105,26 @@ export class HoldBack {
         continue
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
-      if (isAlone && isNext(change, span, [delta])) this.#show(change, span, [delta], true)
+      if (isAlone && isNext(change, span, [delta])) this.#apply(change, span, [delta], true)
       else this.#hold(change, author, delta, span)
     }
-    this.heard(author)
+    this.notePeerAlive(author)
   }
 
   #isApplied(change: Change, { actor, counter }: Dot): boolean {
     return counter <= change.watermarks.of(actor).applied
   }
 
-  /** A Pub/Sub message waits for a dot of its author. `awaited` says whether it may be delivered. */
-  follow(id: number, author: string, dot: Dot): void {
-    // Behind the gossip that came before it.
+  /** Holds back a Pub/Sub message until a dot of its author is visible. The effect `awaited` says whether it may be delivered. */
+  holdMessage(id: number, author: string, dot: Dot): void {
+    // The message goes through the commit queue, so that it stays behind the gossip that came before it.
     this.#host.submit({
       bytes: 0,
       durable: false,
       run: (change) => {
         const queue = this.#queueOf(change, author, dot)
         queue.messages.set(id, { counter: dot.counter, since: this.#host.now().mono })
-        this.heard(author)
+        this.notePeerAlive(author)
       },
       done: (committed) => {
         if (!committed) this.#host.emit({ type: 'awaited', id, missing: 1 })
@@ -142,10 +142,10 @@ export class HoldBack {
     queue.writes.set(span.first, write)
     write.deltas.set(dot.counter, delta)
     const bytes = MUTATION_OVERHEAD_BYTES + SUPERSEDED_DOT_BYTES * supersedes.length
-    this.#grow(queue, write, bytes + (item?.envelopeBytes ?? 0))
+    this.#addBytes(queue, write, bytes + (item?.envelopeBytes ?? 0))
     if (isWhole(write)) queue.hidden.set(write, this.#host.now().mono)
     // A large write takes many payloads, and is no gap while they come.
-    if (span.first === queue.applied + 1) this.#waitForGossip(queue)
+    if (span.first === queue.applied + 1) this.#restartPullTimer(queue)
   }
 
   #queueOf(change: Change, author: string, { actor, counter }: Dot): Queue {
@@ -153,18 +153,18 @@ export class HoldBack {
     if (queue === undefined) {
       const { applied } = change.watermarks.of(actor)
       const waiting = { writes: new Map(), hidden: new Map(), messages: new Map(), bytes: 0 }
-      const times = { heardAt: this.#host.now().mono, isOverdue: false, askAt: 0, asks: 0 }
+      const times = { heardAt: this.#host.now().mono, isOverdue: false, pullAt: 0, pulls: 0 }
       queue = { author, awaited: 0, applied, ...waiting, ...times }
-      this.#waitForGossip(queue)
+      this.#restartPullTimer(queue)
       this.#queues.set(actor, queue)
     }
     queue.awaited = Math.max(queue.awaited, counter)
     return queue
   }
 
-  #waitForGossip(queue: Queue): void {
-    queue.askAt = this.#host.now().mono + this.#host.settings.repair.gapDelay
-    queue.asks = 0
+  #restartPullTimer(queue: Queue): void {
+    queue.pullAt = this.#host.now().mono + this.#host.settings.repair.gapDelay
+    queue.pulls = 0
   }
 
   /** The last step of each commit: applies what is next now, and what may pass. */
@@ -173,14 +173,14 @@ export class HoldBack {
     for (let hasMoved = this.#queues.size > 0; hasMoved;) {
       hasMoved = false
       for (const [actor, queue] of this.#queues) {
-        if (this.#releaseNext(change, actor, queue)) hasMoved = true
-        if (this.#pass(change, actor, queue)) hasMoved = true
+        if (this.#releaseInOrder(change, actor, queue)) hasMoved = true
+        if (this.#releaseOutOfOrder(change, actor, queue)) hasMoved = true
       }
     }
     this.#evict()
   }
 
-  #releaseNext(change: Change, actor: ActorId, queue: Queue): boolean {
+  #releaseInOrder(change: Change, actor: ActorId, queue: Queue): boolean {
     const { applied } = change.watermarks.of(actor)
     if (applied !== queue.applied && change.watermarks.isVerified) {
       for (const write of queue.writes.values()) {
@@ -192,18 +192,18 @@ export class HoldBack {
       const write = queue.writes.get(next)
       const deltas = write !== undefined && isWhole(write) ? deltasOf(write) : undefined
       if (write === undefined || deltas === undefined || !isNext(change, write.span, deltas)) break
-      this.#show(change, write.span, deltas, true)
+      this.#apply(change, write.span, deltas, true)
       this.#drop(queue, write)
       next = write.span.last + 1
       hasMoved = true
     }
     const after = change.watermarks.of(actor).applied
-    if (after !== queue.applied) this.#waitForGossip(queue)
+    if (after !== queue.applied) this.#restartPullTimer(queue)
     queue.applied = after
     return hasMoved
   }
 
-  #pass(change: Change, actor: ActorId, queue: Queue): boolean {
+  #releaseOutOfOrder(change: Change, actor: ActorId, queue: Queue): boolean {
     const { watermarks } = change
     const { isOverdue, hidden, messages } = queue
     queue.isOverdue = false
@@ -211,12 +211,12 @@ export class HoldBack {
     for (const { counter } of messages.values()) watermarks.expose({ actor, counter })
     const writes = [...hidden.keys()]
     hidden.clear()
-    for (const write of writes) this.#show(change, write.span, deltasOf(write), false)
+    for (const write of writes) this.#apply(change, write.span, deltasOf(write), false)
     return writes.length > 0
   }
 
-  /** A write that does not fit is taken as far as it does, and leaves its actor out of order. */
-  #show(change: Change, span: WriteSpan, deltas: readonly Delta[], isInTurn: boolean): void {
+  /** Merges a write into the change. One that does not fit in memory is merged in part, and leaves its actor out of order. */
+  #apply(change: Change, span: WriteSpan, deltas: readonly Delta[], isInTurn: boolean): void {
     const { watermarks } = change
     const { dot, follows } = deltas[0]!
     if (follows !== undefined) watermarks.expose(follows)
@@ -244,7 +244,7 @@ export class HoldBack {
     }
   }
 
-  #grow(queue: Queue, write: HeldWrite, bytes: number): void {
+  #addBytes(queue: Queue, write: HeldWrite, bytes: number): void {
     write.bytes += bytes
     queue.bytes += bytes
     this.#bytes += bytes
@@ -254,10 +254,10 @@ export class HoldBack {
   #drop(queue: Queue, write: HeldWrite): void {
     queue.writes.delete(write.span.first)
     queue.hidden.delete(write)
-    this.#grow(queue, write, -write.bytes)
+    this.#addBytes(queue, write, -write.bytes)
   }
 
-  /** After each commit, also an empty one: readers now see what was released. */
+  /** Delivers the messages whose writes are now visible, and closes finished queues. Called after each commit, also an empty one. */
   committed(): void {
     const { watermarks } = this.#host.replica
     for (const [actor, queue] of this.#queues) {
@@ -269,29 +269,29 @@ export class HoldBack {
         this.#host.emit({ type: 'awaited', id, missing: 0 })
       }
       const isOver = isVerified ? applied >= queue.awaited : queue.hidden.size === 0
-      if (isOver) this.#end(actor, queue)
+      if (isOver) this.#closeQueue(actor, queue)
     }
   }
 
-  #end(actor: ActorId, queue: Queue): void {
+  #closeQueue(actor: ActorId, queue: Queue): void {
     this.#queues.delete(actor)
     for (const write of queue.writes.values()) this.#drop(queue, write)
     for (const id of queue.messages.keys()) this.#host.emit({ type: 'awaited', id, missing: 1 })
   }
 
-  /** Something has come from a peer, so it is alive. */
-  heard(peer: string): void {
+  /** Notes that something has come from a peer. Only the writes of a peer that is alive may pass out of order. */
+  notePeerAlive(peer: string): void {
     const { mono } = this.#host.now()
     for (const queue of this.#queues.values()) {
       if (queue.author !== peer) continue
       if (mono - queue.heardAt >= orderWaitOf(this.#host.settings)) queue.returnedAt ??= mono
       queue.heardAt = mono
-      if (mono >= this.#passAt(queue)) this.#giveUp(queue)
+      if (mono >= this.#overdueAt(queue)) this.#markOverdue(queue)
     }
   }
 
   /** When the oldest of what waits may pass. Infinite while its writer is silent: it may have died with what is missing. */
-  #passAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
+  #overdueAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
     const waitMs = orderWaitOf(this.#host.settings)
     const [write = Infinity] = hidden.values()
     const [message] = messages.values()
@@ -299,7 +299,8 @@ export class HoldBack {
     return isOverdue || at > heardAt + ALIVE_SHARE * waitMs ? Infinity : at
   }
 
-  #giveUp(queue: Queue): void {
+  /** Lets the writes of a queue pass in the next commit, and starts that commit. */
+  #markOverdue(queue: Queue): void {
     queue.isOverdue = true
     this.#host.submit({ bytes: 0, durable: false, run: () => undefined, done: () => undefined })
   }
@@ -308,30 +309,30 @@ export class HoldBack {
     const { mono } = this.#host.now()
     for (const [actor, queue] of this.#queues) {
       if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandon(actor, queue)
-      else if (mono >= this.#passAt(queue)) this.#giveUp(queue)
-      else if (mono >= queue.askAt) this.#ask(queue, mono)
+      else if (mono >= this.#overdueAt(queue)) this.#markOverdue(queue)
+      else if (mono >= queue.pullAt) this.#requestPull(queue, mono)
     }
   }
 
   deadline(): number {
     let deadline = Infinity
     for (const queue of this.#queues.values()) {
-      const { askAt, heardAt } = queue
-      deadline = Math.min(deadline, askAt, heardAt + SILENT_MS_MAX, this.#passAt(queue))
+      const { pullAt, heardAt } = queue
+      deadline = Math.min(deadline, pullAt, heardAt + SILENT_MS_MAX, this.#overdueAt(queue))
     }
     return deadline
   }
 
-  /** The author has what is missing, but its link may be bad. So it takes turns with the others. */
-  #ask(queue: Queue, mono: number): void {
-    this.#host.pull(queue.asks % 2 === 0 ? queue.author : undefined)
+  /** Pulls the missing writes, with backoff. Their author has them, but its link may be bad, so it takes turns with the other peers. */
+  #requestPull(queue: Queue, mono: number): void {
+    this.#host.pull(queue.pulls % 2 === 0 ? queue.author : undefined)
     const { gapDelay } = this.#host.settings.repair
-    queue.askAt = mono + Math.min(gapDelay * 2 ** ++queue.asks, ASK_AGAIN_MS_MAX)
+    queue.pullAt = mono + Math.min(gapDelay * 2 ** ++queue.pulls, PULL_RETRY_MS_MAX)
   }
 
   #abandon(actor: ActorId, queue: Queue): void {
     const writes = queue.hidden.size
-    this.#end(actor, queue)
+    this.#closeQueue(actor, queue)
     if (writes === 0) return
     this.#host.count('writesAbandoned', writes)
     const message =

@@ -47,12 +47,12 @@ export interface OrderKeeperHost {
 
 export class OrderKeeper {
   readonly #host: OrderKeeperHost
-  #older: Member[] = []
-  /** Of the member list when `#older` was made; -1 if the links have changed since. */
+  #olderMembers: Member[] = []
+  /** The revision of the member list when `#olderMembers` was computed; -1 if the links have changed since. */
   #revision = -1
   /** For each actor that is out of order, the monotonic time since which no peer has offered more of it. */
   readonly #stuckSince = new Map<ActorId, number>()
-  /** Monotonic. */
+  /** Monotonic time since which order is not kept. */
   #lostAt: number | undefined
   #isCommitting = false
 
@@ -65,7 +65,7 @@ export class OrderKeeper {
   }
 
   /** A peer has sent its watermarks. It has more of the `offered` actors than this replica. */
-  heard(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
+  noteWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
     peer.watermarks = { at: mono, isVerified }
     for (const actor of offered) if (this.#stuckSince.has(actor)) this.#stuckSince.set(actor, mono)
@@ -83,16 +83,16 @@ export class OrderKeeper {
     )
   }
 
-  verified(peer: Peer): void {
+  logIfPresumed(peer: Peer): void {
     if (peer.watermarks?.isVerified === true) return
     const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'
     this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
 
-  /** After every event. */
+  /** Updates the verdict, and starts the commit that it calls for. Called after every event. */
   advance(): void {
     const { watermarks } = this.#host.replica
-    this.#findOlder()
+    this.#findOlderMembers()
     if (watermarks.isKept && this.#lostAt === undefined) return
     this.#noteState()
     if (this.#isCommitting) return
@@ -105,7 +105,7 @@ export class OrderKeeper {
     }
   }
 
-  #findOlder(): void {
+  #findOlderMembers(): void {
     const { options, peers, replica } = this.#host
     const revision = options.members?.revision ?? 0
     if (revision === this.#revision) return
@@ -119,7 +119,7 @@ export class OrderKeeper {
       if (isOrdered) older.delete(id)
       else if (hello !== undefined) older.set(id, hello.name)
     }
-    this.#older = Array.from(older, ([peer, name]) => ({ peer, name }))
+    this.#olderMembers = Array.from(older, ([peer, name]) => ({ peer, name }))
     replica.watermarks.isOff = older.size > 0
   }
 
@@ -166,7 +166,7 @@ export class OrderKeeper {
     this.#host.emit({ type: 'log', level: 'error', message, fields })
   }
 
-  /** One at a time, because the state that asks for it lasts until it is stored. After a failure the engine is replaced. */
+  /** Submits one commit at a time, because the state that calls for it lasts until it is stored. After a failure the engine is replaced. */
   #commit(run: (change: Change) => void): void {
     this.#isCommitting = true
     const done = (committed: boolean): void => void (this.#isCommitting = !committed)
@@ -181,9 +181,9 @@ export class OrderKeeper {
   status({ mono }: Now): OrderStatus {
     const { verdict: state, outOfOrder } = this.#host.replica.watermarks
     const forMs = Math.round(mono - (this.#lostAt ?? mono))
-    if (state === 'off') return { state, members: [...this.#older], isPartial: false, forMs }
+    if (state === 'off') return { state, members: [...this.#olderMembers], isPartial: false, forMs }
     const writers = new Set<string | undefined>(outOfOrder.map(peerOf))
-    const known = writers.size === 0 ? [] : [...this.#known()]
+    const known = writers.size === 0 ? [] : [...this.#namesByPeer()]
     const members = known
       .filter(([peer]) => writers.has(this.#hashOf(peer)))
       .map(([peer, name]) => ({ peer, name }))
@@ -196,7 +196,7 @@ export class OrderKeeper {
   }
 
   /** The names of members and linked peers by their ids. */
-  #known(): Map<string, string> {
+  #namesByPeer(): Map<string, string> {
     const known = new Map<string, string>()
     for (const { record } of this.#host.options.members?.entries() ?? [])
       known.set(record.peer, record.name)

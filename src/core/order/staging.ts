@@ -3,14 +3,14 @@ import type { MemoryBound } from '../map/memory-bound.ts'
 import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
-/** Of the largest atomic pull: what a full daemon may still stage, and what any daemon may. */
+/** Limits of staging, as multiples of the largest atomic pull: for a daemon with little memory, and for any daemon. */
 const SHARE_MIN = 1 / 8
 const SHARE_MAX = 2
 
 export class Staging {
   readonly #memory: MemoryBound
   readonly #pullBytesMax: number
-  /** As estimated. */
+  /** The estimated memory of all that is staged. */
   bytes = 0
 
   constructor(memory: MemoryBound, { atomic = ATOMIC }: RepairSizes) {
@@ -18,7 +18,7 @@ export class Staging {
     this.#memory = memory
   }
 
-  /** It may take as much as a log beside the map, so a small daemon stages less. */
+  /** Staging may take as much memory as a log beside the map, so a small daemon stages less. */
   get bytesMax(): number {
     const least = Math.max(this.#memory.logBytes, SHARE_MIN * this.#pullBytesMax)
     return Math.min(least, SHARE_MAX * this.#pullBytesMax)

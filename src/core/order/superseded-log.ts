@@ -16,7 +16,7 @@ import type { Range } from '../dots/intervals.ts'
 import type { Replica } from '../map/replica.ts'
 import { Superseded } from '../wire/messages.ts'
 
-/** In one answer: a few hundred kilobytes. */
+/** The most intervals in one answer. They take a few hundred kilobytes. */
 const INTERVALS_MAX = 65_536
 
 export function encodeLogEntry(by: ContextPart, dots: ContextPart): Uint8Array {

@@ -12,10 +12,10 @@ import { GrowingDots } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { encodeLogEntry } from './superseded-log.ts'
-import { isInOrder, MARKS_MAX, NO_MARKS } from './watermarks.ts'
+import { isInOrder, lastDotOf, MARKS_MAX, NO_MARKS } from './watermarks.ts'
 import type { Mark, Marks, OrderState, Watermarks, WriteSpan } from './watermarks.ts'
 
-/** What it needs of its `Change`. */
+/** The part of a `Change` that its watermarks read. */
 interface Commit {
   readonly seenAfter: ReadonlyMap<ActorId, Intervals>
   head(actor: ActorId): number
@@ -54,9 +54,7 @@ export class WatermarkChange {
 
   /** The last dot of this daemon so far. */
   get lastDot(): Dot | undefined {
-    const actor = this.#lastRun
-    const counter = actor === undefined ? 0 : this.#commit.head(actor)
-    return actor === undefined || counter === 0 ? undefined : { actor, counter }
+    return lastDotOf(this.#lastRun, (actor) => this.#commit.head(actor))
   }
 
   of(actor: ActorId): Mark {
@@ -72,13 +70,13 @@ export class WatermarkChange {
     return !this.#isVerified || counter <= mark.applied || !isInOrder(mark)
   }
 
-  /** A write of this daemon. It is logged even while the replica is unverified, because its writer always knows it. */
+  /** Applies a write of this daemon. It is logged even while the replica is unverified, because its writer always knows it. */
   applyOwnWrite(span: WriteSpan, deltas: readonly Mutation[]): void {
     this.#lastRun = deltas[0]!.dot.actor
     this.applyWrite(span, deltas)
   }
 
-  /** The next write of an actor has had its full effect. */
+  /** Logs the next write of an actor, which has had its full effect, and advances `applied` over it. */
   applyWrite({ first, last }: WriteSpan, deltas: readonly Mutation[]): void {
     const { actor } = deltas[0]!.dot
     for (const { supersedes } of deltas) {
@@ -113,7 +111,7 @@ export class WatermarkChange {
     this.#commit.touch()
   }
 
-  /** The effect of a mutation up to this dot may be visible. */
+  /** Raises `exposed`: the effect of a mutation up to this dot may be visible. */
   expose({ actor, counter }: Dot): void {
     const mark = this.of(actor)
     if (!this.#isVerified || counter <= mark.exposed) return
@@ -122,13 +120,13 @@ export class WatermarkChange {
     this.#commit.touch()
   }
 
-  /** Something was taken of which nobody can say to which writes it belongs. */
+  /** Makes the replica unverified, because it has merged data that belongs to unknown writes. */
   distrust(): void {
     if (this.#isVerified) this.#commit.touch()
     this.#isVerified = false
   }
 
-  /** Ends that state. `marks` must have every actor that is not applied up to its head, and every one that this commit adds to. */
+  /** Makes the replica verified. `marks` must have every actor that is not applied up to its head, and every one that this commit adds to. */
   verify(marks: Marks): void {
     this.#isVerified = true
     for (const actor of this.#before.state.marks.keys()) {
@@ -145,7 +143,7 @@ export class WatermarkChange {
     this.#logged.set(actor, [before?.[1] === from - 1 ? before[0]! : from, to])
   }
 
-  // When nothing more is added.
+  // The members below are for a commit to which nothing more is added.
 
   /** The actors whose `exposed` may have risen. */
   *touched(): Generator<ActorId> {
@@ -179,7 +177,7 @@ export class WatermarkChange {
     return !isSame || after.marks.size !== before.marks.size
   }
 
-  /** Undefined if they are too many. */
+  /** The marks after the commit; undefined if they are too many. */
   #marksAfter(): Marks | undefined {
     let marks: Map<ActorId, Mark> | undefined
     for (const actor of this.touched()) {
@@ -199,7 +197,7 @@ export class WatermarkChange {
     return marks.size > MARKS_MAX ? undefined : marks
   }
 
-  /** Only when its batch is in the store. */
+  /** Publishes the new state. Call it only when the batch is in the store. */
   apply(): void {
     this.#before.set(this.after)
     this.#before.isStored = true

@@ -92,12 +92,10 @@ export class Watermarks {
 
   /** The last dot of this daemon; undefined if it has never written. */
   get lastDot(): Dot | undefined {
-    const { lastRun: actor } = this.#state
-    const counter = actor === undefined ? 0 : intervals.head(this.#context.get(actor))
-    return actor === undefined || counter === 0 ? undefined : { actor, counter }
+    return lastDotOf(this.#state.lastRun, (actor) => intervals.head(this.#context.get(actor)))
   }
 
-  /** Only for `WatermarkChange`, and at the start. */
+  /** Replaces the state. Only `WatermarkChange` and the loading of the store call this. */
   set(state: OrderState): void {
     this.#state = state
     this.#outOfOrder = []
@@ -123,13 +121,22 @@ export class Watermarks {
     this.set({ marks: stored, isVerified, isDamaged, lastRun })
   }
 
-  /** `isCurrent`: the latest commit was made by a release that keeps the record up to date. */
+  /** Starts a run. `isCurrent`: the latest commit was made by a release that keeps the record up to date. */
   begin(isCurrent: boolean): void {
     const isEmpty = this.#context.dots === 0
     if (isEmpty || !isCurrent) this.set({ ...this.#state, marks: NO_MARKS, isVerified: isEmpty })
     this.isStored = false
     this.isOff = false
   }
+}
+
+/** The greatest dot of an actor; undefined if there is no actor, or it has no dot. */
+export function lastDotOf(
+  actor: ActorId | undefined,
+  headOf: (actor: ActorId) => number,
+): Dot | undefined {
+  const counter = actor === undefined ? 0 : headOf(actor)
+  return actor === undefined || counter === 0 ? undefined : { actor, counter }
 }
 
 export function isInOrder({ applied, exposed }: Mark): boolean {
@@ -162,7 +169,7 @@ export function encodeMarks(marks: Marks): WireMark[] {
   return Array.from(marks, ([actor, mark]) => ({ actor: fromBinary(actor), ...mark }))
 }
 
-/** `undefined` if one is malformed. */
+/** Returns undefined if a mark is malformed. */
 export function decodeMarks(wire: readonly WireMark[]): Map<ActorId, Mark> | undefined {
   const marks = new Map<ActorId, Mark>()
   for (const { actor, applied, exposed } of wire) {

@@ -29,7 +29,7 @@ export interface GreetingHost {
   count(name: string, by: number): void
   /** The versions of the link protocol are the formats (`self/format.ts`). */
   offer(): FormatOffer
-  /** False if the link must wait. */
+  /** Notes the formats that a peer offers. Returns false if the link must wait for a downgrade. */
   met(theirs: FormatOffer): boolean
   /** How many linked peers have said hello. */
   greeted(): number
@@ -53,7 +53,7 @@ export class Greeting {
     this.#nonce = options.nonce?.slice(0, NONCE_BYTES) ?? options.random.bytes(NONCE_BYTES)
   }
 
-  say(peer: Peer): void {
+  sendHello(peer: Peer): void {
     const { map, name, release, members, metered, settings } = this.#options
     const identity = this.#identity?.durable
     peer.sentIdentity = identity
@@ -73,30 +73,30 @@ export class Greeting {
   /** Says hello again if the peer does not know the identity of this map. Version 0.1.0 would take that for a new greeting. */
   announceIdentity(peer: Peer): void {
     const isNews = this.#identity?.durable !== peer.sentIdentity
-    if (isNews && peer.hello?.release !== undefined) this.say(peer)
+    if (isNews && peer.hello?.release !== undefined) this.sendHello(peer)
   }
 
-  /** This daemon has switched to another format. */
+  /** Tells a peer that this daemon has switched to another format, or refuses it if it cannot follow. */
   announceFormat(peer: Peer): void {
     // A second hello only ends the link with a daemon that cannot follow.
     const { formatMax: versionMax, hello } = peer
     const objection = hello && this.#wrongVersion({ versionMin: 1, versionMax, name: hello.name })
-    if (objection === undefined) this.say(peer)
+    if (objection === undefined) this.sendHello(peer)
     else this.#refuse(peer, objection)
   }
 
-  /** Someone waits until a linked peer has said hello. */
-  expect(peer: Peer | undefined, id: number): void {
+  /** Answers a `greet` request when the peer has said hello. */
+  awaitHello(peer: Peer | undefined, id: number): void {
     if (peer !== undefined && peer.hello === undefined) peer.greetedFor.push(id)
     else this.#host.emit({ type: 'greeted', id, isLinked: peer !== undefined })
   }
 
-  /** The peer has said hello, or its link has ended. */
-  ended(peer: Peer, isLinked: boolean): void {
+  /** Answers the `greet` requests of a peer that has said hello, or whose link has ended. */
+  answerWaiters(peer: Peer, isLinked: boolean): void {
     for (const id of peer.greetedFor.splice(0)) this.#host.emit({ type: 'greeted', id, isLinked })
   }
 
-  /** Whether the peer is greeted by this message, and was not before. */
+  /** Checks and records a hello. Returns true if it is the peer's first, and was accepted. */
   onHello(peer: Peer, hello: Hello): boolean {
     const objection = this.#objection(peer, hello)
     if (objection !== undefined) {
@@ -115,7 +115,7 @@ export class Greeting {
     peer.isOrdered = hello.isOrdered === true
     peer.idleMs = Math.min(hello.idleMs ?? 0, IDLE_MS_MAX)
     this.announceIdentity(peer)
-    if (isFirst) this.ended(peer, true)
+    if (isFirst) this.answerWaiters(peer, true)
     return isFirst
   }
 
@@ -144,7 +144,7 @@ export class Greeting {
     if (!this.#nonces.admit(peer.id, hello.nonce, hello.release !== undefined)) {
       return duplicateIdentity(peer.id)
     }
-    if (this.#isSameMap(peer, hello)) return this.#noRoom(peer, hello)
+    if (this.#isSameMap(peer, hello)) return this.#connectionLimit(peer, hello)
     const message = `${nameOf(name)} and ${nameOf(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, start one of them with an empty data directory and --bootstrap`
     return { code: 'OTHER_MAP', message }
   }
@@ -157,8 +157,8 @@ export class Greeting {
     return { code: 'UNKNOWN_VERSION', message }
   }
 
-  /** Refused here and not by the transport, so that both sides can name the limit. */
-  #noRoom(peer: Peer, hello: Hello): Objection | undefined {
+  /** Refuses a peer beyond `peersMax`. The transport does not, so that both sides can name the limit. */
+  #connectionLimit(peer: Peer, hello: Hello): Objection | undefined {
     const { name, peersMax = Infinity } = this.#options
     if (peer.dialled || peer.hello !== undefined || this.#host.greeted() < peersMax)
       return undefined

@@ -30,7 +30,7 @@ export interface ProofRequest {
 export const PERSISTENT_MS = 2 * 60_000
 /** How often the range step with one peer may run. */
 const RANGES_EVERY_MS = 3_000
-/** How often, while it finds only removals that are held back already. */
+/** How often the range step may run while it finds only removals that are held back already. */
 const RANGES_EVERY_WHEN_HELD_BACK_MS = 60_000
 /**
  * How soon the next comparison follows one that differed, or one with a peer that is not complete yet. By then the changes
@@ -68,7 +68,7 @@ export class Peer {
   /** Whether this side dialled. */
   dialled = false
   hello: Hello | undefined
-  /** Ids of those that wait for it. */
+  /** Ids of the `greet` requests that wait for the hello. */
   greetedFor: number[] = []
   /** The identity of this map that was last sent to the peer. */
   sentIdentity: string | undefined
@@ -84,7 +84,7 @@ export class Peer {
   isOrdered = false
   /** The latest format that it offers; 0 before its hello. */
   formatMax = 0
-  /** What is sent to it may not arrive. */
+  /** Whether the failure detector suspects the link. */
   isSuspect = false
   /** Absent unless it has said that it stops. */
   stopping: 'draining' | 'drained' | undefined
@@ -102,7 +102,7 @@ export class Peer {
   includeRecent = true
   /** During a session something was found that needs another one directly after it. */
   askAgain = false
-  /** Monotonic milliseconds. */
+  /** Monotonic time of the next comparison. */
   nextDigestAt: number
   /** Monotonic time when the peer was asked something, if it has sent nothing since. */
   unansweredSince: number | undefined
@@ -122,15 +122,15 @@ export class Peer {
   /** When it last sent its watermarks, in monotonic time, and whether they were verified. */
   watermarks: { at: number; isVerified: boolean } | undefined
   /** What this replica lacked of the peer's context when the peer last sent it; absent before the first comparison. */
-  #lacked: ReadonlyMap<ActorId, Intervals> | undefined
-  #lackedAt = 0
-  /** The same from an earlier time, while some of that is still missing. */
-  #lackedFirst: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
+  #missing: ReadonlyMap<ActorId, Intervals> | undefined
+  #missingAt = 0
+  /** The oldest such report of which something is still missing. It dates the lag. */
+  #firstMissing: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
   /** The peer last sent only a part of its context. A session with several pulls gets one part after the other. */
   #sentPartialContext = false
   /** Monotonic time of the first comparison that showed different contexts, if the peer has not sent its context since. */
   #unreportedSince: number | undefined
-  #gaveAll = false
+  #hasGivenAll = false
   /** How many comparisons in a row are expected to change soon. */
   #provisional = 0
   #settledDiffers = 0
@@ -157,10 +157,10 @@ export class Peer {
     this.complete = theirs.complete
     this.clockOffset = theirs.clock - now.wall
     if (contextsEqual) {
-      this.#lacked = new Map()
+      this.#missing = new Map()
       this.#sentPartialContext = false
       this.#unreportedSince = undefined
-      this.#lackedFirst = undefined
+      this.#firstMissing = undefined
     } else {
       this.#unreportedSince ??= now.mono
     }
@@ -172,20 +172,20 @@ export class Peer {
       // If the contexts are equal, no change in flight can explain a difference.
       this.#settledDiffers = contextsEqual || !settledEqual ? this.#settledDiffers + 1 : 0
     }
-    const ranges = this.#ranges(contextsEqual, now)
+    const ranges = this.#planRanges(contextsEqual, now)
     const isDeferred = ranges !== 'none' && this.#isFilling(comparison.behind, fill)
     if (isDeferred) this.#rangesAt = now.mono
     return { pull: !contextsEqual, ranges: isDeferred ? 'none' : ranges }
   }
 
-  /** This terminates: it waits at most once, and once for every `fill` dots that the peer lacked at first. */
+  /** Whether the peer is filling its map, so that the range step waits. It waits once, and once more for every `fill` dots that the peer lacked. */
   #isFilling(behind: number, fill: number): boolean {
     const before = this.#behind
     this.#behind = behind
     return behind >= fill && before - behind >= fill
   }
 
-  #ranges(contextsEqual: boolean, now: Now): Plan['ranges'] {
+  #planRanges(contextsEqual: boolean, now: Now): Plan['ranges'] {
     const isPersistent =
       this.#differsSince !== undefined && now.mono - this.#differsSince > PERSISTENT_MS
     if (this.#settledDiffers < 2 && !isPersistent) return 'none'
@@ -204,23 +204,23 @@ export class Peer {
     this.#rangesAt = mono
   }
 
-  /** The peer has sent its context, or the first parts of it, and this is what was missing here. */
-  lacked(
+  /** Records what this replica lacks of the peer's context, or of its first parts. */
+  noteMissing(
     missing: ReadonlyMap<ActorId, Intervals>,
     context: Context,
     { mono, isPart = false }: { mono: number; isPart?: boolean },
   ): void {
-    const first = this.#lackedFirst
+    const first = this.#firstMissing
     if (first === undefined || stillMissing(first.missing, context) === 0) {
-      this.#lackedFirst = { missing, at: mono }
+      this.#firstMissing = { missing, at: mono }
     }
-    this.#lacked = missing
-    this.#lackedAt = mono
+    this.#missing = missing
+    this.#missingAt = mono
     this.#sentPartialContext = isPart
     this.#unreportedSince = undefined
   }
 
-  /** The session that begins now is for those who wait for a proof. Returns whether there are any. */
+  /** Assigns the waiting proofs to the session that begins now. Returns whether there are any. */
   takeProofs(): boolean {
     this.proving.push(...this.proofs.splice(0))
     return this.proving.length > 0
@@ -235,15 +235,15 @@ export class Peer {
 
   /** Dots that the peer had when it last reported, and that have not arrived since in any way; undefined while unknown. */
   dotsBehind(context: Context): number | undefined {
-    return this.#lacked && stillMissing(this.#lacked, context)
+    return this.#missing && stillMissing(this.#missing, context)
   }
 
   /** Monotonic time since which one of those dots is known to be missing; undefined if none is. */
   behindSince(context: Context): number | undefined {
     if ((this.dotsBehind(context) ?? 0) === 0) return undefined
-    const first = this.#lackedFirst
+    const first = this.#firstMissing
     const lasts = first !== undefined && stillMissing(first.missing, context) > 0
-    return lasts ? first.at : this.#lackedAt
+    return lasts ? first.at : this.#missingAt
   }
 
   /**
@@ -256,15 +256,15 @@ export class Peer {
   }
 
   #aheadSince(context: Context): number | undefined {
-    if (this.#lacked === undefined) return this.#linkedAt
-    const partialContextAt = this.#sentPartialContext ? this.#lackedAt : undefined
+    if (this.#missing === undefined) return this.#linkedAt
+    const partialContextAt = this.#sentPartialContext ? this.#missingAt : undefined
     // Most pulls are postponed while another peer is pulled from. This peer reports what it has when its turn comes.
     return this.behindSince(context) ?? partialContextAt ?? this.#unreportedSince
   }
 
   /** Whether everything that the peer had at some comparison on this link has arrived. */
   hasGivenAll(context: Context): boolean {
-    return (this.#gaveAll ||= !this.#sentPartialContext && this.dotsBehind(context) === 0)
+    return (this.#hasGivenAll ||= !this.#sentPartialContext && this.dotsBehind(context) === 0)
   }
 
   /** Whether it reported something that has not arrived, or reported only a part, or has not reported yet. */

@@ -59,7 +59,7 @@ export class Schedule {
   peerForGap(): Peer | undefined {
     const { mono } = this.#now()
     if (!this.#gaps.due(mono)) return undefined
-    const peer = this.#anyIdle()
+    const peer = this.#randomIdlePeer()
     this.#gaps.asked(mono)
     // This replica already has a later change of the same actor. So the missing one is older than that, and must not be
     // left to gossip.
@@ -69,20 +69,21 @@ export class Schedule {
 
   /** A write waits for earlier ones. They are pulled from its author if that is given and linked, otherwise from any peer. */
   pullMissing(author: string | undefined): void {
-    const peer = (author === undefined ? undefined : this.#peers.get(author)) ?? this.#anyIdle()
+    const peer =
+      (author === undefined ? undefined : this.#peers.get(author)) ?? this.#randomIdlePeer()
     if (peer === undefined) return
     peer.includeRecent = true
-    this.#soon(peer)
+    this.#compareSoon(peer)
   }
 
   /** Gossip for a peer was dropped. A digest makes it pull. */
   gossipSkipped(peer: Peer): void {
     peer.answerer.hasSkippedGossip = true
     peer.expectChange()
-    this.#soon(peer)
+    this.#compareSoon(peer)
   }
 
-  #anyIdle(): Peer | undefined {
+  #randomIdlePeer(): Peer | undefined {
     const idle = [...this.#peers.values()].filter(
       (peer) => peer.session === undefined && peer.hello !== undefined,
     )
@@ -108,9 +109,10 @@ export class Schedule {
       return wait * (0.5 + random.float())
     }
     peer.failures = 0
-    const often = Math.max(1, this.#peers.size / PEERS_PER_INTERVAL)
+    const stretch = Math.max(1, this.#peers.size / PEERS_PER_INTERVAL)
     return (
-      peer.nextIn(Math.max(interval * often, peer.idleMs)) * (1 + jitter * (2 * random.float() - 1))
+      peer.nextIn(Math.max(interval * stretch, peer.idleMs)) *
+      (1 + jitter * (2 * random.float() - 1))
     )
   }
 
@@ -123,7 +125,7 @@ export class Schedule {
     for (const peer of this.#peers.values()) {
       if (!peer.postponed) continue
       peer.postponed = false
-      return this.#soon(peer)
+      return this.#compareSoon(peer)
     }
   }
 
@@ -132,7 +134,7 @@ export class Schedule {
     const peer = this.#peers.get(author)
     for (const one of peer === undefined ? this.#peers.values() : [peer]) {
       one.includeRecent = true
-      this.#soon(one)
+      this.#compareSoon(one)
     }
   }
 
@@ -140,11 +142,11 @@ export class Schedule {
   announceLargeItems(source: Peer): void {
     for (const peer of this.#peers.values()) {
       const linked = peer.hello !== undefined && source.neighbours.has(peer.hello.nonce)
-      if (peer !== source && !linked) this.#soon(peer)
+      if (peer !== source && !linked) this.#compareSoon(peer)
     }
   }
 
-  #soon(peer: Peer): void {
+  #compareSoon(peer: Peer): void {
     if (peer.session === undefined) {
       peer.nextDigestAt = Math.min(peer.nextDigestAt, this.#now().mono)
     } else peer.askAgain = true

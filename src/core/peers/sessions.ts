@@ -74,7 +74,7 @@ export class Sessions {
     this.rollback = new RollbackDetector(host.options.peerHash)
   }
 
-  /** An operator asked for it. */
+  /** Starts the session of a `repair` command, which is answered when it ends. */
   repair(id: string, command: number): void {
     const peer = this.#parts.peers.get(id)
     if (peer?.hello === undefined) {
@@ -86,23 +86,27 @@ export class Sessions {
       return this.#host.emit({ type: 'repaired', id: command, peer: id, receipt })
     }
     peer.waiting.push(command)
-    if (peer.session === undefined) this.#ask(peer, true)
+    if (peer.session === undefined) this.#startAsking(peer, true)
   }
 
   compare(peer: Peer): void {
-    this.#ask(peer, false)
+    this.#startAsking(peer, false)
   }
 
-  /** The peer compares. False if its digest is malformed. */
+  /** Answers the peer's digest with this replica's. Returns false if it is malformed. */
   answer(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
     const now = this.#host.now()
-    const mine = makeDigest(this.#host.replica, this.#self(), theirs.clock, now.wall)
+    const mine = makeDigest(this.#host.replica, this.#ownState(), theirs.clock, now.wall)
     this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
     // The exchange serves this side as well, unless it has a session of its own in progress.
     if (peer.session === undefined) {
-      this.#start(peer, { thorough: false, prove: false }).askFrom(theirs, mine, theirs.clock)
+      this.#createSession(peer, { isManual: false, prove: false }).askFrom(
+        theirs,
+        mine,
+        theirs.clock,
+      )
     } else if (
       peer.session.pull?.isSlow(now.mono) === true &&
       theirs.dots > (peer.dots?.seen ?? 0)
@@ -113,27 +117,27 @@ export class Sessions {
     return true
   }
 
-  #ask(peer: Peer, thorough: boolean): void {
+  #startAsking(peer: Peer, isManual: boolean): void {
     peer.unansweredSince ??= this.#host.now().mono
-    const prove = !thorough && peer.takeProofs()
+    const prove = !isManual && peer.takeProofs()
     const itemsOnly = prove && peer.proving.every((one) => one.itemsOnly)
-    this.#start(peer, { thorough, prove, itemsOnly }).ask()
+    this.#createSession(peer, { isManual, prove, itemsOnly }).ask()
   }
 
-  #start(
+  #createSession(
     peer: Peer,
-    how: { thorough: boolean; prove: boolean; itemsOnly?: boolean },
+    mode: { isManual: boolean; prove: boolean; itemsOnly?: boolean },
   ): RepairSession {
     const { inlineBytes } = this.#host.options.settings.gossip
     const { includeRecent } = peer
-    const options = { id: this.#nextSession++, includeRecent, ...how, inlineBytes }
+    const options = { id: this.#nextSession++, includeRecent, ...mode, inlineBytes }
     const session = new RepairSession(this.#sessionHost(peer), options, this.#host.now())
     peer.session = session
     return session
   }
 
-  /** The head is that of the context. Counters above it were given to writes that are not durable yet (R6). */
-  #self(): Self {
+  /** What a digest says of this daemon. Its head is that of the context: counters above it were given to writes that are not durable yet (R6). */
+  #ownState(): Self {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
     const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
@@ -151,7 +155,7 @@ export class Sessions {
       peerHash: toBinary(options.peerHash),
       staging: this.#host.staging,
       stagingMs: this.#stagingMs(peer),
-      self: () => this.#self(),
+      self: () => this.#ownState(),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
@@ -171,14 +175,14 @@ export class Sessions {
           : 'later'
       },
       mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
-      missing: (part, wholeContext) => {
+      onOpened: (part, wholeContext) => {
         this.#noteRollback(peer, part)
         if (part.size > 0) completeness.lacks()
         const { mono } = this.#host.now()
-        peer.lacked(part, replica.context, { mono, isPart: !wholeContext })
+        peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) completeness.offer(peer.id, offeredAt, part)
       },
-      pulled: (complete) => {
+      onPulled: (complete) => {
         const { mono } = this.#host.now()
         peer.includeRecent = false
         peer.pulledAt = mono
@@ -186,18 +190,18 @@ export class Sessions {
         if (complete) completeness.accept(peer.id)
         completeness.check(replica.context, mono)
       },
-      watermarks: (isVerified, offered) => order.heard(peer, isVerified, offered),
+      onWatermarks: (isVerified, offered) => order.noteWatermarks(peer, isVerified, offered),
       mayVerify: () => order.mayVerify(peer),
-      verified: () => order.verified(peer),
+      onVerified: () => order.logIfPresumed(peer),
       maySearch: () => peer.maySearch(this.#host.now().mono),
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.inPeer(peer.id),
-      finished: (receipt) => this.#onFinished(peer, receipt),
+      onFinished: (receipt) => this.#onFinished(peer, receipt),
     }
   }
 
-  /** After a loss that was found at the start (R8), own mutations are known to be missing. */
+  /** Logs an error if a peer has writes of this daemon that its store lacks. After a loss found at the start (R8) that is known already. */
   #noteRollback(peer: Peer, lacked: ContextPart): void {
     if (this.#host.lossAt() > 0) return
     const { wall } = this.#host.now()
@@ -223,7 +227,7 @@ export class Sessions {
   #onFinished(peer: Peer, receipt: Receipt): void {
     const { peers, schedule, proofs } = this.#parts
     const { session } = peer
-    if (session?.tookLarge === true) schedule.announceLargeItems(peer)
+    if (session?.receivedLargeItem === true) schedule.announceLargeItems(peer)
     peer.onlyHeldBack = session?.onlyHeldBack === true
     peer.session = undefined
     this.#addWasted(peer.id, session?.dropStaged() ?? 0)
@@ -231,16 +235,17 @@ export class Sessions {
     this.#keepReceipt(peer, receipt)
     schedule.ended(peer, receipt)
     peer.postponed = receipt.outcome === 'postponed'
-    if (session?.brought === true) {
+    if (session?.receivedChanges === true) {
       for (const other of peers.values()) other.session?.endIfOvertaken(this.#host.now())
     }
     const wasInterrupted = session?.pull !== undefined && !peer.postponed
-    if (session?.brought === true || wasInterrupted) schedule.pullFromNext()
+    if (session?.receivedChanges === true || wasInterrupted) schedule.pullFromNext()
     proofs.finished(peer, session, receipt)
     if (peer.waiting.length === 0) return this.#proveNext(peer, receipt)
     // Someone asked for a repair while only a comparison was running. They get a session of their own, if the link still
     // exists.
-    if (session?.thorough !== true && peers.get(peer.id) === peer) return this.#ask(peer, true)
+    if (session?.isManual !== true && peers.get(peer.id) === peer)
+      return this.#startAsking(peer, true)
     for (const id of peer.waiting.splice(0)) {
       this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
@@ -255,11 +260,11 @@ export class Sessions {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     const linked = this.#parts.peers.get(peer.id) === peer
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
-      this.#ask(peer, false)
+      this.#startAsking(peer, false)
     }
   }
 
-  /** A first sync has no order to keep, and shows its progress instead. */
+  /** For how long a pull may stage its chunks. A first sync stages none: it has no order to keep, and shows its progress instead. */
   #stagingMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
     return orderWaitOf(this.#host.options.settings) - (this.#wastedMs.get(id) ?? 0)

@@ -21,11 +21,9 @@ import type { DataDirectory } from '../../store/data-dir.ts'
 import { clusterOf, mapId } from './cluster.ts'
 import type { Cluster } from './cluster.ts'
 
-/** Does nothing if the store is not local. Throws STORE_DAMAGED. */
+/** Hashes a local store again for a fleet. Does nothing if the store is not local. Throws STORE_DAMAGED. */
 export async function adoptStore(data: DataDirectory, cluster: Cluster, log: Log): Promise<void> {
-  const local = clusterOf(undefined)
-  const loader = new Loader(local.hash, false)
-  for await (const records of data.store.load((what) => loader.damaged(what))) loader.add(records)
+  const { local, loader } = await readAsLocal(data)
   if (loader.map === undefined || Buffer.compare(loader.map, local.map) !== 0) return
   const damage = loader.check()
   if (damage.length > 0) throw damaged(data, damage)
@@ -38,15 +36,13 @@ export async function adoptStore(data: DataDirectory, cluster: Cluster, log: Log
   )
 }
 
-/** Whether the store was local and empty. Then it belongs to this fleet now. */
+/** Takes the store into the fleet if it is local and empty, and returns whether it was. */
 export async function adoptEmptyStore(
   data: DataDirectory,
   { map, hash }: Pick<Cluster, 'map' | 'hash'>,
   log: Log,
 ): Promise<boolean> {
-  const local = clusterOf(undefined)
-  const loader = new Loader(local.hash, false)
-  for await (const records of data.store.load((what) => loader.damaged(what))) loader.add(records)
+  const { local, loader } = await readAsLocal(data)
   const isLocal = loader.map !== undefined && Buffer.compare(loader.map, local.map) === 0
   if (!isLocal || loader.summary().items > 0 || loader.check().length > 0) return false
   const rehash = new Rehash(local.hash, hash)
@@ -60,15 +56,13 @@ export async function adoptEmptyStore(
   return true
 }
 
-/** Before a ticket is used up. Throws STORE_OF_OTHER_CLUSTER. */
+/** Throws STORE_OF_OTHER_CLUSTER unless the store can join a ticket's fleet. Called before the ticket is used up. */
 export async function assertStoreFits(
   data: DataDirectory,
   clusterId: Uint8Array,
   adopts: boolean,
 ): Promise<void> {
-  const local = clusterOf(undefined)
-  const loader = new Loader(local.hash, false)
-  for await (const records of data.store.load((what) => loader.damaged(what))) loader.add(records)
+  const { local, loader } = await readAsLocal(data)
   const { map } = loader
   if (map === undefined || Buffer.compare(map, mapId(clusterId, 'default')) === 0) return
   const isLocal = Buffer.compare(map, local.map) === 0
@@ -79,6 +73,14 @@ export async function assertStoreFits(
       ? `the map in ${data.path} was created without a network key: add --adopt to take it into the fleet of the ticket, or use another data directory`
       : `the ticket belongs to another fleet than the map in ${data.path}: use another data directory`,
   )
+}
+
+/** Reads the store with the hash of a daemon that has no network key, without keeping its items. */
+async function readAsLocal({ store }: DataDirectory): Promise<{ local: Cluster; loader: Loader }> {
+  const local = clusterOf(undefined)
+  const loader = new Loader(local.hash, false)
+  for await (const records of store.load((what) => loader.damaged(what))) loader.add(records)
+  return { local, loader }
 }
 
 async function* rehashed(

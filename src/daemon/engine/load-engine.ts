@@ -62,7 +62,7 @@ export async function loadEngine(
     await data.store.releaseMemory()
     if (map === undefined) {
       if (!data.isNew && options.isFirstJoin !== true)
-        log.warn({ code: 'STORE_MISSING' }, missing(data.path))
+        log.warn({ code: 'STORE_MISSING' }, missingStoreWarning(data.path))
       const identity = firstIdentity(options)
       await data.store.commit(encodeBirth(options.map, options.hash, identity), { sync: true })
       const meta = identity === undefined ? loaded.meta : { ...loaded.meta, identity }
@@ -70,7 +70,7 @@ export async function loadEngine(
     }
     return { engine: new Engine(options, replica, loaded.meta, now), loss: undefined }
   }
-  if (loader.strange) throw strange(data.path, loaded.damage)
+  if (loader.strange) throw unreadableStore(data.path, loaded.damage)
   const loss = { at: Math.floor(now.wall), items: loaded.itemsLost, damage: loaded.damage }
   const { damage, items } = loss
   log.error(
@@ -113,14 +113,14 @@ export function ofOtherCluster(
   return new HearsayError('STORE_OF_OTHER_CLUSTER', message)
 }
 
-function missing(path: string): string {
+function missingStoreWarning(path: string): string {
   return (
     `${path} was in use before, but its store is missing. The map starts empty, and peers send back what they have. ` +
     'What no peer has is lost, unless you restore a backup'
   )
 }
 
-function strange(path: string, damage: readonly string[]): HearsayError {
+function unreadableStore(path: string, damage: readonly string[]): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
     `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and nothing in it can be read with this network key. Start with the key file with which it was created. If that is this one, move ${path}/store away: then the daemon copies the map from its peers`,

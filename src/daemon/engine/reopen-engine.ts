@@ -48,7 +48,7 @@ export async function reopenEngine(
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
   if (isIntact && failed.puts.every((record) => isStored(record, stored))) {
-    const batch = await undoing(stored, memory, options)
+    const batch = await undoBatch(stored, memory, options)
     await data.inFormat(formatOf(meta), () => data.store.commit(batch, { sync: true }))
   } else if (isIntact && loader.hasSumsOf(replica)) meta = loader.meta
   else {
@@ -85,7 +85,7 @@ function isStored({ key, value }: RawRecord, stored: Stored): boolean {
 }
 
 /** The batch that gives these keys the values that memory has for them. */
-async function undoing(
+async function undoBatch(
   stored: Stored,
   { replica, meta }: Memory,
   { map, hash }: EngineOptions,

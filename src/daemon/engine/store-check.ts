@@ -21,7 +21,7 @@ import { codeOf } from '../../store/durable-files.ts'
 import type { Store } from '../../store/store.ts'
 import { REWRITTEN } from './load-engine.ts'
 
-/** Bytes that are checked without a pause: about a millisecond for small records. */
+/** Records that are checked without a pause: about a millisecond for small records. */
 const STEP_RECORDS = 128
 /** The speed of the scrub, bytes per second: a hundredth of what a disk can read. */
 const SCRUB_RATE_MIN = 4 * 1024 * 1024
@@ -89,7 +89,7 @@ export class StoreChecker {
   async #scrub(): Promise<void> {
     const { intervalMs, log } = this.#host
     let pause = intervalMs * (0.5 + 0.5 * this.#host.random())
-    while (await this.#slept(pause)) {
+    while (await this.#sleep(pause)) {
       pause = intervalMs
       try {
         const sizeBytes = await this.#host.store().sizeBytes()
@@ -101,8 +101,8 @@ export class StoreChecker {
     }
   }
 
-  /** False if the daemon stops in the meantime. */
-  async #slept(ms: number): Promise<boolean> {
+  /** Waits, and returns false if the daemon stops in the meantime. */
+  async #sleep(ms: number): Promise<boolean> {
     const { signal } = this.#stop
     try {
       await wait(Math.min(ms, TIMER_MAX_MS), undefined, { ref: false, signal })
@@ -118,7 +118,7 @@ export class StoreChecker {
       const since = performance.now()
       try {
         const found = await readThrough(store, this.#host.hash, pace, this.#stop.signal)
-        const check = await this.#healed(store, found)
+        const check = await this.#repair(store, found)
         if (check === undefined) continue
         this.#counts.storeChecks++
         this.#latest = { ...check, at: Date.now(), durationMs: performance.now() - since }
@@ -130,13 +130,13 @@ export class StoreChecker {
           throw isOfDisk ? unreadable(error) : error
         }
         // After a failed commit the store was closed during the check. It is open again a moment later.
-        await this.#slept(RETRY_MS)
+        await this.#sleep(RETRY_MS)
       }
     }
   }
 
-  /** Undefined if another store has replaced the one that was read. Then that one must be checked. */
-  async #healed(
+  /** Writes a damaged store again. Returns undefined if another store has replaced it meanwhile, which must then be checked. */
+  async #repair(
     store: Store,
     found: Found,
   ): Promise<Omit<StoreCheck, 'at' | 'durationMs'> | undefined> {

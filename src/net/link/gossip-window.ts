@@ -10,7 +10,7 @@
  */
 import { RecentBytes } from '../../core/recent-bytes.ts'
 
-/** Two seconds at 64 kbit/s. */
+/** The smallest window: two seconds at 64 kbit/s. */
 const WINDOW_BYTES_MIN = 16 * 1024
 const PINGS_PER_WINDOW = 4
 /** A link is behind if a payload has waited for this long, or so much waits. */
@@ -51,8 +51,9 @@ export class GossipWindow {
   readonly #pings: { position: number; sent: number }[] = []
   #waiting: (GossipPayload & { since: number })[] = []
   #waitingBytes = 0
-  /** Absent while gossip flows. Times are monotonic. */
-  #behind: { timer: NodeJS.Timeout; retryAt: number; offered: number; isOwed: boolean } | undefined
+  /** The state of a link that is behind; absent while gossip flows. Times are monotonic. */
+  #behind:
+    { timer: NodeJS.Timeout; retryAt: number; offered: number; needsPull: boolean } | undefined
   #retryMs = WAIT_MS_MAX
   #resumedAt = -Infinity
 
@@ -65,7 +66,7 @@ export class GossipWindow {
     const now = performance.now()
     if (this.#behind !== undefined && !payload.isMessage) {
       this.#behind.offered += payload.bytes
-      this.#behind.isOwed = true
+      this.#behind.needsPull = true
       this.#host.dropped(1)
       return false
     }
@@ -76,7 +77,7 @@ export class GossipWindow {
     }
     this.#waiting.push({ ...payload, since: now })
     this.#waitingBytes += payload.bytes
-    this.#flow(now)
+    this.#sendWaiting(now)
     return false
   }
 
@@ -88,7 +89,7 @@ export class GossipWindow {
       this.#recent.add(sent - this.#confirmed, now)
       this.#confirmed = sent
     }
-    if (this.#waiting.length > 0) this.#flow(now)
+    if (this.#waiting.length > 0) this.#sendWaiting(now)
   }
 
   #window(now: number): number {
@@ -99,7 +100,7 @@ export class GossipWindow {
     return this.#sent - this.#confirmed < this.#window(now)
   }
 
-  #flow(now: number): void {
+  #sendWaiting(now: number): void {
     this.#dropLate(now)
     while (this.#waiting.length > 0 && this.#hasRoom(now)) {
       const payload = this.#waiting.shift()!
@@ -137,18 +138,18 @@ export class GossipWindow {
   #fallBehind(now: number): void {
     const isAgain = now - this.#resumedAt < RETRY_MS_MAX
     this.#retryMs = isAgain ? Math.min(2 * this.#retryMs, RETRY_MS_MAX) : WAIT_MS_MAX
-    const timer = setInterval(() => this.#check(), CHECK_MS).unref()
-    this.#behind = { timer, retryAt: now + this.#retryMs, offered: Infinity, isOwed: true }
+    const timer = setInterval(() => this.#checkBehind(), CHECK_MS).unref()
+    this.#behind = { timer, retryAt: now + this.#retryMs, offered: Infinity, needsPull: true }
   }
 
-  #check(): void {
+  #checkBehind(): void {
     const behind = this.#behind!
     const now = performance.now()
     const isCalm = behind.offered < CALM_BYTES
     behind.offered = 0
     if (!this.#host.isIdle()) return
-    if (behind.isOwed) this.#host.skipped()
-    behind.isOwed = false
+    if (behind.needsPull) this.#host.skipped()
+    behind.needsPull = false
     if (this.#pings.length > 0 || (!isCalm && now < behind.retryAt)) return
     this.#resumedAt = now
     this.stop()

@@ -96,7 +96,7 @@ export class Link {
   #receivedAt = -Infinity
   #progressAt = -Infinity
   #isDead = false
-  /** Absent without acknowledgements. */
+  /** Flow control and failure detection; absent if the peer sends no acknowledgements. */
   #acks: Acks | undefined
 
   constructor(
@@ -123,7 +123,7 @@ export class Link {
     return this.#upAt
   }
 
-  /** The same moment by the wall clock, for display. */
+  /** Wall-clock time when it came up, for display. */
   get connectedAt(): number {
     return this.#connectedAt
   }
@@ -166,19 +166,19 @@ export class Link {
       return
     }
     this.#outbound = stream
-    this.#endWith(stream)
-    this.#upIfOpen()
+    this.#endOnClose(stream)
+    this.#startIfOpen()
   }
 
   /** Takes the stream that the peer opened. Call it in the handler of the stream, before its first `await`. */
   accept(stream: Stream): void {
     this.#inbound = stream
     this.#received = read(stream)
-    this.#endWith(stream)
-    this.#upIfOpen()
+    this.#endOnClose(stream)
+    this.#startIfOpen()
   }
 
-  #endWith(stream: Stream): void {
+  #endOnClose(stream: Stream): void {
     stream.addEventListener('close', (event) => {
       // If the stream was closed without an error, data may still be unread. The reader of the stream reports the end.
       if (stream === this.#inbound && event.error === undefined) return
@@ -186,7 +186,7 @@ export class Link {
     })
   }
 
-  #upIfOpen(): void {
+  #startIfOpen(): void {
     if (this.#state !== 'opening') return
     if (this.#outbound === undefined || this.#received === undefined) return
     if (this.#outbound.protocol !== this.#inbound?.protocol) {
@@ -235,43 +235,43 @@ export class Link {
       async (frames) => {
         for await (const frame of frames) {
           if (this.#state === 'down') return
-          this.#take(frame, assembler)
+          this.#onFrame(frame, assembler)
         }
       },
     )
     this.end('the peer closed the link')
   }
 
-  #take(frame: Uint8ArrayList, assembler: FrameAssembler): void {
+  #onFrame(frame: Uint8ArrayList, assembler: FrameAssembler): void {
     this.heard()
     this.#frameAt = this.#receivedAt
     const ack = this.#acks && decodeAck(frame)
-    if (this.#acks !== undefined) this.#count(frame, ack, this.#acks)
+    if (this.#acks !== undefined) this.#trackAcks(frame, ack, this.#acks)
     if (ack !== undefined) return
     const message = assembler.push(frame)
     if (this.#state !== 'up') return
-    if (message === undefined) return this.#progress()
+    if (message === undefined) return this.#reportProgress()
     this.#counters.messagesReceived++
     this.#counters.bytesReceived += message.bytes.byteLength
     this.#events.message(message.bytes)
   }
 
-  #count(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
+  #trackAcks(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
     if (flow.received(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#acknowledge(flow, 0)
     if (ack === undefined) return
-    const isNews = ack.position > flow.acked
+    const hasAdvanced = ack.position > flow.acked
     if (!flow.acknowledged(ack.position, this.#frameAt)) {
       throw badFrame('an acknowledgement of more than was sent')
     }
     detector.peerPingsAfter(ack.pingAfterMs)
     detector.acknowledged(ack.position)
     gossip.acknowledged(ack.position)
-    if (!isNews || this.#queue.messages === 0) return
-    this.#progress()
+    if (!hasAdvanced || this.#queue.messages === 0) return
+    this.#reportProgress()
     this.#startWriting()
   }
 
-  /** Returns the position after the frame. */
+  /** Sends an acknowledgement, which is also a ping unless `pingAfterMs` is 0. Returns the position after it. */
   #acknowledge(flow: FlowControl, pingAfterMs: number): number {
     const stream = this.#outbound
     if (stream?.writeStatus !== 'writable') return flow.sent
@@ -282,13 +282,13 @@ export class Link {
     return flow.sent
   }
 
-  #progress(): void {
+  #reportProgress(): void {
     if (this.#state !== 'up' || this.#frameAt < this.#progressAt + PROGRESS_MS) return
     this.#progressAt = this.#frameAt
     this.#events.progress?.()
   }
 
-  /** Something has arrived from the peer, on whatever stream. */
+  /** Notes that something has arrived from the peer, on any stream. */
   heard(): void {
     this.#receivedAt = performance.now()
     this.#acks?.detector.heard()
@@ -298,12 +298,12 @@ export class Link {
     this.#acks?.detector.check(performance.now() - this.#frameAt, stepMs)
   }
 
-  /** Something was published that the peer should have got. */
+  /** Checks the link soon, because gossip was published that the peer should have got. */
   probe(): void {
     this.#acks?.detector.probe()
   }
 
-  /** See `GossipWindow`. Without acknowledgements all gossip is sent. */
+  /** Whether a gossip payload may be sent now. If not, `GossipWindow` sends it later or drops it. A link without acknowledgements admits all. */
   admitsGossip(payload: GossipPayload): boolean {
     return this.#state !== 'up' || this.#acks?.gossip.admits(payload) !== false
   }

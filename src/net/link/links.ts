@@ -74,7 +74,7 @@ export class Links {
   readonly #peers = new Map<PeerId, PeerState>()
   /** Connections that stay open only until the peer has read the last messages. */
   readonly #leaving = new WeakSet<Connection>()
-  readonly #copies: DuplicateIdentity
+  readonly #duplicates: DuplicateIdentity
   /** Monotonic times. A connection itself knows only the wall clock, which may be set in between. */
   readonly #openedAt = new WeakMap<Connection, number>()
   #closed = false
@@ -94,9 +94,9 @@ export class Links {
     this.#counters = options.counters
     this.#events = options.events
     this.#log = options.log
-    this.#copies = new DuplicateIdentity({
-      open: (peer) => this.#open(peer),
-      take: (peer, connection) => this.#take(peer, connection),
+    this.#duplicates = new DuplicateIdentity({
+      open: (peer) => this.#openConnections(peer),
+      take: (peer, connection) => this.#useConnection(peer, connection),
       streamOpened: (stream, connection) => this.streamOpened(stream, connection),
       send: (peer, bytes) => this.send(peer, 'control', bytes),
       leave: (peer, connections, reason) => this.#leave(peer, connections, reason),
@@ -135,7 +135,7 @@ export class Links {
     this.#peers.get(peer)?.link?.heard()
   }
 
-  /** See `GossipWindow`. */
+  /** Whether a gossip payload may be sent to a peer now (`GossipWindow`). */
   admitsGossip(peer: PeerId, payload: GossipPayload): boolean {
     return this.#peers.get(peer)?.link?.admitsGossip(payload) ?? true
   }
@@ -144,7 +144,7 @@ export class Links {
     for (const [, link] of this.entries()) link.checkLiveness(stepMs)
   }
 
-  /** Something was published. With a single link there is no way around it. */
+  /** Checks all links after gossip was published, so that it can be routed around a broken one. With a single link there is no other route. */
   probe(): void {
     if (this.#peers.size > 1) for (const [, link] of this.entries()) link.probe()
   }
@@ -179,25 +179,25 @@ export class Links {
 
   /** A handshake succeeded, and its connection will open now. `nonce` is the start nonce of the process at the other end. */
   onHandshakeDone(peer: PeerId, address: string, nonce: string): void {
-    this.#copies.onHandshakeDone(peer, address, nonce)
+    this.#duplicates.onHandshakeDone(peer, address, nonce)
   }
 
   connectionOpened(connection: Connection): void {
     if (this.#closed) return
     this.#openedAt.set(connection, performance.now())
-    this.#copies.opened(connection)
+    this.#duplicates.opened(connection)
   }
 
-  #take(peer: PeerId, connection: Connection): void {
+  #useConnection(peer: PeerId, connection: Connection): void {
     const state = this.#stateOf(peer)
     if (state.link === undefined) {
-      if (this.#leads(peer)) this.#start(peer, state, connection).open()
+      if (this.#leads(peer)) this.#createLink(peer, state, connection).open()
       else this.#expectLeader(peer, state)
     }
-    if (this.#leads(peer) && this.#open(peer).length > 1) {
+    if (this.#leads(peer) && this.#openConnections(peer).length > 1) {
       state.settleTimer ??= setTimeout(() => {
         state.settleTimer = undefined
-        this.#settle(peer, state)
+        this.#closeSurplusConnections(peer, state)
       }, this.#tuning.settleMs)
     }
   }
@@ -207,7 +207,7 @@ export class Links {
     const state = this.#peers.get(peer)
     if (state === undefined || this.#closed) return
     if (state.link?.connection === connection) state.link.end('the connection closed')
-    if (this.#open(peer).length > 0) {
+    if (this.#openConnections(peer).length > 0) {
       this.#events.connectionsChanged(peer)
       return
     }
@@ -215,7 +215,7 @@ export class Links {
   }
 
   streamOpened(stream: Stream, connection: Connection): void {
-    if (this.#copies.holds(stream, connection)) return undefined
+    if (this.#duplicates.holds(stream, connection)) return undefined
     if (this.#closed || !this.#isOpen(connection)) {
       return stream.abort(new Error('the connection is closing'))
     }
@@ -227,7 +227,7 @@ export class Links {
       else stream.abort(new Error('not the stream that was waited for'))
     } else {
       state.link?.end('the peer connected again')
-      const link = this.#start(peer, state, connection)
+      const link = this.#createLink(peer, state, connection)
       link.accept(stream)
       link.open()
     }
@@ -239,7 +239,9 @@ export class Links {
    */
   hangUp(peer: PeerId, reason: string): void {
     // A connection that is quarantined belongs to another process.
-    const connections = this.#connections(peer).filter((one) => !this.#copies.isQuarantined(one))
+    const connections = this.#connections(peer).filter(
+      (one) => !this.#duplicates.isQuarantined(one),
+    )
     this.#leave(peer, connections, reason)
   }
 
@@ -279,12 +281,12 @@ export class Links {
     return this.#self < peer
   }
 
-  #open(peer: PeerId): Connection[] {
+  #openConnections(peer: PeerId): Connection[] {
     return this.#connections(peer).filter((connection) => this.#isOpen(connection))
   }
 
   #isOpen(connection: Connection): boolean {
-    const isLeft = this.#leaving.has(connection) || this.#copies.isQuarantined(connection)
+    const isLeft = this.#leaving.has(connection) || this.#duplicates.isQuarantined(connection)
     return connection.status === 'open' && !isLeft
   }
 
@@ -310,7 +312,7 @@ export class Links {
     for (const waiter of state.waiters) waiter.reject(new Error(reason))
   }
 
-  #start(peer: PeerId, state: PeerState, connection: Connection): Link {
+  #createLink(peer: PeerId, state: PeerState, connection: Connection): Link {
     state.cancelWait()
     const link: Link = new Link(connection, this.#tuning, this.#counters, {
       up: () => {
@@ -322,13 +324,19 @@ export class Links {
       progress: () => this.#events.progress?.(peer),
       gossipSkipped: () => this.#events.gossipSkipped?.(peer),
       suspect: (isSuspect) => this.#events.suspect?.(peer, isSuspect),
-      down: (reason, violation) => this.#lost(peer, state, link, reason, violation),
+      down: (reason, violation) => this.#onLinkLost(peer, state, link, reason, violation),
     })
     state.link = link
     return link
   }
 
-  #lost(peer: PeerId, state: PeerState, link: Link, reason: string, violation: boolean): void {
+  #onLinkLost(
+    peer: PeerId,
+    state: PeerState,
+    link: Link,
+    reason: string,
+    violation: boolean,
+  ): void {
     if (state.link !== link) return
     state.link = undefined
     const wasUp = link.upAt > 0
@@ -355,9 +363,9 @@ export class Links {
       this.#tuning.reopenMs * 2 ** Math.max(0, state.failures - 1) * (0.5 + Math.random())
     state.cancelWait()
     const timer = setTimeout(() => {
-      const connection = this.#open(peer).at(-1)
+      const connection = this.#openConnections(peer).at(-1)
       if (state.link === undefined && connection !== undefined) {
-        this.#start(peer, state, connection).open()
+        this.#createLink(peer, state, connection).open()
       }
     }, delayMs)
     state.cancelWait = () => clearTimeout(timer)
@@ -373,9 +381,9 @@ export class Links {
   }
 
   /** Closes one of several connections to a peer. Only the leader does this, so that the two sides never close both. */
-  #settle(peer: PeerId, state: PeerState): void {
+  #closeSurplusConnections(peer: PeerId, state: PeerState): void {
     const openedAt = (connection: Connection): number => this.#openedAt.get(connection) ?? 0
-    const connections = this.#open(peer).sort((a, b) => openedAt(a) - openedAt(b))
+    const connections = this.#openConnections(peer).sort((a, b) => openedAt(a) - openedAt(b))
     const newest = connections.at(-1)
     if (newest === undefined || connections.length < 2) return
     const carrier = state.link?.connection

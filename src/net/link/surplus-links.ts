@@ -31,13 +31,13 @@ export function pruneSurplus(
     links: exchange.linksOf(peer),
   }))
   const bounds = { wanted, max, graceMs }
-  const given = surplus(self, views, bounds, performance.now(), Math.random)
-  for (const peer of given) {
+  const pruned = surplus(self, views, bounds, performance.now(), Math.random)
+  for (const peer of pruned) {
     dialler.pause(peer, PRUNE_BACKOFF_MS)
     void exchangeSchedule.sendTo(peer, true).then(() => {
       dialFailures.parted(peer)
       links.hangUp(peer, 'there are enough links')
     })
   }
-  return given.length
+  return pruned.length
 }

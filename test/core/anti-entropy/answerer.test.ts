@@ -27,7 +27,7 @@ class Side {
   readonly replica = new Replica(hash)
   readonly answerer = new Answerer({
     replica: this.replica,
-    self: '',
+    peerHash: '',
     sizes: SIZES,
     windowBytes: 1_000_000,
     timeoutMs,
@@ -51,7 +51,7 @@ class Side {
   answer(body: PullRequest): Sent[] {
     this.sent.length = 0
     this.answerer.handle({ type: 'pullRequest', body })
-    while (this.answerer.waits) this.answerer.sendChunk()
+    while (this.answerer.isReadyToSend) this.answerer.sendChunk()
     return [...this.sent]
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import type { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
-import { Budget } from '../../../src/core/anti-entropy/pull/budget.ts'
+import { TokenBucket } from '../../../src/core/anti-entropy/pull/token-bucket.ts'
 import { PullScheduler } from '../../../src/core/anti-entropy/pull/pull-scheduler.ts'
 import { SETTINGS } from '../../support/fleet.ts'
 
@@ -14,10 +14,10 @@ const SESSIONS_MAX = 4
 function newAnswerer(name: string, served: string[], chunks = Infinity, keys = KEYS): Answerer {
   let left = chunks
   const one = {
-    servedAs: 0,
+    lastTurn: 0,
     pulling: true,
     holdsSlot: true,
-    get waits() {
+    get isReadyToSend() {
       return left > 0
     },
     sendChunk() {
@@ -29,8 +29,8 @@ function newAnswerer(name: string, served: string[], chunks = Infinity, keys = K
   return one as unknown as Answerer
 }
 
-function budgetOf(bytesPerSecond: number): Budget {
-  return new Budget({ ...SETTINGS.repair, bytesPerSecond }, 0)
+function budgetOf(bytesPerSecond: number): TokenBucket {
+  return new TokenBucket({ ...SETTINGS.repair, bytesPerSecond }, 0)
 }
 
 describe('core: scheduler of the pulling peers', () => {
@@ -58,11 +58,11 @@ describe('core: scheduler of the pulling peers', () => {
       scheduler.serve(mono)
       return scheduler.dueAt() - mono
     }
-    scheduler.client(1_000)
+    scheduler.noteClient(1_000)
     assert.ok(pauseAt(1_001) > 0)
     assert.ok(pauseAt(1_100) > 0)
     assert.equal(pauseAt(2_000), 0)
-    scheduler.client(2_001)
+    scheduler.noteClient(2_001)
     assert.ok(scheduler.dueAt() > 2_000)
   })
 
@@ -70,7 +70,7 @@ describe('core: scheduler of the pulling peers', () => {
     const pauseAfter = (keys: number): number => {
       const answerers = [newAnswerer('a', [], 1, keys), newAnswerer('b', [])]
       const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
-      scheduler.client(1_000)
+      scheduler.noteClient(1_000)
       scheduler.serve(1_000)
       return scheduler.dueAt() - 1_000
     }

@@ -30,7 +30,7 @@ describe('outbox', () => {
     const outbox = new Outbox(INLINE_BYTES, BUSY)
     for (let i = 1; i <= 10; i++) {
       outbox.add([delta(i)])
-      assert.deepEqual(counters(outbox.due(i * 10)), [i])
+      assert.deepEqual(counters(outbox.flushIfDue(i * 10)), [i])
       assert.equal(outbox.deadline(), Infinity)
     }
   })
@@ -45,7 +45,7 @@ describe('outbox', () => {
       writes.push(write.map(({ dot }) => dot.counter))
       outbox.add(write)
     }
-    const payloads = outbox.take(0).map((bytes) => counters([bytes]))
+    const payloads = outbox.flush(0).map((bytes) => counters([bytes]))
     assert.deepEqual(payloads.flat(), writes.flat())
     assert.ok(payloads.length > 2 && payloads.length < sizes.length)
     for (const write of writes) {
@@ -63,7 +63,7 @@ describe('outbox', () => {
     for (; mono < 1_000; mono++) {
       const oldest = outbox.deadline() === Infinity ? mono : undefined
       outbox.add([delta(next++)])
-      payloads.push(...outbox.due(mono))
+      payloads.push(...outbox.flushIfDue(mono))
       if (oldest !== undefined && outbox.deadline() < Infinity) {
         waits.push(outbox.deadline() - oldest)
       }
@@ -71,7 +71,7 @@ describe('outbox', () => {
     assert.ok(payloads.length < 40, `${payloads.length} payloads`)
     assert.ok(Math.max(...waits) <= 50, `waited for ${Math.max(...waits)} ms`)
     assert.ok(outbox.deadline() <= mono + 50)
-    payloads.push(...outbox.due(outbox.deadline()))
+    payloads.push(...outbox.flushIfDue(outbox.deadline()))
     assert.deepEqual(
       counters(payloads),
       Array.from({ length: next - 1 }, (_, i) => i + 1),
@@ -85,7 +85,7 @@ describe('outbox', () => {
     const seen = { waitMs: 0, payloads: 0 }
     for (let mono = 2; mono <= 1_000; mono += 2) {
       outbox.add([delta(mono)])
-      const sent = counters(outbox.due(mono))
+      const sent = counters(outbox.flushIfDue(mono))
       if (sent.length === 0) continue
       seen.payloads++
       seen.waitMs = Math.max(seen.waitMs, mono - sent[0]!)
@@ -106,21 +106,21 @@ describe('outbox', () => {
   it('does not wait for more when there is much', () => {
     const outbox = new Outbox(INLINE_BYTES, BUSY)
     outbox.add(Array.from({ length: 50 }, (_, i) => delta(i + 1)))
-    assert.equal(counters(outbox.due(0)).length, 50)
+    assert.equal(counters(outbox.flushIfDue(0)).length, 50)
     outbox.add([delta(51, 10_000)])
-    assert.deepEqual(outbox.due(1), [])
+    assert.deepEqual(outbox.flushIfDue(1), [])
     outbox.add([delta(52, 15_000), delta(53, 15_000)])
-    assert.deepEqual(counters(outbox.due(1)), [51, 52, 53])
+    assert.deepEqual(counters(outbox.flushIfDue(1)), [51, 52, 53])
   })
 
   it('is emptied on request, without waiting', () => {
     const outbox = new Outbox(INLINE_BYTES, BUSY)
     outbox.add([delta(1), delta(2)])
-    outbox.take(0)
+    outbox.flush(0)
     outbox.add([delta(3)])
-    assert.deepEqual(outbox.due(0), [])
-    assert.deepEqual(counters(outbox.take(0)), [3])
-    assert.deepEqual(outbox.take(0), [])
+    assert.deepEqual(outbox.flushIfDue(0), [])
+    assert.deepEqual(counters(outbox.flush(0)), [3])
+    assert.deepEqual(outbox.flush(0), [])
   })
 })
 

@@ -30,7 +30,7 @@ describe('core: catching up', () => {
   it('lasts until a peer has reported its changes, and until they have arrived', () => {
     const { peer, catchUp, context } = start()
     assert.equal(catchUp.isUnderWay(context, LINKED_AT), true)
-    peer.lacked(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     context.add(ACTOR, [1, 1])
     assert.equal(catchUp.isUnderWay(context, LINKED_AT), true)
     context.add(ACTOR, [2, 2])
@@ -66,7 +66,7 @@ describe('core: catching up', () => {
 
   it('does not end because the peer has left', () => {
     const { peers, peer, catchUp, context } = start()
-    peer.lacked(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     peers.delete(peer.id)
     catchUp.left(peer, context)
     assert.equal(catchUp.isUnderWay(context, LINKED_AT), true)
@@ -87,7 +87,7 @@ describe('core: catching up', () => {
     const { peers, peer, catchUp, context } = start()
     const later = LINKED_AT + 3 * MINUTE_MS
     assert.equal(catchUp.isUnderWay(context, later), false)
-    peer.lacked(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     assert.equal(catchUp.isUnderWay(context, later), false)
     peers.delete(peer.id)
     catchUp.left(peer, context)

@@ -51,11 +51,11 @@ export class PullAnswer {
   readonly session: number
   readonly #replica: Replica
   readonly #scope: PullScope
-  readonly #open = new Map<ActorId, Intervals>()
+  readonly #differing = new Map<ActorId, Intervals>()
   #todo: DotRange[] = []
   readonly #removed: RemovedSince
   readonly #sizes: RepairSizes
-  /** Of an atomic pull, the last one first. */
+  /** The planned chunks of an atomic pull, the last one first. */
   #planned: ChunkBuilder[] = []
 
   constructor(
@@ -74,18 +74,18 @@ export class PullAnswer {
     for (const [actor, mine] of actorsInScope(ctx0, scope.buckets)) {
       const theirs = intervalsIn(scope.theirs, actor)
       if (intervals.equals(mine, theirs)) continue
-      this.#open.set(actor, mine)
+      this.#differing.set(actor, mine)
     }
     for (const actor of scope.theirs.keys()) {
-      if (ctx0.get(actor).length === 0) this.#open.set(actor, intervals.EMPTY)
+      if (ctx0.get(actor).length === 0) this.#differing.set(actor, intervals.EMPTY)
     }
     this.#todo = this.#missing(recent)
   }
 
-  /** The last range first, because they are taken from the end. */
+  /** The ranges to send. The last one comes first, because they are taken from the end. */
   #missing(recent: ContextPart): DotRange[] {
     const ranges: DotRange[] = []
-    for (const [actor, mine] of this.#open) {
+    for (const [actor, mine] of this.#differing) {
       const missing = intervals.subtract(mine, intervalsIn(this.#scope.theirs, actor))
       const due = intervals.subtract(missing, intervalsIn(recent, actor))
       for (const range of intervals.rangesOf(due)) ranges.push({ actor, ...range })
@@ -94,17 +94,17 @@ export class PullAnswer {
   }
 
   opening(): PullOpen {
-    return { session: this.session, context: encodeContext(this.#open) }
+    return { session: this.session, context: encodeContext(this.#differing) }
   }
 
-  /** What is sent. Ask before the first chunk. */
+  /** The dots that this pull sends. Valid only before the first chunk. */
   get dots(): ContextPart {
     return gather(this.#todo)
   }
 
   /** The actors in which the two contexts differ. */
   get differing(): Iterable<ActorId> {
-    return this.#open.keys()
+    return this.#differing.keys()
   }
 
   /** Plans all chunks now if they are few enough, and returns whether it has. */
@@ -158,7 +158,7 @@ export class PullAnswer {
   }
 
   /**
-   * Dots that were removed meanwhile are taken out only of the next part: there can be very many ranges, and removals at
+   * The next range to send, without the dots that were removed meanwhile. Only this range is filtered: there can be very many ranges, and removals at
    * each chunk.
    */
   #nextRange(): DotRange | undefined {
@@ -261,13 +261,13 @@ class ChunkBuilder {
   }
 
   /**
-   * False if it does not fit. The first key of a chunk always fits, with at least the item for which it is named. So does
+   * Adds a key to the chunk, and returns false if it does not fit. The first key of a chunk always fits, with at least the item for which it is named. So does
    * every other key of the same dot (one with two contents may have several): if a chunk stopped where it began, it would
    * be sent again forever.
    */
   #nameKey(key: string, cause: Item | Removal): boolean {
-    const named = this.#keys.get(key) ?? this.#loneToo(key, cause)
-    if (named !== undefined) return this.#nameAgain(named, cause)
+    const named = this.#keys.get(key) ?? this.#promoteLoneItem(key, cause)
+    if (named !== undefined) return this.#addCause(named, cause)
     const isLone = cause instanceof Item && this.#replica.isAlone(cause)
     const parts = isLone ? cause : this.#keyParts(key, cause)
     const bytes = parts instanceof Item ? loneItemBytes(parts) : keyStateBytes(parts)
@@ -281,8 +281,8 @@ class ChunkBuilder {
     return true
   }
 
-  /** For a key of which an item was named, and now a removal: what is said about the key. It has no other held item. */
-  #loneToo(key: string, cause: Item | Removal): NamedKey | undefined {
+  /** Turns a lone item into a full key state, when a removal of the same key must be named too. */
+  #promoteLoneItem(key: string, cause: Item | Removal): NamedKey | undefined {
     if (cause instanceof Item) return undefined
     const at = this.#lone.findIndex((item) => item.key === key)
     if (at < 0) return undefined
@@ -292,7 +292,7 @@ class ChunkBuilder {
     return named
   }
 
-  #nameAgain(named: NamedKey, cause: Item | Removal): boolean {
+  #addCause(named: NamedKey, cause: Item | Removal): boolean {
     if (cause instanceof Item) return named.items.includes(cause)
     named.logged.push(loggedOf(cause))
     this.#bytes += LOGGED_BYTES

@@ -27,15 +27,15 @@ import type { Change } from '../../map/change.ts'
 const NONE = new Uint8Array(0)
 
 /** `fresh`: nothing is left to gossip. `isPaused`: only the opening is sent before the first credit. */
-export type PullManner = Pick<PullRequest, 'fresh' | 'isPaused'>
+export type PullOptions = Pick<PullRequest, 'fresh' | 'isPaused'>
 
 export class PullAsk {
   readonly #session: number
-  readonly #how: PullManner
+  readonly #options: PullOptions
   readonly #sizes: RepairSizes
   /** The asker's context as it was sent. */
   readonly #reported: ContextSnapshot
-  /** Its watermarks at the same moment; absent if it keeps no order. */
+  /** The asker's watermarks at the time of the request; absent if it keeps no order. */
   readonly #order: OrderState | undefined
   #buckets: ReadonlySet<number> | undefined
   /** Buckets that the answerer called equal. */
@@ -44,11 +44,11 @@ export class PullAsk {
   /** Whether differing buckets were left out because of their size. */
   moreBuckets = false
 
-  constructor(session: number, how: PullManner, replica: Replica, sizes: RepairSizes) {
+  constructor(session: number, options: PullOptions, replica: Replica, sizes: RepairSizes) {
     const { context, watermarks } = replica
     this.#order = watermarks.isOff ? undefined : watermarks.state
     this.#session = session
-    this.#how = how
+    this.#options = options
     this.#sizes = sizes
     this.#reported = context.snapshot()
   }
@@ -83,7 +83,7 @@ export class PullAsk {
     const inline = this.#reported.actors <= this.#sizes.actorsInline
     return {
       session: this.#session,
-      ...this.#how,
+      ...this.#options,
       summary: inline ? NONE : context.bucketHashes(),
       buckets: NONE,
       context: inline ? encodeContext(new Map(this.#reported)) : [],
@@ -121,7 +121,7 @@ export class PullAsk {
     }
     return {
       session: this.#session,
-      ...this.#how,
+      ...this.#options,
       summary: NONE,
       buckets: packNumbers([...chosen]),
       context: encodeContext(context),

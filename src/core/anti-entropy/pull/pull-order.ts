@@ -36,10 +36,10 @@ export interface Asker {
   isVerified: boolean
 }
 
-/** `differing`: the actors in which the contexts differ. `self`: the hash of the answerer's peer id. */
+/** The answerer's part on the order in an opening. `differing`: the actors in which the contexts differ. `peerHash`: the hash of the answerer's peer id. */
 export function answerOrder(
   replica: Replica,
-  self: string,
+  peerHash: string,
   asker: Asker,
   differing: Iterable<ActorId>,
 ): Omit<OrderAnswer, 'isAtomic'> {
@@ -47,7 +47,7 @@ export function answerOrder(
   const actors = new Set([...differing, ...asker.marks.keys(), ...state.marks.keys()])
   const { isVerified } = state
   if (!asker.isVerified) return { marks: encodeMarks(state.marks), isVerified }
-  const marks = isVerified ? state.marks : unverifiedMarks(replica, self, actors)
+  const marks = isVerified ? state.marks : unverifiedMarks(replica, peerHash, actors)
   const missing = new Map<ActorId, Range>()
   for (const actor of actors) {
     const theirs = markOf(asker.marks, actor, intervals.head(intervalsIn(asker.context, actor)))
@@ -59,20 +59,20 @@ export function answerOrder(
   return { marks: encodeMarks(marks), isVerified, ...superseded }
 }
 
-function unverifiedMarks(replica: Replica, self: string, actors: Iterable<ActorId>): Marks {
+function unverifiedMarks(replica: Replica, peerHash: string, actors: Iterable<ActorId>): Marks {
   const marks = new Map<ActorId, Mark>()
   for (const actor of actors) {
     const exposed = intervals.head(replica.context.get(actor))
-    if (!isOwnRun(replica, self, actor)) marks.set(actor, { applied: 0, exposed })
+    if (!isOwnRun(replica, peerHash, actor)) marks.set(actor, { applied: 0, exposed })
   }
   return marks
 }
 
 /** A daemon has applied its own writes in order, unless its store has lost some. */
-function isOwnRun({ context, watermarks }: Replica, self: string, actor: ActorId): boolean {
+function isOwnRun({ context, watermarks }: Replica, peerHash: string, actor: ActorId): boolean {
   const { isDamaged, lastRun } = watermarks.state
   if (isDamaged) return actor === lastRun
-  return peerOf(actor) === self && intervals.gaps(context.get(actor)).length === 0
+  return peerOf(actor) === peerHash && intervals.gaps(context.get(actor)).length === 0
 }
 
 /** The answerer's side of the order, as the asker sees it. */
@@ -102,7 +102,7 @@ export class PullOrder {
     }
   }
 
-  /** `undefined` if the answer is malformed. */
+  /** Returns undefined if the answer is malformed. */
   static of(pull: PullAsk, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
     const marks = decodeMarks(wire.marks)
     const superseded = wire.superseded && decodeContext(wire.superseded.dots)
@@ -119,18 +119,18 @@ export class PullOrder {
     return [...this.#marks.values()].every(isInOrder)
   }
 
-  /** Takes note of a later message. False if it does not say what the answerer may have shown. */
-  hear(exposure: Exposure | undefined): boolean {
+  /** Notes what a later message says that the answerer may have shown. Returns false if it says nothing. */
+  noteExposure(exposure: Exposure | undefined): boolean {
     const marks = exposure && decodeMarks(exposure.marks)
     for (const [actor, { exposed }] of marks ?? NO_MARKS) this.#exposed.set(actor, exposed)
     return marks !== undefined
   }
 
-  /** In each commit that takes something from the answerer (O6). */
+  /** Raises `exposed` to the answerer's. Called in each commit that applies something from it (O6). */
   expose(change: Change): void {
     if (!change.watermarks.isVerified) return
     for (const [actor, counter] of this.#exposed) {
-      if (this.#view.believes(change, actor)) change.watermarks.expose({ actor, counter })
+      if (this.#view.isPlausible(change, actor)) change.watermarks.expose({ actor, counter })
     }
   }
 
@@ -145,14 +145,14 @@ export class PullOrder {
     return ahead
   }
 
-  /** The items that a change must still remove, at most `most`. */
-  supersededIn(change: Change, most: number): Item[] {
+  /** The items that a change must still remove, at most `itemsMax`. */
+  supersededIn(change: Change, itemsMax: number): Item[] {
     const superseded = this.#superseded ?? new Map()
     const items = [...change.added].filter(({ actor, counter }) =>
       intervals.covers(intervalsIn(superseded, actor), counter),
     )
     for (const item of change.replica.heldOf(superseded)) {
-      if (items.length >= most) break
+      if (items.length >= itemsMax) break
       if (!change.removed.has(item)) items.push(item)
     }
     return items
@@ -160,9 +160,9 @@ export class PullOrder {
 
   /**
    * The end of a pull whose dots are all covered: removes what was superseded, and advances `applied` (O5). It needs a further commit
-   * if more than `most` items must go, and a proof if the list is missing.
+   * if more than `itemsMax` items must go, and a proof if the list is missing.
    */
-  finish(change: Change, most: number): { removed: Item[]; next?: 'commit' | 'proof' } {
+  finish(change: Change, itemsMax: number): { removed: Item[]; next?: 'commit' | 'proof' } {
     const { watermarks } = change
     if (!watermarks.isVerified) return { removed: [], next: 'proof' }
     const ahead = this.ahead(change)
@@ -172,27 +172,27 @@ export class PullOrder {
       (actor) => watermarks.of(actor).applied < this.#pull.appliedOf(actor),
     )
     if (this.#superseded === undefined || isBehindRequest) return { removed: [], next: 'proof' }
-    const items = this.supersededIn(change, most + 1)
+    const items = this.supersededIn(change, itemsMax + 1)
     for (const item of items) change.remove(item)
     this.expose(change)
-    if (items.length > most) return { removed: items, next: 'commit' }
+    if (items.length > itemsMax) return { removed: items, next: 'commit' }
     watermarks.applyPull(ahead, this.#superseded)
     return { removed: items }
   }
 
-  /** A search has shown that the replica has all that the answerer had at the opening, removals included (O9). */
+  /** Advances `applied` after a search has shown that the replica has all that the answerer had at the opening (O9). */
   advance(change: Change): void {
     for (const [actor, applied] of this.ahead(change)) change.watermarks.advance(actor, applied)
     this.expose(change)
   }
 
-  /** The same for an unverified replica. What it has beyond the answerer is out of order, except its own writes. */
-  verify(change: Change, self: string): void {
+  /** Verifies an unverified replica after such a search. What it has beyond the answerer is out of order, except its own writes. */
+  verify(change: Change, peerHash: string): void {
     const { replica } = change
     const marks = new Map(this.#marks)
     for (const [actor, seen] of replica.context) {
       const head = change.head(actor)
-      const applied = isOwnRun(replica, self, actor) ? head : this.#markOf(actor).applied
+      const applied = isOwnRun(replica, peerHash, actor) ? head : this.#markOf(actor).applied
       if (applied !== intervals.head(seen) || marks.has(actor)) {
         marks.set(actor, { applied, exposed: head })
       }

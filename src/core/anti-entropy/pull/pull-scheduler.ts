@@ -12,11 +12,11 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Answerer } from '../answerer.ts'
-import type { Budget } from './budget.ts'
+import type { TokenBucket } from './token-bucket.ts'
 
 /**
  * Pulls that may begin while the budget is overdrawn. A chunk delays the next one for at most a third of the silence that
- * ends a session (`budget.ts`). If there were more pulls, each would time out before its second chunk. Then everything
+ * ends a session (`token-bucket.ts`). If there were more pulls, each would time out before its second chunk. Then everything
  * behind an item that cannot be accepted would never arrive (R16).
  */
 const OVERDRAWN_PULLS_MAX = 2
@@ -29,7 +29,7 @@ const PAUSE_MS_PER_KEY = 0.1
 const CLIENT_ACTIVE_MS = 250
 
 export class PullScheduler {
-  readonly #budget: Budget
+  readonly #budget: TokenBucket
   readonly #sessionsMax: number
   readonly #answerers: () => Iterable<Answerer>
   #served = 0
@@ -39,7 +39,7 @@ export class PullScheduler {
   #servedAt = -Infinity
   #clientAt = -Infinity
 
-  constructor(budget: Budget, sessionsMax: number, answerers: () => Iterable<Answerer>) {
+  constructor(budget: TokenBucket, sessionsMax: number, answerers: () => Iterable<Answerer>) {
     this.#budget = budget
     this.#sessionsMax = sessionsMax
     this.#answerers = answerers
@@ -53,8 +53,8 @@ export class PullScheduler {
     return slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.has(mono))
   }
 
-  /** A client of this daemon reads or writes. */
-  client(mono: number): void {
+  /** Notes that a client of this daemon reads or writes. Chunks are then sent with pauses. */
+  noteClient(mono: number): void {
     this.#clientAt = mono
   }
 
@@ -62,7 +62,7 @@ export class PullScheduler {
   serve(mono: number): void {
     const next = this.#budget.has(mono) ? this.#next() : undefined
     if (next === undefined) return
-    next.servedAs = ++this.#served
+    next.lastTurn = ++this.#served
     this.#servedAt = mono
     const { bytes, keys } = next.sendChunk()
     this.#budget.spend(bytes)
@@ -79,7 +79,7 @@ export class PullScheduler {
   #next(): Answerer | undefined {
     let next: Answerer | undefined
     for (const answerer of this.#answerers()) {
-      if (answerer.waits && (next === undefined || answerer.servedAs < next.servedAs))
+      if (answerer.isReadyToSend && (next === undefined || answerer.lastTurn < next.lastTurn))
         next = answerer
     }
     return next

@@ -25,17 +25,16 @@ import { PullOrder } from './pull-order.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { ATOMIC } from '../sizes.ts'
 import { isSlow } from './transfer.ts'
-import type { PullManner } from './pull-ask.ts'
+import type { PullOptions } from './pull-ask.ts'
 
-/** A chunk that has arrived. */
-interface Arrived {
+interface ReceivedChunk {
   states: readonly KeyState[]
   ranges: readonly DotRange[]
   bytes: number
 }
 
 export class PullStep {
-  /** Absent if the answerer has said nothing about order. */
+  /** The answerer's watermarks; absent if it keeps no order. */
   order: PullOrder | undefined
   /** Whether it has an `order`, and all of `ctx0` has arrived. */
   isCovered = false
@@ -48,8 +47,8 @@ export class PullStep {
   #bytes = 0
   readonly #channel: SessionChannel
   readonly #view: PeerView
-  readonly #taken: SessionProgress
-  readonly #how: PullManner
+  readonly #progress: SessionProgress
+  readonly #options: PullOptions
   readonly #done: () => void
   #pull: PullAsk | undefined
   /** Buckets that were pulled. The next session gets what they still lack; otherwise this one would never end. */
@@ -58,20 +57,20 @@ export class PullStep {
   readonly missing = new Map<ActorId, Intervals>()
   /** Dead dots whose effect the chunks have not reported (R13). */
   #untold = 0
-  /** Absent unless chunks are staged. `bytes` is their memory, and the times are monotonic. */
-  #staged: { chunks: Arrived[]; bytes: number; since: number; progressAt: number } | undefined
+  /** The chunks of an atomic pull that wait for its end. `bytes` is their memory, and the times are monotonic. */
+  #staged: { chunks: ReceivedChunk[]; bytes: number; since: number; progressAt: number } | undefined
 
   constructor(
     channel: SessionChannel,
     view: PeerView,
-    taken: SessionProgress,
-    how: PullManner,
+    progress: SessionProgress,
+    options: PullOptions,
     done: () => void,
   ) {
     this.#channel = channel
     this.#view = view
-    this.#taken = taken
-    this.#how = how
+    this.#progress = progress
+    this.#options = options
     this.since = channel.host.mono()
     this.#done = done
   }
@@ -80,7 +79,7 @@ export class PullStep {
     return this.#pull !== undefined
   }
 
-  /** Whether something has not arrived that the peer named first in a pull. */
+  /** Whether a dot that the peer offered at an opening is still missing. */
   get isBehind(): boolean {
     const { context } = this.#channel.host.replica
     return [...this.missing].some(
@@ -95,7 +94,7 @@ export class PullStep {
   begin(): void {
     const { id, host } = this.#channel
     const { context } = host.replica
-    this.#pull = new PullAsk(id, this.#how, host.replica, host.sizes)
+    this.#pull = new PullAsk(id, this.#options, host.replica, host.sizes)
     this.#channel.ask('pullRequest', this.#pull.firstRequest(context))
   }
 
@@ -122,12 +121,12 @@ export class PullStep {
     const open = pull.open(wire)
     if (open === 'malformed') return this.#channel.violation('opening')
     for (const [actor, theirs] of open) {
-      this.#view.reports(actor, theirs)
+      this.#view.noteContext(actor, theirs)
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
       if (lacking.length > 0) this.missing.set(actor, lacking)
     }
-    host.missing(new Map(this.missing), !pull.moreBuckets)
-    if (this.#how.isPaused) {
+    host.onOpened(new Map(this.missing), !pull.moreBuckets)
+    if (this.#options.isPaused) {
       if (!host.mayContinue()) return this.#channel.postpone('another pull brings the same changes')
       this.#channel.send('credit', { session: this.#channel.id, bytes: 0 })
     }
@@ -135,12 +134,12 @@ export class PullStep {
     this.order = PullOrder.of(pull, this.#view, wire.order)
     if (this.order === undefined) return this.#channel.violation('opening')
     const offered = [...this.missing.keys(), ...this.order.ahead(host.replica).keys()]
-    host.watermarks(this.order.isVerified, offered)
+    host.onWatermarks(this.order.isVerified, offered)
     if (!this.order.isAtomic || host.stagingMs < 0) return
     this.#staged = { chunks: [], bytes: 0, since: host.mono(), progressAt: host.mono() }
   }
 
-  /** Bytes of the peer have arrived, so it is delivering. Ends staging if that has taken too long or too much. */
+  /** Notes that the peer is still delivering. Commits the staged chunks if staging has taken too long or too much memory. */
   progress(): void {
     const { host } = this.#channel
     const [pull, staged] = [this.#pull, this.#staged]
@@ -149,18 +148,18 @@ export class PullStep {
     const isWithin = staged.progressAt - staged.since <= host.stagingMs && !host.staging.isFull
     if (isWithin || staged.chunks.length === 0) return
     for (const chunk of this.#unstage()) {
-      this.#channel.commit(chunk.bytes, (change) => this.#takeChunk(change, pull, chunk))
+      this.#channel.commit(chunk.bytes, (change) => this.#applyChunk(change, pull, chunk))
     }
   }
 
-  /** The session has ended. Returns for how long the chunks that are lost with it had been arriving. */
+  /** Frees the staged chunks of a session that has ended. Returns for how long they had been arriving. */
   dropStaged(): number {
     const { progressAt = 0, since = 0 } = this.#staged ?? {}
     this.#unstage()
     return progressAt - since
   }
 
-  #unstage(): Arrived[] {
+  #unstage(): ReceivedChunk[] {
     const { chunks = [], bytes = 0 } = this.#staged ?? {}
     this.#channel.host.staging.bytes -= bytes
     this.#staged = undefined
@@ -180,12 +179,12 @@ export class PullStep {
       if (state === undefined) return this.#channel.violation('chunk')
       states.push(state)
     }
-    this.order?.hear(wire.exposure)
+    this.order?.noteExposure(wire.exposure)
     this.progress()
     const chunk = { states, ranges, bytes }
     const credit = (): void => this.#channel.send('credit', { session: id, bytes })
     if (this.#staged === undefined) {
-      return this.#channel.commit(bytes, (change) => this.#takeChunk(change, pull, chunk), credit)
+      return this.#channel.commit(bytes, (change) => this.#applyChunk(change, pull, chunk), credit)
     }
     const memory = bytes + states.length * MUTATION_OVERHEAD_BYTES
     this.#staged.chunks.push(chunk)
@@ -194,17 +193,17 @@ export class PullStep {
     credit()
   }
 
-  #takeChunk(change: Change, pull: PullAsk, { states, ranges }: Arrived): void {
+  #applyChunk(change: Change, pull: PullAsk, { states, ranges }: ReceivedChunk): void {
     if (this.order === undefined) change.watermarks.distrust()
     else this.order.expose(change)
-    this.#taken.brought = true
-    const judge = this.#taken.doubting(change, {
+    this.#progress.receivedChanges = true
+    const judge = this.#progress.withPlausibilityCheck(change, {
       isDead: (dot) => pull.covers(dot),
       mayGo: () => 'ask',
       catchingUp: false,
       hasExpired: (item) => this.#view.hasExpired(item),
     })
-    const left = states.flatMap((state) => this.#taken.take(change, state, judge))
+    const left = states.flatMap((state) => this.#progress.applyKey(change, state, judge))
     const missing = gather(left.map(rangeOf))
     const logged = states.flatMap((state) => state.logged)
     // What deletes that the peer remembers have removed.
@@ -212,7 +211,7 @@ export class PullStep {
     let untold = 0
     for (const range of ranges) {
       const { actor } = range
-      if (!this.#view.believes(change, actor)) continue
+      if (!this.#view.isPlausible(change, actor)) continue
       const reported = intervals.subtract(
         [range.from, range.to],
         missing.get(actor) ?? intervals.EMPTY,
@@ -233,37 +232,37 @@ export class PullStep {
     this.#channel.host.untold(untold)
   }
 
-  /** One commit: the staged chunks, what they have superseded, and the new watermarks. */
-  #finish(pull: PullAsk, order: PullOrder, chunks: readonly Arrived[]): void {
-    const { items: most } = this.#channel.host.sizes.atomic ?? ATOMIC
+  /** Commits the staged chunks, the removal of what they superseded, and the new watermarks together. */
+  #commitEnd(pull: PullAsk, order: PullOrder, chunks: readonly ReceivedChunk[]): void {
+    const { items: itemsMax } = this.#channel.host.sizes.atomic ?? ATOMIC
     let hasMore = false
     const run = (change: Change): void => {
       const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
       change.inOneRoom(
         items,
-        () => order.supersededIn(change, most),
-        () => chunks.forEach((chunk) => this.#takeChunk(change, pull, chunk)),
+        () => order.supersededIn(change, itemsMax),
+        () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
       )
       this.isCovered = pull.isCoveredBy(change)
       if (!this.isCovered) return
-      const { removed, next } = order.finish(change, most)
-      this.#taken.removed(removed)
+      const { removed, next } = order.finish(change, itemsMax)
+      this.#progress.countRemoved(removed)
       this.needsProof = next === 'proof'
       hasMore = next === 'commit'
       // The list has reported all effects, so these mutations excuse no removal without proof.
       if (next === undefined && order.isInOrder) this.#channel.host.untold(-this.#untold)
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
-    this.#channel.commit(bytes, run, () => hasMore && this.#finish(pull, order, []))
+    this.#channel.commit(bytes, run, () => hasMore && this.#commitEnd(pull, order, []))
   }
 
   #onEnd(pull: PullAsk, complete: boolean): void {
-    if (this.order !== undefined) this.#finish(pull, this.order, this.#unstage())
+    if (this.order !== undefined) this.#commitEnd(pull, this.order, this.#unstage())
     this.#channel.whenCommitted(() => {
       this.#pull = undefined
-      this.#view.pulled(pull)
+      this.#view.notePull(pull)
       if (pull.moreBuckets) return this.begin()
-      this.#channel.host.pulled(complete)
+      this.#channel.host.onPulled(complete)
       this.#done()
     })
   }

@@ -40,7 +40,7 @@ export class RemovedSince {
     return this.#dots.covers(actor, counter)
   }
 
-  /** For the next message of the session. */
+  /** The watermarks that have changed since the last call, for the next message of the session. */
   takeExposure(watermarks: Watermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}
     const marks = new Map(Array.from(this.#advanced, (actor) => [actor, watermarks.of(actor)]))
@@ -48,7 +48,7 @@ export class RemovedSince {
     return { exposure: { marks: encodeMarks(marks) } }
   }
 
-  /** The dots `from`..`to` that are not among them. */
+  /** The dots `from`..`to` that were not removed. */
   missingOf(actor: ActorId, from: number, to: number): Intervals {
     return this.#dots.missingOf(actor, [from, to])
   }

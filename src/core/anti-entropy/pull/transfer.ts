@@ -9,11 +9,11 @@ import type { ContextPart } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import { RecentBytes } from '../../recent-bytes.ts'
 
-/** Two chunks. */
+/** The smallest window has room for two chunks. */
 const WINDOW_BYTES_MIN = 64 * 1024
-/** A pull is judged after this time. Nearly all end sooner. */
+/** A pull can count as slow only after this time. Nearly all end sooner. */
 export const YOUNG_MS = 1_000
-/** About 1 Mbit/s. */
+/** A pull below this rate, about 1 Mbit/s, is slow. */
 const SLOW_BYTES_PER_MS = 128
 
 /** Whether a pull that has brought this much in this time is slow. */
@@ -29,7 +29,7 @@ export class Transfer {
   readonly session: number
   /** What the asker lacked at the opening. */
   readonly dots: ContextPart
-  /** Monotonic. */
+  /** Monotonic time of the opening. */
   readonly since: number
   readonly #windowMax: number
   readonly #recent = new RecentBytes()

@@ -13,15 +13,15 @@ import type { SessionProgress } from '../session-progress.ts'
 
 /** n items need about log16(n) / 2 rounds. If there are more, the maps change faster than the step works. */
 const ROUNDS_MAX = 12
-/** How much a step names at a time. If it did not name everything, and had a result, another one follows at once. */
+/** The most steps in a session. A step that repaired something, but could not name every difference, is followed by another. */
 const STEPS_MAX = 256
-/** So that each step of each session has its own number. */
+/** The distance between the numbers of two steps, so that each step of each session has its own. */
 const STEPS_APART = 2 ** 16
 
 export class RangeStep {
   readonly #channel: SessionChannel
   readonly #view: PeerView
-  readonly #taken: SessionProgress
+  readonly #progress: SessionProgress
   readonly #scope: { clock: number; isAll: boolean }
   readonly #done: () => void
   #steps = 0
@@ -35,20 +35,22 @@ export class RangeStep {
   constructor(
     channel: SessionChannel,
     view: PeerView,
-    taken: SessionProgress,
+    progress: SessionProgress,
     scope: { clock: number; isAll: boolean },
     done: () => void,
   ) {
     this.#channel = channel
     this.#view = view
-    this.#taken = taken
+    this.#progress = progress
     this.#scope = scope
     this.#done = done
   }
 
   /** Whether another step will find more. */
   get findsMore(): boolean {
-    return this.#isTruncated && this.#taken.changes > this.#changesBefore && this.#steps < STEPS_MAX
+    return (
+      this.#isTruncated && this.#progress.changes > this.#changesBefore && this.#steps < STEPS_MAX
+    )
   }
 
   /** Whether everything was compared, and every difference was named. */
@@ -58,13 +60,13 @@ export class RangeStep {
 
   begin(): void {
     const { host } = this.#channel
-    const { candidates } = this.#taken
+    const { candidates } = this.#progress
     host.rangesBegin()
     this.#steps++
     this.#rounds = 0
     this.#isTruncated = false
     candidates.partial = false
-    this.#changesBefore = this.#taken.changes
+    this.#changesBefore = this.#progress.changes
     for (const key of host.keysToAsk()) candidates.keys.add(key)
     const scope = scopeOf(this.#scope.clock)
     const ranges: Range[] = [{ lower: boundAt(0, 0), upper: scope.settledEnd }]
@@ -86,7 +88,7 @@ export class RangeStep {
 
   #onAnswer(wire: Ranges): void {
     const { id, host, receipt } = this.#channel
-    const { candidates } = this.#taken
+    const { candidates } = this.#progress
     const answer = decodeRangeClaims(wire)
     if (answer === undefined) return this.#channel.violation('ranges')
     const mayBeRemoved = (dot: Dot): boolean =>

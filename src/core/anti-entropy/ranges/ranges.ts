@@ -117,7 +117,7 @@ export function nextClaims(
   const lists = answer.filter(({ listed }) => listed).length
   const least = Math.min(COMPARED_WITH_LIST_MIN, sizes.compared)
   const size = Math.max(Math.floor(sizes.compared / lists), least)
-  const from = answer.length * BRANCHES > RANGES_MAX ? mixed(step) % answer.length : 0
+  const from = answer.length * BRANCHES > RANGES_MAX ? scramble(step) % answer.length : 0
   for (const theirs of [...answer.slice(from), ...answer.slice(0, from)]) {
     if (theirs.listed) {
       const part = partOf(replica, theirs, size, step)
@@ -167,7 +167,7 @@ function partOf(replica: Replica, range: Range, size: number, step: number): Ran
   const high = replica.rank(range.upper)
   if (high - low <= size) return range
   const parts = Math.ceil((high - low) / size)
-  const from = low + (mixed(step) % parts) * size
+  const from = low + (scramble(step) % parts) * size
   const end = from + size < high ? replica.atRank(from + size) : undefined
   return {
     lower: boundOf(replica.atRank(from)!),
@@ -176,7 +176,7 @@ function partOf(replica: Replica, range: Range, size: number, step: number): Ran
 }
 
 /** Scatters the numbers of steps, because those with one peer may be every nth (MurmurHash3's finaliser). */
-function mixed(step: number): number {
+function scramble(step: number): number {
   let mix = Math.imul(step ^ (step >>> 16), 0x85ebca6b)
   mix = Math.imul(mix ^ (mix >>> 13), 0xc2b2ae35)
   return (mix ^ (mix >>> 16)) >>> 0

@@ -21,22 +21,27 @@ import type { PullStep } from '../pull/pull-step.ts'
 export class ResolveStep {
   readonly #channel: SessionChannel
   readonly #view: PeerView
-  readonly #taken: SessionProgress
+  readonly #progress: SessionProgress
   readonly #done: () => void
   #pull: PullStep | undefined
   #asked: { keys: string[]; dots: Dot[] } = { keys: [], dots: [] }
 
-  constructor(channel: SessionChannel, view: PeerView, taken: SessionProgress, done: () => void) {
+  constructor(
+    channel: SessionChannel,
+    view: PeerView,
+    progress: SessionProgress,
+    done: () => void,
+  ) {
     this.#channel = channel
     this.#view = view
-    this.#taken = taken
+    this.#progress = progress
     this.#done = done
   }
 
-  /** `pull`: the latest one of the session. */
+  /** Asks about the next batch of candidates, or ends the step. `pull` is the latest one of the session. */
   begin(pull: PullStep | undefined): void {
     this.#pull = pull
-    const { keys, dots } = this.#taken.candidates
+    const { keys, dots } = this.#progress.candidates
     if (keys.size + dots.length === 0) return this.#done()
     const { id, host } = this.#channel
     const count = host.sizes.candidates
@@ -62,57 +67,57 @@ export class ResolveStep {
       states.push(state)
     }
     this.#asked = { keys: [], dots: [] }
-    const { candidates } = this.#taken
+    const { candidates } = this.#progress
     for (const key of asked.keys.slice(0, wire.answered)) candidates.keys.delete(key)
     const dotsAnswered = Math.max(0, wire.answered - asked.keys.length)
     candidates.dots.splice(0, Math.min(dotsAnswered, asked.dots.length))
     const pull = this.#pull
-    const order = pull?.order?.hear(wire.exposure) === true ? pull.order : undefined
-    const taken =
+    const order = pull?.order?.noteExposure(wire.exposure) === true ? pull.order : undefined
+    const accepted =
       pull?.isCovered === true && order
         ? states.flatMap((one) => this.#asOfPull(one, order))
         : states
     this.#channel.commit(0, (change) => {
-      const before = this.#taken.changes
-      this.#take(change, taken, wire.catchingUp)
-      if (this.#taken.changes === before) return
+      const before = this.#progress.changes
+      this.#applyKeys(change, accepted, wire.catchingUp)
+      if (this.#progress.changes === before) return
       if (order === undefined) change.watermarks.distrust()
       else order.expose(change)
     })
     this.#channel.whenCommitted(() => this.begin(pull))
   }
 
-  /** Single keys of later writes would break their order. What is left of an answer is damage (O7). */
+  /** Reduces an answer to what the peer had at the pull, because single keys of later writes would break their order (O7). */
   #asOfPull(state: KeyState, order: PullOrder): KeyState[] {
     const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
     // A peer that was out of order may have known a removal then, and got the replacement only later (R5).
     const isDoubtful = !(order.isVerified && order.isInOrder) && state.removed.some(isOld)
     if (isDoubtful && !state.held.every(isOld)) {
-      this.#taken.leftOpen = true
+      this.#progress.isUndecided = true
       return []
     }
     return [{ ...state, held: state.held.filter(isOld), items: state.items.filter(isOld) }]
   }
 
-  #take(change: Change, states: readonly KeyState[], catchingUp: boolean): void {
-    const { keys } = this.#taken.candidates
+  #applyKeys(change: Change, states: readonly KeyState[], catchingUp: boolean): void {
+    const { keys } = this.#progress.candidates
     const unresolved = new Set(keys)
     for (const state of states) {
       const removed = new Set(state.removed.map(dotText))
-      if (state.hearsay.some((dot) => !removed.has(dotText(dot)))) this.#taken.leftOpen = true
-      const judge = this.#taken.doubting(change, {
+      if (state.hearsay.some((dot) => !removed.has(dotText(dot)))) this.#progress.isUndecided = true
+      const judge = this.#progress.withPlausibilityCheck(change, {
         isDead: (dot) => removed.has(dotText(dot)) && this.#view.hadSeen(dot),
         mayGo: (items, vouched) => this.#view.mayGo(items, vouched),
         catchingUp,
         hasExpired: (item) => this.#view.hasExpired(item),
       })
-      this.#taken.take(change, state, judge)
+      this.#progress.applyKey(change, state, judge)
     }
     // A key that was not resolved is left to the next session: asking again would give the same answer.
     for (const key of keys) {
       if (unresolved.has(key)) continue
       keys.delete(key)
-      this.#taken.leftOpen = true
+      this.#progress.isUndecided = true
     }
   }
 }

@@ -60,7 +60,7 @@ export interface AnswerState {
   bytesMax: number
 }
 
-/** `undefined` if the request is malformed. */
+/** Answers a `resolve` request. Returns undefined if it is malformed. */
 export function answerResolve(
   replica: Replica,
   wire: Resolve,
@@ -190,7 +190,7 @@ class AnswerBuilder {
     this.#keys.push(encodeKeyState(parts, this.#table))
   }
 
-  /** The first one always fits. If not all remaining values of a key fit, the key is only partly resolved this time. */
+  /** The items that fit into an answer; the first always does. If not all remaining values of a key fit, the key is only partly resolved this time. */
   #takeFitting(items: readonly Item[]): Item[] {
     let bytes = 0
     return items.filter((item, index) => {

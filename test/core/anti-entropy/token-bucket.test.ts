@@ -1,14 +1,14 @@
 /** How many bytes repair may send. */
 import assert from 'node:assert/strict'
-import { Budget } from '../../../src/core/anti-entropy/pull/budget.ts'
+import { TokenBucket } from '../../../src/core/anti-entropy/pull/token-bucket.ts'
 import { SETTINGS } from '../../support/fleet.ts'
 
 const PER_SECOND = 1_000
 const TIMEOUT_MS = 30_000
 
-function newBudget(): Budget {
+function newBudget(): TokenBucket {
   const repair = { ...SETTINGS.repair, bytesPerSecond: PER_SECOND, sessionTimeout: TIMEOUT_MS }
-  return new Budget(repair, 0)
+  return new TokenBucket(repair, 0)
 }
 
 describe('core: budget of repair', () => {

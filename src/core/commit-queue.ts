@@ -6,51 +6,52 @@ import type { Work } from './work.ts'
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
 const BATCH_WORKS_MAX = 4096
 
-export class Commits {
+export class CommitQueue {
   readonly #waiting: Work[] = []
-  #underWay: { change: Change; works: Work[] } | undefined
+  #current: { change: Change; works: Work[] } | undefined
   /** Why the store has failed. Nobody knows then what is on the disk, so nothing more is accepted. */
   failure: string | undefined
   /** How long the latest commit took, from its beginning until the engine heard of its end. */
   latestMs = 0
 
-  /** Nothing waits for the store. */
+  /** Whether no work waits and no commit is in progress. */
   get idle(): boolean {
-    return this.#underWay === undefined && this.#waiting.length === 0
+    return this.#current === undefined && this.#waiting.length === 0
   }
 
   get mayBegin(): boolean {
-    return this.#underWay === undefined && this.#waiting.length > 0
+    return this.#current === undefined && this.#waiting.length > 0
   }
 
-  /** What is being committed. */
+  /** The change of the commit in progress. */
   get change(): Change | undefined {
-    return this.#underWay?.change
+    return this.#current?.change
   }
 
+  /** Queues work for a later commit. */
   submit(work: Work): void {
     if (this.failure === undefined) this.#waiting.push(work)
     else work.done(false)
   }
 
-  /** Before all that waits. */
+  /** Queues work ahead of all that waits. */
   submitFirst(works: readonly Work[]): void {
     if (this.failure === undefined) this.#waiting.unshift(...works)
     else for (const work of works) work.done(false)
   }
 
-  /** Puts as much as fits into an empty change, then what `last` adds to that. Returns whether a caller waits until it is on disk. */
+  /** Runs as much queued work as fits on an empty change, and then the work that `last` returns. Returns whether the commit needs an fsync. */
   begin(change: Change, last: () => Work | undefined = () => undefined): boolean {
-    const works = this.#take()
+    const works = this.#takeBatch()
     for (const work of works) work.run(change)
     const added = last()
     added?.run(change)
     if (added !== undefined) works.push(added)
-    this.#underWay = { change, works }
+    this.#current = { change, works }
     return works.some((work) => work.durable)
   }
 
-  #take(): Work[] {
+  #takeBatch(): Work[] {
     let bytes = 0
     let count = 0
     while (count < this.#waiting.length && count < BATCH_WORKS_MAX && bytes < BATCH_BYTES_MAX) {
@@ -59,15 +60,16 @@ export class Commits {
     return this.#waiting.splice(0, count)
   }
 
+  /** Ends the commit in progress, and tells each of its works the result. */
   end(committed: boolean): void {
-    const works = this.#underWay?.works ?? []
-    this.#underWay?.change.replica.memory.requests.commitEnded()
-    this.#underWay = undefined
+    const works = this.#current?.works ?? []
+    this.#current?.change.replica.memory.requests.commitEnded()
+    this.#current = undefined
     for (const work of works) work.done(committed)
   }
 
-  /** After a failure. */
-  refuseWaiting(): void {
+  /** Fails all queued work, after the store has failed. */
+  failWaiting(): void {
     for (const work of this.#waiting.splice(0)) work.done(false)
   }
 }

@@ -1,4 +1,8 @@
-/** Rules: docs/internals/protocol.md#the-rules */
+/**
+ * The rate limit of all pulls that a daemon answers.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
 import type { CoreSettings } from '../../settings.ts'
 
 /** Share of the time in which a session must make progress. No message delays the next one for longer. */
@@ -9,7 +13,7 @@ const DEBT_PART = 1 / 3
  * is cancelled: a peer that waits for the next message takes a long silence for the end of the session. Otherwise an item
  * that takes longer to send, and that the asker cannot accept, would block everything after it forever (R16).
  */
-export class Budget {
+export class TokenBucket {
   readonly #perSecond: number
   readonly #debtMax: number
   #bytes: number
