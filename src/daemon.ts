@@ -24,7 +24,7 @@ import { clusterOf, peerHash, serviceName } from './daemon/engine/cluster.ts'
 import type { Cluster } from './daemon/engine/cluster.ts'
 import { isFounding } from './daemon/members/formation.ts'
 import { Members } from './daemon/members/members.ts'
-import { FleetMembership } from './daemon/members/membership.ts'
+import { FleetAdmin } from './daemon/members/fleet-admin.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
 import type { Daemon } from './api/daemon.ts'
 import { HearsayError } from './errors.ts'
@@ -157,7 +157,7 @@ async function assemble(
     addressBookFile: path.join(data.path, ADDRESS_BOOK_FILE),
     tuning: networkTuning(config),
   })
-  const membership = new FleetMembership({
+  const membership = new FleetAdmin({
     transport,
     allow,
     roster,

@@ -10,7 +10,7 @@ import { AllowList } from '../../src/daemon/members/allow-list.ts'
 import { clusterOf, peerHash } from '../../src/daemon/engine/cluster.ts'
 import { loadEngine } from '../../src/daemon/engine/load-engine.ts'
 import { Members } from '../../src/daemon/members/members.ts'
-import { FleetMembership } from '../../src/daemon/members/membership.ts'
+import { FleetAdmin } from '../../src/daemon/members/fleet-admin.ts'
 import { RunningDaemon } from '../../src/daemon/running-daemon.ts'
 import type { HearsayError } from '../../src/errors.ts'
 import type { FleetTransport } from '../../src/net/fleet-transport.ts'
@@ -62,7 +62,7 @@ describe('the parts of a running daemon', () => {
       listOptions('a'),
       log.logger,
     )
-    const membership = new FleetMembership({
+    const membership = new FleetAdmin({
       transport,
       allow,
       members,

@@ -9,7 +9,7 @@ import type { Daemon, DaemonConfig } from '../../src/index.ts'
 import type { PeerState } from '../../src/core/status.ts'
 import { AllowList } from '../../src/daemon/members/allow-list.ts'
 import { Members } from '../../src/daemon/members/members.ts'
-import { FleetMembership } from '../../src/daemon/members/membership.ts'
+import { FleetAdmin } from '../../src/daemon/members/fleet-admin.ts'
 import type { FleetTransport } from '../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { until } from '../support/control.ts'
@@ -90,7 +90,7 @@ describe('a running daemon', () => {
 describe('the membership of a daemon with one link', () => {
   const { address } = linkedPeer
   let directory: string
-  let membership: FleetMembership
+  let membership: FleetAdmin
   let state: Partial<PeerState>
 
   beforeEach(async () => {
@@ -109,7 +109,7 @@ describe('the membership of a daemon with one link', () => {
       failures: () => [],
       bootstrapped: () => [],
     }
-    membership = new FleetMembership({
+    membership = new FleetAdmin({
       transport: transport as FleetTransport,
       allow: await AllowList.open(path.join(directory, 'allow.json'), undefined),
       members: await Members.open(path.join(directory, 'members.json'), listOptions('me'), log),

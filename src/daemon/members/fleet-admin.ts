@@ -1,4 +1,4 @@
-/** Who belongs to the fleet: the key file, the allow list and the address book of a running daemon. */
+/** What an operator sees and changes of the fleet on a running daemon: its members, the allow list and the network key. */
 import { readKeyFile } from '../../config/key-file.ts'
 import type { NetworkKey } from '../../config/key-file.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
@@ -27,7 +27,7 @@ import { isHidden } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import type { Members } from './members.ts'
 
-export interface MembershipParts {
+export interface FleetAdminParts {
   transport: FleetTransport
   allow: AllowList
   roster?: FleetRoster
@@ -37,12 +37,12 @@ export interface MembershipParts {
   log: Log
 }
 
-export class FleetMembership implements Membership {
-  readonly #parts: MembershipParts
+export class FleetAdmin implements Membership {
+  readonly #parts: FleetAdminParts
   #changed: () => void = () => undefined
   #hasBootstrap = false
 
-  constructor(parts: MembershipParts) {
+  constructor(parts: FleetAdminParts) {
     this.#parts = parts
   }
 
