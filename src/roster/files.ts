@@ -17,12 +17,13 @@ import { NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
 import { isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import { codeOf, writeFileAtomic } from '../store/durable-files.ts'
+import { StateFile } from '../store/state-file.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { TicketId } from './records.ts'
 import { Roster } from './roster.ts'
 import { hashOf, sign, Signed, verify } from './signed.ts'
 
-const FILE_MODE = 0o600
+const KEY_FILE_MODE = 0o600
 
 const Content = z.object({
   version: z.literal(1),
@@ -52,62 +53,41 @@ export interface RosterState {
 }
 
 export class RosterFiles {
-  readonly roster: string
+  readonly #roster: StateFile<RosterState>
   readonly networkKey: string
   readonly adminKey: string
 
   constructor(directory: string) {
-    this.roster = path.join(directory, ROSTER_FILE)
+    this.#roster = new StateFile(path.join(directory, ROSTER_FILE), { decode, encode })
     this.networkKey = path.join(directory, NETWORK_KEY_FILE)
     this.adminKey = path.join(directory, 'admin.key')
   }
 
   /** Undefined if there is no file. Throws BAD_ROSTER. */
-  async read(): Promise<RosterState | undefined> {
-    try {
-      const { checksum, ...content } = JSON.parse(await readFile(this.roster, 'utf8')) as {
-        checksum: unknown
-      }
-      // It stands in for the signatures, which take seconds in a large roster.
-      if (checksum !== hashOf(JSON.stringify(content))) throw new Error('its checksum is wrong')
-      const { version: _, admin, secrets, records, receipts, ...rest } = Content.parse(content)
-      const roster = new Roster(publicKeyFromRaw(Buffer.from(admin, 'hex')), { records, receipts })
-      return { roster, ...rest, secrets: new Map(Object.entries(secrets)) }
-    } catch (error) {
-      if (codeOf(error) === 'ENOENT') return undefined
+  read(): Promise<RosterState | undefined> {
+    return this.#roster.read((cause) => {
       // The messages of the parsers quote the file, which has secrets.
-      throw this.unusable(`cannot be read (${codeOf(error) ?? 'it is damaged'})`)
-    }
+      throw this.unusable(`cannot be read (${codeOf(cause) ?? 'it is damaged'})`)
+    })
   }
 
   unusable(what: string): HearsayError {
     return new HearsayError(
       'BAD_ROSTER',
-      `the roster ${this.roster} ${what}. Without it, removed machines could connect again. Restore it, or start once ` +
+      `the roster ${this.#roster.path} ${what}. Without it, removed machines could connect again. Restore it, or start once ` +
         'with --join and a new ticket',
     )
   }
 
   /** Saves the state as it is at the call. Throws STORE_FAILED. */
   write(state: RosterState): Promise<void> {
-    const { roster, adopts, joinedWith, ticketAddresses, pendingTicket, secrets } = state
-    const content: z.infer<typeof Content> = {
-      version: 1,
-      admin: Buffer.from(roster.admin.raw).toString('hex'),
-      adopts,
-      joinedWith,
-      ticketAddresses,
-      pendingTicket,
-      secrets: Object.fromEntries(secrets),
-      records: roster.recordsBeyond([]).map(({ signed }) => signed),
-      receipts: roster.receiptsSince(0),
-    }
-    const checksum = hashOf(JSON.stringify(content))
-    return save(this.roster, `${JSON.stringify({ ...content, checksum })}\n`)
+    return this.#roster.write(state).catch((cause: unknown) => {
+      throw notWritten(this.#roster.path, cause)
+    })
   }
 
   writeNetworkKey(text: string): Promise<void> {
-    return save(this.networkKey, text)
+    return writeKey(this.networkKey, text)
   }
 
   /** The file may be left from an earlier roster. A private key ends with its public key. */
@@ -121,7 +101,7 @@ export class RosterFiles {
 
   writeAdminKey(key: PrivateKey): Promise<void> {
     const head = '# The admin key of a hearsay fleet. Whoever has it can add and remove members.'
-    return save(this.adminKey, `${head}\n${Buffer.from(key.raw).toString('hex')}\n`)
+    return writeKey(this.adminKey, `${head}\n${Buffer.from(key.raw).toString('hex')}\n`)
   }
 
   /** Throws NO_ADMIN_KEY. */
@@ -166,11 +146,38 @@ export class RosterFiles {
   }
 }
 
-async function save(file: string, text: string): Promise<void> {
-  try {
-    await writeFileAtomic(file, text, FILE_MODE)
-  } catch (cause) {
-    const message = `${file} cannot be written: ${(cause as Error).message}`
-    throw new HearsayError('STORE_FAILED', message, { cause })
+function decode(json: unknown): RosterState {
+  const { checksum, ...content } = json as { checksum: unknown }
+  // The checksum stands in for the signatures, which take seconds to verify in a large roster.
+  if (checksum !== hashOf(JSON.stringify(content))) throw new Error('its checksum is wrong')
+  const { version: _, admin, secrets, records, receipts, ...rest } = Content.parse(content)
+  const roster = new Roster(publicKeyFromRaw(Buffer.from(admin, 'hex')), { records, receipts })
+  return { roster, ...rest, secrets: new Map(Object.entries(secrets)) }
+}
+
+function encode(state: RosterState): string {
+  const { roster, adopts, joinedWith, ticketAddresses, pendingTicket, secrets } = state
+  const content: z.infer<typeof Content> = {
+    version: 1,
+    admin: Buffer.from(roster.admin.raw).toString('hex'),
+    adopts,
+    joinedWith,
+    ticketAddresses,
+    pendingTicket,
+    secrets: Object.fromEntries(secrets),
+    records: roster.recordsBeyond([]).map(({ signed }) => signed),
+    receipts: roster.receiptsSince(0),
   }
+  return `${JSON.stringify({ ...content, checksum: hashOf(JSON.stringify(content)) })}\n`
+}
+
+function writeKey(file: string, text: string): Promise<void> {
+  return writeFileAtomic(file, text, KEY_FILE_MODE).catch((cause: unknown) => {
+    throw notWritten(file, cause)
+  })
+}
+
+function notWritten(file: string, cause: unknown): HearsayError {
+  const message = `${file} cannot be written: ${(cause as Error).message}`
+  return new HearsayError('STORE_FAILED', message, { cause })
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { readMembers, writeMembers } from '../../src/daemon/members/member-file.ts'
+import { memberFile } from '../../src/daemon/members/member-file.ts'
 import type { Remembered } from '../../src/daemon/members/member-file.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 
@@ -19,7 +19,7 @@ const MEMBERS: Remembered[] = [
   },
   { peer: 'b', firstSeen: 4, lastSeen: 5, isForgotten: true, record: Buffer.of(1, 2) },
 ]
-const LISTS = { listed: MEMBERS.slice(0, 1), hidden: MEMBERS.slice(1) }
+const LISTS = { listed: MEMBERS.slice(0, 1), hidden: MEMBERS.slice(1), silent: [] }
 
 describe('the file of members', () => {
   let directory: string
@@ -33,10 +33,18 @@ describe('the file of members', () => {
   })
   afterEach(() => rm(directory, { recursive: true }))
 
+  const load = (): Promise<unknown> => memberFile(file, log.logger).load()
+
+  function save(to: string): Promise<void> {
+    const cache = memberFile(to, log.logger)
+    cache.save(LISTS)
+    return cache.flush()
+  }
+
   it('gives back all that was remembered, to its owner alone', async () => {
-    assert.deepEqual(await readMembers(file, log.logger), [])
-    await writeMembers(file, LISTS, log.logger)
-    assert.deepEqual(await readMembers(file, log.logger), MEMBERS)
+    assert.deepEqual(await load(), undefined)
+    await save(file)
+    assert.deepEqual(await load(), LISTS)
     assert.equal(((await stat(file)).mode & 0o777).toString(8), '600')
     assert.equal(log.text(), '')
   })
@@ -44,20 +52,20 @@ describe('the file of members', () => {
   it('is moved aside with a warning if it is damaged, and a new list begins', async () => {
     for (const text of ['{"version":1,', '{"version":1,"members":[{"peer":7}]}']) {
       await writeFile(file, text)
-      assert.deepEqual(await readMembers(file, log.logger), [])
+      assert.deepEqual(await load(), undefined)
       assert.deepEqual(await readdir(directory), ['members.json.damaged'])
       assert.equal(await readFile(`${file}.damaged`, 'utf8'), text)
       const line = log.take('warn', /list of members is damaged: it was moved aside/)
       assert.deepEqual([line['file'], line['aside']], [file, `${file}.damaged`])
       assert.ok(line['err'], 'it does not say why')
     }
-    await writeMembers(file, LISTS, log.logger)
-    assert.deepEqual(await readMembers(file, log.logger), MEMBERS)
+    await save(file)
+    assert.deepEqual(await load(), LISTS)
   })
 
   it('is moved aside with a warning if it cannot be read', async () => {
     await mkdir(file)
-    assert.deepEqual(await readMembers(file, log.logger), [])
+    assert.deepEqual(await load(), undefined)
     assert.deepEqual(await readdir(directory), ['members.json.unreadable'])
     const { err } = log.take('warn', /list of members is unreadable: it was moved aside/)
     assert.equal((err as { code?: string }).code, 'EISDIR')
@@ -65,7 +73,7 @@ describe('the file of members', () => {
 
   it('is only missed with a warning if it cannot be written', async () => {
     const nowhere = path.join(directory, 'gone', 'members.json')
-    await writeMembers(nowhere, LISTS, log.logger)
+    await save(nowhere)
     const line = log.take('warn', /list of members was not written/)
     assert.equal(line['file'], nowhere)
     assert.equal((line['err'] as { code?: string }).code, 'ENOENT')

@@ -78,7 +78,6 @@ describe('what a daemon remembers of the members', () => {
       dots: () => 10,
       changed: () => undefined,
       last: () => undefined,
-      log: log.logger,
     })
     return members
   }

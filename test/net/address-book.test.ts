@@ -150,7 +150,7 @@ describe('address book', () => {
       lines.map(({ level, message }) => `${level}: ${message}`),
       [
         'warn: the address book is unreadable: it was moved aside, and a new one is started',
-        'warn: address book not written',
+        'warn: the address book was not written',
       ],
     )
     assert.ok(
@@ -282,7 +282,7 @@ describe('address book', () => {
       await book.close()
       assert.deepEqual(
         lines.map(({ message }) => message),
-        ['address book not written'],
+        ['the address book was not written'],
       )
     })
   })

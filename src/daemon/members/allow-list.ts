@@ -13,7 +13,6 @@
  *
  * Every daemon has its own list.
  */
-import { readFile } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
 import * as z from 'zod'
 
@@ -22,11 +21,11 @@ import type { AllowChange } from '../../api/requests.ts'
 import { HearsayError } from '../../errors.ts'
 import { isPeerId } from '../../net/address/addresses.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { accessAdvice, codeOf, isRefused, writeFileAtomic } from '../../store/durable-files.ts'
+import { accessAdvice, isRefused } from '../../store/durable-files.ts'
+import { StateFile } from '../../store/state-file.ts'
 
 /** More than any fleet has; about 250 KiB on disk. */
 const PEERS_MAX = 4096
-const FILE_MODE = 0o600
 const VERSION = 1
 
 const peers = z.array(z.string().refine(isPeerId, 'not a peer id')).max(PEERS_MAX)
@@ -48,21 +47,31 @@ interface Changes {
   removed: ReadonlySet<PeerId>
 }
 
+const NO_CHANGES: Changes = { inForce: false, added: new Set(), removed: new Set() }
+
 export class AllowList {
-  readonly #file: string
+  readonly #file: StateFile<Changes>
   readonly #configured: ReadonlySet<PeerId> | undefined
   #changes: Changes
   #writing: Promise<unknown> = Promise.resolve()
 
-  private constructor(file: string, configured: readonly PeerId[] | undefined, changes: Changes) {
+  private constructor(
+    file: StateFile<Changes>,
+    configured: readonly PeerId[] | undefined,
+    changes: Changes,
+  ) {
     this.#file = file
     this.#configured = configured === undefined ? undefined : new Set(configured)
     this.#changes = changes
   }
 
   /** `configured` is absent if the configuration has no list. Throws BAD_ALLOW_LIST. */
-  static async open(file: string, configured: readonly PeerId[] | undefined): Promise<AllowList> {
-    return new AllowList(file, configured, await readChanges(file))
+  static async open(path: string, configured: readonly PeerId[] | undefined): Promise<AllowList> {
+    const file = new StateFile(path, { decode, encode })
+    const changes = await file.read((cause) => {
+      throw badFile(path, cause)
+    })
+    return new AllowList(file, configured, changes ?? NO_CHANGES)
   }
 
   get inForce(): boolean {
@@ -108,17 +117,10 @@ export class AllowList {
     if (changes.added.size + changes.removed.size > PEERS_MAX) {
       throw new HearsayError('BAD_ARGUMENT', `an allow list has at most ${PEERS_MAX} peers`)
     }
-    const content: AllowFileContent = {
-      version: VERSION,
-      inForce: changes.inForce,
-      added: [...changes.added],
-      removed: [...changes.removed],
-    }
-    const text = { ...content, checksum: checksumOf(content) }
     try {
-      await writeFileAtomic(this.#file, `${JSON.stringify(text, undefined, 2)}\n`, FILE_MODE)
+      await this.#file.write(changes)
     } catch (cause) {
-      const message = `the allow list was not changed, because ${this.#file} cannot be written: ${(cause as Error).message}`
+      const message = `the allow list was not changed, because ${this.#file.path} cannot be written: ${(cause as Error).message}`
       throw new HearsayError('STORE_FAILED', message, { cause })
     }
     this.#changes = changes
@@ -172,30 +174,25 @@ export class AllowList {
         'the configuration has an allow list: remove "allow" from it, and restart the daemon',
       )
     }
-    return { inForce: false, added: new Set(), removed: new Set() }
+    return NO_CHANGES
   }
 }
 
-async function readChanges(file: string): Promise<Changes> {
-  let text: string
-  try {
-    text = await readFile(file, 'utf8')
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') {
-      return { inForce: false, added: new Set(), removed: new Set() }
-    }
-    if (!isRefused(error)) throw badFile(file, error)
-    const message = `the allow list ${file} cannot be read: permission denied. ${accessAdvice()}`
-    throw new HearsayError('BAD_ALLOW_LIST', message, { cause: error })
+function decode(json: unknown): Changes {
+  const { checksum, ...content } = AllowFile.parse(json)
+  if (checksum !== checksumOf(content)) throw new Error('its checksum is wrong')
+  const { inForce, added, removed } = content
+  return { inForce, added: new Set(added), removed: new Set(removed) }
+}
+
+function encode({ inForce, added, removed }: Changes): string {
+  const content: AllowFileContent = {
+    version: VERSION,
+    inForce,
+    added: [...added],
+    removed: [...removed],
   }
-  try {
-    const { checksum, ...content } = AllowFile.parse(JSON.parse(text))
-    if (checksum !== checksumOf(content)) throw new Error('its checksum is wrong')
-    const { inForce, added, removed } = content
-    return { inForce, added: new Set(added), removed: new Set(removed) }
-  } catch (error) {
-    throw badFile(file, error)
-  }
+  return `${JSON.stringify({ ...content, checksum: checksumOf(content) }, undefined, 2)}\n`
 }
 
 function checksumOf({ version, inForce, added, removed }: AllowFileContent): string {
@@ -203,6 +200,10 @@ function checksumOf({ version, inForce, added, removed }: AllowFileContent): str
 }
 
 function badFile(file: string, cause: unknown): HearsayError {
+  if (isRefused(cause)) {
+    const message = `the allow list ${file} cannot be read: permission denied. ${accessAdvice()}`
+    return new HearsayError('BAD_ALLOW_LIST', message, { cause })
+  }
   const reason =
     cause instanceof z.ZodError
       ? cause.issues.map((issue) => `${issue.path.join('.')}: ${issue.message}`)[0]

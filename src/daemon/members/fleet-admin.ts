@@ -64,7 +64,7 @@ export class FleetAdmin implements Membership {
     driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>,
     health: Pick<Health, 'timesOf'>,
   ): void {
-    const { members, allow, transport, log } = this.#parts
+    const { members, allow, transport } = this.#parts
     this.#hasBootstrap = bootstrap.length > 0
     this.#changed = () => driver.handle({ type: 'tick' })
     members.list.describe({ secrets: transport.labels() })
@@ -82,7 +82,6 @@ export class FleetAdmin implements Membership {
       dots: () => driver.dots,
       changed: this.#changed,
       last: (isLast) => driver.handle({ type: 'last', isLast }),
-      log,
     })
   }
 

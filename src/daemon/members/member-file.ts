@@ -10,10 +10,8 @@ import { SILENT_MAX } from '../../core/members/member-list.ts'
 import type { StoredMember } from '../../core/members/member-list.ts'
 import { MEMBERS_MAX } from '../../core/members/record.ts'
 import type { Log } from '../../log.ts'
-import { readCacheFile } from '../../store/cache-file.ts'
-import { writeFileAtomic } from '../../store/durable-files.ts'
+import { CacheFile } from '../../store/state-file.ts'
 
-const FILE_MODE = 0o600
 const LISTED_MAX = 1024
 
 const Remembered = z.object({
@@ -31,7 +29,7 @@ const Remembered = z.object({
   dots: z.number().optional(),
   configuredAt: z.array(z.string()).optional(),
 })
-const MemberFile = z.object({
+const Content = z.object({
   version: z.literal(1),
   members: z.array(Remembered).max(LISTED_MAX),
   others: z.array(Remembered).max(MEMBERS_MAX).optional(),
@@ -48,36 +46,29 @@ export interface Notes {
 
 export type Remembered = StoredMember & Notes
 
-export async function readMembers(file: string, log: Log): Promise<Remembered[]> {
-  const content = await readCacheFile(file, MemberFile, 'the list of members', log)
-  const { members = [], others = [], silent = [] } = content ?? {}
-  return [...members, ...others, ...silent.map((one) => ({ ...one, isSilent: true }))]
-}
-
-interface Lists {
+export interface MemberLists {
+  /** The members that version 0.2.0 should list after a downgrade. */
   listed: readonly Remembered[]
   hidden: readonly Remembered[]
-  silent?: readonly Remembered[]
+  silent: readonly Remembered[]
 }
 
-export async function writeMembers(
-  file: string,
-  { listed, hidden, silent = [] }: Lists,
-  log: Log,
-): Promise<void> {
-  const members = listed.slice(0, LISTED_MAX).map(toJson)
-  const others = [...listed.slice(LISTED_MAX), ...hidden].map(toJson)
-  const content = {
+export function memberFile(path: string, log: Log): CacheFile<MemberLists> {
+  return new CacheFile(path, 'the list of members', { decode, encode }, log)
+}
+
+function decode(json: unknown): MemberLists {
+  const { members, others = [], silent = [] } = Content.parse(json)
+  return { listed: members, hidden: others, silent }
+}
+
+function encode({ listed, hidden, silent }: MemberLists): string {
+  return JSON.stringify({
     version: 1,
-    members,
-    others,
+    members: listed.slice(0, LISTED_MAX).map(toJson),
+    others: [...listed.slice(LISTED_MAX), ...hidden].map(toJson),
     ...(silent.length > 0 && { silent: silent.map(toJson) }),
-  }
-  try {
-    await writeFileAtomic(file, JSON.stringify(content), FILE_MODE)
-  } catch (error) {
-    log.warn({ file, err: error }, 'the list of members was not written')
-  }
+  })
 }
 
 function toJson({ record, ...rest }: Remembered): object {

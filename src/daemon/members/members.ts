@@ -9,8 +9,9 @@ import type { NamedPeer } from '../../api/roster.ts'
 import type { About, FleetTransport, MemberView } from '../../net/fleet-transport.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { readMembers, writeMembers } from './member-file.ts'
-import type { Notes, Remembered } from './member-file.ts'
+import type { CacheFile } from '../../store/state-file.ts'
+import { memberFile } from './member-file.ts'
+import type { MemberLists, Notes, Remembered } from './member-file.ts'
 import { aboutOf, isHidden, membersOf, summaryOf } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import { nowOfProcess } from '../now.ts'
@@ -32,7 +33,6 @@ export interface MembersHost {
   /** The list has updates for the peers. */
   changed(): void
   last(isLast: boolean): void
-  log: Log
 }
 
 /** Who is a member by the roster. Without one, nobody is. */
@@ -49,7 +49,7 @@ export interface MembersOptions extends Omit<MemberListOptions, 'keeps'> {
 
 export class Members implements MemberView {
   readonly list: MemberList
-  readonly #file: string
+  readonly #file: CacheFile<MemberLists>
   readonly #roster: RosterListing | undefined
   readonly #notes = new Map<PeerId, Notes>()
   #host: MembersHost | undefined
@@ -61,9 +61,12 @@ export class Members implements MemberView {
   #hadOthers = false
   #wasLast = false
   #saved: { revision: number; at: number }
-  #saving: Promise<void> = Promise.resolve()
 
-  private constructor(file: string, options: MembersOptions, stored: readonly Remembered[]) {
+  private constructor(
+    file: CacheFile<MemberLists>,
+    options: MembersOptions,
+    stored: readonly Remembered[],
+  ) {
     const { roster, keepsRoster = false } = options
     this.#file = file
     this.#roster = roster
@@ -75,8 +78,11 @@ export class Members implements MemberView {
     this.#saved = { revision: -1, at: performance.now() }
   }
 
-  static async open(file: string, options: MembersOptions, log: Log): Promise<Members> {
-    return new Members(file, options, await readMembers(file, log))
+  static async open(path: string, options: MembersOptions, log: Log): Promise<Members> {
+    const file = memberFile(path, log)
+    const { listed = [], hidden = [], silent = [] } = (await file.load()) ?? {}
+    const stored = [...listed, ...hidden, ...silent.map((one) => ({ ...one, isSilent: true }))]
+    return new Members(file, options, stored)
   }
 
   start(host: MembersHost): void {
@@ -95,12 +101,11 @@ export class Members implements MemberView {
 
   /** Call this while the transport still runs. Writes what is not written yet. */
   async stop(): Promise<void> {
-    const host = this.#host
-    if (host === undefined) return
+    if (this.#host === undefined) return
     this.all()
     this.#host = undefined
-    this.#save(host.log)
-    await this.#saving
+    this.#save()
+    await this.#file.flush()
   }
 
   about(peer: PeerId): About {
@@ -190,7 +195,7 @@ export class Members implements MemberView {
     }
     if (this.list.isUnsettled) host.changed()
     const isChanged = this.#hasNewNotes || this.list.revision !== this.#saved.revision
-    if (isChanged || performance.now() - this.#saved.at > SAVE_EVERY_MS) this.#save(host.log)
+    if (isChanged || performance.now() - this.#saved.at > SAVE_EVERY_MS) this.#save()
     return members
   }
 
@@ -258,7 +263,7 @@ export class Members implements MemberView {
     }
   }
 
-  #save(log: Log): void {
+  #save(): void {
     this.#hasNewNotes = false
     this.#saved = { revision: this.list.revision, at: performance.now() }
     const lists = { listed: [] as Remembered[], hidden: [] as Remembered[] }
@@ -269,7 +274,7 @@ export class Members implements MemberView {
     const silent = this.list
       .silent()
       .map(({ record, ...times }) => ({ peer: record.peer, record: record.bytes, ...times }))
-    this.#saving = this.#saving.then(() => writeMembers(this.#file, { ...lists, silent }, log))
+    this.#file.save({ ...lists, silent })
   }
 
   #remembered(entry: MemberEntry): Remembered {

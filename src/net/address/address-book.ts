@@ -5,11 +5,10 @@
  * The file is a cache. It is written periodically and atomically. Without it a daemon only needs its bootstrap peers. A
  * damaged file is moved aside.
  */
-import { randomBytes } from 'node:crypto'
-import { rename, rm, writeFile } from 'node:fs/promises'
 import * as z from 'zod'
 import type { Log } from '../../log.ts'
-import { readCacheFile } from '../../store/cache-file.ts'
+import { CacheFile } from '../../store/state-file.ts'
+import type { StateFormat } from '../../store/state-file.ts'
 import type { PeerId } from '../transport.ts'
 
 /** More than most fleets have. The members of a larger fleet are found through any of these. At most about 1 MiB on disk. */
@@ -46,6 +45,12 @@ const BookFile = z.object({
   ),
   ports: z.record(z.string(), z.number().int().min(1).max(65_535)).optional(),
 })
+type BookFile = z.infer<typeof BookFile>
+
+const FORMAT: StateFormat<BookFile> = {
+  decode: (json) => BookFile.parse(json),
+  encode: (book) => JSON.stringify(book),
+}
 
 export interface BookEntry {
   peer: PeerId
@@ -68,35 +73,33 @@ interface Known {
 }
 
 export class AddressBook {
-  readonly #file: string | undefined
-  readonly #log: Log
+  readonly #file: CacheFile<BookFile> | undefined
   readonly #forgetAfterMs: number
   /** In the order in which they were last seen, the oldest first. */
   readonly #entries = new Map<PeerId, Known>()
   readonly #ports = new Map<string, number>()
   #saveTimer: NodeJS.Timeout | undefined
-  #saving: Promise<void> = Promise.resolve()
 
-  private constructor(file: string | undefined, log: Log, forgetAfterMs: number) {
+  private constructor(file: CacheFile<BookFile> | undefined, forgetAfterMs: number) {
     this.#forgetAfterMs = forgetAfterMs
     this.#file = file
-    this.#log = log
   }
 
   /** Reads the file if it exists. Never fails. */
   static async open(
-    file: string | undefined,
+    path: string | undefined,
     log: Log,
     forgetAfterMs = FORGET_AFTER_MS,
   ): Promise<AddressBook> {
-    const book = new AddressBook(file, log, forgetAfterMs)
-    if (file !== undefined) await book.#load(file)
+    const file =
+      path === undefined ? undefined : new CacheFile(path, 'the address book', FORMAT, log)
+    const book = new AddressBook(file, forgetAfterMs)
+    const stored = await file?.load()
+    if (stored !== undefined) book.#restore(stored)
     return book
   }
 
-  async #load(file: string): Promise<void> {
-    const { peers = [], ports = {} } =
-      (await readCacheFile(file, BookFile, 'the address book', this.#log)) ?? {}
+  #restore({ peers, ports = {} }: BookFile): void {
     for (const [address, port] of Object.entries(ports)) this.#ports.set(address, port)
     // Times count from the latest entry, not from today, so a machine that was off for a month still knows its peers.
     const latest = peers.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
@@ -205,10 +208,7 @@ export class AddressBook {
 
   #saveSoon(): void {
     if (this.#file === undefined) return
-    this.#saveTimer ??= setTimeout(() => {
-      this.#saveTimer = undefined
-      this.#save()
-    }, SAVE_DELAY_MS)
+    this.#saveTimer ??= setTimeout(() => this.#save(), SAVE_DELAY_MS)
   }
 
   #put(known: Known): void {
@@ -220,12 +220,8 @@ export class AddressBook {
   }
 
   #save(): void {
-    this.#saving = this.#saving.then(() => this.#write())
-  }
-
-  async #write(): Promise<void> {
-    const file = this.#file
-    if (file === undefined) return
+    clearTimeout(this.#saveTimer)
+    this.#saveTimer = undefined
     const peers = Array.from(this.#entries.values(), (known) => {
       const { peer, addresses, lastSeen } = toEntry(known)
       return {
@@ -236,29 +232,13 @@ export class AddressBook {
         lastSeen,
       }
     })
-    const book: z.infer<typeof BookFile> = {
-      version: 1,
-      peers,
-      ports: Object.fromEntries(this.#ports),
-    }
-    const temporary = `${file}.${randomBytes(4).toString('hex')}.tmp`
-    try {
-      await writeFile(temporary, JSON.stringify(book), { mode: 0o600 })
-      await rename(temporary, file)
-    } catch (error) {
-      this.#log.warn({ file, err: error }, 'address book not written')
-      await rm(temporary, { force: true }).catch(() => {})
-    }
+    this.#file?.save({ version: 1, peers, ports: Object.fromEntries(this.#ports) })
   }
 
   /** Writes changes that are not written yet. */
   async close(): Promise<void> {
-    if (this.#saveTimer !== undefined) {
-      clearTimeout(this.#saveTimer)
-      this.#saveTimer = undefined
-      this.#save()
-    }
-    await this.#saving
+    if (this.#saveTimer !== undefined) this.#save()
+    await this.#file?.flush()
   }
 }
 
