@@ -15,9 +15,11 @@ export interface About {
   release?: string
 }
 
-export interface PeerReport extends About {
-  /** Monotonic time of the latest report. */
-  at: number
+/** What neighbours say of daemons that the member list cannot see, because they or their neighbours keep none. */
+export interface LegacyReports {
+  running: ReadonlyMap<PeerId, About>
+  /** Some of these may be back, and in `running`. */
+  lost: ReadonlySet<PeerId>
 }
 
 /** What the member list says of a peer. */
@@ -74,10 +76,7 @@ export interface FleetTransport extends Transport {
   known(): BookEntry[]
   /** Ends the link with a peer and removes it from the address book. False if it was unknown. */
   forget(peer: PeerId): boolean
-  /** The peers with which linked peers without a member list say that they are linked, by their latest reports. */
-  reportedPeers(): ReadonlyMap<PeerId, PeerReport>
-  /** The peers that are lost according to linked peers. Some of them may be back: `reportedPeers` names those. */
-  lostOf(): ReadonlySet<PeerId>
+  legacyReports(): LegacyReports
   /** Why peers and configured addresses are not linked: the last failure of each. */
   failures(): Failure[]
   /** What the configured addresses stand for now, and who has answered there. */

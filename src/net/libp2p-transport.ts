@@ -21,7 +21,7 @@ import { connectFailed, listenFailed } from './dial/connect-errors.ts'
 import { DialFailures } from './dial/dial-failures.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import { dialLink } from './dial/dial-link.ts'
-import type { FleetTransport, Libp2pTransportOptions, PeerReport } from './fleet-transport.ts'
+import type { FleetTransport, LegacyReports, Libp2pTransportOptions } from './fleet-transport.ts'
 import { FleetGate } from './admission/gate.ts'
 import { OwnHandshakes } from './admission/own-handshakes.ts'
 import type { Running, TransportHost } from './running.ts'
@@ -190,12 +190,8 @@ class Libp2pTransport implements FleetTransport {
     return linked || known
   }
 
-  reportedPeers(): ReadonlyMap<PeerId, PeerReport> {
-    return this.#running?.exchange.reportedPeers() ?? new Map()
-  }
-
-  lostOf(): ReadonlySet<PeerId> {
-    return this.#running?.exchange.lostOf() ?? new Set()
+  legacyReports(): LegacyReports {
+    return this.#running?.exchange.legacy.reports() ?? { running: new Map(), lost: new Set() }
   }
 
   bootstrapped(): Endpoint[] {

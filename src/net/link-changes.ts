@@ -33,7 +33,7 @@ export class LinkChanges implements LinksEvents {
     if (running === undefined) return
     running.book.saw(peer, [])
     this.#host.dialFailures.reached([], peer)
-    running.exchange.linked(peer)
+    running.exchange.linkUp(peer)
     const address = String(connection.remoteAddr)
     this.#host.log.info({ peer, address }, 'peer connected')
     this.#host.guard('linkUp', () => this.#handlers.linkUp(peer, address))
@@ -44,7 +44,7 @@ export class LinkChanges implements LinksEvents {
     const running = this.#host.running()
     running?.dialler.linkDown(peer, stable)
     running?.bootstrap.linkDown(peer)
-    running?.exchange.gone(peer, !this.#host.dialFailures.hasFailure(peer))
+    running?.exchange.linkDown(peer, !this.#host.dialFailures.hasFailure(peer))
     running?.exchangeSchedule.sendToAllSoon()
     this.#host.log.info({ peer, reason }, 'peer disconnected')
     // A link may end during a call of `send` or `disconnect`. Handlers must not be called from there.

@@ -104,8 +104,7 @@ describe('the membership of a daemon with one link', () => {
       forget: (peer) => peer === 'c',
       labels: () => ['old', 'new'],
       labelsOf: () => ['old'],
-      reportedPeers: () => new Map(),
-      lostOf: () => new Set(),
+      legacyReports: () => ({ running: new Map(), lost: new Set() }),
       failures: () => [],
       bootstrapped: () => [],
     }

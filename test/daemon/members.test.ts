@@ -9,7 +9,7 @@ import type { LinkedMember } from '../../src/daemon/members/member-states.ts'
 import { Members } from '../../src/daemon/members/members.ts'
 import type { MembersOptions } from '../../src/daemon/members/members.ts'
 import { nowOfProcess } from '../../src/daemon/now.ts'
-import type { FleetTransport, PeerReport } from '../../src/net/fleet-transport.ts'
+import type { About, FleetTransport } from '../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { listOptions } from '../support/member-lists.ts'
 import { NOW, peer as linkedPeer } from '../support/status-fixture.ts'
@@ -25,7 +25,7 @@ describe('what a daemon remembers of the members', () => {
   let log: CollectedLog
   let world: {
     linked: LinkedMember[]
-    told: Map<string, PeerReport>
+    reported: Map<string, About>
     book: Set<string>
     atAddress: string | undefined
     removed?: string
@@ -34,7 +34,7 @@ describe('what a daemon remembers of the members', () => {
   beforeEach(async () => {
     file = path.join(await mkdtemp(path.join(tmpdir(), 'hearsay-remembered-')), 'members.json')
     log = new CollectedLog()
-    world = { linked: [], told: new Map(), book: new Set(), atAddress: 'b' }
+    world = { linked: [], reported: new Map(), book: new Set(), atAddress: 'b' }
   })
   afterEach(async () => {
     mock.reset()
@@ -59,8 +59,7 @@ describe('what a daemon remembers of the members', () => {
       self: 'me',
       addresses: () => [],
       neighbours: () => world.linked,
-      reportedPeers: () => world.told,
-      lostOf: () => new Set(['old']),
+      legacyReports: () => ({ running: world.reported, lost: new Set(['old']) }),
       failures: () => [],
       known: () => [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),
       forget: (peer) => world.book.delete(peer),
@@ -93,7 +92,7 @@ describe('what a daemon remembers of the members', () => {
   it('is there after a restart: who was there, and at which configured address', async () => {
     const before = await start([ADDRESS])
     link({ name: 'edge-2', release: '0.2.0', dots: 7 })
-    world.told.set('c', { at: performance.now(), name: 'edge-3', release: '0.2.1' })
+    world.reported.set('c', { name: 'edge-3', release: '0.2.1' })
     assert.deepEqual(look(before), ['b linked', 'c known', 'me self'])
     assert.deepEqual(before.about('c'), { name: 'edge-3', release: '0.2.1' })
     assert.deepEqual(before.about('nobody'), {})
@@ -101,7 +100,7 @@ describe('what a daemon remembers of the members', () => {
     link({ name: 'edge-2', release: '0.2.0', dots: 8 })
     await before.stop()
     assert.deepEqual(before.all(), [])
-    Object.assign(world, { linked: [], told: new Map() })
+    Object.assign(world, { linked: [], reported: new Map() })
 
     const others = (members: Members): object[] => {
       time.tick(MINUTE_MS)

@@ -54,12 +54,12 @@ describe('libp2p transport: peers that are not linked', () => {
     })
     await linked(hub, a)
     await linked(hub, b)
-    await until('a to hear of b', () => a.transport.reportedPeers().has(b.self))
-    const { name, release } = a.transport.reportedPeers().get(b.self)!
+    await until('a to hear of b', () => a.transport.legacyReports().running.has(b.self))
+    const { name, release } = a.transport.legacyReports().running.get(b.self)!
     assert.deepEqual([name, release], ['n'.repeat(100), '9.9.9'])
-    assert.equal(a.transport.reportedPeers().has(a.self), false)
+    assert.equal(a.transport.legacyReports().running.has(a.self), false)
     await b.transport.close()
-    await until('nobody to tell of b', () => !a.transport.reportedPeers().has(b.self))
+    await until('nobody to tell of b', () => !a.transport.legacyReports().running.has(b.self))
     assert.ok(isUp(a, hub.self))
   })
 
@@ -81,13 +81,16 @@ describe('libp2p transport: peers that are not linked', () => {
     for (const at of names.keys()) await start(at)
     const [near, middle, , last] = line as [FleetPeer, FleetPeer, FleetPeer, FleetPeer]
     const isLostFor = ({ transport }: FleetPeer): boolean =>
-      transport.lostOf().has(last.self) && !transport.reportedPeers().has(last.self)
-    await until('middle to hear of it', () => middle.transport.reportedPeers().has(last.self))
+      transport.legacyReports().lost.has(last.self) &&
+      !transport.legacyReports().running.has(last.self)
+    await until('middle to hear of it', () =>
+      middle.transport.legacyReports().running.has(last.self),
+    )
     await last.transport.close()
     await until('both to miss it', () => isLostFor(middle) && isLostFor(near))
     await start(3)
     await until('both to hear that it is back', () =>
-      [near, middle].every(({ transport }) => !transport.lostOf().has(last.self)),
+      [near, middle].every(({ transport }) => !transport.legacyReports().lost.has(last.self)),
     )
   })
 })

@@ -92,7 +92,7 @@ describe('what a peer tells of others', () => {
     const lost = await peerIds(100)
     for (const peer of lost) {
       book.saw(peer, [FAR])
-      exchange.gone(peer, true)
+      exchange.linkDown(peer, true)
     }
     await exchange.sendTo('remote', true)
     const [telling] = reported
@@ -114,9 +114,9 @@ describe('what a peer tells of others', () => {
   it('names the lost, unless they are back, were given up, or were forgotten', async () => {
     const [lost, back, parted, forgotten] = (await peerIds(4)) as [string, string, string, string]
     for (const peer of [lost, back, parted, forgotten]) book.saw(peer, [FAR])
-    for (const peer of [lost, back, forgotten]) exchange.gone(peer, true)
-    exchange.gone(parted, false)
-    exchange.linked(back)
+    for (const peer of [lost, back, forgotten]) exchange.linkDown(peer, true)
+    exchange.linkDown(parted, false)
+    exchange.linkUp(back)
     book.forget(forgotten)
     await exchange.sendTo('remote')
     assert.deepEqual(reported[0]!.lost, [lost])
@@ -199,7 +199,7 @@ describe('what a peer hears of others', () => {
   it('is kept for as long as the teller is linked', async () => {
     const known = (peer: string): unknown[] => [exchange.linksOf(peer), exchange.acceptedBy(peer)]
     for (const from of [A, B, X]) await hear(from, {})
-    exchange.gone(B, true)
+    exchange.linkDown(B, true)
     assert.deepEqual([A, B, X].map(known), [
       [3, ['label']],
       [undefined, undefined],
@@ -213,14 +213,14 @@ describe('what a peer hears of others', () => {
     await time.pass(1_000)
     await hear(A, { peers: [entry(X, { name: 'db' })] })
     assert.deepEqual(
-      [...exchange.reportedPeers()],
+      [...exchange.legacy.reports().running],
       [[X, { name: 'db', release: '1.0.0', at: performance.now() }]],
     )
   })
 
   it('of losses is passed on one step, unless it knows better', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
-    assert.deepEqual(exchange.lostOf(), new Set([X, B, Y]))
+    assert.deepEqual(exchange.legacy.reports().lost, new Set([X, B, Y]))
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
     await hear(B, { peers: [entry(X)] })
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
@@ -229,7 +229,7 @@ describe('what a peer hears of others', () => {
   it('ends its own report of a loss, unless it was heard before the loss', async () => {
     await hear(B, { peers: [entry(X)] })
     await time.pass(1)
-    exchange.gone(X, true)
+    exchange.linkDown(X, true)
     assert.deepEqual(await lossesReported(), { lost: [X], lostElsewhere: [] })
     await hear(B, { peers: [entry(X)] })
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
@@ -237,7 +237,7 @@ describe('what a peer hears of others', () => {
 
   it('of a farewell counts, also if the link has ended before it is read', async () => {
     book.saw(X, [FAR])
-    exchange.gone(X, true)
+    exchange.linkDown(X, true)
     await hear(X, { leaving: true })
     assert.deepEqual(
       [events, await lossesReported()],

@@ -40,7 +40,6 @@ export interface FleetAdminParts {
 export class FleetAdmin implements Membership {
   readonly #parts: FleetAdminParts
   #changed: () => void = () => undefined
-  #hasBootstrap = false
 
   constructor(parts: FleetAdminParts) {
     this.#parts = parts
@@ -65,7 +64,6 @@ export class FleetAdmin implements Membership {
     health: Pick<Health, 'timesOf'>,
   ): void {
     const { members, allow, transport } = this.#parts
-    this.#hasBootstrap = bootstrap.length > 0
     this.#changed = () => driver.handle({ type: 'tick' })
     members.list.describe({ secrets: transport.labels() })
     members.start({
@@ -100,14 +98,8 @@ export class FleetAdmin implements Membership {
     return this.#parts.members.silent()
   }
 
-  /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
   expectsPeers(): boolean {
-    const { members } = this.#parts
-    // A peer of which only the address book knows is listed, too.
-    const isListed = this.members().some(
-      ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
-    )
-    return isListed || members.hasFleet() || (this.#hasBootstrap && !members.isLast())
+    return this.#parts.members.expectsPeers()
   }
 
   /** The member list, with this daemon. */

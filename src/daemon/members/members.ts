@@ -128,6 +128,16 @@ export class Members implements MemberView {
     return [...this.list.entries()].some(isOther) || this.silent().length > 0
   }
 
+  /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
+  expectsPeers(): boolean {
+    // A peer of which only the address book knows is listed, too.
+    const isListed = this.all().some(
+      ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
+    )
+    const hasBootstrap = (this.#host?.bootstrap.length ?? 0) > 0
+    return isListed || this.hasFleet() || (hasBootstrap && !this.isLast())
+  }
+
   /** Members that are not listed, although nobody has said that they are gone. */
   silent(): Member[] {
     const silent = new Map<PeerId, Pick<Member, 'name' | 'release' | 'lastSeen'>>()
@@ -168,7 +178,8 @@ export class Members implements MemberView {
     if (host === undefined) return []
     const { transport } = host
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
-    this.list.report(transport.reportedPeers())
+    const legacy = transport.legacyReports()
+    this.list.report(legacy.running)
     this.#note(host, linked)
     this.#retireRemoved(host)
     this.#noteLast(host)
@@ -183,7 +194,7 @@ export class Members implements MemberView {
       entries: [...this.list.entries()],
       notes: this.#notes,
       linked,
-      lost: transport.lostOf(),
+      lost: legacy.lost,
       failures: transport.failures(),
       book: new Map(transport.known().map((entry) => [entry.peer, entry])),
       allows: (peer) => host.allows(peer),

@@ -12,12 +12,8 @@
  * daemons lack it. And a peer with too many links says so before it ends this one, so that the receiver connects to others
  * for a while.
  *
- * And it names the peers that the sender has lost, so that all daemons know soon who is missing, also those that had no link
- * with it. Second-hand reports are listed separately, and not forwarded again: two peers could otherwise
- * keep repeating to each other what was true once. Two steps reach everybody also in a fleet of hundreds.
- *
- * Two daemons with member lists know from those who is there. They send each other only addresses that are new, and nothing
- * if nothing has changed.
+ * Two daemons with member lists know from those who is running. They send each other only addresses that are new, and nothing
+ * if nothing has changed. `legacy-peers.ts` has what older releases need beyond that.
  */
 import { decode, encode } from 'it-length-prefixed'
 import type { Connection, Stream } from '@libp2p/interface'
@@ -25,7 +21,9 @@ import * as z from 'zod'
 import { ADVERTISED_ADDRESSES_MAX } from '../address/address-book.ts'
 import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, isLoopback, isPeerId, isUsable } from '../address/addresses.ts'
-import type { About, MemberView, PeerReport } from '../fleet-transport.ts'
+import type { About, MemberView } from '../fleet-transport.ts'
+import { LegacyPeers, LOST_MAX } from './legacy-peers.ts'
+import type { Report } from './legacy-peers.ts'
 import { shuffled } from './neighbourhood.ts'
 import { read, send } from '../libp2p/streams.ts'
 import type { PeerId } from '../transport.ts'
@@ -34,8 +32,6 @@ export const PEERS_PROTOCOL = '/hearsay/peers/1'
 
 /** More than a peer wants links. */
 const PEERS_MAX = 32
-/** Lost peers in one message: the latest. */
-const LOST_MAX = 32
 /** Size of a message with the most peers and the longest addresses. */
 const EXCHANGE_BYTES_MAX = 64 * 1024
 const ADDRESS_LENGTH_MAX = 200
@@ -91,63 +87,41 @@ export interface ExchangeDeps {
 }
 
 export class PeerExchange {
+  readonly legacy: LegacyPeers
   readonly #deps: ExchangeDeps
-  /** The latest message of each linked peer, with its monotonic time. */
-  readonly #reported = new Map<PeerId, ExchangeMessage & { at: number }>()
-  /** Peers whose links here were lost, with the monotonic time. */
-  readonly #lost = new Map<PeerId, number>()
-  /** What was sent to each linked peer: of each other peer, and under the empty name everything else. */
-  readonly #sent = new Map<PeerId, Map<string, string>>()
+  /** The latest message of each linked peer. */
+  readonly #reports = new Map<PeerId, ExchangeMessage & Report>()
+  /** What each linked peer was sent last: the addresses of each other peer, and the other fields of the message. */
+  readonly #sent = new Map<PeerId, { addresses: Map<PeerId, string>; fields: string }>()
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps
+    this.legacy = new LegacyPeers({
+      self: deps.self,
+      reports: () => [...this.#reports.values()],
+      isInBook: (peer) => deps.book.get(peer) !== undefined,
+      isReachable: (peer) => deps.members?.isReachable(peer) === true,
+    })
   }
 
   linksOf(peer: PeerId): number | undefined {
-    return this.#reported.get(peer)?.links
+    return this.#reports.get(peer)?.links
   }
 
   /** Absent until the peer has sent a message. */
   acceptedBy(peer: PeerId): string[] | undefined {
-    return this.#reported.get(peer)?.accepts
+    return this.#reports.get(peer)?.accepts
   }
 
-  /** All peers with which a linked peer without a member list says that it is linked. */
-  reportedPeers(): Map<PeerId, PeerReport> {
-    const others = new Map<PeerId, PeerReport>()
-    for (const { peers, at, memberList } of this.#reported.values()) {
-      if (this.#sendsDeltas(memberList)) continue
-      for (const { peer, name, release } of peers) {
-        if (peer === this.#deps.self || !isPeerId(peer)) continue
-        const known = others.get(peer)
-        others.set(peer, {
-          ...known,
-          ...(name === undefined ? {} : { name }),
-          ...(release === undefined ? {} : { release }),
-          at: Math.max(at, known?.at ?? 0),
-        })
-      }
-    }
-    return others
-  }
-
-  /** All peers that are lost according to linked peers. Some of them may be back, and linked with others. */
-  lostOf(): Set<PeerId> {
-    const reported = [...this.#reported.values()]
-    return new Set(
-      reported.flatMap(({ lost = [], lostElsewhere = [] }) => [...lost, ...lostElsewhere]),
-    )
-  }
-
-  linked(peer: PeerId): void {
-    this.#lost.delete(peer)
+  linkUp(peer: PeerId): void {
+    this.legacy.clearLost(peer)
   }
 
   /** `isLost`: neither side has ended the link on purpose. */
-  gone(peer: PeerId, isLost: boolean): void {
-    this.#reported.delete(peer)
+  linkDown(peer: PeerId, isLost: boolean): void {
+    this.#reports.delete(peer)
     this.#sent.delete(peer)
-    if (isLost) this.#lost.set(peer, performance.now())
+    if (isLost) this.legacy.markLost(peer)
   }
 
   async sendTo(peer: PeerId, leaving = false): Promise<void> {
@@ -155,39 +129,34 @@ export class PeerExchange {
     if (connection === undefined) return
     const neighbours = this.#deps.neighbours()
     this.#dropUnlinked()
-    const sent = this.#sent.get(peer) ?? new Map<string, string>()
+    const sent = this.#sent.get(peer) ?? { addresses: new Map<PeerId, string>(), fields: '' }
     this.#sent.set(peer, sent)
-    const isDelta = this.#sendsDeltas(this.#reported.get(peer)?.memberList)
+    const isDelta = this.#reports.get(peer)?.isDelta === true
     const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
-      one.addresses.length > 0 && sent.get(one.peer) !== textOf(one)
+      one.addresses.length > 0 && sent.addresses.get(one.peer) !== textOf(one)
     const all = this.#peersFor(peer, neighbours, connection)
     const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
-    const rest = {
+    const fields = {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
       ...(leaving ? { leaving } : {}),
-      ...this.#lostFor(neighbours),
+      ...this.legacy.losses(neighbours),
       ...(this.#deps.members === undefined ? {} : { memberList: true }),
     }
-    const restText = JSON.stringify(rest)
-    if (isDelta && peers.length === 0 && sent.get('') === restText) return
-    const exchangeMessage: ExchangeMessage = { ...rest, peers }
-    await write(connection, new TextEncoder().encode(JSON.stringify(exchangeMessage)))
+    const fieldsText = JSON.stringify(fields)
+    if (isDelta && peers.length === 0 && sent.fields === fieldsText) return
+    await write(connection, { ...fields, peers })
     const linked = new Set(neighbours)
-    for (const other of sent.keys()) if (!linked.has(other)) sent.delete(other)
-    for (const one of peers) sent.set(one.peer, textOf(one))
-    sent.set('', restText)
+    for (const other of sent.addresses.keys()) if (!linked.has(other)) sent.addresses.delete(other)
+    for (const one of peers) sent.addresses.set(one.peer, textOf(one))
+    sent.fields = fieldsText
   }
 
-  #sendsDeltas(hasMemberList: boolean | undefined): boolean {
-    return hasMemberList === true && this.#deps.members !== undefined
-  }
-
-  /** Messages that came before a link that never came up. */
+  /** Drops the messages of peers whose link never came up. */
   #dropUnlinked(): void {
-    for (const [peer, { at }] of this.#reported) {
+    for (const [peer, { at }] of this.#reports) {
       const isOld = performance.now() - at > LINK_EXPECTED_MS
-      if (isOld && this.#deps.connectionTo(peer) === undefined) this.#reported.delete(peer)
+      if (isOld && this.#deps.connectionTo(peer) === undefined) this.#reports.delete(peer)
     }
   }
 
@@ -211,44 +180,26 @@ export class PeerExchange {
     return shuffled(list, Math.random)
   }
 
-  #lostFor(neighbours: PeerId[]): Pick<ExchangeMessage, 'lost' | 'lostElsewhere'> {
-    for (const peer of this.#lost.keys()) {
-      if (this.#deps.book.get(peer) === undefined) this.#lost.delete(peer)
-    }
-    const reported = this.reportedPeers()
-    const lost = [...this.#lost].filter(([peer, at]) => (reported.get(peer)?.at ?? 0) < at)
-    const elsewhere = new Set(
-      [...this.#reported.values()].flatMap((exchangeMessage) => exchangeMessage.lost ?? []),
-    )
-    for (const peer of [...neighbours, ...reported.keys(), ...this.#lost.keys()])
-      elsewhere.delete(peer)
-    const some = (peers: PeerId[]): PeerId[] =>
-      peers.filter((peer) => this.#deps.members?.isReachable(peer) !== true).slice(-LOST_MAX)
-    return { lost: some(lost.map(([peer]) => peer)), lostElsewhere: some([...elsewhere]) }
-  }
-
   /** Takes the message of a stream. Call it in the handler of the stream, before its first `await`. */
   async receive(stream: Stream, from: PeerId): Promise<void> {
-    const exchangeMessage = await readExchangeMessage(stream)
-    if (exchangeMessage === undefined) return
+    const message = await readExchangeMessage(stream)
+    if (message === undefined) return
+    const isDelta = message.memberList === true && this.#deps.members !== undefined
     // The first message may arrive before the link is up on this side. What it says about others can be used anyway, and a
     // peer that sends only changes does not repeat it.
-    if (
-      this.#deps.connectionTo(from) !== undefined ||
-      this.#sendsDeltas(exchangeMessage.memberList)
-    ) {
-      this.#reported.set(from, { ...exchangeMessage, at: performance.now() })
+    if (isDelta || this.#deps.connectionTo(from) !== undefined) {
+      this.#reports.set(from, { ...message, isDelta, at: performance.now() })
     }
     const news: PeerId[] = []
-    for (const { peer, addresses } of exchangeMessage.peers) {
+    for (const { peer, addresses } of message.peers) {
       const usable = addresses.filter(isUsable).map(endpointOf)
       if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
       if (this.#deps.allows(peer) && this.#deps.book.reported(peer, usable)) news.push(peer)
     }
     if (news.length > 0) this.#deps.learned(news)
-    if (exchangeMessage.leaving !== true) return
+    if (message.leaving !== true) return
     // The link may have ended before this was read.
-    this.#lost.delete(from)
+    this.legacy.clearLost(from)
     this.#deps.leaving(from)
   }
 }
@@ -264,7 +215,8 @@ function truncated({ name, release }: About): About {
   }
 }
 
-async function write(connection: Connection, bytes: Uint8Array): Promise<void> {
+async function write(connection: Connection, message: ExchangeMessage): Promise<void> {
+  const bytes = new TextEncoder().encode(JSON.stringify(message))
   const signal = AbortSignal.timeout(DEADLINE_MS)
   const stream = await connection.newStream(PEERS_PROTOCOL, { signal })
   try {
