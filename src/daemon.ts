@@ -1,5 +1,5 @@
 /**
- * Assembles a daemon from its settings: data directory, map, network and membership. `daemon/running-daemon.ts` runs it.
+ * Assembles a daemon from its settings: data directory, map, network, membership and servers. `daemon/running-daemon.ts` runs it.
  */
 import { randomBytes } from 'node:crypto'
 import path from 'node:path'
@@ -39,6 +39,7 @@ import { openDataDirectory } from './store/data-dir.ts'
 import type { DataDirectory } from './store/data-dir.ts'
 import { LogDestination } from './log-destination.ts'
 import { readRestoredAt } from './store/restored-at.ts'
+import { SERVERS } from './servers.ts'
 import { VERSION } from './version.ts'
 import { RunningDaemon } from './daemon/running-daemon.ts'
 import type { DaemonOptions } from './daemon/running-daemon.ts'
@@ -166,7 +167,7 @@ async function assemble(
     log: options.log,
   })
   const parts = { config, options, cluster, data, engineOptions, transport, membership }
-  const daemon = new RunningDaemon(parts)
+  const daemon = new RunningDaemon({ ...parts, servers: SERVERS })
   await daemon.start(loaded)
   return daemon
 }

@@ -7,11 +7,9 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import * as z from 'zod'
-import type { Collection, ValueKind } from '../core/data-types/table.ts'
-import type { KindMutation, KindWritten } from './data-types.ts'
+import type { Collection, KindMutation, KindWritten, ValueKind } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
-import type { Membership } from './membership.ts'
-import type { PeerId } from '../net/transport.ts'
+import type { Membership, PeerId } from './membership.ts'
 import type { RemovalDecision } from './requests.ts'
 import { Completeness } from './status.ts'
 import type {
@@ -24,7 +22,7 @@ import type {
 } from './status.ts'
 import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from './waits.ts'
 
-export type * from './data-types.ts'
+export type { KindMutation, KindWritten } from './data-types.ts'
 export type * from './membership.ts'
 export type { AllowChange, InviteRequest, RemovalDecision, RemoveRequest } from './requests.ts'
 export type * from './roster.ts'

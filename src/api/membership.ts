@@ -1,9 +1,11 @@
 /** The members of the fleet: how programs next to a running daemon see and change them. */
 import * as z from 'zod'
-import type { PeerId } from '../net/transport.ts'
 import { count, flag, ms, text, texts, wallClock } from './fields.ts'
 import type { AllowChange } from './requests.ts'
 import type { RosterAdmin } from './roster.ts'
+
+/** The text form of a libp2p peer id. */
+export type PeerId = string
 
 /** A peer in the address book. */
 export const KnownPeer = z.strictObject({

@@ -1,6 +1,6 @@
 /** The bodies of requests. They are apart from the responses, whose schemas a daemon does not load at its start. */
 import * as z from 'zod'
-import { CONFIRM_MS } from '../roster/limits.ts'
+import { CONFIRM_MS } from './limits.ts'
 import { count, flag, ms, text, texts } from './fields.ts'
 
 /** Longer than any peer id, characters. */

@@ -1,7 +1,5 @@
 /** The status of a daemon. `daemon.ts` has the methods, and says how times are given. */
 import * as z from 'zod'
-import type { Format } from '../core/map/item.ts'
-import type { TransportCounters } from '../net/transport.ts'
 import { count, duration, flag, hex32, ms, text, texts, typed, wallClock } from './fields.ts'
 import { Formation, MemberSummary } from './membership.ts'
 import { NamedPeer, RosterSummary } from './roster.ts'
@@ -229,7 +227,37 @@ export const Order = z.strictObject({
 })
 export type Order = z.infer<typeof Order>
 
-const format = typed<Format>(count)
+/** Counters of the network since the start. Every dropped message is counted here. */
+export interface TransportCounters {
+  messagesSent: number
+  messagesReceived: number
+  bytesSent: number
+  bytesReceived: number
+  messagesDropped: number
+  gossipPublished: number
+  gossipReceived: number
+  /** Further copies of payloads that had arrived before. */
+  gossipDuplicates: number
+  gossipRejected: number
+  /** Payloads that were not sent to a neighbour because its link was behind. Absent up to 0.3.0. */
+  gossipSkipped?: number
+  gossipBytesPublished: number
+  gossipBytesReceived: number
+  gossipStreamsReopened: number
+  dialsFailed: number
+  /** Incoming connections, also unauthenticated ones, and those that authenticated with a secret of the fleet. */
+  connectionsInbound: number
+  handshakesInbound: number
+  /** Refused connections, and ignored gossip, of peers that are not on the allow list. */
+  peersTurnedAway: number
+  gossipTurnedAway: number
+  /** Links that were pruned because there were more than necessary. */
+  linksGivenUp: number
+  /** Links that were ended because the peer broke the framing. */
+  protocolViolations: number
+}
+
+const format = typed<1 | 2>(count)
 const counters = z.record(text, z.number())
 
 export const Cluster = z.strictObject({ id: text, local: flag })

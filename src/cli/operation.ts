@@ -9,8 +9,8 @@ import { withClient } from './command.ts'
 import type { GlobalOptions } from './command.ts'
 import { warnIfIncomplete } from './output/output.ts'
 import { printParts } from './output/printed-parts.ts'
-import { scoreOfText } from '../core/data-types/table.ts'
-import type { Collection } from '../core/data-types/table.ts'
+import { scoreOfText } from '../api/data-types.ts'
+import type { Collection } from '../api/data-types.ts'
 import { awaitedBy, confirmOptions } from './options/waiting.ts'
 
 export interface OperationOptions extends GlobalOptions, FormOptions {

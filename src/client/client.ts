@@ -1,7 +1,7 @@
 /** The map, as a program beside its daemon uses it. */
 import { partOfJson } from '../control/format/parts.ts'
-import { COLLECTIONS, isCollection, scoreOfText } from '../core/data-types/table.ts'
-import type { Collection, Part } from '../core/data-types/table.ts'
+import { COLLECTIONS, isCollection, scoreOfText } from '../api/data-types.ts'
+import type { Collection, Part } from '../api/data-types.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'

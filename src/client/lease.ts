@@ -7,7 +7,7 @@
 import { setTimeout } from 'node:timers/promises'
 
 import type { ControlClient } from '../control/client/client.ts'
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../control/format/limits.ts'
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { checkOfUrl } from './health-check.ts'

@@ -1,6 +1,6 @@
 /** What `batch` takes, and how it is sent to the daemon. */
-import { argumentOf, isOperationName, OPERATIONS } from '../core/data-types/table.ts'
-import type { Argument } from '../core/data-types/table.ts'
+import { argumentOf, isOperationName, OPERATIONS } from '../api/data-types.ts'
+import type { Argument } from '../api/data-types.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { Operation } from '../api/daemon.ts'
 import { HearsayError, wrongType } from '../errors.ts'

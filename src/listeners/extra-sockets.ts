@@ -1,6 +1,6 @@
 /** The setting `extraSockets`, with its defaults. */
 import type { DaemonConfig } from '../config/config.ts'
-import type { SocketFile } from '../control/server/socket-file.ts'
+import type { SocketFile } from './socket-file.ts'
 
 const MODE = 0o660
 

@@ -13,9 +13,10 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { PeerId } from '../api/membership.ts'
+import type { TransportCounters } from '../api/status.ts'
 
-/** The text form of a libp2p peer id. */
-export type PeerId = string
+export type { PeerId, TransportCounters }
 
 /**
  * Small messages that must not wait use `control`, and the parts of pulls use `bulk`. Messages keep their order within a
@@ -72,36 +73,6 @@ export interface Neighbour {
   connectedAt: number
   /** Whether gossip streams are open both ways. */
   gossip: boolean
-}
-
-/** Counters since the start. Every dropped message is counted here. */
-export interface TransportCounters {
-  messagesSent: number
-  messagesReceived: number
-  bytesSent: number
-  bytesReceived: number
-  messagesDropped: number
-  gossipPublished: number
-  gossipReceived: number
-  /** Further copies of payloads that had arrived before. */
-  gossipDuplicates: number
-  gossipRejected: number
-  /** Payloads that were not sent to a neighbour because its link was behind. Absent up to 0.3.0. */
-  gossipSkipped?: number
-  gossipBytesPublished: number
-  gossipBytesReceived: number
-  gossipStreamsReopened: number
-  dialsFailed: number
-  /** Incoming connections, also unauthenticated ones, and those that authenticated with a secret of the fleet. */
-  connectionsInbound: number
-  handshakesInbound: number
-  /** Refused connections, and ignored gossip, of peers that are not on the allow list. */
-  peersTurnedAway: number
-  gossipTurnedAway: number
-  /** Links that were pruned because there were more than necessary. */
-  linksGivenUp: number
-  /** Links that were ended because the peer broke the framing. */
-  protocolViolations: number
 }
 
 export function zeroCounters(): TransportCounters {

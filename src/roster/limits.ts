@@ -2,7 +2,6 @@
 
 const KiB = 1024
 const MiB = 1024 * KiB
-const HOUR_MS = 3_600_000
 
 /** The text of one record or receipt. */
 export const BODY_LENGTH_MAX = 16 * KiB
@@ -28,8 +27,6 @@ export const MESSAGE_MS = 60_000
 
 /** Tickets that a daemon remembers. Closed ones are dropped first. */
 export const TICKETS_MAX = 1024
-export const TICKET_TTL_MS = { least: 1_000, usual: HOUR_MS, most: 365 * 24 * HOUR_MS }
-export const CONFIRM_MS = { usual: 10_000, most: HOUR_MS }
 
 /** As for the setting `name`. */
 export const NAME_LENGTH_MAX = 64

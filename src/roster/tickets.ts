@@ -5,14 +5,8 @@ import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { InviteRequest } from '../api/requests.ts'
 import type { RosterState } from './files.ts'
-import {
-  MEMBERS_MAX,
-  NAME,
-  NAME_LENGTH_MAX,
-  ROSTER_BYTES_MAX,
-  TICKET_TTL_MS,
-  TICKETS_MAX,
-} from './limits.ts'
+import { MEMBERS_MAX, NAME, NAME_LENGTH_MAX, ROSTER_BYTES_MAX, TICKETS_MAX } from './limits.ts'
+import { TICKET_TTL_MS } from '../api/limits.ts'
 import type { StatementOf } from './records.ts'
 import type { Roster } from './roster.ts'
 import { TICKET_ID_BYTES, TICKET_SECRET_BYTES } from './ticket.ts'

@@ -1,6 +1,6 @@
 /** Human-readable names of the data types. */
-import { COLLECTIONS } from '../core/data-types/table.ts'
-import type { Collection } from '../core/data-types/table.ts'
+import { COLLECTIONS } from '../api/data-types.ts'
+import type { Collection } from '../api/data-types.ts'
 import { count } from './quantities.ts'
 
 /** "hash, 3 fields" */

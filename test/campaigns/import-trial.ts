@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { copyFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { SAMPLE_COMMANDS, SNAPSHOTS } from '../cli/import/snapshot-sample.ts'
+import { SAMPLE_COMMANDS, SNAPSHOTS } from '../import/snapshot-sample.ts'
 import { Fleet, PROJECT_ROOT } from '../support/daemons.ts'
 import { compareImports, rewriteAppendOnlyFile, startRedis } from '../support/redis-source.ts'
 

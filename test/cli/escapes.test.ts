@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
 import { formatKey, parseKey } from '../../src/cli/options/bytes.ts'
-import { escaped, quoted, unquoted } from '../../src/cli/output/escapes.ts'
+import { escaped, quoted, unquoted } from '../../src/text/escapes.ts'
 
 const BACKSLASH_N = 'job\\n'
 

@@ -1,7 +1,7 @@
 /** A question whether the fleet has converged, asked until it has. */
 import assert from 'node:assert/strict'
-import { WAIT_MS_MAX } from '../../src/control/format/limits.ts'
-import { askUntil } from '../../src/control/client/ask-until.ts'
+import { WAIT_MS_MAX } from '../../src/api/limits.ts'
+import { askUntil } from '../../src/api/ask-until.ts'
 import { NOW } from '../support/status-fixture.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 

@@ -3,12 +3,11 @@ import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import {
   BODY_STALL_MS,
-  CLOSE_GRACE_MS,
   INPUT_BYTES_RESERVED_MAX,
   REQUESTS_MAX,
   SNAPSHOT_READ_TIMEOUT_MS,
-  VALUE_BYTES_MAX,
 } from '../../src/control/format/limits.ts'
+import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../src/api/limits.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { collect, openControl, utf8, type Control } from '../support/control.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'

@@ -1,9 +1,9 @@
 /** Counters, hashes and sets over the control socket, also when they are too large for one piece of an answer. */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
-import { Import } from '../../src/cli/import/import-run.ts'
-import { LeftOut } from '../../src/cli/import/file-key.ts'
-import { readKeys } from '../../src/cli/import/read-file.ts'
+import { Import } from '../../src/import/import-run.ts'
+import { LeftOut } from '../../src/import/file-key.ts'
+import { readKeys } from '../../src/import/read-file.ts'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { Operation } from '../../src/api/daemon.ts'
 import { collect, utf8 } from '../support/control.ts'

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { Import } from '../../src/cli/import/import-run.ts'
-import { LeftOut } from '../../src/cli/import/file-key.ts'
-import { readKeys } from '../../src/cli/import/read-file.ts'
+import { Import } from '../../src/import/import-run.ts'
+import { LeftOut } from '../../src/import/file-key.ts'
+import { readKeys } from '../../src/import/read-file.ts'
 import type { Mutation } from '../../src/api/daemon.ts'
 import { collect, openControl, type Control } from '../support/control.ts'
 

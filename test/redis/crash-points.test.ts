@@ -1,7 +1,7 @@
 /** A commit is atomic, so a crash leaves the map as it was after one of them. These tests read it after each. */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../src/core/dots/bytes.ts'
-import { COLLECTIONS, isCollection } from '../../src/core/data-types/table.ts'
+import { COLLECTIONS, isCollection } from '../../src/api/data-types.ts'
 import { bytesOf, entriesOf, kindOf, readCellOf, viewOf } from '../../src/core/data-types/index.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 

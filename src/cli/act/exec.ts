@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { fstatSync } from 'node:fs'
 
 import { partJson } from '../../control/format/parts.ts'
-import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { bytesField } from '../../control/format/json.ts'
 import { say } from '../output/output.ts'

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import type { Big } from 'big.js'
 import { LiquidError, toValue } from 'liquidjs'
 
-import { COLLECTIONS, columnsOf, isCollection } from '../../core/data-types/table.ts'
+import { COLLECTIONS, columnsOf, isCollection } from '../../api/data-types.ts'
 import { textOf } from '../../client/text.ts'
 import { reasonOf } from '../../config/yaml-file.ts'
 import { isOutage } from '../../control/client/follow.ts'

@@ -1,9 +1,9 @@
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
-import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../control/format/limits.ts'
+import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import { askUntil } from '../../control/client/ask-until.ts'
+import { askUntil } from '../../api/ask-until.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { convergedFleetLines, convergedLines } from '../output/converged-text.ts'

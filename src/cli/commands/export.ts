@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
-import { KEY_BYTES_MAX } from '../../control/format/limits.ts'
+import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { parseKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'

@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 
-import { isCollection } from '../../core/data-types/table.ts'
+import { isCollection } from '../../api/data-types.ts'
 import type { Completeness, EntryView, SiblingView } from '../../api/daemon.ts'
 import { entryJsonPieces } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
-import type { PeerId } from '../../net/transport.ts'
+import type { PeerId } from '../../api/membership.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'

@@ -6,14 +6,14 @@ import { HearsayError } from '../../errors.ts'
 import { formatKey, formatValue, parseKey } from '../options/bytes.ts'
 import { parseCount, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { FORMATS } from '../import/file-key.ts'
-import type { FileKey, ReadOptions } from '../import/file-key.ts'
-import { Import } from '../import/import-run.ts'
-import type { ServerFlags } from '../import/redis/server-address.ts'
-import { checkSizes } from '../import/sizes.ts'
-import type { Source } from '../import/source.ts'
+import { FORMATS } from '../../import/file-key.ts'
+import type { FileKey, ReadOptions } from '../../import/file-key.ts'
+import { Import } from '../../import/import-run.ts'
+import type { ServerFlags } from '../../import/redis/server-address.ts'
+import { checkSizes } from '../../import/sizes.ts'
+import type { Source } from '../../import/source.ts'
 import { whenInterrupted } from '../interrupt.ts'
-import { LineWriter, printJson, say } from '../output/output.ts'
+import { LineWriter, printJson, say, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { wholeMapWait, withWholeMapOptions } from '../whole-map.ts'
 import type { WholeMapOptions } from '../whole-map.ts'
@@ -24,7 +24,7 @@ interface Options
     GlobalOptions,
     ServerFlags,
     WholeMapOptions,
-    Omit<ReadOptions, 'prefix' | 'document' | 'onChecked'> {
+    Omit<ReadOptions, 'prefix' | 'document' | 'onChecked' | 'onWarning'> {
   dryRun?: boolean
   values?: boolean
   document?: string
@@ -105,9 +105,10 @@ async function runImport(file: string, options: Options): Promise<void> {
   checkFlags(options)
   const awaitWholeMap = wholeMapWait(options)
   // Loaded only here, because its parsers would slow down the start of every command.
-  const { Source } = await import('../import/source.ts')
+  const { Source } = await import('../../import/source.ts')
   const source = new Source(file, {
     ...flags,
+    onWarning: (text) => say(`warning: ${text}`),
     fromLine: fromLine === undefined ? 1 : parseCount(fromLine, '--from-line'),
     ...(document === undefined ? {} : { document: parseCount(document, '--document') }),
     ...(prefix === undefined ? {} : { prefix: parseKey(prefix, 'text', '--prefix') }),
@@ -178,7 +179,7 @@ async function importTo(
     // Releases before 0.3.0 do not say their format.
     const { format } = (await client.status()) as Partial<Status>
     await open(source, format?.active !== 2)
-    run = new Import(client, source.name, { lines: source.hasLines })
+    run = new Import(client, source.name, { lines: source.hasLines, onClockDoubt: warnOfClock })
     progress = new Progress('importing', source.progress.total)
     return await run.run(waitingOnce(source.keys(), awaitWholeMap), (keys) =>
       progress?.at(source.progress.done, keys),

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { Command } from 'commander'
 
-import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../control/format/limits.ts'
+import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { awaitedBy, confirmOptions } from '../options/waiting.ts'
 import { formatKey, formOf, parseBytes, parseKey, withFormOptions } from '../options/bytes.ts'

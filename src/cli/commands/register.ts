@@ -8,7 +8,7 @@ import type { LeaseOptions, LeaseStatus } from '../../client/lease.ts'
 import { reasonOf } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { ControlClient } from '../../control/client/client.ts'
-import { checkSocketPath } from '../../control/server/socket-file.ts'
+import { checkSocketPath } from '../../listeners/socket-file.ts'
 import { splitAtDashes } from '../act/arguments.ts'
 import { checkOfCommand, exitLike, runChild, runUntilStopped } from '../act/child.ts'
 import {

@@ -1,7 +1,7 @@
 /** The commands for sorted sets. */
 import { Command } from 'commander'
 
-import { scoreOfText, scoreText } from '../../core/data-types/table.ts'
+import { scoreOfText, scoreText } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { count } from '../../text/quantities.ts'
 import { withClient, withExamples } from '../command.ts'

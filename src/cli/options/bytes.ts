@@ -8,7 +8,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { escaped, isPrintable, quoted, unquoted } from '../output/escapes.ts'
+import { escaped, isPrintable, quoted, unquoted } from '../../text/escapes.ts'
 
 export type Form = 'text' | 'hex' | 'base64'
 

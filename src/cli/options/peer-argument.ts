@@ -1,8 +1,7 @@
 /** A daemon as a person gives it on the command line: its name, its peer id, or the end of its peer id. */
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import type { Member } from '../../api/membership.ts'
-import type { PeerId } from '../../net/transport.ts'
+import type { Member, PeerId } from '../../api/membership.ts'
 import { memberNames } from '../output/member-lines.ts'
 
 const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{40,}$/

@@ -1,6 +1,6 @@
 /** The options of commands that wait for other daemons. */
 import type { ConfirmOptions, GetOptions } from '../../control/client/client.ts'
-import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../control/format/limits.ts'
+import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseCount } from '../command.ts'
 import { parseDurationFlag } from './durations.ts'

@@ -3,7 +3,7 @@
  * from its end, because all peer ids begin alike.
  */
 import type { Member, Status } from '../../api/daemon.ts'
-import type { PeerId } from '../../net/transport.ts'
+import type { PeerId } from '../../api/membership.ts'
 import { printable } from '../options/bytes.ts'
 
 /** A daemon as an answer describes it. Its name is absent or empty while it is unknown. */

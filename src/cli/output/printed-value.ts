@@ -1,5 +1,5 @@
 /** Prints one value: its exact bytes for programs, readable text on a terminal. */
-import { isCollection } from '../../core/data-types/table.ts'
+import { isCollection } from '../../api/data-types.ts'
 import type { SiblingView } from '../../api/daemon.ts'
 import { formatValue, isPlainText } from '../options/bytes.ts'
 import type { Form } from '../options/bytes.ts'

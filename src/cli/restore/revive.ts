@@ -1,6 +1,6 @@
 /** Writes values of a backup again through the daemon, as if a person had typed them. */
-import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
-import type { Collection, Part } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
+import type { Collection, Part } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { restorable, restoreOperations } from '../../control/format/restore-operations.ts'
 import { pagesOf, restoringParts } from '../../control/format/parts.ts'
@@ -18,10 +18,10 @@ import { clusterOf } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Backup } from '../../store/backup-dir.ts'
 import { formatKey } from '../options/bytes.ts'
-import { Import } from '../import/import-run.ts'
-import type { FileKey } from '../import/file-key.ts'
+import { Import } from '../../import/import-run.ts'
+import type { FileKey } from '../../import/file-key.ts'
 import { whenInterrupted } from '../interrupt.ts'
-import { say } from '../output/output.ts'
+import { say, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { count } from '../../text/quantities.ts'
 import { wholeMapWait } from '../whole-map.ts'
@@ -55,7 +55,7 @@ export function revive(
         for await (const { key } of await client.list({ prefix: one })) keys.delete(toBinary(key))
       }
     }
-    const run = new Import(client, directory, { lines: false })
+    const run = new Import(client, directory, { lines: false, onClockDoubt: warnOfClock })
     const forget = whenInterrupted(() => say(`interrupted; ${run.soFar}`))
     const progress = new Progress('reviving', undefined)
     try {

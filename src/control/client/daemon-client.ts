@@ -14,12 +14,18 @@ import type {
   Status,
   StoreCheck,
 } from '../../api/daemon.ts'
-import type { AllowView, HungUp, KnownPeer, Member, NetworkKeyView } from '../../api/membership.ts'
+import type {
+  AllowView,
+  HungUp,
+  KnownPeer,
+  Member,
+  NetworkKeyView,
+  PeerId,
+} from '../../api/membership.ts'
 import type { AllowChange } from '../../api/requests.ts'
-import type { PeerId } from '../../net/transport.ts'
 import type { Initialised, Invited, Removed, RosterSummary, RosterView } from '../../api/roster.ts'
 import type { InviteRequest, RemoveRequest } from '../../api/requests.ts'
-import { CONFIRM_MS } from '../../roster/limits.ts'
+import { CONFIRM_MS } from '../../api/limits.ts'
 import type { Call, Requests } from './requests.ts'
 import { bytesOf } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'

@@ -1,6 +1,6 @@
 /** The client's side of the collections. */
-import { scoreOfText } from '../../core/data-types/table.ts'
-import type { CollectionType, PartsName } from '../../core/data-types/table.ts'
+import { scoreOfText } from '../../api/data-types.ts'
+import type { CollectionType, PartsName } from '../../api/data-types.ts'
 import type { Completeness, PartView, RangeOptions, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Found, Stream } from './requests.ts'

@@ -8,7 +8,7 @@ import type { JsonObject } from '../format/json.ts'
 import { ANSWER_BYTES_MAX } from '../format/limits.ts'
 import { LineSplitter, type Line } from '../format/lines.ts'
 import { VERSION } from '../../version.ts'
-import { checkSocketPath } from '../server/socket-file.ts'
+import { checkSocketPath } from '../../listeners/socket-file.ts'
 
 export interface Call {
   method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE'

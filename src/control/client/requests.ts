@@ -7,12 +7,8 @@ import type { Answer, Call as HttpCall } from './http.ts'
 import * as header from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
-import {
-  CLIENT_IDLE_CONNECTIONS_MAX,
-  CLIENT_IDLE_MS,
-  CLIENT_TIMEOUT_MS,
-  WAIT_TIMEOUT_MS,
-} from '../format/limits.ts'
+import { CLIENT_IDLE_CONNECTIONS_MAX, CLIENT_IDLE_MS, CLIENT_TIMEOUT_MS } from '../format/limits.ts'
+import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 
 export interface ClientOptions {
   socketPath: string

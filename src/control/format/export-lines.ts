@@ -9,8 +9,8 @@
  *
  * The sibling has no value, so `import` of version 0.1.0 refuses the line. Otherwise it would read the key as an empty string.
  */
-import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
-import type { CollectionType } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
+import type { CollectionType } from '../../api/data-types.ts'
 import type { Daemon, EntryView } from '../../api/daemon.ts'
 import { aboutFields, entryJsonPieces } from './entry-json.ts'
 import { bytesField } from './json.ts'

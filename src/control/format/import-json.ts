@@ -2,13 +2,8 @@
  * What a line of an import asks for. It is an entry (`entry-json.ts`), of which only the key, the values and the expiry are
  * used, or {"key":K,"value":V,"expiresAt":E}.
  */
-import {
-  COLLECTION_TYPES,
-  COLLECTIONS,
-  isCollection,
-  VALUE_KINDS,
-} from '../../core/data-types/table.ts'
-import type { CollectionType, Part } from '../../core/data-types/table.ts'
+import { COLLECTION_TYPES, COLLECTIONS, isCollection, VALUE_KINDS } from '../../api/data-types.ts'
+import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
 import { askedExpiryOf, fixedOf, bad, objectOf, refuseUnknownFields, required } from './json.ts'
 import type { JsonObject } from './json.ts'

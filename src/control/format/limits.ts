@@ -2,15 +2,7 @@
  * Every limit of the control socket, with its reason. Together they limit what callers can make the daemon hold in memory:
  * about 256 MiB of unfinished input, and for each open stream one chunk and one value.
  */
-
-/** Largest value, bytes. It is the limit of the protocol, checked here so that a large body is refused before it is read. */
-export const VALUE_BYTES_MAX = 16 * 1024 * 1024
-
-/** Largest key, bytes: the limit of the protocol. */
-export const KEY_BYTES_MAX = 1024
-
-/** Largest TTL, and latest expiry, milliseconds: the limit of the protocol. */
-export const EXPIRY_MS_MAX = 2 ** 48 - 1
+import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 
 /**
  * Largest line of a write request, bytes: a value of the largest size in its longest JSON form (text in which every byte is
@@ -60,32 +52,11 @@ export const SCAN_KEYS_MAX = 256
  */
 export const WATCH_HEARTBEAT_MS = 10_000
 
-/** How long a closing server waits for streams to end before it closes them, milliseconds. It waits longer for writes in progress. */
-export const CLOSE_GRACE_MS = 2_000
-
-/** Longest path of a socket, bytes: `sun_path` without its final zero. The kernel would silently shorten a longer one. */
-export const SOCKET_PATH_BYTES_MAX = process.platform === 'darwin' ? 103 : 107
-
 /**
  * Largest line, and largest plain JSON answer, that the client accepts, bytes: a key with several siblings of the largest
  * size.
  */
 export const ANSWER_BYTES_MAX = 256 * 1024 * 1024
-
-/** How long the question whether the fleet has converged waits for peers by default, milliseconds. */
-export const CONVERGED_TIMEOUT_MS = 5_000
-
-/** The same for a whole fleet. Each level of the tree of daemons gets a part of this time. */
-export const CONVERGED_FLEET_TIMEOUT_MS = 15_000
-
-/** How long a request waits for other daemons by default, milliseconds. */
-export const WAIT_TIMEOUT_MS = 10_000
-
-/** More peers than any daemon is connected with. */
-export const PEERS_WAITED_FOR_MAX = 4096
-
-/** Longest time that a request may make this daemon wait for its peers, milliseconds. */
-export const WAIT_MS_MAX = 60_000
 
 /** How long the client waits for an answer that needs no other machine, milliseconds. */
 export const CLIENT_TIMEOUT_MS = 30_000

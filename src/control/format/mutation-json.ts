@@ -7,8 +7,8 @@
  *
  * An integer that has too many digits for a JSON number is written as text.
  */
-import { argumentOf, OPERATIONS, scoreOfText, scoreText } from '../../core/data-types/table.ts'
-import type { ArgumentType, OperationName } from '../../core/data-types/table.ts'
+import { argumentOf, OPERATIONS, scoreOfText, scoreText } from '../../api/data-types.ts'
+import type { ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'

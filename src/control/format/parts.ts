@@ -9,8 +9,8 @@
  * S is as in `entry-json.ts`. They are read in steps, like a listing: each is shown as it is at that moment.
  */
 import { setImmediate } from 'node:timers/promises'
-import { scoreOfText } from '../../core/data-types/table.ts'
-import type { CollectionType, Part } from '../../core/data-types/table.ts'
+import { scoreOfText } from '../../api/data-types.ts'
+import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { Daemon, PartView, SiblingView } from '../../api/daemon.ts'
 import { failureLine } from './http-errors.ts'
 import { siblingJson, siblingOf } from './entry-json.ts'

@@ -1,7 +1,7 @@
 /** The writes that create a counter or a collection again, as it is in an export or a backup. */
 import { integerOf } from '../../core/data-types/index.ts'
-import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
-import type { Part } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
+import type { Part } from '../../api/data-types.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
 
 export interface Restorable {

@@ -1,6 +1,6 @@
 /** Whether everything that was written before the question has reached all daemons. */
 import * as z from 'zod'
-import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS, WAIT_MS_MAX } from '../format/limits.ts'
+import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS, WAIT_MS_MAX } from '../../api/limits.ts'
 import type { App } from '../schemas/openapi.ts'
 import { answer, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'

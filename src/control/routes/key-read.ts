@@ -19,12 +19,12 @@ import {
   labelOf,
   scoreText,
   VALUE_KINDS,
-} from '../../core/data-types/table.ts'
-import type { Collection } from '../../core/data-types/table.ts'
+} from '../../api/data-types.ts'
+import type { Collection } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { entryJsonPieces } from '../format/entry-json.ts'
 import * as header from '../format/headers.ts'
-import { WAIT_TIMEOUT_MS } from '../format/limits.ts'
+import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 import { pagesOf, partLines } from '../format/parts.ts'
 import { queryBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'

@@ -11,8 +11,8 @@ import {
   COLLECTION_TYPES,
   OPERATIONS,
   VALUE_KINDS,
-} from '../../core/data-types/table.ts'
-import type { Argument, ArgumentType, OperationName } from '../../core/data-types/table.ts'
+} from '../../api/data-types.ts'
+import type { Argument, ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { BytesName } from '../format/json.ts'
 
 export const ErrorBody = z.strictObject({ code: text, message: text })

@@ -1,7 +1,7 @@
 /** Parameters that several routes take. */
 import * as z from 'zod'
 import { count, text } from '../../api/fields.ts'
-import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../format/limits.ts'
+import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../api/limits.ts'
 
 export const KeyPath = z.object({
   key: text.describe('the key, percent-encoded bytes').exactOptional(),

@@ -1,9 +1,9 @@
 /** Waits until other daemons have a write on disk. The routes that write use it. */
 import type { Daemon, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import type { PeerId } from '../../net/transport.ts'
+import type { PeerId } from '../../api/membership.ts'
 import { clockDoubtWords } from '../format/clock-doubt.ts'
-import { WAIT_TIMEOUT_MS } from '../format/limits.ts'
+import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 import type { WaitQuery } from '../schemas/parameters.ts'
 
 /** Undefined if nobody asked for it, or nothing was written. Throws TOO_FEW_PEERS. */

@@ -9,7 +9,7 @@ import type { FastifyRequest } from 'fastify'
 import { countedLength } from '../../core/map/key-length.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
-import { KEY_BYTES_MAX } from '../format/limits.ts'
+import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { percentDecode } from '../format/percent.ts'
 
 const KEYS = '/v1/keys/'

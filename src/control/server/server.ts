@@ -23,7 +23,6 @@ import { parseJson as parseJsonText } from '../format/json.ts'
 import { KEY_ROUTE, rewriteKeyPath } from './key-path.ts'
 import {
   BODY_STALL_MS,
-  CLOSE_GRACE_MS,
   CONNECTIONS_MAX,
   CONNECTION_IDLE_MS,
   HEADER_BYTES_MAX,
@@ -31,9 +30,9 @@ import {
   REQUESTS_MAX,
   LINE_BYTES_MAX,
   SNAPSHOT_READ_TIMEOUT_MS,
-  VALUE_BYTES_MAX,
   WATCH_HEARTBEAT_MS,
 } from '../format/limits.ts'
+import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { readOnlyRefusal } from './read-only.ts'
 import { BATCH_ROUTE, batchRoute } from '../routes/batch.ts'
 import { convergedRoutes } from '../routes/converged.ts'
@@ -47,7 +46,7 @@ import { streamRoutes } from '../routes/streams.ts'
 import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
 import { abortWhenStalled } from './request-body.ts'
 import { useSchemas } from '../schemas/openapi.ts'
-import { listenOnSocket } from './socket-file.ts'
+import { listenOnSocket } from '../../listeners/socket-file.ts'
 import { notFound, refuseMalformed } from './no-route.ts'
 
 export interface ControlServerOptions {

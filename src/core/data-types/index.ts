@@ -1,4 +1,4 @@
-/** The one entrance to the data types for the daemon and the Redis commands. `table.ts` has their names. */
+/** The one entrance to the data types for the daemon and the Redis commands. `api/data-types.ts` has their names. */
 export { cellName, cellPrefix, isCell, keyOfCell, parseCell } from './cells/cells.ts'
 export type { Cell } from './cells/cells.ts'
 export { DATABASE_COUNT, DATABASES, databaseOf, isOfDatabase, prefixOf } from './cells/databases.ts'

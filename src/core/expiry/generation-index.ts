@@ -11,8 +11,8 @@ import type { Item } from '../map/item.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
 import { cellPrefix, keyOfCell, parseCell } from '../data-types/cells/cells.ts'
-import { PART_TAGS } from '../data-types/table.ts'
-import type { PartTag } from '../data-types/table.ts'
+import { PART_TAGS } from '../../api/data-types.ts'
+import type { PartTag } from '../../api/data-types.ts'
 import {
   CellCounts,
   followsGeneration,

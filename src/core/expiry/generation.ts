@@ -14,8 +14,8 @@ import { ACTOR_BYTES } from '../dots/dot.ts'
 import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { cellName, isOfKinds, parseCell, sumByTag, zeroByTag } from '../data-types/cells/cells.ts'
-import { isPartTag, PART_TAGS } from '../data-types/table.ts'
-import type { PartTag } from '../data-types/table.ts'
+import { isPartTag, PART_TAGS } from '../../api/data-types.ts'
+import type { PartTag } from '../../api/data-types.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
 
 export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)

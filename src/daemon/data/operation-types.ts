@@ -3,8 +3,8 @@
  * middle of a commit that others share, or be stored in a form that nobody can read.
  */
 import { types } from 'node:util'
-import { argumentOf, isOperationName, OPERATIONS } from '../../core/data-types/table.ts'
-import type { ArgumentType } from '../../core/data-types/table.ts'
+import { argumentOf, isOperationName, OPERATIONS } from '../../api/data-types.ts'
+import type { ArgumentType } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { wrongType } from '../../errors.ts'
 

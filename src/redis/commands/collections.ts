@@ -1,6 +1,6 @@
 /** What the collections share: their entries, scans, and random choices. */
-import { BY_TAG } from '../../core/data-types/table.ts'
-import type { PartTag } from '../../core/data-types/table.ts'
+import { BY_TAG } from '../../api/data-types.ts'
+import type { PartTag } from '../../api/data-types.ts'
 import { entriesInOrder, removeCell } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'

@@ -1,6 +1,6 @@
 /** Everything that a key has, in the place of what another one had: RENAME, COPY, SUNIONSTORE and similar commands. */
-import { BY_TAG, COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
-import type { PartTag } from '../../core/data-types/table.ts'
+import { BY_TAG, COLLECTIONS, isCollection, PART_TAGS } from '../../api/data-types.ts'
+import type { PartTag } from '../../api/data-types.ts'
 import {
   cellName,
   cellPrefix,

@@ -1,8 +1,8 @@
 /** Commands that Redis lacks: the state of the fleet, and concurrent values. Every client can read these replies. */
-import { CONVERGED_TIMEOUT_MS } from '../../control/format/limits.ts'
+import { CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
 import { cellName, shownOfCell } from '../../core/data-types/index.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
-import { askUntil } from '../../control/client/ask-until.ts'
+import { askUntil } from '../../api/ask-until.ts'
 import type { Arguments } from './arguments.ts'
 import { read, connectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'

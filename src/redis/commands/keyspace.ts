@@ -1,5 +1,5 @@
 /** Keys of any data type. Rules: docs/internals/expiry.md#the-rules */
-import { COLLECTIONS, isCollection, PART_TAGS } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection, PART_TAGS } from '../../api/data-types.ts'
 import {
   bytesOf,
   cellName,

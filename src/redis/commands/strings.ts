@@ -1,7 +1,7 @@
 /** Strings and counters. */
 import { increment, removeKey, setString } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
-import { VALUE_BYTES_MAX } from '../../control/format/limits.ts'
+import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
 import { ALL_KEYS, read, write } from './command.ts'

@@ -8,8 +8,8 @@ import {
   sizeOfKey,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
-import { isOrdered } from '../../core/data-types/table.ts'
-import type { PartTag } from '../../core/data-types/table.ts'
+import { isOrdered } from '../../api/data-types.ts'
+import type { PartTag } from '../../api/data-types.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { noMemoryFor } from '../../core/map/request-memory.ts'

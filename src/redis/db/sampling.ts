@@ -2,7 +2,7 @@
  * Random keys, fields and members, without reading all of them. An item is drawn by its rank, and drawn again if it is not
  * visible. If that keeps failing, few are visible, and the caller reads those.
  */
-import type { PartTag } from '../../core/data-types/table.ts'
+import type { PartTag } from '../../api/data-types.ts'
 import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.ts'
 import type { CellValue } from '../../core/data-types/index.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'

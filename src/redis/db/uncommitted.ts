@@ -4,7 +4,7 @@
  */
 import { kindOf, keyOfCell, readCellOf, viewOf } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
-import type { PartTag } from '../../core/data-types/table.ts'
+import type { PartTag } from '../../api/data-types.ts'
 import { RangeIndex } from '../../core/map/range-index.ts'
 import { isOfDatabase } from './databases.ts'
 

@@ -4,7 +4,7 @@
  * What Redis clients of this daemon write is published with Redis's event names, once it is on the disk. Of all other changes,
  * made on other machines or over HTTP, only the result is known: the event says what changed.
  */
-import { BY_TAG } from '../../core/data-types/table.ts'
+import { BY_TAG } from '../../api/data-types.ts'
 import {
   cellName,
   isOver,

@@ -1,6 +1,6 @@
 /** One key: its values with who wrote them and when, and everything that can be done with it. */
 import { useEffect, useState } from 'preact/hooks'
-import { COLLECTIONS, isCollection } from '../../core/data-types/table.ts'
+import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import { counterText } from '../../text/data-types.ts'
 import { Failure, useAction } from '../action.tsx'
 import { Confirm } from '../confirm.tsx'

@@ -1,7 +1,7 @@
 /** Folders and keys. Only the rows on the screen are in the document, however many there are. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { collectionSummary, counterText } from '../../text/data-types.ts'
-import { isCollection } from '../../core/data-types/table.ts'
+import { isCollection } from '../../api/data-types.ts'
 import type { KeyRow, Row } from '../../api/web-ui.ts'
 import { bytesInWords } from '../../text/quantities.ts'
 import { RowPages } from './row-pages.ts'

@@ -6,8 +6,8 @@ import {
   columnsOf,
   isCollection,
   labelOf,
-} from '../../core/data-types/table.ts'
-import type { Column } from '../../core/data-types/table.ts'
+} from '../../api/data-types.ts'
+import type { Column } from '../../api/data-types.ts'
 import { capitalised } from '../../text/data-types.ts'
 import { Failure, useAction } from '../action.tsx'
 import { useFocus } from '../hooks.ts'

@@ -1,7 +1,7 @@
 /** The parts of a collection, with a form to add one. */
 import { useEffect, useState } from 'preact/hooks'
-import { columnsOf } from '../../core/data-types/table.ts'
-import type { CollectionType, Column } from '../../core/data-types/table.ts'
+import { columnsOf } from '../../api/data-types.ts'
+import type { CollectionType, Column } from '../../api/data-types.ts'
 import { capitalised } from '../../text/data-types.ts'
 import { number } from '../../text/quantities.ts'
 import { Failure, useAction } from '../action.tsx'

@@ -1,7 +1,7 @@
 /** The values of a key, as the daemon sends them. */
 import { collectionSummary } from '../../text/data-types.ts'
-import { isCollection } from '../../core/data-types/table.ts'
-import type { ValueKind } from '../../core/data-types/table.ts'
+import { isCollection } from '../../api/data-types.ts'
+import type { ValueKind } from '../../api/data-types.ts'
 import { count } from '../../text/quantities.ts'
 import { bytesOfBase64 } from '../server.ts'
 

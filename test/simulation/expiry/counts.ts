@@ -1,6 +1,6 @@
 /** What a replica counts without reading must be what a reader finds. */
 import { entriesOf, kindOf, sizeOfKey, viewOf } from '../../../src/core/data-types/index.ts'
-import { PART_TAGS } from '../../../src/core/data-types/table.ts'
+import { PART_TAGS } from '../../../src/api/data-types.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { CheckFailure } from '../../support/checks/check-failure.ts'
 

@@ -1,7 +1,7 @@
 /** The held items of a cell, as commands need them. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { PART_TAGS } from '../table.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
 import { cellsWith } from './map-view.ts'

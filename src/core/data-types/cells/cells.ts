@@ -11,13 +11,13 @@
  * | tag | cell | value |
  * |---|---|---|
  * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
- * | `f` to `s` | a part of a collection (`table.ts`) | as its module in `types/` says |
+ * | `f` to `s` | a part of a collection (`api/data-types.ts`) | as its module in `types/` says |
  * | `t` | TTL of format 1 | milliseconds since 1970 as text; 0 for none (`core/data-types/format1/expiry.ts`) |
  */
 import { GENERATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { PART_TAGS } from '../table.ts'
-import type { PartTag } from '../table.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
+import type { PartTag } from '../../../api/data-types.ts'
 
 const MARK = '\0\xff'
 

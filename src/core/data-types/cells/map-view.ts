@@ -3,7 +3,7 @@ import type { Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, cellsOf, isCell } from './cells.ts'
 import type { Tag } from './cells.ts'
-import type { PartTag } from '../table.ts'
+import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
 /** The prefix that all cells of one key and tag have, where they were last found to have nothing to show. */

@@ -3,8 +3,8 @@
  */
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
-import { isOrdered } from '../table.ts'
-import type { PartTag } from '../table.ts'
+import { isOrdered } from '../../../api/data-types.ts'
+import type { PartTag } from '../../../api/data-types.ts'
 import { parseCell, prefixOfCell } from './cells.ts'
 
 /** What a part takes in an index, about. */

@@ -8,7 +8,7 @@
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { cellsAfter, tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
-import { PART_TAGS } from '../table.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { Unfinished } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'

@@ -4,7 +4,7 @@ import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { PART_TAGS } from '../table.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
 import { expiryOf, isTombstone, kindOf } from './reading.ts'
 
 /** After a commit and after loading. */

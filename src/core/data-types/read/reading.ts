@@ -1,7 +1,7 @@
 /**
  * The value of a key, read from its cells (docs/internals/data-types.md).
  *
- * Concurrent writes can leave cells of several types for one key. `table.ts` says which one is shown. Nothing is dropped.
+ * Concurrent writes can leave cells of several types for one key. `api/data-types.ts` says which one is shown. Nothing is dropped.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -22,8 +22,8 @@ import {
 import { clamp, decimalOf, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../table.ts'
-import type { Collection, PartTag } from '../table.ts'
+import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../../../api/data-types.ts'
+import type { Collection, PartTag } from '../../../api/data-types.ts'
 
 export { viewOf } from '../cells/map-view.ts'
 export type { MapView } from '../cells/map-view.ts'

@@ -5,7 +5,7 @@
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { sumOfDecimals } from '../counter/decimals.ts'
 import { decimalOf } from '../counter/shards.ts'
-import { scoreOfText, scoreText } from '../table.ts'
+import { scoreOfText, scoreText } from '../../../api/data-types.ts'
 import type { CellValue } from './reading.ts'
 
 /** Which of concurrent scores stays. Without it, the latest does. */

@@ -20,8 +20,8 @@ import {
 } from './reading.ts'
 import type { CellValue } from './reading.ts'
 import { isCounted } from '../counter/shards.ts'
-import { COLLECTION_TYPES } from '../table.ts'
-import type { ValueKind } from '../table.ts'
+import { COLLECTION_TYPES } from '../../../api/data-types.ts'
+import type { ValueKind } from '../../../api/data-types.ts'
 import { sizeOfKey } from '../cells/user-keys.ts'
 
 export interface Shown {

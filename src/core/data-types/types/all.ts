@@ -1,6 +1,5 @@
-/** The module of each row of `table.ts`. */
-import type { KindMutation } from '../../../api/data-types.ts'
-import type { Collection, OperationName } from '../table.ts'
+/** The module of each row of `api/data-types.ts`. */
+import type { Collection, KindMutation, OperationName } from '../../../api/data-types.ts'
 import { setExpiry } from '../write/key-writes.ts'
 import type { Progress } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'

@@ -1,7 +1,6 @@
 /** What the module of a data type provides. `all.ts` lists the modules. */
-import type { KindMutation, KindWritten } from '../../../api/data-types.ts'
+import type { KindMutation, KindWritten, OperationName } from '../../../api/data-types.ts'
 import type { CellValue } from '../read/reading.ts'
-import type { OperationName } from '../table.ts'
 import type { Progress } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 

@@ -1,7 +1,7 @@
 /** Ranges of sorted sets: by rank, by score and by name. Each is found as two ranks, in O(log n). */
 import { rankRange, removeRanked } from '../../../core/data-types/index.ts'
 import type { Ranked, Ranks } from '../../../core/data-types/index.ts'
-import { scoreOfText } from '../../../core/data-types/table.ts'
+import { scoreOfText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'

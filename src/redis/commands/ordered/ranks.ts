@@ -8,7 +8,7 @@ import {
   Unfinished,
 } from '../../../core/data-types/index.ts'
 import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
-import { COLLECTIONS } from '../../../core/data-types/table.ts'
+import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { isKind, isThere } from '../../db/values.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'

@@ -1,7 +1,7 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
 import { encodeScore } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
-import { scoreOfText, scoreText } from '../../../core/data-types/table.ts'
+import { scoreOfText, scoreText } from '../../../api/data-types.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure, Scalar } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'

@@ -7,7 +7,7 @@ import {
   setScore,
 } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
-import { scoreText } from '../../../core/data-types/table.ts'
+import { scoreText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { isKind } from '../../db/values.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'

@@ -1,0 +1,44 @@
+/**
+ * What a running daemon knows of the servers in front of it. They use the daemon, so it does not import them: `../servers.ts`
+ * implements these interfaces.
+ */
+import type { Daemon, RedisStatus } from '../api/daemon.ts'
+import type { DaemonConfig } from '../config/config.ts'
+import type { Log } from '../log.ts'
+import type { FleetTransport } from '../net/fleet-transport.ts'
+import type { CoreDriver } from './engine/core-driver.ts'
+
+export interface Server {
+  /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
+  close(isWriting?: () => boolean): Promise<void>
+}
+
+/** The Redis server also follows the map and the network, for keyspace events and Pub/Sub. */
+export interface RedisPort extends Server {
+  /** The visible state of these keys may have changed. */
+  changed(keys: Iterable<string>): void
+  /** A peer has connected, which may not know the subscriptions here yet. */
+  met(): void
+  /** Takes a Pub/Sub payload of another daemon. False if it is malformed. */
+  receive(author: string, bytes: Uint8Array): boolean
+  status(): RedisStatus
+  /** Throws BAD_CONFIG. */
+  reloadPassword(): void
+}
+
+/** What the servers get from the daemon. */
+export interface ServerHost {
+  daemon: Daemon
+  driver: CoreDriver
+  transport: FleetTransport
+  config: DaemonConfig
+  log: Log
+  isStopping: () => boolean
+}
+
+export interface Servers {
+  startRedis(host: ServerHost): Promise<RedisPort>
+  /** Undefined if the settings name no port for metrics. */
+  startMetrics(host: ServerHost): Promise<Server | undefined>
+  startHttp(host: ServerHost): Promise<Server>
+}

@@ -1,0 +1,335 @@
+/**
+ * CSV as spreadsheets save it (RFC 4180): the two columns key and value, or any columns of which the user names some as the key.
+ *
+ * The header is the first line that names these columns. It also shows the separator, and whether spaces follow it. The text
+ * of a cell is taken unchanged, with its spaces and line breaks. A quotation mark is text, unless it encloses the whole cell.
+ */
+import { CsvError, parse } from 'csv-parse/sync'
+
+import { count } from '../text/quantities.ts'
+import { BadLine, badFile, onLine, textKey } from './file-key.ts'
+import type { FileKey, LeftOut } from './file-key.ts'
+import { hashOfRow, indexOf, keyColumns, listed } from './rows.ts'
+
+const SEPARATORS = [',', ';', '\t', '|']
+
+/** Excel writes it before the header. */
+const SEPARATOR_LINE = /^\s*sep=[,;\t|]\s*$/i
+
+/** The header is among so many first lines with content. Those above it are a title. */
+const HEADER_LINES_MAX = 10
+
+/** Most spaces after a separator that count as layout. */
+const PADDING_MAX = 200
+
+interface Header {
+  line: number
+  /** Where it begins in the text. */
+  at: number
+  /** Lines with content above it. */
+  titles: number
+  separator: string
+  isPadded: boolean
+  names: string[]
+}
+
+interface Row {
+  line: number
+  cells: string[]
+  /** A quoted cell has several lines, and each of them could as well be a row. */
+  mayBeSeveral: boolean
+}
+
+export function looksLikeCsv(line: string): boolean {
+  return /[,;\t]/.test(line)
+}
+
+export function isSeparatorLine(line: string): boolean {
+  return SEPARATOR_LINE.test(line)
+}
+
+/** Whether a title stands above a header with key and value. */
+export function hasCsvHeader(text: string): boolean {
+  return headersOf(text).some(({ names }) => pairColumns(names) !== undefined)
+}
+
+/** With `keyColumn` each row becomes a hash. */
+export function readCsv(
+  text: string,
+  leftOut: LeftOut,
+  keyColumn?: string,
+): { keys: FileKey[]; warning?: string } {
+  const candidates = headersOf(text)
+  const header =
+    keyColumn === undefined
+      ? candidates.find(({ names }) => pairColumns(names) !== undefined)
+      : headerWith(keyColumn, candidates, text)
+  if (header === undefined) throw noHeader(text, candidates, keyColumn)
+  if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
+  const rows = rowsOf(text, header)
+  const keys = keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
+  const doubtful = rows.find(({ mayBeSeveral }) => mayBeSeveral)
+  if (doubtful === undefined) return { keys }
+  const warning = `the quotation marks that begin on line ${doubtful.line} make one cell of lines that look like rows. If the marks are text, put each such cell in quotation marks, and double the ones inside`
+  return { keys, warning }
+}
+
+/** Each of the first lines with each separator. Within a line, those with more columns come first. */
+function headersOf(text: string): Header[] {
+  const headers: Header[] = []
+  let line = 0
+  let titles = 0
+  for (const { 1: content = '', index: at } of text.matchAll(/([^\r\n]*)(?:\r\n?|\n|$)/g)) {
+    line++
+    if (/^[\s,;|"]*$/.test(content) || isSeparatorLine(content)) continue
+    // With the wrong separator, the marks around a name would pass for text.
+    const hasBareMarks = SEPARATORS.every((one) => namesOf(text, at, one, false).length === 0)
+    const ofLine = SEPARATORS.map((separator) => {
+      const first = content.indexOf(separator)
+      const isPadded = first !== -1 && content[first + 1] === ' '
+      return {
+        line,
+        at,
+        titles,
+        separator,
+        isPadded,
+        names: namesOf(text, at, separator, hasBareMarks),
+      }
+    })
+    const wider = ofLine.filter((one) =>
+      headers.every((above) => above.separator !== one.separator || mayBeTitle(above, one)),
+    )
+    headers.push(...wider.sort((a, b) => b.names.length - a.names.length))
+    if (++titles === HEADER_LINES_MAX) break
+  }
+  return headers
+}
+
+/** A title is narrower than the header. Otherwise a row could pass for the header. */
+function mayBeTitle(above: Header, below: Header): boolean {
+  // pandas and R number the rows in a first column without a name.
+  const hasIndex = above.names.lastIndexOf('') === 0 && /^\d+$/.test(below.names[0] ?? '')
+  return width(above) + (hasIndex ? 1 : 0) < width(below)
+}
+
+function width({ names }: Header): number {
+  return names.filter((name) => name !== '').length
+}
+
+function headerWith(column: string, candidates: Header[], text: string): Header | undefined {
+  const naming = candidates.filter(({ names }) => keyColumns(names, column) !== undefined)
+  if (naming.length > 0) return naming.find((one) => fitsNextRow(one, text)) ?? naming[0]
+  const likely = likelyHeader(candidates, text)
+  return keyColumns(columnNames(likely?.names ?? []), column) === undefined ? undefined : likely
+}
+
+/** If no line has the names that are looked for. */
+function likelyHeader(candidates: readonly Header[], text: string): Header | undefined {
+  const tables = candidates.filter(
+    (one) => width(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
+  )
+  return tables.find((one) => fitsNextRow(one, text)) ?? tables[0] ?? candidates[0]
+}
+
+/** Otherwise it is a title, or the file has a mistake in that row. */
+function fitsNextRow({ at, separator, names }: Header, text: string): boolean {
+  const [, cells] = firstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
+  return cells !== undefined && fits(cells, names)
+}
+
+function fits(cells: readonly string[], names: readonly string[]): boolean {
+  return cells.length >= cellsNeeded(names) && cells.slice(names.length).every((one) => one === '')
+}
+
+function cellsNeeded(names: readonly string[]): number {
+  return names.findLastIndex((name) => name !== '') + 1
+}
+
+/** A column without a name is called by its number. */
+function columnNames(names: readonly string[]): string[] {
+  return names.map((name, at) => (name === '' ? `column${at + 1}` : name))
+}
+
+const LINE_ENDS = ['\r\n', '\n', '\r']
+const HEADER_CHARACTERS_MAX = 64 * 1024
+
+/** None if the row that begins here is no CSV with this separator. */
+function namesOf(text: string, at: number, delimiter: string, hasBareMarks: boolean): string[] {
+  const [names = []] = firstRows(text, at, { delimiter, to: 1, relax_quotes: hasBareMarks })
+  return names.map((name) => name.trim())
+}
+
+function firstRows(
+  text: string,
+  at: number,
+  options: { delimiter: string; to: number; relax_quotes: boolean },
+): string[][] {
+  try {
+    return parse(text.slice(at, at + HEADER_CHARACTERS_MAX), {
+      ...options,
+      record_delimiter: LINE_ENDS,
+      relax_column_count: true,
+      skip_empty_lines: true,
+      trim: true,
+    })
+  } catch (error) {
+    if (error instanceof CsvError) return []
+    throw error
+  }
+}
+
+function pairColumns(names: readonly string[]): { key: number; value: number } | undefined {
+  const key = indexOf(names, 'key') === -1 ? indexOf(names, 'name') : indexOf(names, 'key')
+  const value = indexOf(names, 'value')
+  return key === -1 || value === -1 ? undefined : { key, value }
+}
+
+const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
+
+function columnList(names: readonly string[]): string {
+  return listed(columnNames(names.slice(0, cellsNeeded(names))))
+}
+
+function noHeader(text: string, candidates: readonly Header[], keyColumn?: string): Error {
+  const likely = likelyHeader(candidates, text)
+  const names = likely?.names ?? []
+  if (keyColumn !== undefined) {
+    if (/^- +[^\s:]+:(?:\s|$)/.test(names[0] ?? '') || names[0] === '---') {
+      return badFile('--key is for CSV and JSON, and this file looks like YAML: convert it to JSON')
+    }
+    if (names.length === 0 || /^(?:\/[/*]|```)/.test(names[0]!)) {
+      return badFile(
+        '--key is for CSV with a header and for JSON objects, and this file is neither',
+      )
+    }
+    return badFile(
+      `it has no column ${JSON.stringify(keyColumn)}; its columns are ${columnList(names)}`,
+    )
+  }
+  if (cellsNeeded(names) > 2) {
+    return badFile(`it is CSV with the columns ${columnList(names)}: ${AS_HASHES}`)
+  }
+  // Not shown: two cells may as well be a key and its secret value.
+  return badFile(
+    `it looks like CSV, but its first line does not name the columns key and value: write "key,value" there, with the separator of the file, or ${AS_HASHES}`,
+  )
+}
+
+/** Those below the header that are not blank. */
+function rowsOf(text: string, { at, line: first, separator, isPadded, names }: Header): Row[] {
+  const bytes = Buffer.from(text.slice(at))
+  // Not the option `ltrim`, which would also trim the first cell.
+  const delimiter = [separator]
+  const paddingMax = isPadded ? PADDING_MAX : 0
+  while (delimiter.length <= paddingMax && bytes.includes(`${delimiter[0]} `)) {
+    delimiter.unshift(`${delimiter[0]} `)
+  }
+  const rows: Row[] = []
+  let line = first
+  let from = 0
+  const take = (cells: string[], { bytes: to }: { bytes: number }): undefined => {
+    const written = bytes.toString('utf8', from, to)
+    if (written.includes('"') && !isUnambiguous(written, cells, delimiter)) throw badQuotes(line)
+    const isBlank = cells.length === 1 ? cells[0]!.trim() === '' : cells.every((one) => one === '')
+    const lines = written.split(/\r\n?|\n/)
+    // Many programs write TSV without any quoting. With another separator, they quote.
+    const mayBeSeveral = separator === '\t' && areRows(lines, names)
+    if (from > 0 && !isBlank) rows.push({ line, cells, mayBeSeveral })
+    // The library counts a CRLF inside a cell as two lines.
+    line += lines.length - 1
+    from = to
+  }
+  try {
+    const options = { delimiter, record_delimiter: LINE_ENDS, relax_column_count: true }
+    parse(bytes, { ...options, relax_quotes: true, on_record: take })
+  } catch (error) {
+    if (!(error instanceof CsvError)) throw error
+    throw badQuotes(line)
+  }
+  return rows
+}
+
+function areRows(lines: readonly string[], names: readonly string[]): boolean {
+  const filled = lines.filter((line) => line !== '')
+  return (
+    filled.length > 1 &&
+    filled.every((line) => line.includes('\t') && fits(line.split('\t'), names))
+  )
+}
+
+/**
+ * Whether each cell is either quoted as a whole or written as it is. Otherwise a mark that is not closed could take the rows up
+ * to the next mark for one cell.
+ */
+function isUnambiguous(
+  written: string,
+  cells: readonly string[],
+  delimiters: readonly string[],
+): boolean {
+  const separator = delimiters.at(-1)!
+  let at = 0
+  return cells.every((cell) => {
+    const quoted = `"${cell.replaceAll('"', '""')}"`
+    const mayBeBare = !cell.includes(separator) && !/[\r\n]|^\s+"/.test(cell)
+    if (written.startsWith(quoted, at)) at += quoted.length
+    else if (mayBeBare && written.startsWith(cell, at)) at += cell.length
+    else return false
+    at += delimiters.find((one) => written.startsWith(one, at))?.length ?? 0
+    return true
+  })
+}
+
+function badQuotes(line: number): BadLine {
+  return new BadLine(
+    line,
+    'a quotation mark is not closed, or encloses only a part of a cell; put the whole cell in quotation marks, and double the ones inside',
+  )
+}
+
+function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
+  const { key: keyAt, value: valueAt } = pairColumns(names)!
+  const other = names.find((name, at) => name !== '' && at !== keyAt && at !== valueAt)
+  if (other !== undefined) {
+    throw badFile(
+      `the CSV column ${JSON.stringify(other)} is neither key nor value. The columns are ${columnList(names)}: remove the others, or ${AS_HASHES}`,
+    )
+  }
+  return rows.map(({ line, cells }) => {
+    if (cells.length < 2 || cells.some((cell, at) => cell !== '' && !(names[at] ?? ''))) {
+      throw new BadLine(line, `${cells.length} columns, but there must be two, key and value`)
+    }
+    return { line, key: onLine(line, () => textKey(cells[keyAt] ?? '', cells[valueAt] ?? '')) }
+  })
+}
+
+/** A column without a name becomes a field only if it has any value. */
+function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): FileKey[] {
+  const { names } = header
+  const keyAt = keyColumns(names, keyColumn) ?? keyColumns(columnNames(names), keyColumn)!
+  const columns = columnNames(names)
+    .map((name, at) => ({ name, at }))
+    .filter(({ at }) => names[at] !== '' || rows.some(({ cells }) => (cells[at] ?? '') !== ''))
+  const twice = columns.find(({ name }, at) => columns.findIndex((one) => one.name === name) < at)
+  if (twice !== undefined) {
+    throw new BadLine(header.line, `two columns are called ${JSON.stringify(twice.name)}`)
+  }
+  const needed = cellsNeeded(names)
+  const fieldNames = columns.map(({ name }) => Buffer.from(name))
+  return rows.map(({ line, cells }) => {
+    if (!fits(cells, names)) {
+      throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${needed}`)
+    }
+    const fields = () =>
+      columns.map(({ at }, index) => ({
+        field: fieldNames[index]!,
+        value: Buffer.from(cells[at] ?? ''),
+      }))
+    return {
+      line,
+      key: hashOfRow(
+        keyAt.map((at) => cells[at] ?? ''),
+        fields,
+      ),
+    }
+  })
+}

@@ -1,0 +1,113 @@
+/** What every reader of a file returns: keys, each with its line, and a list of what the file has and hearsay cannot import. */
+import { bytesOfText } from '../control/format/json.ts'
+import type { ImportedKey } from '../control/format/import-json.ts'
+import type { JsonObject } from '../control/format/json.ts'
+import { HearsayError } from '../errors.ts'
+
+export interface FileKey {
+  /** Counted from 1, as editors do. In a source without lines, the position of the key. */
+  line: number
+  key: ImportedKey
+}
+
+export interface FileKeys {
+  /** For people: "read as FORM". */
+  form: string
+  keys: AsyncIterable<FileKey> | Iterable<FileKey>
+  /** The file may be meant as another format. */
+  warning?: string
+  /** Only for a source without lines: about how many positions it has. */
+  positions?: number
+  /** Releases the files or the connection. */
+  close?: () => void
+}
+
+export const FORMATS = [
+  'hearsay',
+  'json',
+  'pairs',
+  'yaml',
+  'csv',
+  'env',
+  'properties',
+  'consul',
+  'etcd',
+  'redis',
+] as const
+export type Format = (typeof FORMATS)[number]
+
+export interface ReadOptions {
+  /** Instead of recognising it. `json` is one object of settings, or with `key` a list of objects. */
+  format?: Format
+  /** CSV and JSON: the column that has the keys, or several with commas between them. */
+  key?: string
+  /** YAML: which document, from 1. Empty ones do not count. */
+  document?: number
+  /** Of text that is not UTF-8 and has no byte-order mark. */
+  encoding?: string
+  /** `.env`: takes values that programs read differently literally. */
+  literal?: boolean
+  /** etcd: takes an export in which no key has a value. */
+  emptyValues?: boolean
+  /** What the caller will put before each key. */
+  prefix?: Uint8Array
+  /** The daemon cannot take sorted sets and lists yet. */
+  isFormat1?: boolean
+  /** Called periodically while a snapshot is checked. */
+  onChecked?: (keys: number) => void
+  /** Called if the source can be read, but may not give what the user expects. */
+  onWarning?: (text: string) => void
+}
+
+/** A kind of JSON object that describes one key. */
+export interface JsonForm {
+  /** For people: "read as NAME". */
+  name: string
+  matches(object: JsonObject): boolean
+  /** Throws BAD_REQUEST or BAD_IMPORT_LINE. */
+  read(object: JsonObject, leftOut: LeftOut): ImportedKey
+}
+
+export function badFile(reason: string): HearsayError {
+  return new HearsayError('BAD_IMPORT_LINE', reason)
+}
+
+/** Ends the reading. Earlier keys may be imported already. */
+export class BadLine extends HearsayError {
+  readonly line: number
+
+  constructor(line: number, reason: string, cause?: unknown) {
+    super('BAD_IMPORT_LINE', reason, { cause })
+    this.line = line
+  }
+}
+
+/** Calls `read`, and adds the line to its error. */
+export function onLine<T>(line: number, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    if (!(error instanceof HearsayError) || error instanceof BadLine) throw error
+    throw new BadLine(line, error.message, error)
+  }
+}
+
+/** What is skipped although it is no mistake, counted by kind, so that nothing is skipped silently. */
+export class LeftOut {
+  readonly #counts = new Map<string, { one: string; why: string; count: number }>()
+
+  /** `one` is the name in the singular; `why` may follow it. */
+  add(one: string, why = '', count = 1): void {
+    const counted = this.#counts.get(one + why)
+    if (counted === undefined) this.#counts.set(one + why, { one, why, count })
+    else counted.count += count
+  }
+
+  get counts(): Iterable<{ one: string; why: string; count: number }> {
+    return this.#counts.values()
+  }
+}
+
+export function textKey(key: string, value: string): ImportedKey {
+  return { key: bytesOfText(key, 'key'), siblings: [{ value: bytesOfText(value, 'value') }] }
+}

@@ -1,0 +1,127 @@
+/** A JSON document in any layout: a list, a series of objects, an answer of etcd, or one object of settings. */
+import { bytesOfText, parseJson } from '../control/format/json.ts'
+import type { ImportedKey } from '../control/format/import-json.ts'
+import type { JsonObject } from '../control/format/json.ts'
+import { HearsayError } from '../errors.ts'
+import { nearest } from '../nearest.ts'
+import { consul, mayBeConsul } from './consul.ts'
+import { etcd, isEtcdAnswer, keysOfEtcdAnswer } from './etcd.ts'
+import { badFile, onLine, textKey } from './file-key.ts'
+import type { FileKey, JsonForm, LeftOut } from './file-key.ts'
+import { hearsay } from './hearsay.ts'
+import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
+import { jsonValues } from './json-values.ts'
+import { namedValues } from './named-values.ts'
+
+/** The most specific kinds first, because all of them have a key. */
+const FORMS = [consul, etcd, hearsay]
+
+export function jsonFormOf(value: unknown): JsonForm | undefined {
+  return isObject(value) ? FORMS.find((form) => form.matches(value)) : undefined
+}
+
+/** Tried last: its error says which fields a key must have. */
+export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): ImportedKey {
+  if (!isObject(value)) throw badFile(`not a JSON object, but ${nameOf(value)}`)
+  try {
+    return form.read(value, leftOut)
+  } catch (error) {
+    // Settings may have one that is called "key" or "value".
+    const mayBeSettings =
+      error instanceof HearsayError &&
+      /^(?:unknown field|"(?:key|value)" must be a string)/.test(error.message)
+    throw mayBeSettings
+      ? badFile(
+          `${error.message}${error.message.endsWith('?') ? ' For' : '; for'} one object of settings, add --format json; for a list of records, --key FIELD`,
+        )
+      : error
+  }
+}
+
+/** `named`: the form that the user has given. `namedValues` also stands for a list of pairs. */
+export function readDocument(
+  text: string,
+  leftOut: LeftOut,
+  named?: JsonForm,
+): { form: string; keys: FileKey[]; warning?: string } {
+  const values = Array.from(jsonValues(text), ({ line, column, text: one }) => ({
+    line,
+    value: onLine(line, () => parseJson(one, { line, column })),
+  }))
+  const [first] = values
+  if (first === undefined) return { form: 'an empty list', keys: [] }
+  const { line, value } = first
+  const each = (read: (value: unknown) => ImportedKey): FileKey[] =>
+    values.map((one) => ({ line: one.line, key: onLine(one.line, () => read(one.value)) }))
+  const mayBe = (form: JsonForm): boolean => (named ?? form) === form
+  const isList = /^\s*\[/.test(text)
+  const alone = values.length === 1 && !isList
+  if (alone && isObject(value) && jsonFormOf(value) === undefined && !isMisspelt(value)) {
+    if (mayBe(etcd) && isEtcdAnswer(value)) {
+      const keys = onLine(line, () =>
+        keysOfEtcdAnswer(value, leftOut).map((one) => ({
+          line,
+          key: readWith(etcd, one, leftOut),
+        })),
+      )
+      return { form: etcd.name, keys }
+    }
+    if (named === undefined) return readObject(value, { text, line }, leftOut)
+  }
+  if (Array.isArray(value) && mayBe(namedValues))
+    return { form: 'a JSON list of pairs', keys: each(pairOf) }
+  const objects = values.map((one) => one.value).filter(isObject)
+  const form = named ?? formOfObjects(objects, alone)
+  const read = { form: form.name, keys: each((one) => readWith(form, one, leftOut)) }
+  if (named !== undefined || !isList || !mayBeConsul(objects)) return read
+  const warning =
+    'all values look like base64, as in a file for Consul, and are taken as they are. ' +
+    '--format consul decodes them; --format hearsay ends this warning'
+  return { ...read, warning }
+}
+
+function formOfObjects(objects: readonly JsonObject[], alone: boolean): JsonForm {
+  const [first = {}] = objects
+  // Alone, such an object may as well be two settings, called name and value.
+  if (!alone && namedValues.matches(first)) return namedValues
+  const form = jsonFormOf(first) ?? hearsay
+  return form === hearsay && objects.some((one) => consul.matches(one)) ? consul : form
+}
+
+/** {"Key":"a","Val":"b"} is one key with a value, not two keys. */
+function isMisspelt(object: JsonObject): boolean {
+  const meant = Object.keys(object).map((name) => nearest(name, ['key', 'value']))
+  return meant.includes('key') && meant.includes('value')
+}
+
+function readObject(
+  object: JsonObject,
+  { text, line }: { text: string; line: number },
+  leftOut: LeftOut,
+) {
+  const pairs = Object.entries(object)
+  if (!pairs.every((pair): pair is [string, string] => typeof pair[1] === 'string')) {
+    return { form: JSON_SETTINGS, keys: readJsonSettings(text, leftOut) }
+  }
+  const keys = pairs.map(([name, value]) => ({
+    line,
+    key: onLine(line, () => textKey(name, value)),
+  }))
+  return { form: 'a JSON object of texts', keys }
+}
+
+function pairOf(value: unknown): ImportedKey {
+  if (!Array.isArray(value) || value.length !== 2) throw badFile('not a pair ["key", "value"]')
+  const [key, text] = value as unknown[]
+  return { key: bytesOfText(key, 'key'), siblings: [{ value: bytesOfText(text, 'value') }] }
+}
+
+function isObject(value: unknown): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function nameOf(value: unknown): string {
+  if (value === null) return 'null'
+  if (Array.isArray(value)) return 'a list'
+  return typeof value === 'object' ? 'an object' : `a ${typeof value}`
+}

@@ -1,0 +1,46 @@
+/** JSON objects with `--key`, in a list or one after another. Each becomes a hash, whose fields are named as settings are. */
+import { parseJson } from '../control/format/json.ts'
+import { HearsayError } from '../errors.ts'
+import { BadLine, badFile, LeftOut } from './file-key.ts'
+import type { FileKey } from './file-key.ts'
+import { readJsonSettings } from './json-settings.ts'
+import { jsonValues } from './json-values.ts'
+import { hashOfRow, keyColumns, listed } from './rows.ts'
+import type { Field } from './rows.ts'
+
+export function readJsonRows(text: string, leftOut: LeftOut, option: string): FileKey[] {
+  return Array.from(jsonValues(text), ({ line, column, text: row }) => {
+    try {
+      parseJson(row, { line, column })
+      const cells = keyCellsOf(fieldsOf(row, leftOut), option)
+      return { line, key: hashOfRow(cells, () => fieldsOf(row, new LeftOut())) }
+    } catch (error) {
+      if (!(error instanceof HearsayError)) throw error
+      throw new BadLine(line, error.message, error)
+    }
+  })
+}
+
+function fieldsOf(row: string, leftOut: LeftOut): Field[] {
+  if (!row.startsWith('{')) throw badFile('--key needs JSON objects, and this is none')
+  return readJsonSettings(row, leftOut).map(({ key }) => ({
+    field: key.key,
+    value: key.siblings[0]!.value,
+  }))
+}
+
+function keyCellsOf(fields: readonly Field[], option: string): string[] {
+  const names = fields.map(({ field }) => Buffer.from(field).toString())
+  const texts = fields.map(({ value }) => Buffer.from(value).toString())
+  if (new Set(names).size < names.length) {
+    const twice = names.toSorted().find((name, at, all) => name === all[at + 1])
+    throw badFile(`two fields are called ${JSON.stringify(twice)}`)
+  }
+  const positions = keyColumns(names, option)
+  if (positions !== undefined) return positions.map((at) => texts[at]!)
+  const hasList = texts.some((text) => text.startsWith('[{'))
+  throw badFile(
+    `this object has no field ${JSON.stringify(option)}; its fields are ${listed(names)}` +
+      (hasList ? '. If the rows are a list inside it, take that out first: jq .NAME' : ''),
+  )
+}

@@ -1,0 +1,310 @@
+/**
+ * Recognises the format of a file by its beginning, and reads keys from it.
+ *
+ * A file with one JSON object per line is read line by line, whatever its size. Every other file is read completely before
+ * the first key is returned: if a part of it cannot be read, nothing is imported.
+ */
+import { isUtf8 } from 'node:buffer'
+import { Readable } from 'node:stream'
+import { isDeepStrictEqual } from 'node:util'
+
+import { parseJson } from '../control/format/json.ts'
+import { LINE_BYTES_MAX } from '../control/format/limits.ts'
+import { LineSplitter } from '../control/format/lines.ts'
+import type { Line } from '../control/format/lines.ts'
+import type { HearsayError } from '../errors.ts'
+import { consul, namedConsul } from './consul.ts'
+import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
+import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
+import { etcd, withValues } from './etcd.ts'
+import { BadLine, badFile, LeftOut, onLine } from './file-key.ts'
+import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
+import { hearsay } from './hearsay.ts'
+import { jsonFormOf, readDocument, readWith } from './json-document.ts'
+import { readJsonRows } from './json-rows.ts'
+import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
+import { readLongLine } from './long-line.ts'
+import { namedValues } from './named-values.ts'
+import { hasJavaEscapes, readProperties } from './properties.ts'
+import { commandFormOf, TYPED } from './redis/command-file.ts'
+import { readPipedSnapshot } from './redis/files.ts'
+import { loadCommands } from './redis/load.ts'
+import { isRdb } from './redis/rdb.ts'
+import { peek, utf8Of } from './text.ts'
+import type { Chunks } from './text.ts'
+import { looksLikeYaml, readYamlSettings } from './yaml-settings.ts'
+
+/** The beginning of the file, by which its format is recognised. */
+const HEAD_BYTES_MAX = 64 * 1024
+
+/** Largest file that is read completely, in bytes. The longest string of the engine is twice as long. */
+const DOCUMENT_BYTES_MAX = 256 * 1024 * 1024
+
+/** Of a key with all its concurrent values, which are in memory then: the largest buffer of every engine. */
+const LONG_LINE_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 1
+
+/** Blank lines and comments, then the first line with content, and whether that line is complete. */
+const FIRST_CONTENT = /^(?:\s|#[^\r\n]*(?=[\r\n]))*([^\r\n]*)(\n|\r[^])?/
+
+/** The names of the first two fields, in a line that is too long to be read completely. */
+const FIELDS = /^\{\s*"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|\d+)\s*,\s*"(\w+)"/
+
+/** Throws BAD_IMPORT_LINE. */
+export async function readKeys(
+  input: Chunks,
+  leftOut: LeftOut,
+  options: ReadOptions = {},
+): Promise<FileKeys> {
+  const { head, all } = await peek(
+    utf8Of(input, options.encoding),
+    (bytes) =>
+      bytes.length >= HEAD_BYTES_MAX ||
+      FIRST_CONTENT.exec(bytes.toString('latin1'))?.[2] !== undefined,
+  )
+  if (isRdb(head)) return readPipedSnapshot(all, leftOut, options)
+  const [, line = '', end] = FIRST_CONTENT.exec(head.toString('utf8')) ?? []
+  const asText = async (format: TextFormat) => readText(await textOf(all), format, leftOut, options)
+  const chosen = chosenFormat(options, head)
+  const isBlank = line === '' || (line.startsWith('#') && end === undefined)
+  if (isBlank && head.length < HEAD_BYTES_MAX) return { form: 'an empty file', keys: [] }
+  const whole = end !== undefined || head.length < HEAD_BYTES_MAX
+  const asJson = async (named?: JsonForm): Promise<FileKeys> => {
+    // Old programs of the Mac end lines with a single carriage return. JSON has none inside its strings.
+    const text =
+      head.includes(0x0a) || !/\r[^]/.test(head.toString('latin1')) ? all : withLineFeeds(all)
+    const ofLines = whole ? formOfLine(line) : formOfFields(line)
+    const read = await readJson(text, leftOut, { ofLines, named })
+    if (read.form !== etcd.name || options.emptyValues === true) return read
+    return { ...read, keys: withValues(read.keys) }
+  }
+  if (chosen === 'redis') return loadCommands(all, commandFormOf(line) ?? TYPED, leftOut, options)
+  if (chosen !== undefined)
+    return isJsonFormat(chosen) ? asJson(JSON_FORMATS[chosen]) : asText(chosen)
+  if (isBlank) {
+    throw badFile(`its first ${HEAD_BYTES_MAX} bytes are blank or comments: give --format`)
+  }
+  if (/^(?:\{|\[(?![\w .-]+\]\s*$))/.test(line)) return asJson()
+  const commands = commandFormOf(line)
+  if (commands !== undefined) return loadCommands(all, commands, leftOut, options)
+  if (/^file \S+ seq \d+ type \w/.test(line)) {
+    throw badFile('it is only the list of the files that have the data: import their directory')
+  }
+  if (line.includes('\0')) throw unknownKind(line)
+  if (looksLikeEnvFile(line) && !isSeparatorLine(line)) return asText('env')
+  if (looksLikeYaml(line)) return asText('yaml')
+  if (looksLikeCsv(line)) return asText('csv')
+  const more = await peek(all, (bytes) => bytes.length >= HEAD_BYTES_MAX)
+  if (!hasCsvHeader(more.head.toString('utf8'))) throw unknownKind(line)
+  return readText(await textOf(more.all), 'csv', leftOut, options)
+}
+
+/**
+ * A file that is called `*.properties`. Shells and other programs read such files, too, and earlier releases took them for `.env`
+ * or YAML. So where that works and the file has no escape of Java, it still counts, with a warning if Java would disagree.
+ */
+export async function readNamedProperties(
+  input: Chunks,
+  leftOut: LeftOut,
+  options: ReadOptions,
+): Promise<FileKeys> {
+  if ((options.format ?? options.key ?? options.document ?? options.literal) !== undefined) {
+    return readKeys(input, leftOut, options)
+  }
+  const text = await textOf(utf8Of(input, options.encoding))
+  const recognised = (counts: LeftOut) => readKeys(Readable.from([Buffer.from(text)]), counts)
+  const agreement = async (): Promise<boolean> => {
+    const plain = ({ key }: FileKey) => key
+    const { keys } = await recognised(new LeftOut())
+    return (
+      !Array.isArray(keys) ||
+      isDeepStrictEqual(keys.map(plain), readProperties(text, new LeftOut()).map(plain))
+    )
+  }
+  const agrees = hasJavaEscapes(text) ? undefined : await agreement().catch(() => undefined)
+  if (agrees === undefined) return readText(text, 'properties', leftOut, options)
+  const read = await recognised(leftOut)
+  if (agrees) return read
+  const warning = `Java reads its quotation marks, comments or backslashes differently; --format properties does as Java does`
+  return { ...read, warning }
+}
+
+const JSON_FORMATS = { hearsay, consul: namedConsul, etcd, pairs: namedValues }
+type JsonFormat = keyof typeof JSON_FORMATS
+type TextFormat = Exclude<Format, JsonFormat | 'redis'>
+
+function isJsonFormat(format: Format): format is JsonFormat {
+  return format in JSON_FORMATS
+}
+
+/** The format that the options name or imply. */
+function chosenFormat({ format, key, document }: ReadOptions, head: Buffer): Format | undefined {
+  if (format !== undefined) return format
+  if (document !== undefined) return 'yaml'
+  if (key === undefined) return undefined
+  return /^\s*(?:\{\s*"|\[\s*(?:[{["\]]|$))|^\s*\{\s*$/.test(head.toString('latin1'))
+    ? 'json'
+    : 'csv'
+}
+
+/** `ofLines`: the form of the first line. Without it, the file is one document. */
+async function readJson(
+  text: Chunks,
+  leftOut: LeftOut,
+  { ofLines, named }: Record<'ofLines' | 'named', JsonForm | undefined>,
+): Promise<FileKeys> {
+  if (ofLines !== undefined) {
+    const form = named ?? ofLines
+    return { form: form.name, keys: keysOfLines(text, form, leftOut) }
+  }
+  const read = readDocument(await textOf(text), leftOut, named)
+  return { ...read, keys: distinct(read.keys) }
+}
+
+function readText(
+  text: string,
+  format: TextFormat,
+  leftOut: LeftOut,
+  options: ReadOptions,
+): FileKeys {
+  const { key, document, literal = false } = options
+  const ofRows =
+    key === undefined ? undefined : `${KEEP_ONE}, or make the key of several columns: --key A,B`
+  if (format === 'json' && key !== undefined) {
+    return { form: 'JSON objects', keys: distinct(readJsonRows(text, leftOut, key), ofRows) }
+  }
+  if (format === 'json')
+    return { form: JSON_SETTINGS, keys: distinct(readJsonSettings(text, leftOut)) }
+  if (format === 'yaml')
+    return { form: 'YAML', keys: distinct(readYamlSettings(text, leftOut, document)) }
+  if (format === 'csv') {
+    const table = readCsv(text, leftOut, key)
+    return { ...table, form: 'CSV', keys: distinct(table.keys, ofRows) }
+  }
+  if (format === 'properties')
+    return { form: 'Java properties', keys: distinct(readProperties(text, leftOut)) }
+  const read = { form: 'a .env file', keys: readEnvFile(text, leftOut, literal) }
+  if (options.format !== undefined || !hasJavaEscapes(text)) return read
+  const warning =
+    'it has escapes of Java properties, which are taken as they are. ' +
+    '--format properties expands them; --format env ends this warning'
+  return { ...read, warning }
+}
+
+function unknownKind(line: string): HearsayError {
+  return badFile(
+    `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, Java properties, CSV, ` +
+      'exports of Consul and etcd, and snapshots and commands of Redis. --format names the format',
+  )
+}
+
+/** How many more lines with an empty or a repeated key one message names. */
+const SHOWN_LINES_MAX = 10
+const KEEP_ONE = 'keep one of them'
+
+/** If a key has two values, nobody can tell which one is right. */
+function distinct(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
+  const lines = new Map<string, number>()
+  const faults: { line: number; name: string }[] = []
+  for (const { line, key } of keys) {
+    const name = Buffer.from(key.key).toString('latin1')
+    if (name === '' || lines.has(name)) faults.push({ line, name })
+    else lines.set(name, line)
+  }
+  const [first, ...others] = faults
+  if (first === undefined) return keys
+  const shown = JSON.stringify(Buffer.from(first.name, 'latin1').toString('utf8'))
+  const reason =
+    first.name === ''
+      ? 'the key is empty'
+      : `the key ${shown} is already on line ${lines.get(first.name)}; ${remedy}`
+  const more = others
+    .slice(0, SHOWN_LINES_MAX)
+    .map(
+      ({ line, name }) =>
+        `line ${line} ${name === '' ? 'is empty' : `repeats line ${lines.get(name)}`}`,
+    )
+  if (others.length > SHOWN_LINES_MAX) more.push(`and ${others.length - SHOWN_LINES_MAX} more`)
+  throw new BadLine(
+    first.line,
+    more.length === 0 ? reason : `${reason}. Other keys: ${more.join(', ')}`,
+  )
+}
+
+function nameOf(line: string): string {
+  if (/\0ustar/.test(line)) return 'it is a tar archive'
+  if (line.includes('\0') || line.includes('\uFFFD'))
+    return 'it is binary, or text in an old code page'
+  if (line.startsWith('<')) return 'it looks like XML'
+  if (/^(?:\/[/*]|```)/.test(line)) return `its first line begins with ${line.slice(0, 2)}`
+  if (line.startsWith('[')) return 'it looks like an INI or TOML file'
+  return 'it is text in another format'
+}
+
+/** Undefined if the first line is not a key: then the file is one document. */
+function formOfLine(line: string): JsonForm | undefined {
+  try {
+    return jsonFormOf(parseJson(line))
+  } catch {
+    return undefined
+  }
+}
+
+function formOfFields(line: string): JsonForm | undefined {
+  const [, first, second] = FIELDS.exec(line) ?? []
+  if (first === 'key' && second === 'flags') return consul
+  if (first === 'key' && second?.endsWith('_revision') === true) return etcd
+  return /^\{\s*"(?:op|key|keyBase64|value|valueBase64)"/.test(line) ? hearsay : undefined
+}
+
+async function* keysOfLines(
+  text: Chunks,
+  form: JsonForm,
+  leftOut: LeftOut,
+): AsyncGenerator<FileKey> {
+  const splitter = new LineSplitter(LINE_BYTES_MAX, LONG_LINE_BYTES_MAX)
+  const read = (line: Line): FileKey[] => {
+    const { number, fault, bytes } = line
+    if (bytes !== undefined) {
+      return [{ line: number, key: onLine(number, () => readLongLine(bytes, form, leftOut)) }]
+    }
+    if (fault === 'too-long') throw new BadLine(number, `longer than ${LONG_LINE_BYTES_MAX} bytes`)
+    if (fault !== undefined) throw new BadLine(number, NOT_UTF8)
+    // Also characters that JSON does not count as space: a byte-order mark between two joined files, a no-break space.
+    const trimmed = line.text.trim()
+    if (trimmed === '') return []
+    const key = onLine(number, () => readWith(form, parseJson(trimmed), leftOut))
+    return [{ line: number, key }]
+  }
+  for await (const chunk of text) for (const line of splitter.push(chunk)) yield* read(line)
+  for (const line of splitter.end()) yield* read(line)
+}
+
+const NOT_UTF8 =
+  'not UTF-8 text: save the file as UTF-8, convert it with iconv, or name its encoding: --encoding windows-1252'
+
+async function textOf(chunks: Chunks): Promise<string> {
+  const parts: Buffer[] = []
+  let length = 0
+  for await (const chunk of chunks) {
+    parts.push(chunk)
+    length += chunk.length
+    if (length > DOCUMENT_BYTES_MAX) {
+      throw badFile(
+        `larger than ${DOCUMENT_BYTES_MAX} bytes, and not one JSON object per line. To convert a list: jq -c '.[]'`,
+      )
+    }
+  }
+  const bytes = Buffer.concat(parts)
+  if (isUtf8(bytes)) return bytes.toString('utf8')
+  let line = 1
+  for (let from = 0; ; line++) {
+    const end = bytes.indexOf(0x0a, from)
+    if (end === -1 || !isUtf8(bytes.subarray(from, end))) throw new BadLine(line, NOT_UTF8)
+    from = end + 1
+  }
+}
+
+async function* withLineFeeds(chunks: Chunks): Chunks {
+  for await (const chunk of chunks)
+    yield chunk.map((byte) => (byte === 0x0d ? 0x0a : byte)) as Buffer
+}

@@ -1,0 +1,152 @@
+/** A key of Redis, whichever way it was read, and the part of it that hearsay can hold. */
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
+import { partOf } from '../../control/format/parts.ts'
+import { restoreOperations } from '../../control/format/restore-operations.ts'
+import { isCell } from '../../core/data-types/cells/cells.ts'
+import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
+import { COLLECTIONS } from '../../api/data-types.ts'
+import type { Collection, CollectionType } from '../../api/data-types.ts'
+import { countedLength } from '../../core/map/key-length.ts'
+import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
+import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
+import { cellBytes } from '../sizes.ts'
+
+/** Why a key is left out, in the words of `LeftOut`. */
+export interface Skipped {
+  type: 'skipped'
+  one: string
+  why: string
+}
+
+export function skipped(one: string, why = ''): Skipped {
+  return { type: 'skipped', one, why }
+}
+
+const LONG_NAME = ` with a name of more than ${KEY_BYTES_MAX} bytes`
+const LONG_ENTRY = `${LONG_NAME}, counting the key`
+const LARGE_VALUE = ` with a value of more than ${VALUE_BYTES_MAX} bytes`
+
+export const STREAM = skipped('stream')
+export const ARRAY = skipped('array')
+export const HYPERLOGLOG = skipped('HyperLogLog')
+export const MODULE_VALUE = skipped('module value')
+export const TOO_LARGE = skipped('key', LARGE_VALUE)
+/** Imported without their TTLs, its fields would never expire. */
+export const FIELD_TTL = skipped('hash key', ' with a TTL on a field')
+
+/** A member of a set has no value, and an element of a list has an empty name. The value in a sorted set is the score as text. */
+export interface Entry {
+  name: Uint8Array
+  value?: Uint8Array
+}
+
+export function elementEntry(value: Uint8Array): Entry {
+  return { name: NOTHING, value }
+}
+
+/** `entries` may read on in a file: take them before the next key, and only once. */
+export type RedisValue =
+  { type: 'string'; bytes: Uint8Array } | { type: Collection; entries: Iterable<Entry> } | Skipped
+
+export interface RedisKey {
+  database: number
+  /** One character for each byte. */
+  name: string
+  /** Milliseconds since 1970. */
+  expiresAt: number | undefined
+  value: RedisValue
+}
+
+/** Redis stores a HyperLogLog as a string with this header. */
+export function stringValue(bytes: Uint8Array): RedisValue {
+  const header = bytes.length >= 16 && bytes[0] === 0x48 ? latin1Of(bytes.subarray(0, 8)) : ''
+  const isHyperLogLog = header === 'HYLL\0\0\0\0' || header === 'HYLL\x01\0\0\0'
+  return isHyperLogLog ? HYPERLOGLOG : { type: 'string', bytes }
+}
+
+/** The latest expiry that the daemon keeps exactly. Redis takes 64 bits. */
+const EXPIRES_AT_MAX = 2 ** 52
+
+/** A large collection is streamed in parts, so that it is never in memory as a whole. */
+const PART_ENTRIES_MAX = 1000
+const PART_BYTES_MAX = 1024 * 1024
+
+const NOTHING = new Uint8Array(0)
+
+/** Turns keys of Redis into keys to import, and counts the rest. */
+export class Converter {
+  readonly #leftOut: LeftOut
+  readonly #prefix: string
+  readonly #isFormat1: boolean
+
+  /** `prefix` is added to each key later. Here it only counts towards the length of names. */
+  constructor(leftOut: LeftOut, { prefix = NOTHING, isFormat1 = false }: ReadOptions) {
+    this.#isFormat1 = isFormat1
+    this.#leftOut = leftOut
+    this.#prefix = latin1Of(prefix)
+  }
+
+  *convert(redisKey: RedisKey, line: number): Generator<FileKey> {
+    const { database, name, expiresAt } = redisKey
+    const value = this.#obstacle(redisKey) ?? redisKey.value
+    if (value.type === 'skipped') return this.#leftOut.add(value.one, value.why)
+    const key = bytesOfLatin1(prefixOf(database) + name)
+    const expiry = expiresAt === undefined ? {} : { expiresAt: Math.min(expiresAt, EXPIRES_AT_MAX) }
+    if (value.type === 'string') {
+      return yield { line, key: { key, siblings: [{ value: value.bytes, ...expiry }] } }
+    }
+    const sibling = { value: NOTHING, ...expiry }
+    let continued = false
+    const type = COLLECTIONS[value.type]
+    for (const part of this.#parts(this.#fullName(redisKey), type, value.entries)) {
+      const parts = part.map((entry) => partOf(type, entry.name, entry.value))
+      const operations = restoreOperations(key, { kind: value.type, ...sibling, parts, continued })!
+      yield {
+        line,
+        key: { key, siblings: [sibling], operations, ...(continued ? { continued } : {}) },
+      }
+      continued = true
+    }
+    return undefined
+  }
+
+  #fullName({ database, name }: RedisKey): string {
+    return prefixOf(database) + this.#prefix + name
+  }
+
+  #obstacle(key: RedisKey): Skipped | undefined {
+    const { database, name, value } = key
+    if (value.type === 'skipped') return value
+    if (this.#isFormat1 && value.type !== 'string' && COLLECTIONS[value.type].format > 1) {
+      return skipped(COLLECTIONS[value.type].label, ', because the fleet still has format 1')
+    }
+    if (database >= DATABASE_COUNT) {
+      return skipped('key', ` in a database above ${DATABASE_COUNT - 1}`)
+    }
+    if (name === '') return skipped('key', ' without a name')
+    if (database === 0 && isCell(name)) return skipped('key', ' beginning with the bytes 00 ff')
+    if (countedLength(this.#fullName(key)) > KEY_BYTES_MAX) return skipped('key', LONG_NAME)
+    return value.type === 'string' && value.bytes.length > VALUE_BYTES_MAX ? TOO_LARGE : undefined
+  }
+
+  *#parts(key: string, type: CollectionType, entries: Iterable<Entry>): Generator<Entry[]> {
+    const nameBytesMax = KEY_BYTES_MAX - cellBytes(key, type)
+    let part: Entry[] = []
+    let bytes = 0
+    for (const entry of entries) {
+      const { name, value } = entry
+      const one = type.part
+      if (name.length > nameBytesMax) this.#leftOut.add(one, LONG_ENTRY)
+      else if ((value?.length ?? 0) > VALUE_BYTES_MAX) this.#leftOut.add(one, LARGE_VALUE)
+      else {
+        part.push(entry)
+        bytes += name.length + (value?.length ?? 0)
+        if (part.length < PART_ENTRIES_MAX && bytes < PART_BYTES_MAX) continue
+        yield part
+        part = []
+        bytes = 0
+      }
+    }
+    if (part.length > 0) yield part
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Loads the files of Redis as Redis does: a snapshot, then the commands that follow it.
+ *
+ * Everything is checked before the first key is returned, so nothing of a damaged file is imported. Only the keys that a command
+ * names are held in memory. For this a snapshot is read up to three times: to check it, to restore those keys, and to stream
+ * all others.
+ */
+import { read, readSync } from 'node:fs'
+import { setImmediate } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
+
+import { HearsayError } from '../../errors.ts'
+import { latin1Of } from '../../latin1.ts'
+import { bytesInWords } from '../../text/quantities.ts'
+import { BadLine, badFile } from '../file-key.ts'
+import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
+import type { Chunks } from '../text.ts'
+import { IN_PROTOCOL, readCommands } from './command-file.ts'
+import type { CommandForm, Unfinished } from './command-file.ts'
+import { Converter } from './keys.ts'
+import type { RedisKey } from './keys.ts'
+import { isRdb, RDB_HEADER_BYTES, RdbParser } from './rdb.ts'
+import type { OpenFile } from './rdb-reader.ts'
+import { Replay } from './replay.ts'
+import { keysOf } from './steps.ts'
+import type { Step } from './steps.ts'
+
+/** `name` is for messages, where there are several files. */
+export interface RedisFile extends OpenFile {
+  name?: string
+}
+
+const CHUNK_BYTES = 64 * 1024
+
+/** After so many keys, signals and the progress bar get their turn, and the memory is checked. */
+const KEYS_PER_TURN = 4096
+
+/** Share of the heap that a replay may fill. The rest is for garbage and for sorting the keys. */
+const HEAP_SHARE_MAX = 0.7
+
+/** A file that has only commands. It is read once, so it may be a pipe. */
+export async function loadCommands(
+  chunks: Chunks,
+  form: CommandForm,
+  leftOut: LeftOut,
+  options: ReadOptions,
+): Promise<FileKeys> {
+  const replay = new Replay()
+  countUnfinished(
+    await readCommands(whileMemoryLasts(chunks), form, running(replay, leftOut)),
+    leftOut,
+  )
+  const converter = new Converter(leftOut, options)
+  function* keys(): Generator<FileKey> {
+    for (const { key, line } of replay.keys()) yield* converter.convert(key, line)
+  }
+  return { form, keys: keys() }
+}
+
+export function beginsWithRdb(file: OpenFile): boolean {
+  return isRdb(bytesAt(file, 0, RDB_HEADER_BYTES))
+}
+
+/** Files in the order in which Redis loads them. The first may begin with a snapshot. */
+export async function loadFiles(
+  files: readonly RedisFile[],
+  leftOut: LeftOut,
+  options: ReadOptions,
+): Promise<FileKeys> {
+  const [first] = files
+  const snapshot = first !== undefined && beginsWithRdb(first) ? first : undefined
+  const { size, commandsFrom } =
+    snapshot === undefined
+      ? { size: 0, commandsFrom: 0 }
+      : await within(snapshot, 0, () => check(snapshot, leftOut, options))
+  const logs = files.map((file, at) => ({ file, from: at === 0 ? commandsFrom : 0 }))
+  const named = new Set<string>()
+  const replay = new Replay()
+  if (snapshot !== undefined) {
+    await readLogs(logs, (step) => {
+      for (const key of keysOf(step)) named.add(latin1Of(key))
+    })
+    if (named.size > 0) await restore(snapshot, named, replay)
+  }
+  countUnfinished(await readLogs(logs, running(replay, leftOut)), leftOut)
+
+  const converter = new Converter(leftOut, options)
+  async function* keys(): AsyncGenerator<FileKey> {
+    let position = 0
+    for (const key of snapshot === undefined ? [] : keysOfSnapshot(snapshot)) {
+      if (++position % KEYS_PER_TURN === 0) await setImmediate()
+      const database = named.has(key.name) ? undefined : replay.databaseOf(key.database)
+      if (database !== undefined) yield* converter.convert({ ...key, database }, position)
+    }
+    for (const { key } of replay.keys()) yield* converter.convert(key, ++position)
+  }
+  const isSnapshot = files.length === 1 && commandsFrom === snapshot?.size
+  const form = isSnapshot ? 'a Redis snapshot (RDB)' : 'a Redis append-only file'
+  return { form, keys: keys(), positions: size + replay.size }
+}
+
+/** After `check`, so without the checksum. */
+function keysOfSnapshot(file: OpenFile): Generator<RedisKey> {
+  return new RdbParser(file, { checksum: false }).keys()
+}
+
+/** Reads a whole snapshot. Returns its number of keys, and where the commands after it begin. */
+async function check(file: OpenFile, leftOut: LeftOut, { onChecked }: ReadOptions) {
+  const parser = new RdbParser(file, { checksum: true })
+  let size = 0
+  for (const _ of parser.keys()) {
+    if (++size % KEYS_PER_TURN !== 0) continue
+    onChecked?.(size)
+    await setImmediate()
+  }
+  if (parser.functions > 0) leftOut.add('script', '', parser.functions)
+  const end = parser.position
+  const rest = bytesAt(file, end, 41).toString('latin1')
+  // `redis-cli --rdb -` cannot remove the mark that ends a transfer.
+  if (/^(?:[0-9a-f]{40})?$/.test(rest)) return { size, commandsFrom: file.size }
+  if (parser.isPreamble || /^[*#]/.test(rest)) return { size, commandsFrom: end }
+  leftOut.add('byte', ' after the end of the snapshot', file.size - end)
+  return { size, commandsFrom: file.size }
+}
+
+async function restore(file: OpenFile, named: ReadonlySet<string>, replay: Replay): Promise<void> {
+  let position = 0
+  for (const key of keysOfSnapshot(file)) {
+    if (named.has(key.name)) replay.restore(key)
+    if (++position % KEYS_PER_TURN !== 0) continue
+    checkMemory()
+    await setImmediate()
+  }
+}
+
+function running(replay: Replay, leftOut: LeftOut): (step: Step, line: number) => void {
+  return (step, line) => {
+    if (step.is === 'skip' && step.isScript === true) leftOut.add('script')
+    replay.run(step, line)
+  }
+}
+
+/** Each file begins in database 0. Only the last one may end early. */
+async function readLogs(
+  logs: readonly { file: RedisFile; from: number }[],
+  run: (step: Step, line: number) => void,
+): Promise<Unfinished | undefined> {
+  let unfinished: Unfinished | undefined
+  for (const [at, { file, from }] of logs.entries()) {
+    run({ is: 'select', database: 0 }, 0)
+    await within(file, from, async () => {
+      unfinished = await readCommands(whileMemoryLasts(chunksOf(file, from)), IN_PROTOCOL, run)
+      if (unfinished === undefined || at === logs.length - 1) return
+      const reason = `the file ends inside this ${unfinished.what}, but more files follow`
+      throw new BadLine(unfinished.line, reason)
+    })
+  }
+  return unfinished
+}
+
+function countUnfinished(unfinished: Unfinished | undefined, leftOut: LeftOut): void {
+  if (unfinished !== undefined)
+    leftOut.add(unfinished.what, ' that is truncated at the end of the file')
+}
+
+/** Adds the place to an error. Lines count from the byte `from`. */
+async function within<T>({ name }: RedisFile, from: number, task: () => Promise<T>): Promise<T> {
+  try {
+    return await task()
+  } catch (error) {
+    if (!(error instanceof HearsayError)) throw error
+    const after = from === 0 ? '' : ` after byte ${from}`
+    const line = error instanceof BadLine ? `line ${error.line}${after}` : undefined
+    throw badFile([name, line, error.message].filter((part) => part !== undefined).join(': '))
+  }
+}
+
+async function* whileMemoryLasts(chunks: Chunks): Chunks {
+  for await (const chunk of chunks) {
+    checkMemory()
+    yield chunk
+  }
+}
+
+function checkMemory(): void {
+  const { used_heap_size, heap_size_limit } = getHeapStatistics()
+  // Keys live in the old generation. The limit also counts three semi-spaces, of which the new space has two.
+  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
+  const used = used_heap_size - (young?.space_used_size ?? 0)
+  const limit = heap_size_limit - 1.5 * (young?.space_size ?? 0)
+  if (used <= HEAP_SHARE_MAX * limit) return
+  throw badFile(
+    `the keys that its commands name do not fit into a heap of ${bytesInWords(limit)}. ` +
+      'Import a snapshot or the running server, or raise the limit with NODE_OPTIONS=--max-old-space-size=MEGABYTES',
+  )
+}
+
+function bytesAt({ fd, size }: OpenFile, from: number, count: number): Buffer {
+  const bytes = Buffer.alloc(Math.min(count, size - from))
+  return bytes.subarray(0, readSync(fd, bytes, 0, bytes.length, from))
+}
+
+/** Not a stream of Node, which would close the file when its reader stops early. */
+async function* chunksOf({ fd, size }: OpenFile, from: number): Chunks {
+  for (let at = from; at < size;) {
+    const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at))
+    const { bytesRead } = await promisify(read)(fd, chunk, 0, chunk.length, at)
+    if (bytesRead === 0) return
+    at += bytesRead
+    yield chunk.subarray(0, bytesRead)
+  }
+}

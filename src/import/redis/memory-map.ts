@@ -1,0 +1,97 @@
+/**
+ * Runs the daemon's own Redis commands on a map in memory.
+ *
+ * Its clock stays at 0, so nothing expires, as while Redis loads a file. A key was alive when the next command ran, which may
+ * have renewed it. Where a key did expire, Redis has written a DEL.
+ */
+import { VALUE_BYTES_MAX } from '../../api/limits.ts'
+import { attempt } from '../../core/data-types/write/attempt.ts'
+import { bytesOf, kindOf } from '../../core/data-types/read/reading.ts'
+import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
+import type { Collection } from '../../api/data-types.ts'
+import { MODULES } from '../../core/data-types/types/all.ts'
+import { scoreAt } from '../../core/data-types/types/sorted-set.ts'
+import { Change } from '../../core/map/change.ts'
+import type { Refusal } from '../../core/map/refusal.ts'
+import { Replica } from '../../core/map/replica.ts'
+import { bytesOfLatin1 } from '../../latin1.ts'
+import { Arguments } from '../../redis/commands/arguments.ts'
+import { entriesAt } from '../../redis/commands/collections.ts'
+import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
+import { committedView } from '../../redis/db/read-view.ts'
+import type { Reply } from '../../redis/resp/reply.ts'
+import { bytesAt, endOf } from '../../redis/db/values.ts'
+import type { Entry, RedisKey } from './keys.ts'
+
+/** Hashes are for anti-entropy, and this map has no peers. */
+const NO_HASH = new Uint8Array(32)
+const hash = (): Uint8Array => NO_HASH
+const ignore = (): void => undefined
+
+export class MemoryMap {
+  readonly #replica = new Replica(hash)
+  readonly #view = committedView(this.#replica, 0)
+  readonly #writer = { actor: 'import'.padEnd(16), head: 0 }
+
+  constructor() {
+    this.#replica.format = 2
+  }
+
+  /** Throws a `Failure` where the command itself finds the fault. */
+  write(command: WriteCommand, words: readonly Uint8Array[]): Refusal | undefined {
+    const write = command.prepare(new Arguments(words, 0), ignore)
+    for (;;) {
+      const change = new Change(this.#replica)
+      const host = {
+        change,
+        writer: this.#writer,
+        wall: 0,
+        latest: 0,
+        clockInDoubt: false,
+        hash,
+        limits: { valueBytes: VALUE_BYTES_MAX, siblings: 1 },
+        isWhole: false,
+      }
+      const result = attempt(host, write)
+      if ('refusal' in result) return result.refusal
+      change.apply()
+      if (result.isDone) return undefined
+    }
+  }
+
+  read(command: ReadCommand, words: readonly Uint8Array[]): Reply {
+    return command.run(this.#view, new Arguments(words, 0))
+  }
+
+  has(key: string): boolean {
+    return kindOf(this.#view, key, 0) !== undefined
+  }
+
+  isCollection(key: string): boolean {
+    return isCollection(kindOf(this.#view, key, 0))
+  }
+
+  /** 0 if the member is not there. */
+  score(key: string, member: string): number {
+    return scoreAt(this.#view, key, member, 0) ?? 0
+  }
+
+  get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
+    const type = kindOf(this.#view, key, 0)
+    if (type === undefined) return undefined
+    const expiresAt = endOf(this.#view, key) || undefined
+    if (type === 'string' || type === 'counter') {
+      return { expiresAt, value: { type: 'string', bytes: bytesAt(this.#view, key)! } }
+    }
+    return { expiresAt, value: { type, entries: this.#entries(key, type) } }
+  }
+
+  *#entries(key: string, kind: Collection): Generator<Entry> {
+    const type = COLLECTIONS[kind]
+    for (const { field, value: cell } of entriesAt(this.#view, key, type.tag)) {
+      const name = bytesOfLatin1(type.name === undefined ? '' : field)
+      const value = MODULES[kind].merged?.(cell) ?? bytesOf(cell)
+      yield type.value === undefined ? { name } : { name, value }
+    }
+  }
+}

@@ -1,0 +1,323 @@
+/**
+ * A streaming parser of RDB snapshots, as Redis 6 to 8 and Valkey write them. A value has no length of its own. So the layout
+ * of every type is here, also of those that import only skips.
+ */
+import { scoreOfText, scoreText } from '../../api/data-types.ts'
+import { badFile } from '../file-key.ts'
+import { ARRAY, elementEntry, FIELD_TTL, MODULE_VALUE, STREAM, stringValue } from './keys.ts'
+import type { Entry, RedisKey, RedisValue, Skipped } from './keys.ts'
+import { decodeIntset, decodeListpack, decodeZiplist } from './rdb-encodings.ts'
+import { RdbReader } from './rdb-reader.ts'
+import type { OpenFile } from './rdb-reader.ts'
+
+const HEADER = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/
+export const RDB_HEADER_BYTES = 9
+
+/** Older versions end without a checksum. */
+const CHECKSUM_VERSION = 5
+
+const OPCODE = {
+  keyMetadata: 243,
+  slotInfo: 244,
+  function: 245,
+  moduleAux: 247,
+  idleTime: 248,
+  frequency: 249,
+  aux: 250,
+  resizeDatabase: 251,
+  expiryInMs: 252,
+  expiryInSeconds: 253,
+  selectDatabase: 254,
+  end: 255,
+} as const
+
+export function isRdb(head: Buffer): boolean {
+  return HEADER.test(head.toString('latin1', 0, RDB_HEADER_BYTES))
+}
+
+/** One pass over a snapshot. The fields are complete when `keys` has ended. */
+export class RdbParser {
+  readonly #reader: RdbReader
+  /** Libraries of Redis functions. */
+  functions = 0
+  /** The server wrote it as the beginning of an append-only file. */
+  isPreamble = false
+
+  constructor(file: OpenFile, options: { checksum: boolean }) {
+    this.#reader = new RdbReader(file, options)
+  }
+
+  get position(): number {
+    return this.#reader.position
+  }
+
+  /** Throws BAD_IMPORT_LINE, naming the byte. */
+  *keys(): Generator<RedisKey> {
+    const reader = this.#reader
+    const header = reader.bytes(RDB_HEADER_BYTES).toString('latin1')
+    const [, redis, valkey] = HEADER.exec(header) ?? []
+    let database = 0
+    let expiresAt: number | undefined
+    for (let type = reader.byte(); type !== OPCODE.end; type = reader.byte()) {
+      if (type === OPCODE.selectDatabase) database = reader.length()
+      else if (type === OPCODE.expiryInMs) expiresAt = Number(reader.bytes(8).readBigInt64LE())
+      else if (type === OPCODE.expiryInSeconds) expiresAt = 1000 * reader.bytes(4).readInt32LE()
+      else if (!this.#metadata(type, valkey !== undefined)) {
+        const read = SHARED_TYPES[type] ?? (valkey === undefined ? REDIS_TYPES : VALKEY_TYPES)[type]
+        if (read === undefined) throw unknownType(type, header, reader.position - 1)
+        const name = reader.string().toString('latin1')
+        const value = read(reader)
+        yield { database, name, expiresAt, value }
+        // The next key begins after the entries, whether the caller took them or not.
+        if ('entries' in value) for (const _ of value.entries);
+        expiresAt = undefined
+      }
+    }
+    if (Number(redis ?? valkey) >= CHECKSUM_VERSION) reader.verify()
+  }
+
+  /** Reads a record that is no key. False if `opcode` is the type of a key. */
+  #metadata(opcode: number, isValkey: boolean): boolean {
+    const reader = this.#reader
+    if (opcode === OPCODE.aux) {
+      const [name, value] = [reader.string(), reader.string()].map(String)
+      if (name === 'aof-preamble' || name === 'aof-base') this.isPreamble = value === '1'
+    } else if (opcode === OPCODE.resizeDatabase) skipLengths(reader, 2)
+    else if (opcode === OPCODE.slotInfo) skipLengths(reader, 3)
+    else if (opcode === OPCODE.idleTime) reader.length()
+    else if (opcode === OPCODE.frequency) reader.byte()
+    else if (opcode === OPCODE.moduleAux) skipModuleValue(reader)
+    else if (opcode === OPCODE.function) {
+      reader.skipString()
+      this.functions++
+    } else if (opcode === OPCODE.keyMetadata && !isValkey) {
+      each(reader, () => {
+        reader.skip(4)
+        skipModuleFields(reader)
+      })
+    } else return false
+    return true
+  }
+}
+
+/** Layouts that only these servers wrote. */
+const RETIRED_TYPES: Readonly<Record<number, string>> = {
+  6: 'a module value of a release candidate of Redis 4.0',
+  9: 'a hash of Redis 2.4 or earlier',
+  22: 'a hash of a release candidate of Redis 7.4',
+  23: 'a hash of a release candidate of Redis 7.4',
+  246: 'a function of a release candidate of Redis 7.0',
+}
+
+function unknownType(type: number, header: string, at: number): Error {
+  const retired = header.startsWith('REDIS') ? RETIRED_TYPES[type] : undefined
+  if (retired !== undefined) {
+    return badFile(
+      `the snapshot (${header}) is too old: at byte ${at} it has ${retired}. Start a server on it, and import from that server`,
+    )
+  }
+  return badFile(
+    `the snapshot (${header}) has the unknown type ${type} at byte ${at}: it is damaged, or from a newer server. ` +
+      'If a server can load it, import from that server',
+  )
+}
+
+type ReadValue = (reader: RdbReader) => RedisValue
+type Types = Readonly<Record<number, ReadValue>>
+
+const SHARED_TYPES: Types = {
+  0: (reader) => stringValue(reader.string()),
+  1: (reader) => list(reader, () => [reader.string()]),
+  2: (reader) => ({ type: 'set', entries: plainEntries(reader, 'set') }),
+  3: (reader) => ({ type: 'zset', entries: scoredEntries(reader, textScore) }),
+  4: (reader) => ({ type: 'hash', entries: plainEntries(reader, 'hash') }),
+  5: (reader) => ({ type: 'zset', entries: scoredEntries(reader, binaryScore) }),
+  7: skipping(MODULE_VALUE, skipModuleValue),
+  10: (reader) => ({ type: 'list', entries: reader.packed(decodeZiplist).map(elementEntry) }),
+  11: (reader) => packedSet(reader.packed(decodeIntset)),
+  12: (reader) => packedScores(reader, reader.packed(decodeZiplist)),
+  13: (reader) => packedHash(reader, reader.packed(decodeZiplist), 2),
+  14: (reader) => list(reader, () => reader.packed(decodeZiplist)),
+  15: skipping(STREAM, (reader) => skipStream(reader, 1)),
+  16: (reader) => packedHash(reader, reader.packed(decodeListpack), 2),
+  17: (reader) => packedScores(reader, reader.packed(decodeListpack)),
+  18: (reader) =>
+    list(reader, () =>
+      reader.length() === PLAIN_NODE ? [reader.string()] : reader.packed(decodeListpack),
+    ),
+  19: skipping(STREAM, (reader) => skipStream(reader, 2)),
+  20: (reader) => packedSet(reader.packed(decodeListpack)),
+  21: skipping(STREAM, (reader) => skipStream(reader, 3)),
+}
+
+/** From 22 on, Redis and Valkey use the same numbers for different layouts. */
+const REDIS_TYPES: Types = {
+  24: skipping(FIELD_TTL, (reader) => {
+    reader.skip(8)
+    each(reader, () => {
+      reader.length()
+      reader.skipString()
+      reader.skipString()
+    })
+  }),
+  // A hash keeps this encoding when its last field TTL is gone. Each field has a third element, its expiry or 0.
+  25: (reader) => {
+    reader.skip(8)
+    const elements = reader.packed(decodeListpack)
+    const hasTtl = elements.some((element, at) => at % 3 === 2 && String(element) !== '0')
+    return hasTtl ? FIELD_TTL : packedHash(reader, elements, 3)
+  },
+  26: skipping(STREAM, (reader) => skipStream(reader, 4)),
+  27: skipping(STREAM, (reader) => skipStream(reader, 5)),
+  28: skipping(ARRAY, skipArray),
+}
+
+const VALKEY_TYPES: Types = {
+  22: skipping(FIELD_TTL, (reader) =>
+    skipPairs(reader, () => {
+      reader.skipString()
+      reader.skip(8)
+    }),
+  ),
+}
+
+function* plainEntries(reader: RdbReader, type: 'hash' | 'set'): Generator<Entry> {
+  for (let left = reader.count(); left > 0; left--) {
+    const name = reader.string()
+    yield type === 'set' ? { name } : { name, value: reader.string() }
+  }
+}
+
+function packedSet(members: Buffer[]): RedisValue {
+  return { type: 'set', entries: members.map((name) => ({ name })) }
+}
+
+/** `step`: elements for each field. The first two are its name and its value. */
+function packedHash(reader: RdbReader, elements: Buffer[], step: number): RedisValue {
+  if (elements.length % step !== 0) throw reader.damaged('a hash ends with a field without value')
+  const entries: Entry[] = []
+  for (let at = 0; at < elements.length; at += step) {
+    entries.push({ name: elements[at]!, value: elements[at + 1]! })
+  }
+  return { type: 'hash', entries }
+}
+
+/** A node of a quicklist that is one large element, and no listpack. */
+const PLAIN_NODE = 1
+
+/** A count, then so many nodes with elements. */
+function list(reader: RdbReader, node: () => Buffer[]): RedisValue {
+  function* entries(): Generator<Entry> {
+    for (let left = reader.count(); left > 0; left--) yield* node().map(elementEntry)
+  }
+  return { type: 'list', entries: entries() }
+}
+
+function* scoredEntries(reader: RdbReader, score: (reader: RdbReader) => string): Generator<Entry> {
+  for (let left = reader.count(); left > 0; left--) {
+    yield scored(reader, reader.string(), score(reader))
+  }
+}
+
+function packedScores(reader: RdbReader, elements: Buffer[]): RedisValue {
+  const entries: Entry[] = []
+  for (let at = 0; at < elements.length; at += 2) {
+    entries.push(scored(reader, elements[at]!, String(elements[at + 1])))
+  }
+  return { type: 'zset', entries }
+}
+
+function scored(reader: RdbReader, name: Buffer, score: string): Entry {
+  if (scoreOfText(score) === undefined) throw reader.damaged('a score is no number')
+  return { name, value: Buffer.from(score) }
+}
+
+function binaryScore(reader: RdbReader): string {
+  const score = reader.bytes(8).readDoubleLE()
+  return Number.isNaN(score) ? 'nan' : scoreText(score)
+}
+
+/** The lengths from 253 on stand for NaN and the infinities. */
+function textScore(reader: RdbReader): string {
+  const length = reader.byte()
+  return ['nan', 'inf', '-inf'][length - 253] ?? String(reader.bytes(length))
+}
+
+function skipping(value: Skipped, skip: (reader: RdbReader) => void): ReadValue {
+  return (reader) => {
+    skip(reader)
+    return value
+  }
+}
+
+/** A count, then so many elements. */
+function each(reader: RdbReader, skipOne: () => void): void {
+  for (let left = reader.count(); left > 0; left--) skipOne()
+}
+
+function skipLengths(reader: RdbReader, count: number): void {
+  for (let left = count; left > 0; left--) reader.length()
+}
+
+/** A count, then for each element a string and something else. */
+function skipPairs(reader: RdbReader, skipRest: () => void): void {
+  each(reader, () => {
+    reader.skipString()
+    skipRest()
+  })
+}
+
+const STREAM_ID_BYTES = 16
+const TIME_BYTES = 8
+
+function skipStream(reader: RdbReader, version: number): void {
+  const skipIds = (): void => each(reader, () => reader.skip(STREAM_ID_BYTES))
+  // Nodes; the length and the last id; then the first id, the last deleted id, and the number of entries ever added.
+  skipPairs(reader, () => reader.skipString())
+  skipLengths(reader, version >= 2 ? 8 : 3)
+  // Consumer groups: the position, pending entries, consumers, and entries that were given back.
+  skipPairs(reader, () => {
+    skipLengths(reader, version >= 2 ? 3 : 2)
+    each(reader, () => {
+      reader.skip(STREAM_ID_BYTES + TIME_BYTES)
+      reader.length()
+    })
+    skipPairs(reader, () => {
+      reader.skip(version >= 3 ? 2 * TIME_BYTES : TIME_BYTES)
+      skipIds()
+    })
+    if (version >= 5) skipIds()
+  })
+  if (version < 4) return
+  // Idempotent producers: two settings, the messages of each producer, two counters.
+  skipLengths(reader, 2)
+  skipPairs(reader, () => skipPairs(reader, () => skipLengths(reader, 2)))
+  skipLengths(reader, 2)
+}
+
+/** An optional insert position, then for each element its index, a tag, and a number (tags 1 and 2) or a string. */
+function skipArray(reader: RdbReader): void {
+  const count = reader.count()
+  if (reader.length() !== 0) reader.length()
+  for (let left = count; left > 0; left--) {
+    reader.length()
+    const tag = reader.length()
+    if (tag === 1 || tag === 2) reader.skip(8)
+    else reader.skipString()
+  }
+}
+
+function skipModuleValue(reader: RdbReader): void {
+  reader.length()
+  skipModuleFields(reader)
+}
+
+/** Each field has a tag: two kinds of integer, float, double, string. The tag 0 ends them. */
+function skipModuleFields(reader: RdbReader): void {
+  for (let tag = reader.length(); tag !== 0; tag = reader.length()) {
+    if (tag <= 2) reader.length()
+    else if (tag <= 4) reader.skip(tag === 3 ? 4 : 8)
+    else if (tag === 5) reader.skipString()
+    else throw reader.damaged('the data of a module is invalid')
+  }
+}

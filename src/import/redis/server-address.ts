@@ -1,0 +1,108 @@
+/** Where a Redis server is, and how to log in. Messages never repeat a URL that may have a password. */
+import { readFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import type { ConnectionOptions } from 'node:tls'
+
+import { reasonOf } from '../../config/yaml-file.ts'
+import { HearsayError } from '../../errors.ts'
+
+/** The flags of the command. */
+export interface ServerFlags {
+  user?: string
+  passwordFile?: string
+  tlsCa?: string
+  tlsCert?: string
+  tlsKey?: string
+}
+
+export interface ServerAddress {
+  host?: string
+  port?: number
+  path?: string
+  username?: string
+  password?: string
+  tls?: ConnectionOptions
+  /** All if absent. */
+  database?: number
+}
+
+const DEFAULT_PORT = 6379
+
+export function isServerUrl(text: string): boolean {
+  return /^(?:rediss?|valkeys?|unix):\/\//i.test(text)
+}
+
+/** `source` is a URL or the path of a unix socket. Throws BAD_ARGUMENT. */
+export function serverAddress(source: string, flags: ServerFlags): ServerAddress {
+  const address = isServerUrl(source) ? addressOfUrl(source) : { path: source }
+  const { user, passwordFile, tlsCa, tlsCert, tlsKey } = flags
+  if (user !== undefined) address.username = user
+  const password =
+    passwordFile === undefined
+      ? process.env['REDISCLI_AUTH']
+      : readPassword(read(passwordFile, '--password-file'))
+  if (password !== undefined && password !== '') address.password = password
+  if ((tlsCa ?? tlsCert ?? tlsKey) === undefined) return address
+  if (address.tls === undefined)
+    throw bad('--tls-ca, --tls-cert and --tls-key need a rediss:// URL')
+  if ((tlsCert === undefined) !== (tlsKey === undefined)) {
+    throw bad('give --tls-cert and --tls-key together')
+  }
+  if (tlsCa !== undefined) address.tls.ca = read(tlsCa, '--tls-ca')
+  if (tlsCert !== undefined) address.tls.cert = read(tlsCert, '--tls-cert')
+  if (tlsKey !== undefined) address.tls.key = read(tlsKey, '--tls-key')
+  return address
+}
+
+function addressOfUrl(text: string): ServerAddress {
+  const invalid = bad('expected redis://[USER@]HOST[:PORT][/DATABASE], rediss://… or unix:///PATH')
+  if (!URL.canParse(text)) throw invalid
+  const url = new URL(text)
+  if (url.password !== '') {
+    throw bad(
+      'the URL has a password, which every user of this machine can see: give it with --password-file or REDISCLI_AUTH',
+    )
+  }
+  if (url.search !== '' || url.hash !== '') throw invalid
+  const decoded = (part: string): string => {
+    try {
+      return decodeURIComponent(part)
+    } catch {
+      throw invalid
+    }
+  }
+  if (url.protocol === 'unix:') {
+    if (url.host !== '' || url.pathname === '') throw invalid
+    return { path: decoded(url.pathname) }
+  }
+  const [path, database] = /^(?:\/(\d+)?)?$/.exec(url.pathname) ?? []
+  if (path === undefined || url.hostname === '') throw invalid
+  const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
+  const isTls = url.protocol === 'rediss:' || url.protocol === 'valkeys:'
+  return {
+    host,
+    port: url.port === '' ? DEFAULT_PORT : Number(url.port),
+    ...(url.username === '' ? {} : { username: decoded(url.username) }),
+    ...(database === undefined ? {} : { database: Number(database) }),
+    ...(isTls ? { tls: isIP(host) === 0 ? { servername: host } : {} } : {}),
+  }
+}
+
+function readPassword(content: string): string {
+  const password = content.replace(/^\uFEFF/, '').replace(/\r?\n$/, '')
+  if (password === '') throw bad('--password-file: the file is empty')
+  return password
+}
+
+/** The message has no path, because people give the password in its place. */
+function read(file: string, flag: string): string {
+  try {
+    return readFileSync(file, 'utf8')
+  } catch (error) {
+    throw bad(`${flag}: ${reasonOf(error)}`)
+  }
+}
+
+function bad(message: string): HearsayError {
+  return new HearsayError('BAD_ARGUMENT', message)
+}

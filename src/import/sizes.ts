@@ -1,0 +1,44 @@
+/** The sizes that every daemon refuses. Found before the first write, they leave no file and no collection half imported. */
+import type { ImportedKey } from '../control/format/import-json.ts'
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
+import { cellName } from '../core/data-types/cells/cells.ts'
+import { COLLECTION_TYPES } from '../api/data-types.ts'
+import type { CollectionType, Part } from '../api/data-types.ts'
+import { countedLength } from '../core/map/key-length.ts'
+import { latin1Of } from '../latin1.ts'
+import { BadLine } from './file-key.ts'
+import type { FileKey } from './file-key.ts'
+
+/** Of the cell of a list's element. */
+const ELEMENT_NAME_BYTES = 32
+
+/** What a part takes of `KEY_BYTES_MAX` besides its field or member. */
+export function cellBytes(key: string, { tag, name }: CollectionType): number {
+  return countedLength(cellName(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
+}
+
+/** Throws a `BadLine`. */
+export function checkSizes({ line, key }: FileKey): void {
+  const reason = excessOf(key)
+  if (reason !== undefined) throw new BadLine(line, reason)
+}
+
+function excessOf({ key, siblings, operations }: ImportedKey): string | undefined {
+  const over = (what: string, bytes: number, max: number) =>
+    bytes > max ? `${what} ${bytes} bytes, at most ${max} are possible` : undefined
+  let value = siblings.reduce((max, one) => Math.max(max, one.value.length), 0)
+  let cell = 0
+  for (const one of operations ?? []) {
+    const type = COLLECTION_TYPES.find(({ add }) => add === one.op)
+    if (type === undefined) continue
+    const part = one as Part
+    const name = type.name === undefined ? 0 : part[type.name]!.length
+    cell = Math.max(cell, cellBytes(latin1Of(key), type) + name)
+    value = Math.max(value, part.value?.length ?? 0)
+  }
+  return (
+    over('the key has', countedLength(latin1Of(key)), KEY_BYTES_MAX) ??
+    over('the key and the field or member together have', cell, KEY_BYTES_MAX) ??
+    over('the value has', value, VALUE_BYTES_MAX)
+  )
+}

@@ -1,0 +1,187 @@
+/** What the argument of `import` names: standard input, a file, a directory of Redis, or a server. */
+import { createReadStream } from 'node:fs'
+import type { Stats } from 'node:fs'
+import { stat } from 'node:fs/promises'
+import path from 'node:path'
+
+import { reasonOf } from '../config/yaml-file.ts'
+import { databaseOf, prefixOf } from '../core/data-types/cells/databases.ts'
+import { HearsayError } from '../errors.ts'
+import { latin1Of } from '../latin1.ts'
+import { codeOf } from '../store/durable-files.ts'
+import { BadLine, LeftOut } from './file-key.ts'
+import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
+import { readKeys, readNamedProperties } from './read-file.ts'
+import { isAppendOnlyPart, manifestIn } from './redis/files.ts'
+import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
+import { isServerUrl, serverAddress } from './redis/server-address.ts'
+import type { ServerFlags } from './redis/server-address.ts'
+import { checkSizes } from './sizes.ts'
+import type { Chunks } from './text.ts'
+
+export interface SourceOptions extends ReadOptions, ServerFlags {
+  fromLine: number
+}
+
+/** It is read once. */
+export class Source {
+  /** For messages. */
+  readonly name: string
+  readonly leftOut = new LeftOut()
+  /** The line of the latest key. */
+  lines = 0
+  expired = 0
+  readonly #argument: string
+  readonly #options: SourceOptions
+  #read: FileKeys = { form: '', keys: [] }
+  /** Undefined for a pipe. */
+  #bytes: number | undefined
+  #bytesRead = 0
+
+  constructor(argument: string, options: SourceOptions) {
+    this.#argument = argument
+    this.#options = options
+    this.name = argument === '-' ? 'standard input' : argument
+  }
+
+  /** Recognises the format. Most formats are also checked as a whole. */
+  async open(onChecked: (keys: number) => void, isFormat1 = false): Promise<void> {
+    const read = await this.#reader({ ...this.#options, onChecked, isFormat1 })
+    try {
+      this.#read = await read()
+      this.#checkSizes()
+    } catch (error) {
+      throw this.explained(error, 'nothing was imported')
+    }
+    if (this.#read.warning !== undefined)
+      this.#options.onWarning?.(`${this.name}: ${this.#read.warning}`)
+    if (this.hasLines || this.#options.fromLine === 1) return
+    throw new HearsayError(
+      'BAD_ARGUMENT',
+      `--from-line: ${this.form} has no lines; import all of it again`,
+    )
+  }
+
+  /** Of a file that is in memory as a whole. Keys of Redis that are too large are left out instead. */
+  #checkSizes(): void {
+    const { keys } = this.#read
+    if (!Array.isArray(keys)) return
+    const { fromLine, prefix } = this.#options
+    for (const { line, key } of keys as FileKey[]) {
+      if (line < fromLine) continue
+      checkSizes({ line, key: prefix === undefined ? key : withPrefix(key, prefix) })
+    }
+  }
+
+  close(): void {
+    this.#read.close?.()
+  }
+
+  get form(): string {
+    return this.#read.form
+  }
+
+  get hasLines(): boolean {
+    return this.#read.positions === undefined
+  }
+
+  /** In bytes or in keys. */
+  get progress(): { done: number; total: number | undefined } {
+    if (this.hasLines) return { done: this.#bytesRead, total: this.#bytes }
+    return { done: this.lines, total: this.#read.positions }
+  }
+
+  /** Skips expired values. Written, they would only delete the value that exists now. */
+  async *keys(): AsyncGenerator<FileKey> {
+    const { fromLine, prefix } = this.#options
+    for await (const { line, key } of this.#read.keys) {
+      this.lines = line
+      if (line < fromLine) continue
+      const now = Date.now()
+      const siblings = key.siblings.filter(
+        ({ expiresAt }) => expiresAt === undefined || expiresAt > now,
+      )
+      if (key.continued !== true) this.expired += key.siblings.length - siblings.length
+      if (siblings.length === 0) continue
+      const living = { ...key, siblings }
+      yield { line, key: prefix === undefined ? living : withPrefix(living, prefix) }
+    }
+  }
+
+  /** Adds the place to an error, and `rest` after it. */
+  explained(error: unknown, rest: string): unknown {
+    if (!(error instanceof HearsayError)) {
+      if (codeOf(error) === undefined) return error
+      return new HearsayError('BAD_REQUEST', `${this.name}: ${reasonOf(error)}; ${rest}`, {
+        cause: error,
+      })
+    }
+    const place = error instanceof BadLine ? `:${error.line}` : ''
+    const message = `${this.name}${place}: ${error.message}; ${rest}`
+    return new HearsayError(error.code, message, { cause: error })
+  }
+
+  /** Throws if there is nothing to read, before anything is read. */
+  async #reader(options: SourceOptions): Promise<() => Promise<FileKeys>> {
+    const [argument, leftOut] = [this.#argument, this.leftOut]
+    const isNamed = /\.properties(?:\.gz)?$/i.test(argument)
+    const text = () => (isNamed ? readNamedProperties : readKeys)(this.#chunks(), leftOut, options)
+    if (argument === '-') return text
+    const found = isServerUrl(argument) ? undefined : await this.#stat()
+    // Standard input can be a socket, too, but no server listens there.
+    if (found === undefined || (found.isSocket() && !/^\/dev\/(?:stdin|fd\/)/.test(argument))) {
+      const address = serverAddress(argument, options)
+      // Loaded only here, because the client library would slow down the start of every command.
+      return async () => (await import('./redis/server.ts')).readServer(address, leftOut, options)
+    }
+    if (found.isDirectory() || argument.endsWith('.aof.manifest')) {
+      const manifest = found.isDirectory() ? this.#manifest() : argument
+      return () => readAppendOnlyDirectory(manifest, leftOut, options)
+    }
+    if (!found.isFile()) return text
+    this.#bytes = found.size
+    if (isAppendOnlyPart(argument)) {
+      options.onWarning?.(
+        `${argument} is one part of an append-only file. Alone it may give wrong values: import the directory ${path.dirname(argument)}`,
+      )
+    }
+    return async () => (await readSnapshot(argument, leftOut, options)) ?? text()
+  }
+
+  async #stat(): Promise<Stats> {
+    try {
+      return await stat(this.#argument)
+    } catch (error) {
+      throw new HearsayError('BAD_REQUEST', `${this.name}: ${reasonOf(error)}`, { cause: error })
+    }
+  }
+
+  #manifest(): string {
+    let manifest: string | undefined
+    try {
+      manifest = manifestIn(this.#argument)
+    } catch (error) {
+      throw this.explained(error, 'nothing was imported')
+    }
+    if (manifest !== undefined) return manifest
+    throw new HearsayError('BAD_REQUEST', `${this.name}: is a directory`)
+  }
+
+  async *#chunks(): Chunks {
+    const input = this.#argument === '-' ? process.stdin : createReadStream(this.#argument)
+    for await (const chunk of input) {
+      this.#bytesRead += (chunk as Buffer).length
+      yield chunk as Buffer
+    }
+  }
+}
+
+/** The key stays in its database. An empty key stays empty, so that it is still refused. */
+function withPrefix(imported: FileKey['key'], prefix: Uint8Array): FileKey['key'] {
+  const { key: old, operations } = imported
+  if (old.length === 0) return imported
+  const at = prefixOf(databaseOf(latin1Of(old))).length
+  const key = Buffer.concat([old.subarray(0, at), prefix, old.subarray(at)])
+  if (operations === undefined) return { ...imported, key }
+  return { ...imported, key, operations: operations.map((operation) => ({ ...operation, key })) }
+}

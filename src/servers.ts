@@ -1,0 +1,47 @@
+/** Starts the servers in front of a daemon: the Redis protocol, the metrics port and HTTP. */
+import { startControlServer } from './control/server/server.ts'
+import { memoryLimit } from './daemon/memory/memory-monitor.ts'
+import type { RedisPort, Server, ServerHost, Servers } from './daemon/server-ports.ts'
+import { extraSocketsOf } from './listeners/extra-sockets.ts'
+import { startMetricsPort } from './listeners/metrics-port.ts'
+import { startRedisServer } from './redis/server.ts'
+import { VERSION } from './version.ts'
+
+export const SERVERS: Servers = { startRedis, startMetrics, startHttp }
+
+function startRedis({ daemon, driver, transport, config, log }: ServerHost): Promise<RedisPort> {
+  return startRedisServer({
+    driver,
+    fleet: daemon,
+    isSyncing: () => daemon.completeness().state === 'syncing',
+    memoryBytes: memoryLimit(config.limits.memory),
+    config,
+    publishPubsub: config.gossip.enabled ? (bytes) => transport.publishPubsub(bytes) : undefined,
+    about: { name: config.name, version: VERSION, peerId: daemon.peerId },
+    log,
+  })
+}
+
+async function startMetrics(host: ServerHost): Promise<Server | undefined> {
+  const address = host.config.metrics?.listen
+  return address === undefined ? undefined : startMetricsPort({ ...host, address })
+}
+
+/** The control socket opens after the extra sockets: if it answers, all do. Throws as `startControlServer`. */
+async function startHttp({ daemon, driver, config, log }: ServerHost): Promise<Server> {
+  const { path: socketPath, ...rights } = config.socket
+  const memory = () => driver.map.memory.requests
+  const servers: Server[] = []
+  const close = async (isWriting?: () => boolean): Promise<void> => {
+    await Promise.all(servers.map((server) => server.close(isWriting)))
+  }
+  try {
+    for (const socket of [...extraSocketsOf(config, 'http'), { socketPath, ...rights }]) {
+      servers.push(await startControlServer({ ...socket, daemon, version: VERSION, log, memory }))
+    }
+  } catch (error) {
+    await close()
+    throw error
+  }
+  return { close }
+}
