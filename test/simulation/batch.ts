@@ -2,6 +2,7 @@
 import type { Stretch } from '../support/stretch-ledger.ts'
 import { draw } from './draw.ts'
 import { Run } from './run.ts'
+import type { Failure, StretchResult } from './search.ts'
 import { failureOf } from './shrink.ts'
 import { add, emptyTally, tallyOf } from './tally.ts'
 import type { Tally } from './tally.ts'
@@ -9,19 +10,7 @@ import type { Tally } from './tally.ts'
 /** One run in this many is done twice, and all of its events must be the same. */
 const REPEATED_EVERY = 50
 
-export interface Failure {
-  seed: number
-  /** The violated property. */
-  failure: string
-  message: string
-}
-
-export interface StretchResult extends Stretch {
-  tally: Tally
-  failures: Failure[]
-}
-
-export function runStretch({ from, count }: Stretch): StretchResult {
+export function runStretch({ from, count }: Stretch): StretchResult<Tally> {
   let tally = emptyTally()
   const failures: Failure[] = []
   for (let seed = from; seed < from + count; seed++) {

@@ -8,7 +8,7 @@
  * thousands run in a minute.
  */
 import type { Format } from '../../src/core/map/item.ts'
-import type { Failure } from './batch.ts'
+import type { Failure } from './search.ts'
 import { World } from './counting/world.ts'
 import { failureOf } from './shrink.ts'
 

@@ -13,7 +13,7 @@ import { summaryOf } from '../support/fleet-text.ts'
 import { Fleet, SETTINGS } from '../support/fleet.ts'
 import type { SimNode } from '../support/fleet.ts'
 import { Seeded } from '../support/seeded.ts'
-import type { Failure } from './batch.ts'
+import type { Failure } from './search.ts'
 import { failureOf } from './shrink.ts'
 
 const FAULTS_MS = 15_000

@@ -3,13 +3,6 @@ import type { Tally } from './tally.ts'
 
 const HOUR_MS = 3_600_000
 
-export function progressLine(tally: Tally, before: number, seeds: number, seconds: number): string {
-  const runs = tally.runs - before
-  const hours = (tally.simulatedMs / HOUR_MS).toFixed(1)
-  const pace = (runs / seconds).toFixed(1)
-  return `${runs} of ${seeds} seeds, ${pace} runs/s, ${hours} simulated hours`
-}
-
 /** `runs` were done now, in `cpuMs` of CPU time. The tally may include earlier ones. */
 export function report(tally: Tally, runs: number, cpuMs: number): string {
   const perSeed = runs === 0 ? 'none' : `${(cpuMs / runs).toFixed(1)} ms of CPU time each`

@@ -9,14 +9,9 @@
  * runs it again; the exit code is 1 then.
  */
 import '../../src/with-resolvers.ts'
-import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Worker } from 'node:worker_threads'
 import { program, wholeNumber, wholeNumbers } from '../support/program.ts'
-import { fragment } from '../support/stretch-ledger.ts'
-import type { Stretch } from '../support/stretch-ledger.ts'
-import type { Failure, StretchResult } from './batch.ts'
 import { challenge } from './challenge.ts'
 import { countInFleet } from './counting-fleets.ts'
 import { liveInFleet } from './ttls.ts'
@@ -24,26 +19,19 @@ import { runSeed } from './counting.ts'
 import { draw } from './draw.ts'
 import { large } from './large.ts'
 import { codeHash, Ledger } from './ledger.ts'
-import { progressLine, report } from './report.ts'
+import { report } from './report.ts'
 import { Run } from './run.ts'
 import { describeStep, describeWorld } from './scenario.ts'
+import { search, withSearchOptions } from './search.ts'
+import type { Failure, SearchOptions } from './search.ts'
 import { commandFor, reduce, shrink, stepsOf } from './shrink.ts'
 import type { Reduction } from './shrink.ts'
 import { runSeed as runOrderSeed } from './order.ts'
 
-/** Seeds that a thread gets at a time: a second or less of work. */
-const STRETCH_SEEDS = 25
 const SHRINK_MS = 60_000
-const PROGRESS_EVERY_MS = 1_000
-const QUIET_PROGRESS_EVERY_MS = 30_000
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '..', '..')
 
-interface Options {
-  seeds: number
-  from: number
-  jobs: number
-  failures: number
-  ledger?: string
+interface Options extends SearchOptions {
   replay?: number
   keep?: number[]
   calm: string[]
@@ -54,15 +42,11 @@ interface Options {
 }
 
 function optionsOf(): Options {
-  return program(
+  const command = program(
     'npm run simulate --',
     'The search for a fleet that loses something, or never agrees.',
   )
-    .option('--seeds <n>', 'how many seeds', wholeNumber(1), 1_000)
-    .option('--from <seed>', 'the first one', wholeNumber(1), 1)
-    .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())
-    .option('--ledger <file>', 'keep what passed in a file, and go on from there')
-    .option('--failures <k>', 'stop after so many seeds have failed', wholeNumber(1), 1)
+  return withSearchOptions(command, 1)
     .option('--replay <seed>', 'run one seed and print every event', wholeNumber(1))
     .option('--keep <list>', 'with --replay: only these steps, or "none"', steps)
     .option('--calm <list>', 'with --replay: without these faults', listOf, [])
@@ -113,66 +97,13 @@ function explain({ seed, failure, message }: Failure): void {
 
 // Many seeds.
 
-async function search(options: Options): Promise<boolean> {
+async function fleets(options: Options): Promise<boolean> {
   const ledger = new Ledger(options.ledger, codeHash(ROOT))
-  const before = ledger.tally.runs
-  const stretches = ledger
-    .rest({ from: options.from, count: options.seeds })
-    .flatMap((stretch) => fragment(stretch, STRETCH_SEEDS))
-  if (before > 0) console.log(`${before} runs of this code stand in ${options.ledger}`)
-  const failures: Failure[] = []
-  const startedAt = performance.now()
-  const cpu = process.cpuUsage()
-  const every = process.stderr.isTTY ? PROGRESS_EVERY_MS : QUIET_PROGRESS_EVERY_MS
-  const progress = setInterval(() => {
-    const ended = process.stderr.isTTY ? '\r' : '\n'
-    const seconds = (performance.now() - startedAt) / 1_000
-    process.stderr.write(progressLine(ledger.tally, before, options.seeds, seconds) + ended)
-  }, every)
-  await inThreads(options.jobs, stretches, (result) => {
-    if (result.failures.length === 0) ledger.passed(result, result.tally)
-    failures.push(...result.failures)
-    return failures.length < options.failures
-  })
-  clearInterval(progress)
-  const used = process.cpuUsage(cpu)
-  const cpuMs = (used.user + used.system) / 1_000
-  console.log(report(ledger.tally, ledger.tally.runs - before, cpuMs))
+  const job = { module: new URL('batch.js', import.meta.url).href }
+  const { failures, runs, cpuMs } = await search(job, ledger, options)
+  console.log(report(ledger.tally, runs, cpuMs))
   for (const failure of failures.slice(0, options.failures)) explain(failure)
   return failures.length === 0
-}
-
-/** Distributes the series until none is left, or until `take` has enough. */
-async function inThreads(
-  jobs: number,
-  stretches: readonly Stretch[],
-  take: (result: StretchResult) => boolean,
-): Promise<void> {
-  const todo = stretches.toReversed()
-  await Promise.all(
-    Array.from({ length: Math.min(jobs, todo.length) }, async () => {
-      const worker = new Worker(new URL('worker.js', import.meta.url))
-      try {
-        for (let next = todo.pop(); next !== undefined; next = todo.pop()) {
-          if (!take(await ask(worker, next))) todo.length = 0
-        }
-      } finally {
-        await worker.terminate()
-      }
-    }),
-  )
-}
-
-function ask(worker: Worker, stretch: Stretch): Promise<StretchResult> {
-  return new Promise((resolve, reject) => {
-    worker.once('message', (result: StretchResult) => {
-      worker.removeListener('error', reject)
-      resolve(result)
-    })
-    worker.once('error', reject)
-    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- of a thread, which has no origin
-    worker.postMessage(stretch)
-  })
 }
 
 /** Whole fleets take as long as many small worlds. */
@@ -227,6 +158,6 @@ if (options.large.length > 0) {
   process.exitCode = countingWorlds(options) ? 0 : 1
 } else {
   const { replay: seed } = options
-  const passed = seed === undefined ? await search(options) : replay(seed, options)
+  const passed = seed === undefined ? await fleets(options) : replay(seed, options)
   process.exitCode = passed ? 0 : 1
 }

@@ -103,7 +103,9 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
 
   /** Every actor once, by bucket; within a bucket in any order. The context must not change meanwhile. */
   *[Symbol.iterator](): Generator<[ActorId, Intervals], undefined> {
-    for (let bucket = 0; bucket < BUCKETS; bucket++) yield* this.bucket(bucket)
+    for (let bucket = 0; bucket < BUCKETS; bucket++) {
+      if (this.actorCounts[bucket]! > 0) yield* this.bucket(bucket)
+    }
   }
 
   *bucket(bucket: number): Generator<[ActorId, Intervals], undefined> {

@@ -1,16 +1,23 @@
 /** `npm run expiry`: many histories of keys with TTLs, judged by `oracle.ts`. */
+import { fileURLToPath } from 'node:url'
 import { Option } from 'commander'
 import { program, wholeNumber } from '../../support/program.ts'
-import { drawHistory } from './draw.ts'
+import { codeHash, StretchLedger } from '../../support/stretch-ledger.ts'
+import { search, withSearchOptions } from '../search.ts'
+import type { Progress, SearchOptions } from '../search.ts'
 import type { Family } from './draw.ts'
-import { failureIn, reportOf, shrunk } from './seeds.ts'
+import { historyFor, reportOf, shrunk } from './seeds.ts'
 
-const { seeds, from, types, reports, trace } = program(
-  'npm run expiry --',
-  'Runs session stores, limiters, leases, caches, leaderboards and feeds on simulated fleets with faults, and checks what clients were told.',
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
+/** The compiled code that decides what a seed does. */
+const CODE = { 'src/core': /./, 'src/redis': /./, 'test/support': /./, 'test/simulation/expiry': /./ }
+
+const options = withSearchOptions(
+  program(
+    'npm run expiry --',
+    'Runs session stores, limiters, leases, caches, leaderboards and feeds on simulated fleets with faults, and checks what clients were told.',
+  ),
 )
-  .option('--seeds <n>', 'how many histories', wholeNumber(1), 1_000)
-  .option('--from <s>', 'the first seed', wholeNumber(0), 1)
   .addOption(
     new Option(
       '--types <format>',
@@ -20,25 +27,30 @@ const { seeds, from, types, reports, trace } = program(
   .option('--reports <n>', 'failing histories to print for each property', wholeNumber(0), 1)
   .option('--trace', 'print them with every event of the fleet', false)
   .parse()
-  .opts<{ seeds: number; from: number; types?: string; reports: number; trace: boolean }>()
+  .opts<SearchOptions & { types?: string; reports: number; trace: boolean }>()
 
-const failures = new Map<string, number[]>()
-for (let seed = from; seed < from + seeds; seed++) {
-  const history = drawHistory(seed, Number(types ?? 1 + (seed % 2)) as Family)
-  const failure = failureIn(history)?.failure
-  if (failure === undefined) continue
-  const failed = [...(failures.get(failure) ?? []), seed]
-  failures.set(failure, failed)
-  if (failed.length > reports) continue
-  console.log(`seed ${seed}: ${reportOf(shrunk(history, failure), trace)}\n`)
-}
-
-for (const [failure, failed] of failures) {
-  console.log(`${failure}: ${failed.length} seeds, such as ${failed.slice(0, 10).join(', ')}`)
-}
-const passed = seeds - [...failures.values()].flat().length
-const { user, system } = process.cpuUsage()
-console.log(
-  `${passed} of ${seeds} seeds passed, in ${Math.round((user + system) / 1e6)} s of CPU time`,
+const family = options.types === undefined ? undefined : (Number(options.types) as Family)
+const ledger = new StretchLedger<Progress>(
+  options.ledger,
+  `${codeHash(ROOT, CODE)} types ${family ?? 'all'}`,
+  { runs: 0, simulatedMs: 0 },
+  (a, b) => ({ runs: a.runs + b.runs, simulatedMs: a.simulatedMs + b.simulatedMs }),
 )
-process.exitCode = passed === seeds ? 0 : 1
+const job = { module: new URL('seeds.js', import.meta.url).href, settings: family }
+const { failures, cpuMs } = await search(job, ledger, options)
+
+const byProperty = new Map<string, number[]>()
+for (const { seed, failure } of failures) {
+  const seeds = [...(byProperty.get(failure) ?? []), seed]
+  byProperty.set(failure, seeds)
+  if (seeds.length > options.reports) continue
+  const history = shrunk(historyFor(seed, family), failure)
+  console.log(`seed ${seed}: ${reportOf(history, options.trace)}\n`)
+}
+for (const [property, seeds] of byProperty) {
+  console.log(`${property}: ${seeds.length} seeds, such as ${seeds.slice(0, 10).join(', ')}`)
+}
+const verdict =
+  failures.length === 0 ? `all ${options.seeds} seeds passed` : `${failures.length} seeds failed`
+console.log(`${verdict}, in ${Math.round(cpuMs / 1_000)} s of CPU time`)
+process.exitCode = failures.length === 0 ? 0 : 1

@@ -271,7 +271,8 @@ export class HistoryRun {
     const { fleet } = this
     for (const node of fleet.running) this.#knowledge.readContext(node)
     const members = fleet.nodes.filter((node) => !this.#forgotten.has(node))
-    const readers = members.map((node) => this.#member(node))
+    const walls = fleet.nodes.map((node) => fleet.now(node).wall)
+    const readers = members.map((node) => this.#member(node, walls))
     // A quorum does not wait while a member is full.
     const hold = this.#isShort.size > 0 ? 0 : this.#history.hold
     for (const { oracle } of this.#keys.values()) {
@@ -282,14 +283,15 @@ export class HistoryRun {
     this.#judgedAt = fleet.time
   }
 
-  #member(node: SimNode): Member {
-    const reader = this.#reader(node)
+  /** `walls`: the clocks of all nodes. */
+  #member(node: SimNode, walls: readonly number[]): Member {
+    const wall = walls[node.index]!
     // A round takes the earlier of two clocks.
-    const others = this.fleet.nodes.filter((one) => one !== node)
-    const latest = Math.max(0, ...others.map((one) => this.fleet.now(one).wall))
-    const confirmed = Math.max(this.#confirmed.get(node) ?? 0, Math.min(reader.wall, latest))
+    const latest = Math.max(...walls.with(node.index, 0))
+    const confirmed = Math.max(this.#confirmed.get(node) ?? 0, Math.min(wall, latest))
     this.#confirmed.set(node, confirmed)
-    return { ...reader, confirmed, mayForce: this.#isShort.has(node) || this.#ignoring.has(node) }
+    const mayForce = this.#isShort.has(node) || this.#ignoring.has(node)
+    return { name: node.id, known: this.#knowledge.of(node), wall, confirmed, mayForce }
   }
 
   #judge(nodes: readonly SimNode[]): void {

@@ -165,7 +165,10 @@ export class KeyOracle {
    */
   allowCollection(members: readonly Member[], hold: number, since: number, now: number): void {
     for (const write of this.#writes) {
-      let [isKnownLive, isPastHold, isExpired, isForced] = [false, false, false, false]
+      let isKnownLive = false
+      let isPastHold = false
+      let isExpired = false
+      let isForced = false
       for (const { name, known, wall, confirmed, mayForce } of members) {
         if (!mayKnow(known, write.stamp) && !knowsOf(known, write)) continue
         const earliest = earliestOf(write, known)
@@ -246,7 +249,8 @@ export class KeyOracle {
 
   #verdicts({ known, wall }: Reader): Verdict[] {
     return this.#writes.map((write) => {
-      const [earliest, latest] = [earliestOf(write, known), latestOf(write, known)]
+      const earliest = earliestOf(write, known)
+      const latest = latestOf(write, known)
       const remover = write.removedBy.find(
         ({ stamp }) => !stamp.isLost && surelyKnows(known, stamp),
       )
@@ -386,6 +390,7 @@ function knowsOf(known: Known, { stamp, ttls }: Write): boolean {
 function earliestOf({ generations, ttls }: Write, known: Known): number {
   let earliest = Infinity
   for (const { deadline } of generations) earliest = Math.min(earliest, deadline)
+  if (ttls.length === 0) return earliest
   const heard = ttls.filter(({ ttl }) => mayKnow(known, ttl.stamp))
   for (const { ttl } of heard) earliest = Math.min(earliest, ttl.deadline)
   for (const { ttl, isSure } of heard) {

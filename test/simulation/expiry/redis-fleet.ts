@@ -18,6 +18,7 @@ import { MemberLists } from '../../support/member-lists.ts'
 import { NO_KEY, REFUSED } from './redis-model.ts'
 import type { Answer, Type, View, Words } from './redis-model.ts'
 import { OrderOracle } from '../../support/checks/order.ts'
+import type { Replica } from '../../../src/core/map/replica.ts'
 
 export interface FleetShape {
   seed: number
@@ -57,6 +58,8 @@ export class RedisFleet extends Fleet {
   readonly order: OrderOracle
   /** Nodes whose next start offers format 2. */
   readonly upgraded: Set<number>
+  /** What each node has shown since its latest event. Several checks read each key, and reading is a large part of a run. */
+  readonly #views = new Map<SimNode, { replica: Replica; wall: number; byKey: Map<string, View> }>()
 
   constructor(shape: FleetShape, trace = false) {
     const lists = new MemberLists()
@@ -75,6 +78,7 @@ export class RedisFleet extends Fleet {
     })
     this.lists = lists
     this.upgraded = upgraded
+    this.observers.push({ before: (node) => void this.#views.delete(node) })
     this.order = new OrderOracle(this)
   }
 
@@ -116,7 +120,15 @@ export class RedisFleet extends Fleet {
   }
 
   view(node: SimNode, key: string): View {
-    return viewOf(committedView(node.live.replica, this.now(node).wall), key)
+    const { replica } = node.live
+    const { wall } = this.now(node)
+    let views = this.#views.get(node)
+    if (views?.replica !== replica || views.wall !== wall) {
+      this.#views.set(node, (views = { replica, wall, byKey: new Map() }))
+    }
+    let view = views.byKey.get(key)
+    if (view === undefined) views.byKey.set(key, (view = viewOf(committedView(replica, wall), key)))
+    return view
   }
 }
 

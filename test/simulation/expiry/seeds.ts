@@ -1,41 +1,59 @@
 /** Runs drawn histories, and makes a failing one small and readable. */
-import type { Failure } from '../batch.ts'
+import type { Stretch } from '../../support/stretch-ledger.ts'
+import type { Failure, Progress, StretchResult } from '../search.ts'
 import { failureOf } from '../shrink.ts'
 import { drawHistory } from './draw.ts'
+import type { Family } from './draw.ts'
 import { HistoryRun } from './history.ts'
 import type { History } from './history.ts'
 import { historyOf, STORIES } from './stories.ts'
 
-interface Failed {
-  failure: string
-  message: string
+interface Outcome {
+  /** Absent if the history has passed. */
+  failed?: Omit<Failure, 'seed'>
   log: readonly string[]
+  simulatedMs: number
 }
 
 /** With `trace`, the log has every event of the fleet. */
-export function failureIn(history: History, trace = false): Failed | undefined {
-  let run: HistoryRun | undefined
+function run(history: History, trace = false): Outcome {
+  let running: HistoryRun | undefined
   try {
-    run = new HistoryRun(history, trace)
-    run.run()
-    return undefined
+    running = new HistoryRun(history, trace)
+    running.run()
+    return { log: running.log, simulatedMs: running.fleet.time }
   } catch (error) {
     const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
-    const log = (trace ? run?.fleet.history : run?.log) ?? []
-    return { failure: failureOf(error), message, log }
+    const log = (trace ? running?.fleet.history : running?.log) ?? []
+    return { failed: { failure: failureOf(error), message }, log, simulatedMs: 0 }
   }
 }
 
-/** For `npm run mutations`, as `batch.ts` has it for fleets. The first seeds also run one story each. */
+/** Without a family, the seeds take them in turn. */
+export function historyFor(seed: number, family: Family | undefined): History {
+  return drawHistory(seed, family ?? (seed % 2 === 0 ? 1 : 2))
+}
+
+/** The work of a thread of `npm run expiry`. */
+export function runStretch({ from, count }: Stretch, family?: Family): StretchResult<Progress> {
+  const tally = { runs: count, simulatedMs: 0 }
+  const failures: Failure[] = []
+  for (let seed = from; seed < from + count; seed++) {
+    const { failed, simulatedMs } = run(historyFor(seed, family))
+    if (failed !== undefined) failures.push({ seed, ...failed })
+    tally.simulatedMs += simulatedMs
+  }
+  return { from, count, tally, failures }
+}
+
+/** One seed of `npm run mutations`. The first seeds also run one story each. */
 export function runSeed(seed: number): Failure | { seed: number } {
   const story = STORIES[seed - 1]
   const failed =
-    (story && failureIn(historyOf(story))) ??
-    failureIn(drawHistory(seed, 1)) ??
-    failureIn(drawHistory(seed, 2))
-  return failed === undefined
-    ? { seed }
-    : { seed, failure: failed.failure, message: failed.message }
+    (story && run(historyOf(story)).failed) ??
+    run(drawHistory(seed, 1)).failed ??
+    run(drawHistory(seed, 2)).failed
+  return { seed, ...failed }
 }
 
 /** Leaves out steps as long as the same property fails. */
@@ -45,7 +63,7 @@ export function shrunk(history: History, failure: string): History {
     before = size > 1 ? Infinity : steps.length
     for (let at = steps.length - size; at >= 0; at -= size) {
       const fewer = steps.toSpliced(at, size)
-      if (failureIn({ ...history, steps: fewer })?.failure === failure) steps = fewer
+      if (run({ ...history, steps: fewer }).failed?.failure === failure) steps = fewer
     }
   }
   return { ...history, steps }
@@ -53,13 +71,13 @@ export function shrunk(history: History, failure: string): History {
 
 /** What failed, the history in the form of `stories.ts`, and what clients were told in it. */
 export function reportOf(history: History, trace = false): string | undefined {
-  const failed = failureIn(history, trace)
+  const { failed, log } = run(history, trace)
   if (failed === undefined) return undefined
   const isCheck = failed.message.startsWith('CheckFailure') && failed.failure !== 'no crash'
   const message = isCheck ? failed.message.split('\n')[0] : failed.message
   return [
     message,
     JSON.stringify({ ...history, steps: history.steps.join(' | ') }),
-    ...failed.log,
+    ...log,
   ].join('\n')
 }

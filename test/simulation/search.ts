@@ -1,0 +1,140 @@
+/**
+ * Runs many seeds of a simulation in threads, shows the progress, and keeps what has passed in a ledger. `npm run simulate` and
+ * `npm run expiry` are such searches.
+ */
+import { availableParallelism } from 'node:os'
+import { Worker } from 'node:worker_threads'
+import type { Command } from 'commander'
+import { wholeNumber } from '../support/program.ts'
+import { fragment } from '../support/stretch-ledger.ts'
+import type { Stretch, StretchLedger } from '../support/stretch-ledger.ts'
+
+/** Seeds that a thread gets at a time: a second or two of work. */
+const STRETCH_SEEDS = 25
+const PROGRESS_EVERY_MS = 1_000
+const QUIET_PROGRESS_EVERY_MS = 30_000
+/** Nearly all objects of a run die with it. With this much room, few of them are ever copied. */
+const YOUNG_HEAP_MIB = 192
+const HOUR_MS = 3_600_000
+
+export interface Failure {
+  seed: number
+  /** The violated property. */
+  failure: string
+  message: string
+}
+
+export interface Progress {
+  runs: number
+  simulatedMs: number
+}
+
+export interface StretchResult<Tally> extends Stretch {
+  tally: Tally
+  failures: Failure[]
+}
+
+/** What a thread runs: `module` exports a `runStretch`, which gets a stretch and `settings`. */
+export interface Job {
+  module: string
+  settings?: unknown
+}
+
+export interface SearchOptions {
+  seeds: number
+  from: number
+  jobs: number
+  ledger?: string
+  /** The search stops when so many seeds have failed. Absent for never. */
+  failures?: number
+}
+
+export interface SearchResult {
+  /** By seed. */
+  failures: Failure[]
+  /** Runs that the ledger did not have before. */
+  runs: number
+  cpuMs: number
+}
+
+export function withSearchOptions(command: Command, failures?: number): Command {
+  return command
+    .option('--seeds <n>', 'how many seeds', wholeNumber(1), 1_000)
+    .option('--from <seed>', 'the first one', wholeNumber(1), 1)
+    .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())
+    .option('--ledger <file>', 'keep what passed in a file, and go on from there')
+    .option('--failures <k>', 'stop after so many seeds have failed', wholeNumber(1), failures)
+}
+
+export async function search<Tally extends Progress>(
+  job: Job,
+  ledger: StretchLedger<Tally>,
+  options: SearchOptions,
+): Promise<SearchResult> {
+  const before = ledger.tally.runs
+  const rest = ledger.rest({ from: options.from, count: options.seeds })
+  const seeds = rest.reduce((sum, { count }) => sum + count, 0)
+  if (before > 0) console.log(`${before} runs of this code stand in ${options.ledger}`)
+  const failures: Failure[] = []
+  const startedAt = performance.now()
+  const cpu = process.cpuUsage()
+  const showProgress = (): void => {
+    const runs = ledger.tally.runs - before
+    const pace = (runs / ((performance.now() - startedAt) / 1_000)).toFixed(1)
+    const hours = (ledger.tally.simulatedMs / HOUR_MS).toFixed(1)
+    const failed = failures.length === 0 ? '' : `, ${failures.length} failed`
+    const line = `${runs} of ${seeds} seeds, ${pace} runs/s, ${hours} simulated hours${failed}`
+    process.stderr.write(line + (process.stderr.isTTY ? '\r' : '\n'))
+  }
+  const every = process.stderr.isTTY ? PROGRESS_EVERY_MS : QUIET_PROGRESS_EVERY_MS
+  const progress = setInterval(showProgress, every)
+  const stretches = rest.flatMap((stretch) => fragment(stretch, STRETCH_SEEDS))
+  await inThreads<Tally>(job, options.jobs, stretches, (result) => {
+    if (result.failures.length === 0) ledger.passed(result, result.tally)
+    failures.push(...result.failures)
+    return failures.length < (options.failures ?? Infinity)
+  }).finally(() => clearInterval(progress))
+  const { user, system } = process.cpuUsage(cpu)
+  return {
+    failures: failures.sort((a, b) => a.seed - b.seed),
+    runs: ledger.tally.runs - before,
+    cpuMs: (user + system) / 1_000,
+  }
+}
+
+/** Distributes the stretches until none is left, or until `take` returns false. */
+async function inThreads<Tally>(
+  job: Job,
+  threads: number,
+  stretches: readonly Stretch[],
+  take: (result: StretchResult<Tally>) => boolean,
+): Promise<void> {
+  const todo = stretches.toReversed()
+  await Promise.all(
+    Array.from({ length: Math.min(threads, todo.length) }, async () => {
+      const worker = new Worker(new URL('worker.js', import.meta.url), {
+        workerData: job,
+        resourceLimits: { maxYoungGenerationSizeMb: YOUNG_HEAP_MIB },
+      })
+      try {
+        for (let next = todo.pop(); next !== undefined; next = todo.pop()) {
+          if (!take(await ask(worker, next))) todo.length = 0
+        }
+      } finally {
+        await worker.terminate()
+      }
+    }),
+  )
+}
+
+function ask<Tally>(worker: Worker, stretch: Stretch): Promise<StretchResult<Tally>> {
+  return new Promise((resolve, reject) => {
+    worker.once('message', (result: StretchResult<Tally>) => {
+      worker.removeListener('error', reject)
+      resolve(result)
+    })
+    worker.once('error', reject)
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- of a thread, which has no origin
+    worker.postMessage(stretch)
+  })
+}
