@@ -10,7 +10,12 @@ import { historyFor, reportOf, shrunk } from './seeds.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 /** The compiled code that decides what a seed does. */
-const CODE = { 'src/core': /./, 'src/redis': /./, 'test/support': /./, 'test/simulation/expiry': /./ }
+const CODE = {
+  'src/core': /./,
+  'src/redis': /./,
+  'test/support': /./,
+  'test/simulation/expiry': /./,
+}
 
 const options = withSearchOptions(
   program(

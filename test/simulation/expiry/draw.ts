@@ -3,6 +3,7 @@ import { Seeded } from '../../support/seeded.ts'
 import { DAY_MS } from './history.ts'
 import type { History } from './history.ts'
 import { SKEW_MS } from './redis-fleet.ts'
+import { FIXED_PREFIX } from './redis-model.ts'
 
 /** Requests of each application. `K` is its key, `T` a TTL, `F` a field or member; after `, ` comes a command of its own. */
 type Applications = Record<string, readonly string[]>
@@ -136,6 +137,22 @@ const OF_FORMAT_2: Applications = {
   ],
 }
 
+/** A sensor whose key has a fixed TTL, and programs that do not know that. A share of the histories has it beside the others. */
+const SENSOR = [
+  'SET K * PX T',
+  'SET K * PX T',
+  'SET K * PX T',
+  'SET K * NX PX T',
+  'SET K *',
+  'SET K * KEEPTTL',
+  'INCRBY K *',
+  'PEXPIRE K T',
+  'PEXPIRE K 0',
+  'PERSIST K',
+  'DEL K',
+]
+const SENSOR_SHARE = 0.2
+
 /** By the first format that has their data types. */
 const FAMILIES = { 1: OF_FORMAT_1, 2: OF_FORMAT_2 } as const
 export type Family = keyof typeof FAMILIES
@@ -179,7 +196,9 @@ export function drawHistory(seed: number, family: Family): History {
   const hold = random.pick([SHORT_HOLD_MS, DAY_MS])
   const edge = new Seeded(seed, 'expiry edge')
   const more = nodes > 1 && edge.chance(0.4) ? edge.some([...EDGE_FAULTS], edge.int(1, 3)) : []
-  const steps = new Drawing(random, FAMILIES[family], nodes, isStar, isOld).steps(more)
+  const sensor = new Seeded(seed, 'expiry sensor')
+  const drawing = new Drawing(random, FAMILIES[family], nodes, isStar, isOld)
+  const steps = drawing.steps(more, sensor.chance(SENSOR_SHARE) ? sensor : undefined)
   return { seed, nodes, isStar, hold, isOld, steps }
 }
 
@@ -214,7 +233,8 @@ class Drawing {
     this.#slots = Array.from({ length: random.int(8, 30) }, () => [])
   }
 
-  steps(more: readonly Fault[]): string[] {
+  /** `sensor` draws the requests for a key with a fixed TTL, if the history has one. */
+  steps(more: readonly Fault[], sensor: Seeded | undefined): string[] {
     const random = this.#random
     const slots = this.#slots
     for (const fault of [...this.#faults, ...more]) {
@@ -232,15 +252,18 @@ class Drawing {
       const application = random.pick(this.#applications)
       // After an upgrade, half of the requests are for keys that format 1 has not touched.
       const key = at > upgradedAt && random.chance(0.5) ? `${application}2` : application
-      return [...before, ...this.#request(application, key), ...this.#pause()]
+      const fixedKey = at > upgradedAt ? `${FIXED_PREFIX}2` : FIXED_PREFIX
+      const readings =
+        sensor?.chance(0.6) === true ? [...this.#request(sensor, SENSOR, fixedKey), 'pass 12'] : []
+      const requests = this.#request(random, this.#requests[application]!, key)
+      return [...before, ...readings, ...requests, ...this.#pause()]
     })
   }
 
-  #request(application: string, key: string): string[] {
-    const random = this.#random
+  #request(random: Seeded, requests: readonly string[], key: string): string[] {
     const node = random.pick(this.#nodes)
     const request = random
-      .pick(this.#requests[application]!)
+      .pick(requests)
       .replaceAll(/\bK\b/g, key)
       .replaceAll(/\bF\b/g, random.pick(['a', 'b', 'c']))
       .replaceAll(/\bT\b/g, String(random.int(1, random.pick(this.#tempo.ttls)) * 1_000))

@@ -210,7 +210,7 @@ export class HistoryRun {
       }
       if (!outcome.ok) throw new CheckFailure('refused', `${node.id}: ${outcome.refusal.message}`)
       this.#allowCollection()
-      this.#told(node)
+      this.#acknowledged(node)
     }
     if (event.type === 'committed') this.#judge([node])
     if (effects.some(({ type }) => type === 'changed') && !this.#busy.has(node)) {
@@ -233,8 +233,8 @@ export class HistoryRun {
     for (const key of keys) this.#key(key).oracle.isExcused = true
   }
 
-  /** The commands of its client are durable. */
-  #told(node: SimNode): void {
+  /** The commands of the node's client are durable, and the client has their answers. */
+  #acknowledged(node: SimNode): void {
     const { exchanges, first } = this.#busy.get(node)!
     this.#busy.delete(node)
     for (const exchange of exchanges) {
@@ -251,7 +251,7 @@ export class HistoryRun {
       }
       key.isSerial &&= key.stamps.every((one) => surelyKnows(stamp.knew, one))
       key.stamps.push(stamp)
-      if (!this.#hasOldRaces(key)) key.oracle.told(node.id, stamp, label, exchange)
+      if (!this.#hasOldRaces(key)) key.oracle.acknowledged(node.id, stamp, label, exchange)
     }
   }
 
@@ -486,10 +486,11 @@ export class HistoryRun {
     if (ms > 0) this.step(`${ms < SLEEP_MS_MIN ? 'pass' : 'sleep'} ${ms}`)
   }
 
-  /** Garbage collection alone is silent, and takes a dot for each item. Format 1 and old tombstones are purged without dots. */
+  /** Garbage collection alone is silent, and takes a dot for each item. Format 1, fixed TTLs and old tombstones are purged without dots. */
   #collected(run: () => void): void {
     const { replica } = this.fleet.running[0]!.live
-    const total = (): number => replica.context.dots + replica.size
+    const total = (): number =>
+      replica.context.dots + [...replica.fromKey('')].filter(({ isFixed }) => !isFixed).length
     const before = total()
     // A clock that was set is noticed with the next event.
     for (const node of this.fleet.running) this.fleet.dispatch(node, { type: 'tick' })

@@ -16,7 +16,15 @@ import type { Known, Stamp } from './knowledge.ts'
 import { ListOrder } from './list-order.ts'
 import type { Timed } from './list-order.ts'
 import type { Exchange } from './redis-fleet.ts'
-import { cellsText, hundredths, redisDoes, typeFor, TYPES, viewAfter } from './redis-model.ts'
+import {
+  cellsText,
+  FIXED_PREFIX,
+  hundredths,
+  modelDoes,
+  typeFor,
+  TYPES,
+  viewAfter,
+} from './redis-model.ts'
 import type { Effect, Keeps, Type, View } from './redis-model.ts'
 
 /** A node at one moment. */
@@ -52,6 +60,8 @@ interface Write extends Timed {
   value: bigint
   keeps: Keeps
   isIncrement: boolean
+  /** It has a fixed TTL: no EXPIRE is for it, and each node frees it by itself. */
+  isFixed: boolean
   /** It is in one of these. */
   generations: Generation[]
   /** Commands that saw it and removed it, and those that may have. */
@@ -104,7 +114,7 @@ export class KeyOracle {
   }
 
   /** Checks a command, and notes what its client was told. */
-  told(name: string, stamp: Stamp, label: string, exchange: Exchange): void {
+  acknowledged(name: string, stamp: Stamp, label: string, exchange: Exchange): void {
     const { before, wall } = exchange
     const verdicts = this.#verdicts({ name, known: stamp.knew, wall })
     const shown = this.#check(`${name} before ${label}`, wall, before, verdicts)
@@ -112,7 +122,9 @@ export class KeyOracle {
     const mayUncover = verdicts.some(
       ({ write, ban }) => ban === undefined && hides(type, write.type),
     )
-    const effect = checkAsRedis(label, exchange, this.#generations.length > 1, mayUncover)
+    const mayOutlast = verdicts.some(({ write, ban }) => ban === undefined && write.isFixed)
+    const hasSeveral = this.#generations.length > 1
+    const effect = checkAsRedis(label, exchange, { hasSeveral, mayUncover, mayOutlast })
     const live = verdicts.filter((one) => one.mustBeLive || shown.has(one.write))
     const possible = verdicts.filter(({ ban }) => ban === undefined)
     if (effect.does === 'nothing') return
@@ -131,6 +143,10 @@ export class KeyOracle {
     const time = { atLeast: wall, atMost: Math.max(wall, ...heard.map(({ atMost }) => atMost)) }
     if (effect.does === 'push')
       this.#order.pushed(effect.cells, { ...time, label, isLeft: effect.isLeft })
+    const isFixed =
+      effect.does === 'replace' &&
+      effect.deadline !== Infinity &&
+      this.#key.startsWith(FIXED_PREFIX)
     for (const cell of cellsOf(effect) ?? ['']) {
       const write: Write = {
         ...time,
@@ -141,6 +157,7 @@ export class KeyOracle {
         value: effect.does === 'push' ? 0n : hundredths(effect.value),
         keeps: effect.does === 'put' ? effect.keeps : undefined,
         isIncrement: effect.does === 'add',
+        isFixed,
         generations,
         removedBy: [],
         mayBeRemovedBy: [],
@@ -173,6 +190,8 @@ export class KeyOracle {
         if (!mayKnow(known, write.stamp) && !knowsOf(known, write)) continue
         const earliest = earliestOf(write, known)
         if (earliest > Math.max(wall, confirmed)) isKnownLive ||= knowsOf(known, write)
+        // A node purges a fixed TTL when one other clock agrees with its own.
+        write.mayBeCollected ||= write.isFixed && earliest <= confirmed
         if (earliest > wall) continue
         isExpired = true
         write.expiredOn.add(name)
@@ -229,6 +248,7 @@ export class KeyOracle {
     }
     this.#ttls.push(ttl)
     for (const write of this.#writes) {
+      if (write.isFixed) continue
       if (live.some((one) => one.write === write)) write.ttls.push({ ttl, isSure: true })
       else attach(write, ttl)
     }
@@ -277,6 +297,8 @@ export class KeyOracle {
     for (const { write, ban } of shown) {
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
     }
+    const isFixed = shown.some(({ write }) => write.isFixed)
+    check(isFixed === (view.isFixed === true), 'fixed', () => `${at()}, fixed: ${view.isFixed}`)
     const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
     for (const one of verdicts) {
       if (!one.mustBeLive && (!one.isExtended || this.isExcused)) continue
@@ -345,16 +367,19 @@ function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
 
 /**
  * With several generations, a key whose field is removed can be left with those that expire earlier. With several types, the
- * removal of the last part shows the next type; the next read judges that.
+ * removal of the last part shows the next type; the next read judges that. A concurrent string with a fixed TTL outlasts an EXPIRE.
  */
 function checkAsRedis(
   label: string,
   exchange: Exchange,
-  hasSeveral: boolean,
-  mayUncover: boolean,
+  {
+    hasSeveral,
+    mayUncover,
+    mayOutlast,
+  }: Record<'hasSeveral' | 'mayUncover' | 'mayOutlast', boolean>,
 ): Effect {
   const { words, wall, format, before, answer, after } = exchange
-  const [effect, expected] = redisDoes(words, before, wall, format)
+  const [effect, expected] = modelDoes(words, before, wall, format)
   const view = viewAfter(before, effect, typeFor(words) ?? 'string')
   const mayShorten = hasSeveral && effect.does === 'remove'
   const isUncovered =
@@ -365,7 +390,8 @@ function checkAsRedis(
   const isSame =
     after.type === view.type &&
     cellsText(after) === cellsText(view) &&
-    (after.deadline === view.deadline || (mayShorten && after.deadline < view.deadline))
+    (after.deadline === view.deadline ||
+      (after.deadline < view.deadline ? mayShorten : mayOutlast && effect.does === 'expire'))
   const isRight = answer === expected && (isSame || isUncovered)
   check(isRight, 'as Redis', () => {
     const did = `answers ${answer} and leaves ${viewText(after)}`

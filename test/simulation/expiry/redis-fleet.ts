@@ -15,10 +15,11 @@ import { checkRanks } from '../../support/checks/ranks.ts'
 import { Fleet, SETTINGS } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { MemberLists } from '../../support/member-lists.ts'
-import { NO_KEY, REFUSED } from './redis-model.ts'
+import { FIXED_PREFIX, NO_KEY, REFUSED } from './redis-model.ts'
 import type { Answer, Type, View, Words } from './redis-model.ts'
 import { OrderOracle } from '../../support/checks/order.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
+import { hasFixedTtl } from '../../../src/core/data-types/index.ts'
 
 export interface FleetShape {
   seed: number
@@ -46,10 +47,12 @@ export interface Exchange {
 
 export const SKEW_MS = 3_000
 export const PURGE_INTERVAL_MS = 10_000
+const MODELLED_REFUSALS = new Set(['NEEDS_UPGRADE', 'FIXED_TTL'])
 const AGREE_MS = 10 * 60_000
 
 function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
-  const expiry = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold, ...more }
+  const times = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold }
+  const expiry = { ...times, fixedPrefixes: [FIXED_PREFIX], ...more }
   return { ...SETTINGS, repair: { ...SETTINGS.repair, interval: 30_000 }, expiry }
 }
 
@@ -151,8 +154,8 @@ function exchange(txn: WriteTransaction, words: Words): Exchange {
     answer = answerOf(write(txn))
   } catch (error) {
     // As in EXEC, the other commands go on.
-    const isEarly = error instanceof RefusedWrite && error.refusal.code === 'NEEDS_UPGRADE'
-    if (!isEarly && failureInside(error) === undefined) throw error
+    const isModelled = error instanceof RefusedWrite && MODELLED_REFUSALS.has(error.refusal.code)
+    if (!isModelled && failureInside(error) === undefined) throw error
   }
   return {
     words,
@@ -192,7 +195,8 @@ function viewOf(look: IndexedView, key: string): View {
   if (type === 'zset' || type === 'list')
     checkRanks(look, key, type === 'zset' ? 'score' : 'list', look.wall)
   const deadline = Number(read('pexpiretime'))
-  return { type, cells, deadline: deadline === -1 ? Infinity : deadline }
+  const isFixed = type === 'string' && hasFixedTtl(look, key, look.wall)
+  return { type, cells, deadline: deadline === -1 ? Infinity : deadline, isFixed }
 }
 
 function argumentsOf(words: Words): Arguments {

@@ -18,6 +18,8 @@ export interface View {
   cells: ReadonlyMap<string, string>
   /** Wall clock; `Infinity` without a TTL, and for a key that does not exist. */
   deadline: number
+  /** It is a string with a fixed TTL. */
+  isFixed?: boolean
 }
 
 /** What a command does to its key. */
@@ -37,6 +39,8 @@ export type Keeps = 'GT' | 'LT' | undefined
 
 export const NO_KEY: View = { cells: new Map(), deadline: Infinity }
 export const REFUSED = '-'
+/** `expiry.fixedPrefixes`: a SET with a TTL gives such a key a fixed one. */
+export const FIXED_PREFIX = 'reading'
 const NOTHING: Effect = { does: 'nothing' }
 const NEEDS_FORMAT_2 = /^(?:ZADD|ZINCRBY|[LR]PUSH|H?INCRBYFLOAT)$/
 
@@ -58,12 +62,19 @@ function sumOf(view: View, cell: string, by: string): string {
   return `${digits.slice(0, -2)}.${digits.slice(-2)}`.replace(/\.?0*$/, '')
 }
 
-export function redisDoes(
+/** What Redis does, unless that would change a fixed TTL, or keep it for another value. */
+export function modelDoes(
   words: Words,
   view: View,
   wall: number,
   format: number,
 ): [Effect, Answer] {
+  const [effect, answer] = redisDoes(words, view, wall, format)
+  const isRefused = view.isFixed === true && ['expire', 'put', 'add'].includes(effect.does)
+  return isRefused ? [NOTHING, REFUSED] : [effect, answer]
+}
+
+function redisDoes(words: Words, view: View, wall: number, format: number): [Effect, Answer] {
   const [name = '', , first = '', second = ''] = words
   const type = typeFor(words)
   const exists = view.cells.size > 0

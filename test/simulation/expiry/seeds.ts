@@ -75,9 +75,7 @@ export function reportOf(history: History, trace = false): string | undefined {
   if (failed === undefined) return undefined
   const isCheck = failed.message.startsWith('CheckFailure') && failed.failure !== 'no crash'
   const message = isCheck ? failed.message.split('\n')[0] : failed.message
-  return [
-    message,
-    JSON.stringify({ ...history, steps: history.steps.join(' | ') }),
-    ...log,
-  ].join('\n')
+  return [message, JSON.stringify({ ...history, steps: history.steps.join(' | ') }), ...log].join(
+    '\n',
+  )
 }
