@@ -86,9 +86,9 @@ export class Bench {
     return this.quick ? quick : full
   }
 
-  /** Those of the named systems that take part. */
+  /** Those of the named systems that take part, and other builds of hearsay. */
   rivalsAmong(...names: string[]): System[] {
-    return this.rivals.filter(({ name }) => names.includes(name))
+    return this.rivals.filter(({ name, isHearsay }) => isHearsay === true || names.includes(name))
   }
 
   progress(text: string): void {

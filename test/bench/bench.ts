@@ -42,7 +42,7 @@ import type { Machine } from './machine.ts'
 import { pictureOf } from './pictures.ts'
 import { profileText } from './profile.ts'
 import { Screen } from './screen.ts'
-import { hearsay, profileInto } from './systems/hearsay.ts'
+import { hearsay, otherBuild, profileInto } from './systems/hearsay.ts'
 import { installedRivals } from './systems/rivals.ts'
 import type { System } from './systems/system.ts'
 import { failureText, tableOf } from './tables.ts'
@@ -101,6 +101,7 @@ interface Options {
   repetitions: number
   /** If undefined: yes, except in a quick run. */
   rivals?: boolean
+  beside?: string[]
   pin: boolean
   dir: string
 }
@@ -116,6 +117,7 @@ function optionsOf(): Options {
     .option('--repetitions <n>', 'in which the systems take turns', wholeNumber(1), REPETITIONS)
     .option('--rivals', 'the others too, also with --quick')
     .option('--no-rivals', 'hearsay alone')
+    .option('--beside <dir...>', 'other built checkouts of hearsay, which take turns as rivals do')
     .option('--no-pin', 'not also pinned to one core')
     .option('--dir <dir>', 'for the data directories: the disk that is measured', tmpdir())
     .option('--json <file>', 'write JSON lines; - is standard output, instead of the tables')
@@ -187,7 +189,7 @@ async function main(): Promise<void> {
   enterNamespace()
   const directory = useDirectory()
   const alone = flags.profile !== undefined || !(flags.rivals ?? !flags.quick)
-  const rivals = alone ? [] : installedRivals()
+  const rivals = [...(flags.beside ?? []).map(otherBuild), ...(alone ? [] : installedRivals())]
   const profiles = flags.profile === undefined ? undefined : profileDirectory()
 
   const screen = new Screen()

@@ -1,4 +1,6 @@
 /** hearsay: daemons with the default settings. */
+import { execFileSync } from 'node:child_process'
+import path from 'node:path'
 import type { Mutation, Status } from '../../../src/api/daemon.ts'
 import { Fleet } from '../../support/daemons.ts'
 import type { Settings, TestDaemon } from '../../support/daemons.ts'
@@ -128,7 +130,7 @@ export class HearsayNode implements Node {
 export interface HearsayCluster extends Cluster<HearsayNode> {
   readonly fleet: Fleet
   /** Settings for another daemon that gets the addresses of these. */
-  settings(told: readonly HearsayNode[]): Settings
+  settings(peers: readonly HearsayNode[]): Settings
 }
 
 /** The directory for CPU profiles of the last daemon of each fleet, if profiles are wanted. */
@@ -144,39 +146,52 @@ function profiling(directory: string): string[] {
   return ['sh', '-c', script, directory]
 }
 
+/** `wrap`: as in `DaemonOptions`, for all daemons. `program`: the `hearsayd` of another build. */
+async function openFleet(
+  count: number,
+  settings: Settings = {},
+  wrap: readonly string[] = [],
+  program?: string,
+): Promise<HearsayCluster> {
+  const fleet = new Fleet()
+  const common = { ...defaults(), ...settings }
+  const last = count - 1
+  const daemons = await fleet
+    .startMany(count, common, (index) => ({
+      wrap: [...wrap, ...(profiles !== undefined && index === last ? profiling(profiles) : [])],
+      ...(program !== undefined && { program }),
+    }))
+    .catch(async (error: unknown) => {
+      await fleet.close()
+      throw error
+    })
+  return {
+    fleet,
+    nodes: daemons.map((daemon) => new HearsayNode(daemon)),
+    settings: (peers) => ({ ...common, bootstrap: peers.map(({ daemon }) => daemon.address) }),
+    async close() {
+      // Node writes the profile only if the process ends cleanly.
+      if (profiles !== undefined) await daemons[last]!.stop()
+      await fleet.close()
+    },
+  }
+}
+
 export const hearsay = {
   name: 'hearsay',
   version: VERSION,
   durability: 'on the disk (fsync) of the daemon that took it',
-
-  /** @param wrap as in `DaemonOptions`, for all daemons */
-  async open(
-    count: number,
-    settings: Settings = {},
-    wrap: readonly string[] = [],
-  ): Promise<HearsayCluster> {
-    const fleet = new Fleet()
-    const common = { ...defaults(), ...settings }
-    const last = count - 1
-    const daemons = await fleet
-      .startMany(count, common, (index) =>
-        profiles !== undefined && index === last
-          ? { wrap: [...wrap, ...profiling(profiles)] }
-          : { wrap: [...wrap] },
-      )
-      .catch(async (error: unknown) => {
-        await fleet.close()
-        throw error
-      })
-    return {
-      fleet,
-      nodes: daemons.map((daemon) => new HearsayNode(daemon)),
-      settings: (told) => ({ ...common, bootstrap: told.map(({ daemon }) => daemon.address) }),
-      async close() {
-        // Node writes the profile only if the process ends cleanly.
-        if (profiles !== undefined) await daemons[last]!.stop()
-        await fleet.close()
-      },
-    }
-  },
+  open: openFleet,
 } satisfies System
+
+/** The daemons of another built checkout, such as that of the previous release. They get the default settings of this one. */
+export function otherBuild(directory: string): System {
+  const program = path.resolve(directory, 'bin/hearsayd')
+  return {
+    name: `hearsay in ${path.basename(path.resolve(directory))}`,
+    version: execFileSync(process.execPath, [program, '--version'], { encoding: 'utf8' }).trim(),
+    durability: hearsay.durability,
+    isHearsay: true,
+    open: (count) => openFleet(count, {}, [], program),
+  }
+}
