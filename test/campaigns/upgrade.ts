@@ -21,10 +21,8 @@ type Release = keyof typeof RELEASES
 /** The fleets of 0.2.0 have a daemon of 0.1.0, too. */
 const FLEETS = ['0.2.0', '0.3.0'] as const
 const TTL_S = 3_600
-/** For how long clients write between two steps. */
-const STEP_MS = 3_000
 
-const { builds, from } = program(
+const { builds, from, quick } = program(
   'npm run upgrade --',
   'Upgrades a fleet of released daemons under load.',
 )
@@ -34,19 +32,26 @@ const { builds, from } = program(
     path.join(tmpdir(), 'hearsay-releases'),
   )
   .addOption(new Option('--from <release>', 'only the fleets of this release').choices(FLEETS))
+  .option('--quick', 'only a mesh of the latest release, with short steps')
   .parse()
-  .opts<{ builds: string; from?: string }>()
+  .opts<{ builds: string; from?: string; quick?: true }>()
+
+/** For how long clients write between two steps. */
+const STEP_MS = quick ? 1_000 : 3_000
 
 function built(release: Release): string {
   const root = path.join(builds, release)
-  if (!existsSync(path.join(root, 'dist'))) {
+  if (!existsSync(path.join(root, 'dist/program'))) {
     mkdirSync(root, { recursive: true })
     const input = execFileSync('git', ['archive', RELEASES[release]], {
       cwd: PROJECT_ROOT,
       maxBuffer: 2 ** 30,
     })
     execFileSync('tar', ['x'], { cwd: root, input })
-    execFileSync('npm', ['ci', '--no-audit', '--no-fund'], { cwd: root, stdio: 'ignore' })
+    execFileSync('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], {
+      cwd: root,
+      stdio: 'ignore',
+    })
     execFileSync('npm', ['run', 'build'], { cwd: root, stdio: 'ignore' })
   }
   return path.join(root, 'bin/hearsayd')
@@ -180,8 +185,9 @@ async function rollingUpgrade(fleet: Fleet, old: Release, isStar: boolean): Prom
 }
 
 await campaign(async () => {
-  for (const old of FLEETS.filter((one) => one === (from ?? one))) {
-    for (const isStar of [false, true]) {
+  const only = from ?? (quick && FLEETS.at(-1))
+  for (const old of FLEETS.filter((one) => one === (only ?? one))) {
+    for (const isStar of quick ? [false] : [false, true]) {
       const shape = `${isStar ? 'a star' : 'a mesh'} of ${old}`
       const done = await withFleet(
         () => shape,

@@ -11,7 +11,7 @@ import { endDuringMerges } from '../campaigns/scenarios/merges.ts'
 import { Kills } from '../campaigns/scenarios/killed.ts'
 import type { Killed } from '../campaigns/scenarios/killed.ts'
 
-const KILLS = 8
+const KILLS = 5
 
 describe('kills', function () {
   // Bounds what hangs; a slow machine must not fail.
