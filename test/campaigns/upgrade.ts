@@ -43,7 +43,7 @@ function built(release: Release): string {
   const root = path.join(builds, release)
   if (!existsSync(path.join(root, 'dist/program'))) {
     mkdirSync(root, { recursive: true })
-    const input = execFileSync('git', ['archive', RELEASES[release]], {
+    const input = execFileSync('git', ['archive', RELEASES[release], '.', ':!test', ':!docs'], {
       cwd: PROJECT_ROOT,
       maxBuffer: 2 ** 30,
     })
