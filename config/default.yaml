@@ -133,7 +133,7 @@ members:
 # The format of data and messages.
 upgrade:
   # auto: the fleet switches to format 2 when all members can read it, and then refuses older daemons. 1: stay in the format of
-  # 0.2.0, so that daemons can be rolled back. Set it before the upgrade; one member is enough (docs/store.md).
+  # 0.2.0, so that daemons can be rolled back. Set it before the upgrade; one member is enough (docs/upgrade.md).
   format: auto
 
 log:
