@@ -1,6 +1,6 @@
 /**
  * Runs after the compiler in `npm run build`: puts each program, with everything that it needs, into a few files in
- * `dist/program`.
+ * `dist/program`. Then it builds the web UI and the help topics.
  *
  * A daemon loads some 900 modules. Two thirds of the CPU time of its start went into finding, reading and linking
  * them: 1.7 CPU seconds from separate files, 0.8 seconds bundled (Node 20; 22 and 24 are alike). V8's compile cache saves
@@ -17,6 +17,8 @@
 import { readdir, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { build } from 'esbuild'
+import { HELP_DIR } from '../cli/topics/index.ts'
+import { writeHelpTopics } from './help-topics.ts'
 import { bundlePage } from './page.ts'
 import { removeStale } from './stale.ts'
 import { UNBUNDLED } from './unbundled.ts'
@@ -65,3 +67,4 @@ for (const name of await readdir(OUT)) {
 }
 
 await bundlePage(path.dirname(DIST), path.join(DIST, 'page'))
+writeHelpTopics(path.join(path.dirname(DIST), 'docs'), HELP_DIR)

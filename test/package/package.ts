@@ -136,6 +136,7 @@ async function useInstalled(home: string): Promise<void> {
   for (const shell of ['bash', 'zsh', 'fish']) {
     assert.match(run(work, 'hearsay', 'completion', shell), /network-key/)
   }
+  assert.match(run(work, 'hearsay', 'help', 'siblings'), /--version-token/)
   step('help, profiles and completion are there')
   const address = `/ip4/127.0.0.1/tcp/${await freePort()}`
   const profile = path.join(home, 'config/one-machine.yaml')

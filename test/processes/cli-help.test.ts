@@ -153,11 +153,11 @@ describe('help on the command line', function () {
       assert.ok((await home.ok('--help')).includes(topics.at(-1)!))
       for (const topic of topics) {
         const page = await home.ok('help', topic)
-        assert.match(page, /^[A-Z][A-Z ,]+\n\n/m, topic)
+        assert.match(page, /^[A-Z][A-Z ,-]+\n\n/m, topic)
         assert.match(page, /\nSEE ALSO\n {2}hearsay /, topic)
         // The settings are shown as they are in their file.
         if (topic === 'config') continue
-        const own = page.slice(page.search(/^[A-Z][A-Z ,]+$/m))
+        const own = page.slice(page.search(/^[A-Z][A-Z ,-]+$/m))
         const long = own.split('\n').filter((line) => line.length > 80 && line.includes(' '))
         assert.deepEqual(long, [], topic)
       }
@@ -189,7 +189,7 @@ describe('help on the command line', function () {
         assert.equal(await home.ok('help', word), await home.ok('help', 'expiry'))
       }
       assert.ok((await home.ok('help', 'ttl')).endsWith(await home.ok('help', 'expiry')))
-      assert.match(await home.ok('help', 'recover'), /hearsay restore DIR --revive PREFIX/)
+      assert.match(await home.ok('help', 'recover'), /hearsay restore \S+ --revive /)
       for (const word of ['joining', 'cluster', 'Bootstrap']) {
         assert.equal(await home.ok('help', word), await home.ok('help', 'join'))
       }

@@ -30,6 +30,7 @@ const COPIED = [
   'bin/launch.js',
   'dist/program',
   'dist/page',
+  'dist/help',
   'config',
   'docs',
   'README.md',

@@ -39,7 +39,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   NOT_A_NUMBER:
     'An increment met a value that is no number, or its result would be none, such as inf plus -inf. The value is unchanged.',
   NEEDS_UPGRADE:
-    'Sorted sets, lists and float counters need format 2. The message says what holds the fleet at format 1: upgrade or forget those members, or remove the setting upgrade.format.',
+    'Sorted sets, lists and float counters need format 2. The message says what holds the fleet at format 1: upgrade or remove those members, or remove the setting upgrade.format.',
   NOT_AN_INTEGER:
     'Only a 64-bit integer can be incremented or decremented. The value is unchanged.',
   OUT_OF_RANGE:
@@ -52,7 +52,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   READ_ONLY:
     'This socket or web UI is read-only, and nothing was done. Changes need the main socket of the daemon, or "hearsay web" without --read-only.',
   NOT_READY:
-    'The daemon is still copying the map for the first time. "hearsay ready --wait" waits for it, and "hearsay status" says what it waits for.',
+    'The daemon is still copying the map for the first time. "hearsay ready --timeout forever" waits for it, and "hearsay status" says what it waits for.',
   OVERLOADED:
     'The daemon is too busy, and nothing was done. Try again after a moment. The message names the limit.',
   STOPPING: 'The daemon is being stopped. Try again when it is back.',
@@ -116,9 +116,9 @@ const MEANINGS: Record<ErrorCode, string> = {
   NOT_HERE_YET:
     'The write that the token names has not arrived here in time. Wait longer (--timeout), or read from the daemon where it was made. "hearsay peers" shows how far this one is behind. "render", "watch --exec", "import" and "restore --revive" say the same if the daemon is still syncing after --timeout.',
   TOO_STALE:
-    'The data here may be older than you allowed. The message names the peers whose writes may be missing. If one of them will not return: "hearsay forget --fleet NAME".',
+    'The data here may be older than you allowed. The message names the peers whose writes may be missing. If one of them will not return: "hearsay remove NAME".',
   NOT_CONVERGED:
-    'Not every connected daemon is known to have all writes yet. The answer names those that are behind. "hearsay converged --wait 60" keeps asking.',
+    'Not every connected daemon is known to have all writes yet. The answer names those that are behind. "hearsay converged --timeout 60s" keeps asking.',
 }
 
 /** Codes that appear only in the log of a daemon, or in a warning of the Node client. */
@@ -154,7 +154,7 @@ const LOGGED: Record<string, string> = {
   STORE_MISSING:
     'The data directory was in use before, but its store is missing. The daemon starts with an empty store, and copies the map from its peers.',
   EXPIRED_EVICTED:
-    'Memory was full, so this daemon deleted expired keys without asking absent members (expiry.evict). If one of them has extended a TTL, it logs EXTENSION_LOST. Give the daemon more memory, or forget members that are gone.',
+    'Memory was full, so this daemon deleted expired keys without asking absent members (expiry.evict). If one of them has extended a TTL, it logs EXTENSION_LOST. Give the daemon more memory, or remove members that are gone.',
   EXTENSION_LOST:
     'Keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired. Keys that clients deleted meanwhile can be among them. Write them again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
   STORE_ROLLED_BACK:
@@ -182,9 +182,6 @@ ${definitions(ERROR_CODES.map((code) => [code, MEANINGS[code]]))}
 ONLY IN THE LOG OF A DAEMON
 
 ${definitions(Object.entries(LOGGED))}
-
-SEE ALSO
-  hearsay help exit-codes
 `
 }
 

@@ -10,8 +10,7 @@ export function config(): string {
   return `
 SETTINGS OF HEARSAYD
 
-A daemon runs without any. Settings come from flags ("hearsayd --help"), then the
-environment, then a YAML file (--config FILE or HEARSAY_CONFIG), then defaults.
+A daemon runs without any. "hearsayd --help" lists those that have a flag.
 If a setting is wrong, the daemon does not start, and names its file and line.
 
 PROFILES
@@ -30,8 +29,5 @@ one to /etc/hearsay/hearsay.yaml and adapt it. In the same directory:
 
 ALL SETTINGS, WITH THEIR DEFAULTS
 
-${settings.replace(/^(?=.)/gm, '  ')}
-SEE ALSO
-  hearsay help security, clocks, repair
-`
+${settings.replace(/^(?=.)/gm, '  ')}`
 }

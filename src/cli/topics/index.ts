@@ -1,37 +1,31 @@
-/**
- * What `hearsay help TOPIC` explains beside the commands. Texts that are put together are made only when asked for; `words` are
- * what people look for there.
- */
-import { clocks } from './clocks.ts'
+/** What `hearsay help TOPIC` explains beside the commands. */
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+
+import { PACKAGE_ROOT } from '../../version.ts'
 import { codeText, codes } from './codes.ts'
-import { completeness } from './completeness.ts'
 import { config } from './config.ts'
-import { consistency } from './consistency.ts'
-import { containers } from './containers.ts'
-import { crdt } from './crdt.ts'
-import { deletes } from './deletes.ts'
 import { exitCodes } from './exit-codes.ts'
-import { expiry } from './expiry.ts'
-import { join } from './join.ts'
 import { metrics } from './metrics.ts'
-import { monitoring } from './monitoring.ts'
-import { partitions } from './partitions.ts'
-import { redis } from './redis.ts'
-import { repair } from './repair.ts'
-import { security } from './security.ts'
-import { siblings } from './siblings.ts'
-import { upgrade } from './upgrade.ts'
+
+/** Where the build puts the topics that it makes from the manual. */
+export const HELP_DIR = path.join(PACKAGE_ROOT, 'dist/help')
 
 interface Topic {
   about: string
-  text: string | (() => string)
+  /** The pages in `docs` whose marked sections make the text, in this order; or a function that makes it from the code. */
+  source: readonly string[] | (() => string)
+  /** Related topics and commands. */
+  seeAlso: readonly string[]
+  /** Other words by which people look for it. */
   words: readonly string[]
 }
 
 export const TOPICS: Record<string, Topic> = {
   consistency: {
     about: 'eventual consistency: what reads and writes guarantee',
-    text: consistency,
+    source: ['consistency.md'],
+    seeAlso: ['partitions', 'crdt', 'siblings', 'completeness', 'deletes', 'repair'],
     words: [
       'consistent',
       'eventual',
@@ -45,12 +39,14 @@ export const TOPICS: Record<string, Topic> = {
   },
   siblings: {
     about: 'conflicts: concurrent values of one key',
-    text: siblings,
+    source: ['consistency.md'],
+    seeAlso: ['consistency', 'crdt', 'clocks', 'get', 'put'],
     words: ['sibling', 'concurrent', 'conflict', 'conflicts', 'merge'],
   },
   crdt: {
     about: 'data types, and how they merge',
-    text: crdt,
+    source: ['data-types.md'],
+    seeAlso: ['siblings', 'deletes', 'expiry', 'incr', 'hset', 'sadd', 'zadd', 'rpush', 'batch'],
     words: [
       'crdts',
       'types',
@@ -65,22 +61,26 @@ export const TOPICS: Record<string, Topic> = {
   },
   partitions: {
     about: 'during and after a network partition',
-    text: partitions,
+    source: ['consistency.md'],
+    seeAlso: ['consistency', 'crdt', 'siblings', 'repair'],
     words: ['partition', 'split-brain', 'netsplit', 'offline', 'cap', 'availability'],
   },
   completeness: {
     about: 'why a missing key may still exist',
-    text: completeness,
+    source: ['consistency.md'],
+    seeAlso: ['consistency', 'status', 'ready'],
     words: ['complete', 'syncing', 'missing'],
   },
   expiry: {
     about: 'TTLs: leases, presence, caches',
-    text: expiry,
+    source: ['expiry.md'],
+    seeAlso: ['put', 'expire', 'register', 'watch', 'clocks'],
     words: ['ttl', 'expire', 'expires', 'expired', 'expiration', 'lease', 'leases'],
   },
   deletes: {
     about: 'deletes, corruption, backups',
-    text: deletes,
+    source: ['consistency.md', 'operating.md', 'store.md'],
+    seeAlso: ['consistency', 'del', 'backup', 'restore', 'verify', 'removals'],
     words: [
       'deleted',
       'undelete',
@@ -95,68 +95,84 @@ export const TOPICS: Record<string, Topic> = {
   },
   clocks: {
     about: 'timestamps, expiry, clock skew',
-    text: clocks,
+    source: ['consistency.md'],
+    seeAlso: ['siblings', 'expiry', 'config'],
     words: ['clock', 'time', 'timestamp', 'timestamps', 'ntp', 'skew'],
   },
   repair: {
     about: 'gossip and anti-entropy',
-    text: repair,
+    source: ['operating.md'],
+    seeAlso: ['consistency', 'monitoring', 'config'],
     words: ['sync', 'gossip', 'anti-entropy', 'antientropy', 'replication', 'merkle'],
   },
   redis: {
     about: 'Redis clients',
-    text: redis,
+    source: ['redis.md'],
+    seeAlso: ['consistency', 'crdt', 'config', 'import'],
     words: ['valkey', 'resp', 'redis-cli', 'lua', 'pubsub', 'pub/sub'],
   },
   join: {
     about: 'add a machine to a fleet',
-    text: join,
+    source: ['operating.md'],
+    seeAlso: ['fleet', 'security', 'connect', 'members', 'remove'],
     words: ['joining', 'fleet', 'cluster', 'bootstrap', 'machine', 'machines', 'node', 'peer'],
   },
   upgrade: {
     about: 'rolling upgrades and rollback',
-    text: upgrade,
+    source: ['upgrade.md'],
+    seeAlso: ['backup', 'remove', 'config'],
     words: ['upgrades', 'upgrading', 'update', 'rollback', 'downgrade'],
   },
   containers: {
     about: 'Docker, Compose, Kubernetes',
-    text: containers,
+    source: ['deploy.md'],
+    seeAlso: ['join', 'monitoring', 'config', 'upgrade'],
     words: ['container', 'docker', 'podman', 'compose', 'kubernetes', 'k8s', 'sidecar', 'deploy'],
   },
   security: {
     about: 'who may join, read and write',
-    text: security,
+    source: ['operating.md'],
+    seeAlso: ['config', 'fleet', 'remove', 'network-key', 'allow'],
     words: ['secret', 'password', 'permissions', 'access', 'auth', 'encryption', 'tls'],
   },
   config: {
     about: 'settings, profiles, all defaults',
-    text: config,
+    source: config,
+    seeAlso: ['security', 'clocks', 'repair'],
     words: ['configuration', 'settings', 'environment', 'defaults', 'profiles', 'yaml'],
   },
   monitoring: {
     about: 'status, top, doctor, Prometheus, systemd',
-    text: monitoring,
+    source: ['operating.md', 'deploy.md'],
+    seeAlso: ['members', 'top', 'doctor', 'status', 'metrics', 'containers'],
     words: ['monitor', 'prometheus', 'systemd', 'health', 'log', 'logs', 'alerts'],
   },
-  metrics: { about: 'every metric', text: metrics, words: ['metric'] },
+  metrics: { about: 'every metric', source: metrics, seeAlso: ['monitoring'], words: ['metric'] },
   codes: {
     about: 'every error code, and what to do',
-    text: codes,
+    source: codes,
+    seeAlso: ['exit-codes'],
     words: ['code', 'error', 'errors'],
   },
   'exit-codes': {
     about: 'exit codes of both programs',
-    text: exitCodes,
+    source: exitCodes,
+    seeAlso: ['codes'],
     words: ['exit', 'exit-code'],
   },
 }
 
-/** Of a topic, of one of its words, or of an error code; capitals do not count. */
-export function topicText(name: string): string | undefined {
-  const wanted = name.toLowerCase()
+/** The text for the name of a topic, one of its words, or an error code, in any case. */
+export function topicText(word: string): string | undefined {
+  const wanted = word.toLowerCase()
+  const found = Object.entries(TOPICS).find(
+    ([name, { words }]) => name === wanted || words.includes(wanted),
+  )
+  if (found === undefined) return codeText(word)?.trimStart()
+  const [name, { source, seeAlso }] = found
   const text =
-    TOPICS[wanted]?.text ??
-    Object.values(TOPICS).find(({ words }) => words.includes(wanted))?.text ??
-    codeText(name)
-  return (typeof text === 'function' ? text() : text)?.trimStart()
+    typeof source === 'function'
+      ? source().trimStart()
+      : readFileSync(path.join(HELP_DIR, `${name}.txt`), 'utf8')
+  return `${text}\nSEE ALSO\n  hearsay help ${seeAlso.join(', ')}\n`
 }

@@ -1,28 +1,29 @@
-/** Text of help topics, laid out for a terminal of 80 columns. */
+/** Lays out the text of help topics for a terminal. */
 
-const COLUMNS = 80
-const INDENT = '  '
+export const COLUMNS = 80
+export const INDENT = '  '
 
-/** Each term on a line of its own, what it means indented under it. */
-export function definitions(rows: readonly (readonly [term: string, meaning: string])[]): string {
+/** Each row is a term and the paragraphs that explain it. They stand indented below it. */
+export function definitions(rows: readonly (readonly string[])[]): string {
   return rows
-    .map(([term, meaning]) => [
-      `${INDENT}${term}`,
-      ...wrapped(meaning, `${INDENT}${INDENT}${INDENT}`),
+    .flatMap(([term = '', ...paragraphs]) => [
+      wrapped(term, INDENT),
+      ...paragraphs.filter((text) => text !== '').map((text) => wrapped(text, INDENT.repeat(3))),
     ])
-    .map((lines) => lines.join('\n'))
     .join('\n')
 }
 
-function wrapped(text: string, indent: string): string[] {
+/** Fills lines without splitting a word. The first line begins with `prefix`, and the others are indented as far. */
+export function wrapped(text: string, prefix = ''): string {
+  const [first = '', ...words] = text.split(' ')
   const lines: string[] = []
-  let line = ''
-  for (const word of text.split(' ')) {
-    const longer = line === '' ? `${indent}${word}` : `${line} ${word}`
-    if (longer.length > COLUMNS && line !== '') {
+  let line = `${prefix}${first}`
+  for (const word of words) {
+    if (line.length + 1 + word.length <= COLUMNS) line += ` ${word}`
+    else {
       lines.push(line)
-      line = `${indent}${word}`
-    } else line = longer
+      line = `${' '.repeat(prefix.length)}${word}`
+    }
   }
-  return [...lines, line]
+  return [...lines, line].join('\n')
 }

@@ -43,8 +43,5 @@ ${definitions(counters)}
 REDIS CLIENTS
 
 ${definitions(REDIS_METRICS.map(({ name, label, help }) => [label === undefined ? name : `${name}{${label}="..."}`, help]))}
-
-SEE ALSO
-  hearsay help monitoring
 `
 }

@@ -1,9 +1,7 @@
 /** `help` finds commands, topics and error codes. */
 import assert from 'node:assert/strict'
-import { TOPICS } from '../../../src/cli/topics/index.ts'
+import { TOPICS, topicText } from '../../../src/cli/topics/index.ts'
 import { definitions } from '../../../src/cli/topics/layout.ts'
-import { repair } from '../../../src/cli/topics/repair.ts'
-import { siblings } from '../../../src/cli/topics/siblings.ts'
 import { prompt, said } from '../../support/prompt.ts'
 import { printed } from '../../support/typing.ts'
 
@@ -27,15 +25,16 @@ describe('help', () => {
   }
 
   it('finds a topic by its name or by a related word, also in capitals', async () => {
-    await shows('help siblings', { out: siblings.trimStart() })
-    await shows('help Conflict', { out: siblings.trimStart() })
+    const siblings = await text('help siblings')
+    assert.match(siblings, /^SIBLINGS\n/)
+    await shows('help Conflict', { out: siblings })
   })
 
   it('answers for the standard terms of the field', async () => {
     const expected = {
       redis: /redis-cli -s /,
       crdt: /conflict-free replicated data type/,
-      'anti-entropy': /Anti-entropy finds and fetches/,
+      'anti-entropy': /Anti-entropy finds and\sfetches/,
       partition: /DURING A PARTITION/,
       kubernetes: /statefulset\.yaml/,
       docker: /--stop-timeout/,
@@ -46,7 +45,10 @@ describe('help', () => {
   })
 
   it('explains first the command and then the topic, if a word is both', async () => {
-    assert.equal(await text('help repair'), `${await text('repair --help')}\n${repair.trimStart()}`)
+    assert.equal(
+      await text('help repair'),
+      `${await text('repair --help')}\n${topicText('repair')}`,
+    )
   })
 
   it('explains one error code as the list of all codes does', async () => {

@@ -1,0 +1,114 @@
+/**
+ * Makes the text of help topics from the manual, so that `hearsay help` needs no Markdown parser. A comment such as
+ * `<!-- help: expiry, clocks -->` below a heading puts that section, up to the next heading, into these topics.
+ */
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { lexer } from 'marked'
+import type { MarkedToken, Token, Tokens } from 'marked'
+
+import { TOPICS } from '../cli/topics/index.ts'
+import { COLUMNS, definitions, INDENT, wrapped } from '../cli/topics/layout.ts'
+
+const MARK = /^<!-- help: (.+) -->/
+
+interface Section {
+  page: string
+  topics: string[]
+  text: string
+  /** The other pages of the manual to which its links lead. */
+  linkedPages: string[]
+}
+
+export function writeHelpTopics(manual: string, out: string): void {
+  const sections = readdirSync(manual)
+    .filter((page) => page.endsWith('.md'))
+    .flatMap((page) => markedSections(page, readFileSync(path.join(manual, page), 'utf8')))
+  for (const { page, topics } of sections) {
+    const stray = topics.find((topic) => !pagesOf(topic).includes(page))
+    if (stray !== undefined) throw new Error(`${page} is not a page of the help topic ${stray}`)
+  }
+  mkdirSync(out, { recursive: true })
+  for (const topic of Object.keys(TOPICS).filter((name) => pagesOf(name).length > 0)) {
+    writeFileSync(path.join(out, `${topic}.txt`), topicFrom(topic, sections))
+  }
+}
+
+function pagesOf(topic: string): readonly string[] {
+  const source = TOPICS[topic]?.source
+  return typeof source === 'object' ? source : []
+}
+
+function topicFrom(topic: string, all: readonly Section[]): string {
+  const sections = pagesOf(topic).flatMap((page) => {
+    const found = all.filter((section) => section.page === page && section.topics.includes(topic))
+    if (found.length === 0) throw new Error(`${page} has no section for the help topic ${topic}`)
+    return found
+  })
+  const pages = new Set([...pagesOf(topic), ...sections.flatMap(({ linkedPages }) => linkedPages)])
+  const manual = wrapped([...pages].map((page) => `docs/${page}`).join(', '), INDENT)
+  return `${[...sections.map(({ text }) => text), `IN THE MANUAL\n${manual}`].join('\n\n')}\n`
+}
+
+/** The sections of a page that belong to a topic, as text for a terminal. */
+export function markedSections(page: string, markdown: string): Section[] {
+  const groups: Token[][] = [[]]
+  for (const token of lexer(markdown)) {
+    if (token.type === 'heading') groups.push([])
+    if (token.type !== 'space') groups.at(-1)!.push(token)
+  }
+  return groups.flatMap(([heading, mark, ...body]) => {
+    const topics = MARK.exec(mark?.raw ?? '')?.[1]?.split(', ')
+    if (heading === undefined || topics === undefined) return []
+    const source = body.map(({ raw }) => raw).join('')
+    const linkedPages = [...source.matchAll(/\]\(([\w-]+\.md)[#)]/g)].map((link) => link[1]!)
+    return [{ page, topics, text: [heading, ...body].map(block).join('\n\n'), linkedPages }]
+  })
+}
+
+function block(token: Token): string {
+  const known = token as MarkedToken
+  if (known.type === 'heading') return inline(known.tokens).toUpperCase()
+  if (known.type === 'paragraph') return wrapped(inline(known.tokens))
+  if (known.type === 'code') return known.text.replaceAll(/^(?=.)/gm, INDENT)
+  if (known.type === 'list') return list(known)
+  if (known.type === 'table') return table(known)
+  throw new Error(`a help topic cannot show this: ${token.raw}`)
+}
+
+function list({ ordered, items }: Tokens.List): string {
+  return items
+    .map(({ tokens }, at) => wrapped(inline(tokens), `${INDENT}${ordered ? `${at + 1}.` : '-'} `))
+    .join('\n')
+}
+
+/** A table keeps its columns if they fit. Otherwise its first cells become terms, with the other cells below them. */
+function table({ header, rows }: Tokens.Table): string {
+  const [head = [], ...body] = [header, ...rows].map((cells) =>
+    cells.map(({ tokens }, column) => inline(tokens, column > 0)),
+  )
+  const widths = head.map((_, at) => Math.max(...[head, ...body].map((row) => row[at]!.length)))
+  const aligned = [head, widths.map((width) => '-'.repeat(width)), ...body].map((row) =>
+    `${INDENT}${row.map((cell, at) => cell.padEnd(widths[at]!)).join(INDENT)}`.trimEnd(),
+  )
+  if (aligned.every((line) => line.length <= COLUMNS)) return aligned.join('\n')
+  const rule = '-'.repeat(COLUMNS - INDENT.length)
+  if (head.length === 2) return definitions([head, [rule], ...body])
+  const labelled = body.map((row) =>
+    row.map((cell, at) => (at === 0 || cell === '' ? cell : `${head[at]}: ${cell}`)),
+  )
+  return definitions([head.slice(0, 1), [rule], ...labelled])
+}
+
+/** Code gets quotation marks where it could be read as prose. A link becomes its text. */
+function inline(tokens: readonly Token[], quotesCode = true): string {
+  const parts = (tokens as readonly MarkedToken[]).map((token) => {
+    if (token.type === 'codespan') {
+      return quotesCode && /^[a-z]+$| /.test(token.text) ? `"${token.text}"` : token.text
+    }
+    if ('tokens' in token && token.tokens !== undefined) return inline(token.tokens, quotesCode)
+    if (token.type === 'text' || token.type === 'escape') return token.text
+    throw new Error(`a help topic cannot show this: ${token.raw}`)
+  })
+  return parts.join('').replaceAll(/\s+/g, ' ')
+}
