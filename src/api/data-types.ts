@@ -151,30 +151,127 @@ export function labelOf(kind: ValueKind | 'string'): string {
 /** `integer`: 64 bits. `decimal`: exact, as text. `score`: a double, but not NaN. `moment`: wall-clock milliseconds. */
 export type ArgumentType = 'bytes' | 'integer' | 'decimal' | 'score' | 'index' | 'moment' | 'flag'
 
-/** The arguments of each write besides its key. Put and delete are not here: they have a path of their own. */
+/**
+ * The writes with their arguments besides the key; `?` marks an optional one. Put and delete are not here: they have a path of
+ * their own. Editors show these comments for the types that are derived from the table.
+ */
 const ARGUMENTS = {
-  incr: { by: 'integer?' },
-  hincr: { field: 'bytes', by: 'integer?' },
-  hset: { field: 'bytes', value: 'bytes', beside: 'flag?' },
+  incr: {
+    /** Added to a counter, or to a string that is an integer. 1 if absent. */
+    by: 'integer?',
+  },
+  hincr: {
+    field: 'bytes',
+    /** 1 if absent. */
+    by: 'integer?',
+  },
+  hset: {
+    field: 'bytes',
+    value: 'bytes',
+    /** The values that the field has stay, as concurrent ones. */
+    beside: 'flag?',
+  },
   hdel: { field: 'bytes' },
   sadd: { member: 'bytes' },
   srem: { member: 'bytes' },
-  incrfloat: { by: 'decimal' },
+  incrfloat: {
+    /** In decimal or scientific notation. The sum is exact. */
+    by: 'decimal',
+  },
   hincrfloat: { field: 'bytes', by: 'decimal' },
-  zadd: { member: 'bytes', score: 'score', greater: 'flag?', less: 'flag?' },
+  zadd: {
+    member: 'bytes',
+    score: 'score',
+    /** Only raises the score. Of concurrent scores the greatest stays. */
+    greater: 'flag?',
+    /** Only lowers the score. Of concurrent scores the least stays. */
+    less: 'flag?',
+  },
   zincr: { member: 'bytes', by: 'score?' },
   zrem: { member: 'bytes' },
   lpush: { value: 'bytes' },
   rpush: { value: 'bytes' },
   lpop: {},
   rpop: {},
-  ltrim: { start: 'index', stop: 'index' },
-  lrem: { value: 'bytes', count: 'index?' },
-  expire: { expiresAt: 'moment' },
+  ltrim: {
+    /** The first index to keep. A negative one counts from the end. */
+    start: 'index',
+    /** The last index to keep. */
+    stop: 'index',
+  },
+  lrem: {
+    value: 'bytes',
+    /** Removes the first `count` elements with the value; the last ones if it is negative, all if it is 0 or absent. */
+    count: 'index?',
+  },
+  expire: {
+    /** Absolute expiry of the whole key, wall-clock milliseconds. */
+    expiresAt: 'moment',
+  },
   persist: {},
 } as const satisfies Record<string, Record<string, ArgumentType | `${ArgumentType}?`>>
 
 export type OperationName = keyof typeof ARGUMENTS
+
+/** What a program gives for each type of argument. */
+export interface ArgumentValues {
+  bytes: Uint8Array
+  integer: bigint
+  decimal: string
+  score: number
+  index: number
+  moment: number
+  flag: boolean
+}
+
+/** The arguments of one write, as properties with the types of `Values`. */
+export type ArgumentsOf<
+  Op extends OperationName,
+  Values extends Record<ArgumentType, unknown> = ArgumentValues,
+  Row = (typeof ARGUMENTS)[Op],
+> = {
+  -readonly [N in keyof Row as Row[N] extends ArgumentType ? N : never]: Values[Row[N] &
+    ArgumentType]
+} & {
+  -readonly [
+    N in keyof Row as Row[N] extends ArgumentType ? never : N
+  ]?: Row[N] extends `${infer T extends ArgumentType}?` ? Values[T] : never
+}
+
+/** Makes editors show an intersection as one plain object. */
+export type Flat<T> = { [K in keyof T]: T[K] } & {}
+
+interface AnySiblings {
+  /** With `beside`: `limits.siblings` does not apply. */
+  anySiblings?: boolean
+}
+
+/**
+ * One change of a counter or a collection, or of the TTL of any key. Each creates its key if it is absent, where that makes
+ * sense. docs/data-types.md says how they merge.
+ */
+export type KindMutation = {
+  [Op in OperationName]: Flat<
+    { op: Op; key: Uint8Array } & ArgumentsOf<Op> & (Op extends 'hset' ? AnySiblings : unknown)
+  >
+}[OperationName]
+
+/** What a `KindMutation` returns in addition to the result of every write. */
+export interface KindWritten {
+  /**
+   * After an increment: the sum as this daemon knows it, in decimal digits, because it may have 64 bits. After `zadd`: the score.
+   * After a pop: the element, if it is UTF-8.
+   */
+  value?: string
+  /** After a pop: the element, if it is not UTF-8. */
+  valueBase64?: string
+  /** After `hset`, `sadd` and `zadd`: whether the field or member was not there before. */
+  added?: boolean
+  /** After a push: the length of the list. */
+  size?: number
+  /** After `ltrim` and `lrem`: how many elements were removed. */
+  count?: number
+}
 
 export interface Argument {
   readonly name: string
@@ -230,67 +327,4 @@ export function scoreOfText(text: string): number | undefined {
   const score = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN
   // Adding 0 turns -0 into 0.
   return Number.isFinite(score) ? score + 0 : undefined
-}
-
-/** One change of a counter or a collection, or of the TTL of any key. Each creates its key if it is absent, where that makes sense. */
-export type KindMutation =
-  /** Adds to a counter, or to a string or field that is an integer. `by`: 1 if absent. */
-  | { op: 'incr'; key: Uint8Array; by?: bigint }
-  | { op: 'hincr'; key: Uint8Array; field: Uint8Array; by?: bigint }
-  | {
-      op: 'hset'
-      key: Uint8Array
-      field: Uint8Array
-      value: Uint8Array
-      /** The values that the field has stay, as concurrent ones. */
-      beside?: boolean
-      /** With `beside`: `limits.siblings` does not apply. */
-      anySiblings?: boolean
-    }
-  | { op: 'hdel'; key: Uint8Array; field: Uint8Array }
-  | { op: 'sadd'; key: Uint8Array; member: Uint8Array }
-  | { op: 'srem'; key: Uint8Array; member: Uint8Array }
-  /** Adds a number in decimal or scientific notation. The sum is exact. */
-  | { op: 'incrfloat'; key: Uint8Array; by: string }
-  | { op: 'hincrfloat'; key: Uint8Array; field: Uint8Array; by: string }
-  /** `greater`, `less`: only if the score is greater, or less, than the one that the member has, also of concurrent ones. */
-  | {
-      op: 'zadd'
-      key: Uint8Array
-      member: Uint8Array
-      score: number
-      greater?: boolean
-      less?: boolean
-    }
-  | { op: 'zincr'; key: Uint8Array; member: Uint8Array; by?: number }
-  | { op: 'zrem'; key: Uint8Array; member: Uint8Array }
-  | { op: 'lpush'; key: Uint8Array; value: Uint8Array }
-  | { op: 'rpush'; key: Uint8Array; value: Uint8Array }
-  /** Two daemons can pop the same element. */
-  | { op: 'lpop'; key: Uint8Array }
-  | { op: 'rpop'; key: Uint8Array }
-  /** Keeps the elements from index `start` to index `stop`. Negative ones count from the end. */
-  | { op: 'ltrim'; key: Uint8Array; start: number; stop: number }
-  /** Removes the first `count` elements with this value; the last ones if it is negative, all if it is 0 or absent. */
-  | { op: 'lrem'; key: Uint8Array; value: Uint8Array; count?: number }
-  /** Absolute expiry of the whole key, wall-clock milliseconds. */
-  | { op: 'expire'; key: Uint8Array; expiresAt: number }
-  /** Removes the TTL of the whole key. */
-  | { op: 'persist'; key: Uint8Array }
-
-/** What the changes above answer beside what every write does. */
-export interface KindWritten {
-  /**
-   * After an increment: the sum as this daemon knows it, in decimal digits, because it may have 64 bits. After `zadd`: the score.
-   * After a pop: the element, if it is UTF-8.
-   */
-  value?: string
-  /** After a pop: an element that is not. */
-  valueBase64?: string
-  /** After `hset`, `sadd` and `zadd`: whether the field or member was not there before. */
-  added?: boolean
-  /** After a push: the length of the list. */
-  size?: number
-  /** After `ltrim` and `lrem`: how many elements were removed. */
-  count?: number
 }

@@ -1,33 +1,42 @@
 /** What `batch` takes, and how it is sent to the daemon. */
 import { argumentOf, isOperationName, OPERATIONS } from '../api/data-types.ts'
-import type { Argument } from '../api/data-types.ts'
+import type {
+  Argument,
+  ArgumentsOf,
+  ArgumentValues,
+  Flat,
+  OperationName,
+} from '../api/data-types.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { Operation } from '../api/daemon.ts'
 import { HearsayError, wrongType } from '../errors.ts'
 import { bytesOfKey, bytesOfValue } from './text.ts'
 import type { Value } from './text.ts'
 
+/** The client also takes text for bytes, and a number for any number. */
+interface ClientValues extends Omit<ArgumentValues, 'bytes' | 'integer' | 'decimal'> {
+  bytes: Value
+  integer: number | bigint
+  decimal: number | string
+}
+
+/** A field is text, like a key. Only import and HTTP have `beside`. */
+type ClientArguments<Given> = {
+  [N in keyof Given as Exclude<N, 'beside'>]: N extends 'field' ? string : Given[N]
+}
+
+type TableWrite = {
+  [Op in OperationName]: Flat<
+    { op: Op; key: string } & ClientArguments<ArgumentsOf<Op, ClientValues>>
+  >
+}[Exclude<OperationName, 'expire'>]
+
 /** One write. `ttlMs`: the key expires after this time. */
 export type Write =
   | { op: 'put'; key: string; value: Value; ttlMs?: number; fixed?: boolean }
   | { op: 'delete'; key: string }
-  | { op: 'incr'; key: string; by?: number | bigint }
-  | { op: 'hset'; key: string; field: string; value: Value }
-  | { op: 'hdel'; key: string; field: string }
-  | { op: 'hincr'; key: string; field: string; by?: number | bigint }
-  | { op: 'sadd'; key: string; member: Value }
-  | { op: 'srem'; key: string; member: Value }
-  | { op: 'incrfloat'; key: string; by: number | string }
-  | { op: 'hincrfloat'; key: string; field: string; by: number | string }
-  | { op: 'zadd'; key: string; member: Value; score: number; greater?: boolean; less?: boolean }
-  | { op: 'zincr'; key: string; member: Value; by?: number }
-  | { op: 'zrem'; key: string; member: Value }
-  | { op: 'lpush' | 'rpush'; key: string; value: Value }
-  | { op: 'lpop' | 'rpop'; key: string }
-  | { op: 'ltrim'; key: string; start: number; stop: number }
-  | { op: 'lrem'; key: string; value: Value; count?: number }
   | { op: 'expire'; key: string; ttlMs: number }
-  | { op: 'persist'; key: string }
+  | TableWrite
 
 const ARGUMENTS = Object.values(OPERATIONS).flatMap((all) => all.map(({ name }) => name))
 /** Not `beside` and `expiresAt`, which only import and HTTP have. */
