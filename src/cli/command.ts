@@ -78,10 +78,3 @@ async function blamed(error: unknown, client: ControlClient): Promise<unknown> {
     { cause: error },
   )
 }
-
-/** For an option that is an integer, 1 or more. */
-export function parseCount(text: string, flag: string): number {
-  const count = /^\d+$/.test(text) ? Number(text) : 0
-  if (count >= 1 && Number.isSafeInteger(count)) return count
-  throw new HearsayError('BAD_ARGUMENT', `${flag}: expected an integer from 1, found ${text}`)
-}

@@ -1,4 +1,4 @@
-/** All commands of `hearsay`, as the help lists them. Each has a file in `commands/`. */
+/** All commands of `hearsay`, as the help lists them. They are in `commands/`. */
 import { Command } from 'commander'
 
 import { VERSION } from '../version.ts'
@@ -8,22 +8,17 @@ import { batchCommand } from './commands/batch.ts'
 import { completionCommand } from './commands/completion.ts'
 import { connectCommand } from './commands/connect.ts'
 import { convergedCommand } from './commands/converged.ts'
-import { decrCommand } from './commands/decr.ts'
+import { COUNTER_COMMANDS } from './commands/counters.ts'
 import { delCommand } from './commands/del.ts'
 import { doctorCommand } from './commands/doctor.ts'
-import { expireCommand } from './commands/expire.ts'
 import { exportCommand } from './commands/export.ts'
 import { fleetCommand } from './commands/fleet.ts'
 import { getCommand } from './commands/get.ts'
-import { hdelCommand } from './commands/hdel.ts'
+import { HASH_COMMANDS } from './commands/hashes.ts'
 import { helpCommand, topicList } from './commands/help.ts'
-import { hgetCommand } from './commands/hget.ts'
-import { hgetallCommand } from './commands/hgetall.ts'
-import { hincrCommand } from './commands/hincr.ts'
-import { hsetCommand } from './commands/hset.ts'
 import { idCommand } from './commands/id.ts'
 import { importCommand } from './commands/import.ts'
-import { incrCommand } from './commands/incr.ts'
+import { KEY_COMMANDS } from './commands/keys.ts'
 import { leaveCommand } from './commands/leave.ts'
 import { listCommand } from './commands/list.ts'
 import { LIST_COMMANDS } from './commands/lists.ts'
@@ -31,7 +26,6 @@ import { membersCommand } from './commands/members.ts'
 import { metricsCommand } from './commands/metrics.ts'
 import { networkKeyCommand } from './commands/network-key.ts'
 import { peersCommand } from './commands/peers.ts'
-import { persistCommand } from './commands/persist.ts'
 import { putCommand } from './commands/put.ts'
 import { registerCommand } from './commands/register.ts'
 import { readyCommand } from './commands/ready.ts'
@@ -40,15 +34,10 @@ import { olderForgetCommand, removeCommand } from './commands/remove.ts'
 import { renderCommand } from './commands/render.ts'
 import { repairCommand } from './commands/repair.ts'
 import { restoreCommand } from './commands/restore.ts'
-import { saddCommand } from './commands/sadd.ts'
-import { sismemberCommand } from './commands/sismember.ts'
-import { smembersCommand } from './commands/smembers.ts'
+import { SET_COMMANDS } from './commands/sets.ts'
 import { SORTED_SET_COMMANDS } from './commands/sorted-sets.ts'
-import { sremCommand } from './commands/srem.ts'
 import { statusCommand } from './commands/status.ts'
 import { topCommand } from './commands/top.ts'
-import { ttlCommand } from './commands/ttl.ts'
-import { typeCommand } from './commands/type.ts'
 import { verifyCommand } from './commands/verify.ts'
 import { watchCommand } from './commands/watch.ts'
 import { webCommand } from './commands/web.ts'
@@ -61,28 +50,13 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     delCommand,
     listCommand,
     watchCommand,
-    typeCommand,
-    expireCommand,
-    ttlCommand,
-    persistCommand,
+    ...KEY_COMMANDS,
     batchCommand,
     importCommand,
     exportCommand,
   ],
   'Service discovery and config files:': [registerCommand, renderCommand],
-  'Counters, hashes and sets:': [
-    incrCommand,
-    decrCommand,
-    hsetCommand,
-    hgetCommand,
-    hgetallCommand,
-    hincrCommand,
-    hdelCommand,
-    saddCommand,
-    sremCommand,
-    smembersCommand,
-    sismemberCommand,
-  ],
+  'Counters, hashes and sets:': [...COUNTER_COMMANDS, ...HASH_COMMANDS, ...SET_COMMANDS],
   'Sorted sets and lists:': [...SORTED_SET_COMMANDS, ...LIST_COMMANDS],
   'The daemon and its fleet:': [
     statusCommand,

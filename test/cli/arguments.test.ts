@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { parseKey } from '../../src/cli/options/bytes.ts'
 import type { Form } from '../../src/cli/options/bytes.ts'
-import { parseCount } from '../../src/cli/command.ts'
+import { parseCount } from '../../src/cli/options/numbers.ts'
 import { parseDurationFlag } from '../../src/cli/options/durations.ts'
 import { findPeer } from '../../src/cli/options/peer-argument.ts'
 import { confirmOptions, readOptions } from '../../src/cli/options/waiting.ts'

@@ -6,17 +6,23 @@ import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
 import { mutationsOfLines } from '../../control/format/mutation-json.ts'
 import { HearsayError } from '../../errors.ts'
 import { withExamples } from '../command.ts'
-import { withOperationOptions, write } from '../operation.ts'
-import type { OperationOptions } from '../operation.ts'
+import type { GlobalOptions } from '../command.ts'
+import { writeBatch } from '../key-command.ts'
+import { withFormOptions } from '../options/bytes.ts'
+import type { FormOptions } from '../options/bytes.ts'
+import { withWaitOptions } from '../options/waiting.ts'
+import type { WaitOptions } from '../options/waiting.ts'
 import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
+
+type Options = GlobalOptions & FormOptions & WaitOptions
 
 export function batchCommand(): Command {
   const command = new Command('batch')
     .description('apply several writes atomically')
     .argument('<file>', 'one write per line; "-" reads standard input')
     .action(async (file: string, _options: unknown, self: Command) =>
-      batch(file, self.optsWithGlobals<OperationOptions>()),
+      batch(file, self.optsWithGlobals<Options>()),
     )
     .addHelpText(
       'after',
@@ -40,16 +46,16 @@ A batch is atomic. Another daemon shows it whole or not at all, while its status
 says "order kept". It is no transaction across the fleet: concurrent writes
 merge key by key.`,
     )
-  return withExamples(withOperationOptions(command), [
+  return withExamples(withWaitOptions(withFormOptions(command)), [
     'hearsay batch changes.ndjson',
     `printf '%s\\n' '{"op":"srem","key":"open","member":"42"}' '{"op":"sadd","key":"done","member":"42"}' | hearsay batch -`,
   ])
 }
 
-async function batch(file: string, options: OperationOptions): Promise<void> {
+async function batch(file: string, options: Options): Promise<void> {
   const name = file === '-' ? 'standard input' : file
   const all = await naming(name, async () =>
-    write(options, mutationsOfLines(file === '-' ? await input() : await readFile(file))),
+    writeBatch(options, mutationsOfLines(file === '-' ? await input() : await readFile(file))),
   )
   warnOfClock(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
   if (options.json === true) return printJson(all)

@@ -4,7 +4,8 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { bytesField } from '../../control/format/json.ts'
 import type { Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { awaitedBy, confirmOptions } from '../options/waiting.ts'
+import { awaitedBy, confirmOptions, withWaitOptions } from '../options/waiting.ts'
+import type { WaitOptions } from '../options/waiting.ts'
 import { formatKey, formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -13,12 +14,10 @@ import { LineWriter, printJson, say, sayOnTerminal, warnIfIncomplete } from '../
 import { namingFlag, parseToken } from '../options/tokens.ts'
 import { count } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, FormOptions {
+interface Options extends GlobalOptions, FormOptions, WaitOptions {
   prefix?: string
   dryRun?: boolean
   versionToken?: string
-  wait?: string
-  timeout?: string
 }
 
 /** Requests at the same time, so that the daemon can write them to the disk together. */
@@ -45,15 +44,13 @@ export function delCommand(): Command {
       '--version-token <token>',
       'delete only the values that this token names, and keep later ones',
     )
-    .option('--wait <peers>', 'wait until this many other daemons have deleted it')
-    .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
     .action(async (keys: string[], _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
       if (options.prefix !== undefined) return delPrefix(options.prefix, keys, options)
       if (keys.length === 0) self.error("error: missing required argument 'key'")
       return del(keys, options)
     })
-  return withExamples(withFormOptions(command), [
+  return withExamples(withWaitOptions(withFormOptions(command)), [
     'hearsay del greeting',
     'hearsay del --prefix old/ --dry-run',
     'hearsay del --base64 AP8=',

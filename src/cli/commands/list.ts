@@ -14,7 +14,8 @@ import {
   withFormOptions,
 } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
-import { parseCount, withClient, withExamples } from '../command.ts'
+import { withClient, withExamples } from '../command.ts'
+import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { LineWriter, styleFor, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
 import { valueText } from '../output/printed-value.ts'

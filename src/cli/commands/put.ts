@@ -3,7 +3,8 @@ import { Command } from 'commander'
 
 import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import { awaitedBy, confirmOptions } from '../options/waiting.ts'
+import { awaitedBy, confirmOptions, withWaitOptions } from '../options/waiting.ts'
+import type { WaitOptions } from '../options/waiting.ts'
 import { formatKey, formOf, parseBytes, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -13,12 +14,10 @@ import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { namingFlag, parseToken } from '../options/tokens.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, FormOptions {
+interface Options extends GlobalOptions, FormOptions, WaitOptions {
   ttl?: string
   fixed?: boolean
   versionToken?: string
-  wait?: string
-  timeout?: string
 }
 
 /** Until the last moment that a value can expire, some 8,900 years from now. */
@@ -36,12 +35,10 @@ export function putCommand(): Command {
       '--version-token <token>',
       'replace only the values that this token names ("get --all" prints it)',
     )
-    .option('--wait <peers>', 'wait until this many other daemons have it on disk')
-    .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
     .action(async (key: string, value: string, _options: unknown, self: Command) =>
       put(key, value, self.optsWithGlobals<Options>()),
     )
-  return withExamples(withFormOptions(command), [
+  return withExamples(withWaitOptions(withFormOptions(command)), [
     'hearsay put greeting hello',
     'hearsay put services/api 10.0.0.5:8080 --ttl 30s',
     'hearsay put readings/ship/1200 19.5 --ttl 7d --fixed',

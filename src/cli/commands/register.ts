@@ -20,7 +20,8 @@ import {
   withFormOptions,
 } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
-import { daemonSocket, parseCount, withExamples } from '../command.ts'
+import { daemonSocket, withExamples } from '../command.ts'
+import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { say, warnOfClock } from '../output/output.ts'

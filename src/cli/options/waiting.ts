@@ -1,12 +1,27 @@
 /** The options of commands that wait for other daemons. */
+import type { Command } from 'commander'
+
 import type { ConfirmOptions, GetOptions } from '../../control/client/client.ts'
 import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import { parseCount } from '../command.ts'
+import { parseCount } from './numbers.ts'
 import { parseDurationFlag } from './durations.ts'
 import { parseToken } from './tokens.ts'
 
-export function confirmOptions(options: { wait?: string; timeout?: string }): ConfirmOptions {
+export interface WaitOptions {
+  wait?: string
+  timeout?: string
+}
+
+/** Adds `--wait` and `--timeout` to a command that writes. */
+export function withWaitOptions(command: Command): Command {
+  return command
+    .option('--wait <peers>', 'wait until this many other daemons have the change on disk')
+    .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
+}
+
+/** `--wait` and `--timeout` as the client takes them. Throws BAD_ARGUMENT. */
+export function confirmOptions(options: WaitOptions): ConfirmOptions {
   const { wait, timeout } = options
   if (wait === undefined) {
     if (timeout === undefined) return {}
@@ -33,6 +48,7 @@ export function awaitedBy(options: {
   return maxStaleness === undefined ? undefined : 'other daemons, to know how old the data here is'
 }
 
+/** `--after`, `--max-staleness` and `--timeout` as the client takes them. Throws BAD_ARGUMENT, BAD_TOKEN. */
 export function readOptions(options: {
   after?: string
   maxStaleness?: string

@@ -8,22 +8,19 @@ import { COLLECTION_TYPES, COLLECTIONS, columnsOf, scoreText } from '../../api/d
 import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { formatKey, formOf, parseKey } from '../options/bytes.ts'
+import { formatKey, formOf } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
 import { LineWriter, warnIfIncomplete } from './output.ts'
 import { valueText } from './printed-value.ts'
 
-export type PartsOptions = GlobalOptions & FormOptions
-
-/** The exit code is 3 if the key is absent. */
+/** Reads a collection, and prints its parts. Throws NOT_FOUND if the key is absent. */
 export async function printParts(
-  text: string,
+  key: Uint8Array,
   kind: Collection,
-  options: PartsOptions,
+  options: GlobalOptions & FormOptions,
   range: RangeOptions = {},
 ): Promise<void> {
   const form = formOf(options)
-  const key = parseKey(text, form, 'KEY')
   const type = COLLECTIONS[kind]
   await withClient(options, async (client) => {
     const lines = new LineWriter()

@@ -1,0 +1,67 @@
+/** The commands for sets. */
+import { count } from '../../text/quantities.ts'
+import { withClient } from '../command.ts'
+import { EXIT } from '../exit.ts'
+import { countAdded, countChanged, readCommand, writeCommand } from '../key-command.ts'
+import type { Input } from '../key-command.ts'
+import { parseKey } from '../options/bytes.ts'
+import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
+import { printParts } from '../output/printed-parts.ts'
+
+export const SET_COMMANDS = [
+  writeCommand({
+    name: 'sadd',
+    description: 'add members to a set',
+    arguments: [['<member...>']],
+    examples: ['hearsay sadd online anna', 'hearsay sadd online anna ben carla'],
+    operations: ({ key, args, form }) =>
+      args.map((member) => ({ op: 'sadd', key, member: parseKey(member, form, 'MEMBER') })),
+    summary: (all, { shownKey }) => {
+      const others = countAdded(all) < all.length ? '; the others were there' : ''
+      return `added ${countAdded(all)} of ${all.length} to ${shownKey}${others}`
+    },
+  }),
+  writeCommand({
+    name: 'srem',
+    description: 'remove members from a set',
+    arguments: [['<member...>']],
+    notes: `Exit code 3 when none of them was there. A member that another machine adds at
+the same time stays.`,
+    examples: ['hearsay srem online anna', 'hearsay del online    # the whole set'],
+    operations: ({ key, args, form }) =>
+      args.map((member) => ({ op: 'srem', key, member: parseKey(member, form, 'MEMBER') })),
+    notFound: ({ shownKey, args }) => `nothing to remove from ${shownKey}: ${args.join(', ')}`,
+    summary: (all, { shownKey }) =>
+      `removed ${count(countChanged(all), 'member')} from ${shownKey}`,
+  }),
+  readCommand({
+    name: 'smembers',
+    description: 'print the members of a set',
+    examples: ['hearsay smembers online', 'hearsay smembers online | wc -l'],
+    print: ({ key, options }) => printParts(key, 'set', options),
+  }),
+  readCommand({
+    name: 'sismember',
+    description: 'whether a set has a member',
+    arguments: [['<member>']],
+    notes: 'Prints yes, or no with exit code 3.',
+    examples: [
+      'hearsay sismember online anna',
+      'hearsay sismember online anna > /dev/null && echo online',
+    ],
+    print: printIsMember,
+  }),
+]
+
+async function printIsMember({ key, args: [name], form, options }: Input): Promise<void> {
+  const member = parseKey(name!, form, 'MEMBER')
+  const { isMember, completeness } = await withClient(options, (client) =>
+    client.kinds.has(key, member),
+  )
+  if (!isMember) {
+    warnIfIncomplete(completeness)
+    process.exitCode = EXIT.notFound
+  }
+  if (options.json === true) return printJson({ member: isMember, completeness })
+  return printLine(isMember ? 'yes' : 'no')
+}

@@ -1,0 +1,147 @@
+/** Makes commands from rows. Each of them reads or writes the one key that is its first argument. */
+import { Command } from 'commander'
+
+import type { Operation, Written } from '../api/daemon.ts'
+import type { Collection } from '../api/data-types.ts'
+import { HearsayError } from '../errors.ts'
+import { withClient, withExamples } from './command.ts'
+import type { GlobalOptions } from './command.ts'
+import { formatKey, formOf, parseKey, withFormOptions } from './options/bytes.ts'
+import type { Form, FormOptions } from './options/bytes.ts'
+import { parseIndex } from './options/numbers.ts'
+import { awaitedBy, confirmOptions, withWaitOptions } from './options/waiting.ts'
+import type { WaitOptions } from './options/waiting.ts'
+import { printJson, sayOnTerminal, warnIfIncomplete, warnOfClock } from './output/output.ts'
+import { printParts } from './output/printed-parts.ts'
+
+/** An argument or an option, as commander takes it. */
+type Parameter = [syntax: string, description?: string, byDefault?: string]
+
+interface Row {
+  name: string
+  description: string
+  /** The arguments after the key. */
+  arguments?: Parameter[]
+  options?: Parameter[]
+  /** The text of the help after the options. */
+  notes?: string
+  examples: string[]
+}
+
+/** The parsed command line. `Flags` are the options of the row. */
+export interface Input<Flags = unknown> {
+  key: Uint8Array
+  /** The key, for messages. */
+  shownKey: string
+  /** The arguments after the key, with their defaults. */
+  args: string[]
+  form: Form
+  options: GlobalOptions & FormOptions & WaitOptions & Flags
+}
+
+export interface ReadRow<Flags> extends Row {
+  print(input: Input<Flags>): Promise<void>
+}
+
+export interface WriteRow<Flags> extends Row {
+  /** They are written atomically. `--json` prints one result or a list, as this returns. */
+  operations(input: Input<Flags>): Operation | Operation[]
+  /** If present, a write that finds nothing to change ends with this message and exit code 3. */
+  notFound?(input: Input<Flags>): string
+  /** Prints the value that the write returns. */
+  printValue?(written: Written, input: Input<Flags>): Promise<void>
+  /** Instead of a value: a sentence for a terminal. */
+  summary?(all: Written[], input: Input<Flags>): string
+}
+
+export function readCommand<Flags>(row: ReadRow<Flags>): () => Command {
+  return () => withFormOptions(commandOf<Flags>(row, (input) => row.print(input)))
+}
+
+export function writeCommand<Flags>(row: WriteRow<Flags>): () => Command {
+  return () => withWaitOptions(withFormOptions(commandOf<Flags>(row, (input) => write(row, input))))
+}
+
+/** A command that prints a sorted set or a list by rank. */
+export function rangeCommand(kind: Collection, row: Row): () => Command {
+  return readCommand<{ reverse?: boolean }>({
+    ...row,
+    arguments: [
+      ['[start]', 'the first index, from 0; negative from the end', '0'],
+      ['[stop]', 'the last one', '-1'],
+    ],
+    options: [['--reverse', 'count and print from the other end']],
+    print: ({ key, args: [start, stop], options }) =>
+      printParts(key, kind, options, {
+        start: parseIndex(start!, 'START'),
+        stop: parseIndex(stop!, 'STOP'),
+        reverse: options.reverse === true,
+      }),
+  })
+}
+
+function commandOf<Flags>(row: Row, run: (input: Input<Flags>) => Promise<void>): Command {
+  const command = new Command(row.name).description(row.description).argument('<key>')
+  for (const [syntax, about, byDefault] of row.arguments ?? [])
+    command.argument(syntax, about, byDefault)
+  for (const [syntax, about, byDefault] of row.options ?? [])
+    command.option(syntax, about, byDefault)
+  if (row.notes !== undefined) command.addHelpText('after', `\n${row.notes}`)
+  return withExamples(command, row.examples).action(() => {
+    const [keyText, ...args] = command.processedArgs.flat() as string[]
+    const options = command.optsWithGlobals() as Input<Flags>['options']
+    const form = formOf(options)
+    const key = parseKey(keyText!, form, 'KEY')
+    return run({ key, shownKey: formatKey(key, form), args, form, options })
+  })
+}
+
+async function write<Flags>(row: WriteRow<Flags>, input: Input<Flags>): Promise<void> {
+  const { options } = input
+  const operations = row.operations(input)
+  const all = await writeBatch(options, [operations].flat())
+  const first = all[0]!
+  warnOfClock(first.clockDoubt)
+  const notFound = countChanged(all) === 0 ? row.notFound?.(input) : undefined
+  // A command that returns a value prints nothing if there is none, not even JSON.
+  const isSilent = notFound !== undefined && row.printValue !== undefined
+  if (options.json === true && !isSilent) await printJson(Array.isArray(operations) ? all : first)
+  if (notFound !== undefined) return failNotFound(options, notFound)
+  if (options.json === true) return
+  await row.printValue?.(first, input)
+  if (row.summary !== undefined) sayOnTerminal(row.summary(all, input))
+}
+
+/** Writes the operations atomically, and waits for other daemons as `--wait` says. */
+export function writeBatch(
+  options: GlobalOptions & WaitOptions,
+  operations: Operation[],
+): Promise<Written[]> {
+  return withClient(
+    options,
+    (client) => client.batch(operations, confirmOptions(options)),
+    awaitedBy(options),
+  )
+}
+
+/** Warns if the daemon is syncing: what arrives later was not seen by the write, and stays. */
+async function failNotFound(options: GlobalOptions, message: string): Promise<never> {
+  await withClient(options, async (client) => warnIfIncomplete((await client.ready()).completeness))
+  throw new HearsayError('NOT_FOUND', message)
+}
+
+/** How many of the writes changed something. */
+export function countChanged(all: readonly Written[]): number {
+  return all.filter(({ dot }) => dot !== undefined).length
+}
+
+/** How many of the writes added a field or a member that was not there. */
+export function countAdded(all: readonly Written[]): number {
+  return all.filter(({ added }) => added === true).length
+}
+
+/** Arguments that come in pairs. Throws BAD_ARGUMENT with `ifOdd`. */
+export function pairsOf(args: readonly string[], ifOdd: string): [string, string][] {
+  if (args.length % 2 !== 0) throw new HearsayError('BAD_ARGUMENT', ifOdd)
+  return Array.from({ length: args.length / 2 }, (_, at) => [args[2 * at]!, args[2 * at + 1]!])
+}
