@@ -84,8 +84,8 @@ export type CoreEffect =
   | { type: 'publish'; bytes: Uint8Array }
   | { type: 'disconnect'; peer: string; reason: string; retryMs: number }
   | { type: 'written'; id: number; outcome: WriteOutcome }
-  /** Keys whose visible state may have changed. `told`: what watchers know when they know these. */
-  | { type: 'changed'; keys: Iterable<string>; told: WatchPosition }
+  /** Keys whose visible state may have changed. `position`: what watchers know when they know these. */
+  | { type: 'changed'; keys: Iterable<string>; position: WatchPosition }
   | { type: 'commanded'; id: number; outcome: CommandOutcome }
   /** `isLinked`: the peer has said hello. Otherwise its link has ended. */
   | { type: 'greeted'; id: number; isLinked: boolean }

@@ -66,7 +66,7 @@ export function connectParts(
     replica,
     staging,
     pull: (author) => links.pullMissing(author),
-    untold: (mutations) => trust.untold(mutations),
+    countUnexplainedMutations: (mutations) => trust.countUnexplainedMutations(mutations),
   })
   const broadcasts = new Broadcasts({
     ...shared,

@@ -157,7 +157,7 @@ export class EngineView {
   }
 
   /** The current position of watchers. */
-  get told(): WatchPosition {
+  get watchPosition(): WatchPosition {
     const { purge, keyDeadlines, replica } = this.#parts
     const { wall } = this.#host.now()
     const items = purge.notifiedBefore
@@ -169,7 +169,7 @@ export class EngineView {
   }
 
   /** Some of the changes since; undefined if they are not known, or not any more. */
-  missedSince(told: WatchPosition): Missed | undefined {
-    return missedSince(this.#parts.replica, this.#parts.keyDeadlines, told, this.told)
+  missedSince(position: WatchPosition): Missed | undefined {
+    return missedSince(this.#parts.replica, this.#parts.keyDeadlines, position, this.watchPosition)
   }
 }

@@ -143,7 +143,7 @@ describe('after a failed commit', function () {
     assert.match(before.storeFailed ?? '', /the disk failed/)
     assert.ok(await until(() => driver.view !== before, BACK_MS_MAX), log.text())
     assert.equal(driver.view.storeFailed, undefined)
-    assert.ok(driver.view.missedSince(before.told), 'watches cannot go on')
+    assert.ok(driver.view.missedSince(before.watchPosition), 'watches cannot go on')
     await writeTo(driver, [{ op: 'put', key: binary('after') }])
     assert.deepEqual([...keysFrom(driver.map, '')], ['after', 'before'])
     const reason = (line: Record<string, unknown>): unknown =>

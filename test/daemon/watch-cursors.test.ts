@@ -36,8 +36,8 @@ class Watched {
           { watchKeys, watchersMax: 10 },
           {
             read: (key) => this.#views.get(node.live.replica, key, fleet.now(node).wall),
-            told: () => node.live.told,
-            missedSince: (told) => node.live.missedSince(told),
+            position: () => node.live.watchPosition,
+            missedSince: (position) => node.live.missedSince(position),
             keysFrom: (key) => keysFrom(node.live.replica, key),
           },
         )
@@ -45,7 +45,7 @@ class Watched {
       after: (changed, _event, effects) => {
         if (changed !== node) return
         for (const effect of effects) {
-          if (effect.type === 'changed') this.watchers.changed(effect.keys, effect.told)
+          if (effect.type === 'changed') this.watchers.changed(effect.keys, effect.position)
         }
       },
     })

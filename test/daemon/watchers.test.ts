@@ -25,12 +25,12 @@ class Numbered {
       {
         read: (key) =>
           this.deleted.has(key) ? undefined : { key: Buffer.from(key), siblings: [], token: '' },
-        told: () => this.told(),
+        position: () => this.position(),
         missedSince: ({ state }) => {
           if (Number(state) < this.logFrom) return undefined
           const end = Math.min(Number(state) + this.logStep, this.commits.length)
           const keys = new Set(this.commits.slice(Number(state), end).flat())
-          return { keys, told: this.told(end), isAll: end === this.commits.length }
+          return { keys, position: this.position(end), isAll: end === this.commits.length }
         },
         keysFrom: (from) =>
           [...new Set(this.commits.flat())]
@@ -41,13 +41,13 @@ class Numbered {
     )
   }
 
-  told(state = this.commits.length): WatchPosition {
+  position(state = this.commits.length): WatchPosition {
     return { state: String(state).padStart(8, '0'), expiredBefore: boundAt(1, 1) }
   }
 
   commit(...keys: string[]): void {
     this.commits.push(keys)
-    this.watchers.changed(keys, this.told())
+    this.watchers.changed(keys, this.position())
   }
 
   watch(prefix: string, after?: string): () => Promise<string> {

@@ -29,17 +29,17 @@ export interface Delta {
 export function applyDeltas(
   change: Change,
   deltas: readonly Delta[],
-): { untold: number; isComplete: boolean } {
-  let untold = 0
-  if (deltas.length === 1) untold = applyDelta(change, deltas[0]!)
+): { unexplained: number; isComplete: boolean } {
+  let unexplained = 0
+  if (deltas.length === 1) unexplained = applyDelta(change, deltas[0]!)
   else {
     const items = deltas.flatMap(({ item }) => item ?? [])
     const replaced = (): Item[] => deltas.flatMap(({ supersedes }) => heldOf(change, supersedes))
     change.inOneRoom(items, replaced, () => {
-      for (const delta of deltas) untold += applyDelta(change, delta)
+      for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
-  return { untold, isComplete: deltas.every(({ dot }) => change.covers(dot.actor, dot.counter)) }
+  return { unexplained, isComplete: deltas.every(({ dot }) => change.covers(dot.actor, dot.counter)) }
 }
 
 /**

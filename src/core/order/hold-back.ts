@@ -42,7 +42,7 @@ export interface HoldBackHost {
   /** Starts a pull from the author, or from any other peer. */
   pull(author: string | undefined): void
   /** This many more mutations are seen without their effect (R13). */
-  untold(mutations: number): void
+  countUnexplainedMutations(mutations: number): void
   submit(work: Work): void
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
@@ -101,7 +101,7 @@ export class HoldBack {
       const { write: span, dot } = delta
       if (span === undefined) watermarks.distrust()
       if (span === undefined || !watermarks.isVerified || this.#isApplied(change, dot)) {
-        this.#untold(applyDelta(change, delta))
+        this.#countUnexplained(applyDelta(change, delta))
         continue
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
@@ -220,14 +220,14 @@ export class HoldBack {
     const { watermarks } = change
     const { dot, follows } = deltas[0]!
     if (follows !== undefined) watermarks.expose(follows)
-    const { untold, isComplete } = applyDeltas(change, deltas)
-    this.#untold(untold)
+    const { unexplained, isComplete } = applyDeltas(change, deltas)
+    this.#countUnexplained(unexplained)
     if (isComplete && isInTurn) watermarks.applyWrite(span, deltas)
     else watermarks.expose({ actor: dot.actor, counter: span.last })
   }
 
-  #untold(mutations: number): void {
-    if (mutations !== 0) this.#host.untold(mutations)
+  #countUnexplained(mutations: number): void {
+    if (mutations !== 0) this.#host.countUnexplainedMutations(mutations)
   }
 
   /** The oldest writes of the largest queue go first, so that one writer cannot push out the others. */

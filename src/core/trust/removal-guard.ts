@@ -91,7 +91,7 @@ export class RemovalGuard {
   /** Keys that were emptied, by minute. The index is the minute modulo the window. */
   readonly #emptied = new Int32Array(WINDOW_MINUTES)
   /** The same for mutations that were reported without their effect. */
-  readonly #untold = new Int32Array(WINDOW_MINUTES)
+  readonly #unexplained = new Int32Array(WINDOW_MINUTES)
   #minute = 0
   #numbers = 0
   /** The greatest number about which a peer was asked by name. */
@@ -143,8 +143,8 @@ export class RemovalGuard {
   }
 
   /** This many mutations were reported without their effect. Negative when the effect of some has arrived after all. */
-  untold(mutations: number, mono: number): void {
-    this.#untold[this.#slot(mono)]! += mutations
+  countUnexplainedMutations(mutations: number, mono: number): void {
+    this.#unexplained[this.#slot(mono)]! += mutations
   }
 
   /** Keys with items that are held back, for which this peer did not vouch, and about which it was not asked. Now it is. */
@@ -215,7 +215,7 @@ export class RemovalGuard {
     const slot = this.#slot(mono)
     const emptied = sum(this.#emptied)
     const part = Math.floor((this.#replica.keys + emptied) * KEYS_PART)
-    const most = Math.max(this.#settings.removalsMax, part) + Math.max(0, sum(this.#untold))
+    const most = Math.max(this.#settings.removalsMax, part) + Math.max(0, sum(this.#unexplained))
     if (emptied >= most) return false
     this.#emptied[slot]!++
     return true
@@ -228,7 +228,7 @@ export class RemovalGuard {
     for (let i = 1; i <= passed; i++) {
       const slot = (this.#minute + i) % WINDOW_MINUTES
       this.#emptied[slot] = 0
-      this.#untold[slot] = 0
+      this.#unexplained[slot] = 0
     }
     this.#minute = minute
     return minute % WINDOW_MINUTES

@@ -42,7 +42,7 @@ export interface TrustInPeer {
   /** Of two contents of one dot, the first is kept from now on, and the second is dropped. */
   dotConflict(kept: Item, lost: Item): void
   /** This many mutations are dead there and were missing here, and the peer did not report their effect. */
-  untold(mutations: number): void
+  countUnexplainedMutations(mutations: number): void
   /** Keys whose removal is held back, reported by other peers, about which this one was not asked yet (R13). */
   keysToAsk(): Iterable<string>
   /** Items whose removal is held back, whoever reported it. */
@@ -84,7 +84,7 @@ export class Trust {
       mayGo: (items, vouched) => this.#mayGo({ peer, items, vouched }),
       believed: (range, seen) => this.#believed(peer, range, seen),
       dotConflict: (kept, lost) => this.#dotConflict(peer, kept, lost),
-      untold: (mutations) => this.untold(mutations),
+      countUnexplainedMutations: (mutations) => this.countUnexplainedMutations(mutations),
       keysToAsk: () => this.#guard.toAsk(peer),
       itemsHeldBack: () => this.#guard.size,
     }
@@ -115,8 +115,8 @@ export class Trust {
   }
 
   /** A replica that was never complete has missed the effects of the whole past. */
-  untold(mutations: number): void {
-    if (this.#host.wasComplete()) this.#guard.untold(mutations, this.#host.now().mono)
+  countUnexplainedMutations(mutations: number): void {
+    if (this.#host.wasComplete()) this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
   }
 
   #believed(peer: string, range: DotRange, seen: number): DotRange | undefined {

@@ -19,8 +19,8 @@ function withLife(): { fleet: Fleet; node: SimNode } {
   return { fleet, node }
 }
 
-function missed(node: SimNode, told: WatchPosition): string[] {
-  const found = node.live.missedSince(told)
+function missed(node: SimNode, position: WatchPosition): string[] {
+  const found = node.live.missedSince(position)
   assert.ok(found?.isAll)
   return [...found.keys]
 }
@@ -28,12 +28,12 @@ function missed(node: SimNode, told: WatchPosition): string[] {
 describe('the expiry of a key', () => {
   it('is told to who was away then, also after a restart', () => {
     const { fleet, node } = withLife()
-    const before = node.live.told
+    const before = node.live.watchPosition
     fleet.pass(HOUR_MS / 2)
     assert.deepEqual(missed(node, before), [])
     fleet.pass(HOUR_MS / 2)
     assert.deepEqual(missed(node, before), [KEY])
-    const after = node.live.told
+    const after = node.live.watchPosition
     assert.deepEqual(missed(node, after), [])
     fleet.restart(node)
     assert.deepEqual(missed(node, before), [KEY])
@@ -45,7 +45,7 @@ describe('the expiry of a key', () => {
     const told: string[] = []
     node.wallAhead = 2 * HOUR_MS
     fleet.pass(60_000)
-    const before = node.live.told
+    const before = node.live.watchPosition
     fleet.observers.push({
       after: (_node, _event, effects) => {
         for (const effect of effects) if (effect.type === 'changed') told.push(...effect.keys)

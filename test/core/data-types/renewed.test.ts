@@ -36,19 +36,19 @@ function agree(fleet: Fleet): void {
 /** All keys that a watcher missed which knew only this. */
 function missed(node: SimNode, since: WatchPosition): string[] {
   const keys = new Set<string>()
-  for (let told = since; ;) {
-    const step = node.live.missedSince(told)
+  for (let position = since; ;) {
+    const step = node.live.missedSince(position)
     assert.ok(step !== undefined, 'the log knows the state')
     for (const name of step.keys) keys.add(keyOfCell(name))
     if (step.isAll) return [...keys]
-    told = step.told
+    position = step.position
   }
 }
 
 describe('what is written again', () => {
   it('by tidying is not told to watchers, except to those that do not know the value yet', () => {
     const { fleet, a, b, told } = twoNodes()
-    const first = b.live.told
+    const first = b.live.watchPosition
     fleet.command(b, (txn) => increment(txn, KEY, 3n))
     agree(fleet)
     fleet.partition(a, b)
@@ -57,7 +57,7 @@ describe('what is written again', () => {
     fleet.heal()
     agree(fleet)
     for (const keys of told.values()) keys.length = 0
-    const [before, known] = [b.live.replica.siblings(KEY), b.live.told]
+    const [before, known] = [b.live.replica.siblings(KEY), b.live.watchPosition]
     fleet.pass(3 * HOUR_MS)
     agree(fleet)
     assert.notDeepEqual(b.live.replica.siblings(KEY), before, 'its part repeats the reset')
@@ -76,7 +76,7 @@ describe('what is written again', () => {
       true,
     )
     agree(fleet)
-    const known = fleet.nodes.map((node) => node.live.told)
+    const known = fleet.nodes.map((node) => node.live.watchPosition)
     for (const until of [fleet.now(a).wall + HOUR_MS, 0]) {
       for (const keys of told.values()) keys.length = 0
       const progress = {}

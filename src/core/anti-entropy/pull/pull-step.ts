@@ -56,7 +56,7 @@ export class PullStep {
   /** What the answerer had and this replica lacked, for all pulls of this step. */
   readonly missing = new Map<ActorId, Intervals>()
   /** Dead dots whose effect the chunks have not reported (R13). */
-  #untold = 0
+  #unexplained = 0
   /** The chunks of an atomic pull that wait for its end. `bytes` is their memory, and the times are monotonic. */
   #staged: { chunks: ReceivedChunk[]; bytes: number; since: number; progressAt: number } | undefined
 
@@ -208,7 +208,7 @@ export class PullStep {
     const logged = states.flatMap((state) => state.logged)
     // What deletes that the peer remembers have removed.
     const removed = gather(logged.map(({ removed }) => rangeOf(removed)))
-    let untold = 0
+    let unexplained = 0
     for (const range of ranges) {
       const { actor } = range
       if (!this.#view.isPlausible(change, actor)) continue
@@ -220,16 +220,16 @@ export class PullStep {
         const dead = change.unseen(actor, from, to)
         const heard = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
         // The delete of a write does not tell what that write had replaced.
-        untold += intervals.count(dead)
+        unexplained += intervals.count(dead)
         change.hear(actor, heard)
         change.see(actor, from, to)
       }
     }
     // A delete that is reported with what it removed is dead itself.
-    untold -= logged.length
-    if (untold <= 0) return
-    this.#untold += untold
-    this.#channel.host.untold(untold)
+    unexplained -= logged.length
+    if (unexplained <= 0) return
+    this.#unexplained += unexplained
+    this.#channel.host.countUnexplainedMutations(unexplained)
   }
 
   /** Commits the staged chunks, the removal of what they superseded, and the new watermarks together. */
@@ -250,7 +250,7 @@ export class PullStep {
       this.needsProof = next === 'proof'
       hasMore = next === 'commit'
       // The list has reported all effects, so these mutations excuse no removal without proof.
-      if (next === undefined && order.isInOrder) this.#channel.host.untold(-this.#untold)
+      if (next === undefined && order.isInOrder) this.#channel.host.countUnexplainedMutations(-this.#unexplained)
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
     this.#channel.commit(bytes, run, () => hasMore && this.#commitEnd(pull, order, []))

@@ -17,28 +17,28 @@ export interface Missed {
   /** Some keys that have changed, or all of them. Each may have changed back. */
   keys: Set<string>
   /** The position of the watcher after these keys. */
-  told: WatchPosition
+  position: WatchPosition
   isAll: boolean
 }
 
-/** Undefined if the change log does not know the state in `told`, or no longer does. */
+/** Undefined if the change log does not know the state in `position`, or no longer does. */
 export function missedSince(
   replica: Replica,
   keyDeadlines: KeyDeadlines,
-  told: WatchPosition,
+  position: WatchPosition,
   now: WatchPosition,
 ): Missed | undefined {
-  const changed = replica.changes.since(told.state, replica, STEP_KEYS)
+  const changed = replica.changes.since(position.state, replica, STEP_KEYS)
   if (changed === undefined) return undefined
   const { keys, state } = changed
   if (state !== now.state || keys.size >= STEP_KEYS) {
-    return { keys, told: { ...told, state }, isAll: false }
+    return { keys, position: { ...position, state }, isAll: false }
   }
   const latest = now.expiredBefore.ms - 1
-  const ended = keyDeadlines.between(told.expiredBefore.ms - 1, latest)
+  const ended = keyDeadlines.between(position.expiredBefore.ms - 1, latest)
   const until = ended.until === latest ? now.expiredBefore : boundAt(1, ended.until + 1)
-  const expired = expirySince(replica, told.expiredBefore, until)
+  const expired = expirySince(replica, position.expiredBefore, until)
   for (const key of [...ended.keys, ...expired.keys]) keys.add(key)
   const isAll = compareBounds(expired.before, now.expiredBefore) === 0
-  return { keys, told: { state, expiredBefore: expired.before }, isAll }
+  return { keys, position: { state, expiredBefore: expired.before }, isAll }
 }
