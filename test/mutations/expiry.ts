@@ -323,9 +323,9 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E12',
     what: 'watchers are told when expired items are collected',
     world,
-    file: 'map/change.js',
-    find: `> expiredUntil)`,
-    replace: `> -Infinity)`,
+    file: 'data-types/hooks/cell-changes.js',
+    find: `> expiredUntil;`,
+    replace: `> -Infinity;`,
   },
   {
     name: 'E12 deadline',

@@ -283,7 +283,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R13 shown',
     what: 'a value goes beside any other of its key, not only beside a later one',
-    file: 'data-types/write/replaced.js',
+    file: 'data-types/hooks/item-rules.js',
     find: `one.field === own.field && compareStamps(one, own) > 0`,
     replace: `one.field === own.field`,
   },

@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { isReplaced } from '../data-types/write/replaced.ts'
+import { isReplaced } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { outlasts } from '../map/dropped.ts'
 import { compareDots, dotText, hashPrefix } from '../map/item.ts'

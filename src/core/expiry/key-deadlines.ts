@@ -52,7 +52,7 @@ export class KeyDeadlines {
   }
 
   committed(change: Change): void {
-    if (!change.hasKinds && this.#ends.size === 0) return
+    if (!change.cells.hasKinds && this.#ends.size === 0) return
     for (const items of [change.added, change.removed]) {
       for (const { key: name } of items) {
         const cell = isCell(name) ? parseCell(name) : undefined

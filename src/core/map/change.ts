@@ -11,20 +11,10 @@ import type { ActorId } from '../dots/bytes.ts'
 import { GrowingDots } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
-import {
-  CellNames,
-  cellPrefix,
-  cellsOf,
-  isOfKinds,
-  isRecordName,
-} from '../data-types/cells/cells.ts'
-import type { Tag } from '../data-types/cells/cells.ts'
-import { CountChanges } from '../expiry/generation.ts'
-import { updateKeyEnds } from '../data-types/read/key-ends.ts'
-import { updateOrders } from '../data-types/read/ordered.ts'
-import { renewedIn } from '../data-types/write/renewed.ts'
+import { CellChanges, renewedIn } from '../data-types/hooks/cell-changes.ts'
+import { isPlainString } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import { isOfFormat2, KIND_REGISTER, sizeOf, winnerFirst } from './item.ts'
+import { isOfFormat2, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
@@ -41,18 +31,15 @@ export class Change {
   readonly #seen = new GrowingDots()
   /** Dead only because a peer said so. */
   readonly hearsay = new GrowingDots()
-  readonly counts = new CountChanges()
+  readonly cells: CellChanges
   readonly watermarks: WatermarkChange
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
-  /** Cells with items that were added or removed. */
-  readonly #cells = new CellNames()
   readonly #removals: Removal[] = []
   readonly #dropped = new Set<Item>()
   readonly #takenBack = new Set<Item>()
   readonly #purged = new Set<Item>()
   #growth = 0
-  #hasKinds = false
   #hasFormat2 = false
   #touched = false
   /** Memory was found for a whole write or pull. */
@@ -65,6 +52,7 @@ export class Change {
   constructor(replica: Replica, wall = 0) {
     this.replica = replica
     this.wall = wall
+    this.cells = new CellChanges(replica)
     this.watermarks = new WatermarkChange(replica.watermarks, this)
   }
 
@@ -76,11 +64,6 @@ export class Change {
   get empty(): boolean {
     const { added, removed } = this
     return !this.#touched && added.size === 0 && removed.size === 0 && this.#seen.size === 0
-  }
-
-  /** Whether anything in the map is more than a plain string (`data-types/cells/cells.ts`). */
-  get hasKinds(): boolean {
-    return this.#hasKinds || this.replica.hasKinds
   }
 
   /** An item of a peer can arrive before the message that the fleet has switched. */
@@ -120,25 +103,6 @@ export class Change {
     return kept.length === 0 && added.length <= 1
       ? [...added]
       : [...kept, ...added].sort(winnerFirst)
-  }
-
-  /** Names of a key's cells with one tag, after `after`. Some may have no items any more. */
-  *cells(key: string, tag: Tag, after = ''): Generator<string> {
-    const prefix = cellPrefix(key, tag)
-    const { replica } = this
-    yield* cellsOf(replica, prefix, after)
-    for (const name of this.#cells.with(prefix)) {
-      if (name > after && replica.siblings(name).length === 0) yield name
-    }
-  }
-
-  /** Names of the key's cells with one tag that this change has touched. */
-  cellsChanged(key: string, tag: Tag): ReadonlySet<string> {
-    return this.#cells.with(cellPrefix(key, tag))
-  }
-
-  cellLog(prefix: string): readonly string[] | undefined {
-    return this.#cells.log(prefix)
   }
 
   /** Whether memory has room for an item of a peer; `replaced` are the items that it replaces. */
@@ -187,14 +151,12 @@ export class Change {
 
   #insert(item: Item): void {
     this.added.add(item)
-    this.#hasKinds ||= isOfKinds(item)
     this.#hasFormat2 ||= isOfFormat2(item)
     this.#growth += sizeOf(item)
-    this.counts.count(item, 1)
+    this.cells.add(item)
     const byKey = this.#addedByKey.get(item.key)
     if (byKey === undefined) this.#addedByKey.set(item.key, [item])
     else byKey.push(item)
-    this.#cells.add(item.key)
     let byDot = this.#addedByDot.get(item.actor)
     if (byDot === undefined) this.#addedByDot.set(item.actor, (byDot = new Map()))
     byDot.set(item.counter, item)
@@ -204,8 +166,7 @@ export class Change {
   remove(item: Item): void {
     if (this.removed.has(item)) return
     this.#growth -= sizeOf(item)
-    this.counts.count(item, -1)
-    this.#cells.add(item.key)
+    this.cells.remove(item)
     if (!this.added.delete(item)) {
       this.removed.add(item)
       return
@@ -266,16 +227,12 @@ export class Change {
     }
     for (const item of this.added) if (!placed.has(item)) this.replica.insert(item)
     this.replica.settle()
-    updateOrders(this.replica, this.wall)
-    updateKeyEnds(this.replica, this.wall)
+    this.cells.applied(this.#removals, this.wall)
     for (const [actor, after] of this.seenAfter) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)
     for (const item of this.#takenBack) this.replica.dropped.delete(item)
-    for (const removal of this.#removals) {
-      this.replica.removals.add(removal)
-      this.replica.cellCounts.removedBy(removal, removal.key, this.wall)
-    }
+    for (const removal of this.#removals) this.replica.removals.add(removal)
   }
 
   /** The string that takes the place of another one, if the key has no other item before or after this change. */
@@ -283,9 +240,9 @@ export class Change {
     // Its dot may still be that of an item of another key.
     if (this.#hasOtherContents) return undefined
     const added = this.#addedByKey.get(removed.key)
-    if (added?.length !== 1 || !isString(removed) || !this.replica.isAlone(removed))
+    if (added?.length !== 1 || !isPlainString(removed) || !this.replica.isAlone(removed))
       return undefined
-    return isString(added[0]!) ? added[0] : undefined
+    return isPlainString(added[0]!) ? added[0] : undefined
   }
 
   /** Cells that were written again, and that read as before. Call it when nothing more is added, and before `apply`. */
@@ -293,27 +250,15 @@ export class Change {
     return (this.#renewed ??= renewedIn(this))
   }
 
-  /**
-   * Keys that may read differently after this change. Call it before `apply`. Readers know that generations have expired up to
-   * `expiredUntil`, so the removal of their items is silent (E12).
-   */
+  /** Keys that may read differently after this change, for readers who know of expiries up to `expiredUntil`. Call it before `apply`. */
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const keys = new Set<string>()
-    const { generations } = this.replica
     for (const item of this.removed) {
-      if (this.#purged.has(item)) continue
-      const isRecord = isRecordName(item.key)
-      const generation = isRecord ? generations.named(item.key) : generations.of(item)
-      // Without a record, the deadline of its values can be earlier.
-      if (isRecord && !generation?.values) continue
-      if ((generation?.deadline ?? Infinity) > expiredUntil) keys.add(item.key)
+      if (!this.#purged.has(item) && this.cells.isRemovalVisible(item, expiredUntil))
+        keys.add(item.key)
     }
     for (const item of this.added) keys.add(item.key)
     for (const name of this.#renewed ?? []) keys.delete(name)
     return keys
   }
-}
-
-function isString(item: Item): boolean {
-  return item.kind === KIND_REGISTER && !isOfKinds(item)
 }

@@ -39,7 +39,10 @@ export function applyDeltas(
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
-  return { unexplained, isComplete: deltas.every(({ dot }) => change.covers(dot.actor, dot.counter)) }
+  return {
+    unexplained,
+    isComplete: deltas.every(({ dot }) => change.covers(dot.actor, dot.counter)),
+  }
 }
 
 /**

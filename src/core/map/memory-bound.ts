@@ -13,8 +13,8 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { isTombstone } from '../data-types/counter/item-counts.ts'
-import { KIND_RECORD, sizeOf } from './item.ts'
+import { isExemptFromMemoryLimit } from '../data-types/hooks/item-rules.ts'
+import { sizeOf } from './item.ts'
 import type { Item } from './item.ts'
 import type { Refusal } from './refusal.ts'
 import { RequestMemory } from './request-memory.ts'
@@ -101,10 +101,8 @@ export class MemoryBound {
 
   /** Whether an item of a peer may be accepted; `replaced` are the items that it replaces. */
   takes(change: Sized, item: Item, replaced: () => readonly Item[]): boolean {
-    // Without its record, a generation would expire at the wrong time (E11).
-    if (item.kind === KIND_RECORD || this.#fits(change, sizeOf(item), replaced)) return true
-    // The delete of a counter.
-    if (isTombstone(item) && replaced().length > 0) return true
+    if (this.#fits(change, sizeOf(item), replaced) || isExemptFromMemoryLimit(item, replaced))
+      return true
     this.itemsLeftOut++
     this.#fullAt = change.bytes
     return false

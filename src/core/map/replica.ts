@@ -2,6 +2,8 @@
  * The replica in memory: the context, the held items and their three orders.
  * `docs/internals/protocol.md` explains the words, and the rules R1 to R17.
  *
+ * It does not interpret items. It reports each insert and removal to the secondary indexes, which belong to the data types.
+ *
  * Invariants
  * - Everything here is committed: a `Change` is applied only when its batch is in the store. So every read, digest and
  *   answer to a peer contains only durable local mutations (R6), and items and context of the same moment (R2, R4).
@@ -15,12 +17,7 @@ import { ChangeLog } from './change-log/change-log.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
-import { isCell, isOfKinds, isRecordName, keyOfCell } from '../data-types/cells/cells.ts'
-import { CellCounter } from '../data-types/cells/cell-counts.ts'
-import { KeyCounts } from '../data-types/cells/key-counts.ts'
-import { Orders } from '../data-types/cells/orders.ts'
-import { GenerationIndex } from '../expiry/generation-index.ts'
-import { isTombstone } from '../data-types/counter/item-counts.ts'
+import { ReplicaIndexes } from '../data-types/hooks/replica-indexes.ts'
 import { compareDots, compareStamps, isOfFormat2, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { sortedByKey } from './key-sort.ts'
@@ -104,40 +101,33 @@ export class Replica {
   readonly hearsay = new HearsayDots()
   readonly dropped = new Dropped()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
-  readonly cellCounts = new CellCounter()
-  readonly orders = new Orders()
-  readonly keyCounts = new KeyCounts(() => this.keys)
-  readonly generations = new GenerationIndex(this, (key) => this.keyCounts.touched.add(key))
-  /** The tombstones of resets, and their memory. */
-  readonly tombstones = { items: 0, bytes: 0 }
+  readonly #indexes = new ReplicaIndexes(this)
+  // The secondary indexes, for readers.
+  readonly cellCounts = this.#indexes.cellCounts
+  readonly orders = this.#indexes.orders
+  readonly keyCounts = this.#indexes.keyCounts
+  readonly generations = this.#indexes.generations
+  readonly tombstones = this.#indexes.tombstones
   /** The format in which this replica writes (`self/format.ts`). It reads both. */
   format: Format = 1
-  /** Why it is not 2 yet, as text. */
+  /** Why the format is not 2 yet, for people. */
   whyFormat1 = (): string => 'this map has format 1'
   #byKey = new RangeIndex<Item>(BY_KEY)
   #byDot = new RangeIndex<Item>(BY_DOT)
   #byOrder = new RangeIndex<Item>(BY_ORDER)
-  /** Of `#byKey`, only where a key has a single item. */
+  /** A cache for `#byKey`, of keys with a single item. */
   readonly #recent = new RecentItems()
   /** All items of an actor share one string. */
   readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
   readonly #slabs = new Slabs((place) => this.#move(place))
-  /** How large it may become. */
+  /** How large the map may become. */
   readonly memory = new MemoryBound()
-  /** Names with at least one held item that is no tombstone. */
-  #names = 0
-  /** How many tombstones of resets each name has: the shards of a deleted counter. */
-  readonly #tombstones = new Map<string, number>()
-  /** Keys with cells that are held under their own name as well. */
-  #doubled = 0
+  /** How many items each key has that has more than one. */
+  readonly #siblingCounts = new Map<string, number>()
   #bytes = 0
-  /** Items of counters and collections. */
-  #ofKinds = 0
-  #ofFormat2 = 0
-  #expiring = 0
-  #fixed = 0
-  /** How many items those keys have that have more than one. */
-  readonly #crowded = new Map<string, number>()
+  #itemsOfFormat2 = 0
+  #expiringItems = 0
+  #fixedItems = 0
 
   constructor(hash: Hash) {
     this.context = new Context(hash)
@@ -151,32 +141,32 @@ export class Replica {
 
   /** Memory that the held items take, about. */
   get bytes(): number {
-    return this.#bytes + this.generations.bytes + this.orders.bytes
+    return this.#bytes + this.#indexes.bytes
   }
 
   /** Whether it holds an item with an expiry of its own. */
   get expires(): boolean {
-    return this.#expiring > 0
+    return this.#expiringItems > 0
   }
 
   /** Whether it holds a string with a fixed TTL. */
   get hasFixed(): boolean {
-    return this.#fixed > 0
+    return this.#fixedItems > 0
   }
 
   /** Whether it holds an item that format 1 does not have. */
   get hasFormat2(): boolean {
-    return this.#ofFormat2 > 0
+    return this.#itemsOfFormat2 > 0
   }
 
-  /** Whether anything in it is more than a plain string (`data-types/cells/cells.ts`). */
+  /** Whether anything in it is more than a plain string. */
   get hasKinds(): boolean {
-    return this.#ofKinds > 0
+    return this.#indexes.hasKinds
   }
 
-  /** Keys with at least one held item. One with many cells is one. */
+  /** Keys with at least one held item. A key with many cells counts once. */
   get keys(): number {
-    return this.#names - this.cellCounts.cells + this.cellCounts.keys - this.#doubled
+    return this.#indexes.keys
   }
 
   held(actor: ActorId, counter: number): Item | undefined {
@@ -187,12 +177,17 @@ export class Replica {
 
   /** Whether a held item is the only one of its key. Fast, because it is asked for every item of a pull. */
   isAlone({ key }: Pick<Item, 'key'>): boolean {
-    return !this.#crowded.has(key)
+    return !this.#siblingCounts.has(key)
+  }
+
+  /** How many items a key has that has any. */
+  siblingCount(key: string): number {
+    return this.#siblingCounts.get(key) ?? 1
   }
 
   /** Whether a name has held items, and all of them are tombstones. */
   hasOnlyTombstones(name: string): boolean {
-    return this.#tombstones.get(name) === (this.#crowded.get(name) ?? 1)
+    return this.#indexes.hasOnlyTombstones(name)
   }
 
   /** Every held item of a key, the winner first. Readers often ask for the same keys again, so a single item is remembered. */
@@ -204,7 +199,7 @@ export class Replica {
     return items
   }
 
-  /** The same for writes. Most keys that are written are not asked for again soon. */
+  /** `siblings` without the cache, for writes: most keys that are written are not asked for again soon. */
   findSiblings(key: string): Item[] {
     const cursor = this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
     const first = cursor.take()
@@ -277,7 +272,7 @@ export class Replica {
     return this.#byOrder.at(rank)
   }
 
-  /** Only for loading: an item that `load` will get keeps no record in memory any more. */
+  /** Only for loading: copies the item into a slab, so that its store record can be freed. */
   expect(item: Item): void {
     item.moveTo(this.#slabs)
   }
@@ -287,31 +282,28 @@ export class Replica {
     for (const item of items) {
       this.#shareActor(item)
       if (!item.isIn(this.#slabs)) item.moveTo(this.#slabs)
-      this.#bytes += sizeOf(item)
-      if (isOfKinds(item)) this.#ofKinds++
+      this.#count(item, 1)
     }
     this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
     const byKey = sortedByKey(items)
     this.#byKey = RangeIndex.fromSorted(byKey, BY_KEY)
     this.#byOrder = RangeIndex.fromSorted(items.toSorted(compareOrder), BY_ORDER)
     for (const [index, item] of byKey.entries()) {
-      this.#count(item, byKey[index - 1]?.key === item.key)
+      this.#index(item, byKey[index - 1]?.key === item.key)
     }
     this.settle()
-    this.#doubled = 0
-    for (const key of this.cellCounts.names()) if (this.#holds(key)) this.#doubled++
+    this.#indexes.loaded()
   }
 
   /** Only for `Change`. */
   insert(item: Item): void {
     this.#shareActor(item)
     item.moveTo(this.#slabs)
-    this.#bytes += sizeOf(item)
-    if (isOfKinds(item)) this.#ofKinds++
-    let isOneMore = false
-    this.#byKey.insert(item, ({ key }) => (isOneMore ||= key === item.key))
-    this.#count(item, isOneMore)
-    if (isOneMore) this.#recent.forget(item.key)
+    this.#count(item, 1)
+    let hasSiblings = false
+    this.#byKey.insert(item, ({ key }) => (hasSiblings ||= key === item.key))
+    this.#index(item, hasSiblings)
+    if (hasSiblings) this.#recent.forget(item.key)
     this.#byDot.insert(item)
     this.#byOrder.insert(item)
   }
@@ -322,50 +314,55 @@ export class Replica {
     this.#byKey.delete(item)
     this.#byDot.delete(item)
     this.#byOrder.delete(item)
-    this.#uncount(item)
-    this.#bytes -= sizeOf(item)
-    if (isOfKinds(item)) this.#ofKinds--
-    this.#leave(item)
+    this.#count(item, -1)
+    this.#unindex(item)
+    this.#release(item)
   }
 
   /** Only for `Change`: puts a string in the place of another one that is the only item of its key. */
   replace(old: Item, item: Item): void {
     this.#shareActor(item)
     item.moveTo(this.#slabs)
-    this.#bytes += sizeOf(item) - sizeOf(old)
+    this.#count(old, -1)
+    this.#count(item, 1)
     this.#byKey.replace(old, item)
     this.#byDot.delete(old)
     this.#byDot.insert(item)
     this.#byOrder.delete(old)
     this.#byOrder.insert(item)
     this.#recent.replace(old, item)
-    this.#countGeneration(old, -1)
-    this.#countGeneration(item, 1)
-    if (old.isFixed) this.keyCounts.count(old, 0)
-    this.keyCounts.count(item, 0)
-    this.#leave(old)
+    this.#indexes.replace(old, item)
+    this.#release(old)
   }
 
   /** Only for `Change`, after its last step. */
   settle(): void {
-    this.generations.settle()
+    this.#indexes.settle()
     this.#slabs.compact()
     if (this.hasFormat2) this.format = 2
   }
 
-  #countGeneration(item: Item, by: 1 | -1): void {
-    if (isOfFormat2(item)) this.#ofFormat2 += by
-    if (item.expiry !== 0) this.#expiring += by
-    if (item.isFixed) this.#fixed += by
-    if (isTombstone(item)) {
-      this.tombstones.items += by
-      this.tombstones.bytes += by * sizeOf(item)
-    }
-    this.generations.count(item, by)
-    this.orders.count(item, by)
+  #count(item: Item, by: 1 | -1): void {
+    this.#bytes += by * sizeOf(item)
+    if (isOfFormat2(item)) this.#itemsOfFormat2 += by
+    if (item.expiry !== 0) this.#expiringItems += by
+    if (item.isFixed) this.#fixedItems += by
   }
 
-  #leave(item: Item): void {
+  #index(item: Item, hasSiblings: boolean): void {
+    const others = hasSiblings ? this.siblingCount(item.key) : 0
+    if (hasSiblings) this.#siblingCounts.set(item.key, others + 1)
+    this.#indexes.insert(item, others)
+  }
+
+  #unindex(item: Item): void {
+    const others = this.siblingCount(item.key) - 1
+    if (others === 1) this.#siblingCounts.delete(item.key)
+    else if (others > 1) this.#siblingCounts.set(item.key, others)
+    this.#indexes.remove(item, others)
+  }
+
+  #release(item: Item): void {
     item.leave()
     const actor = this.#actors.get(item.actor)
     if (actor !== undefined && --actor.items === 0) this.#actors.delete(item.actor)
@@ -375,73 +372,6 @@ export class Replica {
     const { actor, counter } = Envelope.decode(place.slab.envelopeAt(place.at))
     const item = this.held(toBinary(actor!), counter)
     if (item?.isAt(place) === true) item.moveTo(this.#slabs)
-  }
-
-  #count(item: Item, isOneMore: boolean): void {
-    const { keys } = this
-    this.#countName(item, isOneMore)
-    this.#counted(item, keys)
-  }
-
-  #uncount(item: Item): void {
-    const { keys } = this
-    this.#uncountName(item)
-    this.#counted(item, keys)
-  }
-
-  #counted(item: Item, keysBefore: number): void {
-    const { key: name } = item
-    this.keyCounts.count(item, this.keys - keysBefore)
-    // A plain string may have been all that was visible among the items of its key.
-    if (this.keys === keysBefore) this.keyCounts.touched.add(keyOfCell(name))
-    if (!isCell(name) || !(isTombstone(item) || this.#tombstones.has(name))) return
-    this.cellCounts.doubt(name, this.#tombstones.has(name) && !this.hasOnlyTombstones(name))
-  }
-
-  #countName(item: Item, isOneMore: boolean): void {
-    const { key } = item
-    const before = isOneMore ? (this.#crowded.get(key) ?? 1) : 0
-    if (isOneMore) this.#crowded.set(key, before + 1)
-    this.#countGeneration(item, 1)
-    if (isRecordName(key)) return
-    const tombstones = this.#tombstones.get(key) ?? 0
-    if (isTombstone(item)) {
-      this.#tombstones.set(key, tombstones + 1)
-      this.cellCounts.removedBy(item, key, item.ms)
-      return
-    }
-    const isFirst = before === tombstones
-    if (isFirst) this.#names++
-    const owner = this.cellCounts.add(item, isFirst)
-    if (owner !== undefined ? this.#holds(owner) : isFirst && this.#hasCells(key)) this.#doubled++
-  }
-
-  #uncountName(item: Item): void {
-    const { key } = item
-    const before = this.#crowded.get(key) ?? 1
-    if (before === 2) this.#crowded.delete(key)
-    else if (before > 2) this.#crowded.set(key, before - 1)
-    this.#countGeneration(item, -1)
-    if (isRecordName(key)) return
-    const tombstones = this.#tombstones.get(key) ?? 0
-    if (isTombstone(item)) {
-      if (tombstones === 1) this.#tombstones.delete(key)
-      else this.#tombstones.set(key, tombstones - 1)
-      return
-    }
-    const isLast = before - 1 === tombstones
-    if (isLast) this.#names--
-    const owner = this.cellCounts.remove(item, isLast)
-    if (owner !== undefined ? this.#holds(owner) : isLast && this.#hasCells(key)) this.#doubled--
-  }
-
-  /** Whether it is held under its own name, and not as a tombstone alone. */
-  #holds(key: string): boolean {
-    return this.siblings(key).length > (this.#tombstones.get(key) ?? 0)
-  }
-
-  #hasCells(key: string): boolean {
-    return this.cellCounts.keys > 0 && this.cellCounts.of(key) !== undefined
   }
 
   #shareActor(item: Item): void {

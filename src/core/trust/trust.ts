@@ -116,7 +116,8 @@ export class Trust {
 
   /** A replica that was never complete has missed the effects of the whole past. */
   countUnexplainedMutations(mutations: number): void {
-    if (this.#host.wasComplete()) this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
+    if (this.#host.wasComplete())
+      this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
   }
 
   #believed(peer: string, range: DotRange, seen: number): DotRange | undefined {

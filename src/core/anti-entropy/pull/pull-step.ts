@@ -250,7 +250,8 @@ export class PullStep {
       this.needsProof = next === 'proof'
       hasMore = next === 'commit'
       // The list has reported all effects, so these mutations excuse no removal without proof.
-      if (next === undefined && order.isInOrder) this.#channel.host.countUnexplainedMutations(-this.#unexplained)
+      if (next === undefined && order.isInOrder)
+        this.#channel.host.countUnexplainedMutations(-this.#unexplained)
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
     this.#channel.commit(bytes, run, () => hasMore && this.#commitEnd(pull, order, []))

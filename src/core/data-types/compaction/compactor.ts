@@ -78,7 +78,7 @@ export class Compactor {
   }
 
   committed(change: Change, { mono }: Now): void {
-    if (!change.hasKinds) return
+    if (!change.cells.hasKinds) return
     this.#walkAt ??= mono + this.#wait(WALK_EVERY_MS)
     for (const { key: name } of change.removed) {
       if (isCell(name)) this.#checkRest(keyOfCell(name), mono)

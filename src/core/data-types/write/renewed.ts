@@ -12,7 +12,7 @@ import type { CellValue } from '../read/reading.ts'
 
 /** What it needs of a `Change`. */
 interface Changing {
-  readonly hasKinds: boolean
+  readonly cells: { readonly hasKinds: boolean }
   readonly wall: number
   readonly replica: Pick<Changing, 'siblings'>
   readonly added: ReadonlySet<Item>
@@ -22,7 +22,7 @@ interface Changing {
 
 export function renewedIn(change: Changing): ReadonlySet<string> {
   const renewed = new Set<string>()
-  if (!change.hasKinds || change.removed.size === 0) return renewed
+  if (!change.cells.hasKinds || change.removed.size === 0) return renewed
   const replaced = new Set<string>()
   for (const item of change.removed)
     if (isOfKinds(item) && !isRecordName(item.key)) replaced.add(item.key)

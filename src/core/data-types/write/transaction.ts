@@ -184,7 +184,7 @@ export class WriteTransaction implements MapView {
     const changed = this.#cells.get(name)
     if (changed !== undefined) return changed
     // A map of plain strings has no cells to search for, and every write asks for some.
-    if (isCell(name) && !change.hasKinds) return NONE
+    if (isCell(name) && !change.cells.hasKinds) return NONE
     if (this.#found?.name !== name) this.#found = { name, items: change.siblings(name) }
     return this.#found.items
   }
@@ -198,8 +198,8 @@ export class WriteTransaction implements MapView {
     const { change } = this.#host
     /** Also cells that an earlier write of the same commit has emptied. */
     const given = new Set<string>()
-    if (change.hasKinds) {
-      for (const name of change.cells(key, tag, after)) {
+    if (change.cells.hasKinds) {
+      for (const name of change.cells.names(key, tag, after)) {
         if (this.#cells.has(name)) given.add(name)
         yield name
       }
@@ -213,18 +213,18 @@ export class WriteTransaction implements MapView {
 
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
     // Not together: this is asked for every member that is added, and one commit can have very many.
-    return [this.#host.change.cellsChanged(key, tag), this.#names.with(cellPrefix(key, tag))]
+    return [this.#host.change.cells.changed(key, tag), this.#names.with(cellPrefix(key, tag))]
   }
 
   logs(key: string, tag: Tag): readonly (readonly string[])[] {
     const prefix = cellPrefix(key, tag)
-    return [this.#host.change.cellLog(prefix), this.#names.log(prefix)].filter(
+    return [this.#host.change.cells.log(prefix), this.#names.log(prefix)].filter(
       (log) => log !== undefined,
     )
   }
 
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[] {
-    return [this.#host.change.counts.of(key), this.#counts.of(key)]
+    return [this.#host.change.cells.counts.of(key), this.#counts.of(key)]
   }
 
   /** The map without what is not on the disk yet. `namesChanged` has the cells that may be different. */
@@ -241,7 +241,7 @@ export class WriteTransaction implements MapView {
 
   /** Whether anything may be more than a plain string. */
   get hasKinds(): boolean {
-    return this.#hasKinds || this.#host.change.hasKinds
+    return this.#hasKinds || this.#host.change.cells.hasKinds
   }
 
   /** How many concurrent values a write may leave. */

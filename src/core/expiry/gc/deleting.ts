@@ -73,7 +73,7 @@ function remove(txn: WriteTransaction, name: string, items: readonly Item[]): nu
 
 /** What a commit must write again, because it removes that too early. Undefined if there is nothing. */
 export function keeping(change: Change): Command<void> | undefined {
-  if (!change.hasKinds) return undefined
+  if (!change.cells.hasKinds) return undefined
   const commands = [keepingRecords(change), keepingResets(change)].filter(
     (one) => one !== undefined,
   )
@@ -107,7 +107,7 @@ function keepingRecords(change: Change): Command<void> | undefined {
 function hasValues(change: Change, name: string, key: string, id: string): boolean {
   if (change.siblings(key).some((item) => followsGeneration(item) && generationOf(item) === id))
     return true
-  const all = [change.replica.generations.named(name)?.cells, change.counts.of(key)?.get(id)]
+  const all = [change.replica.generations.named(name)?.cells, change.cells.counts.of(key)?.get(id)]
   return (
     all.reduce((sum, counts) => sum + (counts ? counts.parts + counts.old - counts.timed : 0), 0) >
     0

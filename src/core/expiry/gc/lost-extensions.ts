@@ -9,7 +9,7 @@
 import { fromBinary } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'
 import { isRecordName } from '../../data-types/cells/cells.ts'
-import { isReplaced } from '../../data-types/write/replaced.ts'
+import { isReplaced } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'
 
 /** Keys that one line of the log names. */
@@ -32,7 +32,7 @@ export class LostExtensions {
 
   /** Before the change is applied. */
   check(change: Change, mark: number): void {
-    if (!change.hasKinds) return
+    if (!change.cells.hasKinds) return
     const keys = new Set<string>()
     for (const item of change.removed) {
       const remover = change.removers.get(item)

@@ -11,7 +11,7 @@ import { gather } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../../dots/intervals.ts'
-import { isRecordName } from '../../data-types/cells/cells.ts'
+import { isMetadata } from '../../data-types/hooks/item-rules.ts'
 import type { Item } from '../item.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
@@ -56,7 +56,7 @@ function sections(added: ReadonlySet<Item>, removed: ReadonlySet<Item>): string[
   if (removed.size === 0) return [dots]
   const gone = new Set<string>()
   // A record goes only after its values, which changes nothing for readers.
-  for (const { key } of removed) if (!isRecordName(key)) gone.add(key)
+  for (const item of removed) if (!isMetadata(item)) gone.add(item.key)
   for (const { key } of added) gone.delete(key)
   return gone.size === 0 ? [dots] : [dots, [...gone]]
 }

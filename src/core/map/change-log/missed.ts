@@ -1,5 +1,4 @@
 /** What a watcher has missed while it was disconnected or too slow. */
-import type { KeyDeadlines } from '../../expiry/key-deadlines.ts'
 import { expirySince } from '../purge.ts'
 import { boundAt, compareBounds } from '../replica.ts'
 import type { Bound, Replica } from '../replica.ts'
@@ -11,6 +10,11 @@ const STEP_KEYS = 1024
 export interface WatchPosition {
   state: string
   expiredBefore: Bound
+}
+
+/** Finds the keys whose TTL ended between two moments. `until` of the answer says how far it has come. */
+interface KeyDeadlines {
+  between(from: number, until: number): { keys: ReadonlySet<string>; until: number }
 }
 
 export interface Missed {

@@ -1,0 +1,78 @@
+/** What the data types keep about one uncommitted change (`map/change.ts`), which reports each item that it adds or removes. */
+import { CountChanges } from '../../expiry/generation.ts'
+import type { Item } from '../../map/item.ts'
+import type { Removal } from '../../map/removal-log.ts'
+import type { Replica } from '../../map/replica.ts'
+import { CellNames, cellPrefix, cellsOf, isOfKinds, isRecordName } from '../cells/cells.ts'
+import type { Tag } from '../cells/cells.ts'
+import { updateKeyEnds } from '../read/key-ends.ts'
+import { updateOrders } from '../read/ordered.ts'
+
+export { renewedIn } from '../write/renewed.ts'
+
+export class CellChanges {
+  readonly counts = new CountChanges()
+  readonly #replica: Replica
+  /** Cells with items that were added or removed. */
+  readonly #names = new CellNames()
+  #addsKinds = false
+
+  constructor(replica: Replica) {
+    this.#replica = replica
+  }
+
+  /** Whether anything in the map is more than a plain string, before or after the change. */
+  get hasKinds(): boolean {
+    return this.#addsKinds || this.#replica.hasKinds
+  }
+
+  add(item: Item): void {
+    this.#addsKinds ||= isOfKinds(item)
+    this.counts.count(item, 1)
+    this.#names.add(item.key)
+  }
+
+  remove(item: Item): void {
+    this.counts.count(item, -1)
+    this.#names.add(item.key)
+  }
+
+  /** Names of a key's cells with one tag, after `after`. Some may have no items any more. */
+  *names(key: string, tag: Tag, after = ''): Generator<string> {
+    const prefix = cellPrefix(key, tag)
+    yield* cellsOf(this.#replica, prefix, after)
+    for (const name of this.#names.with(prefix)) {
+      if (name > after && this.#replica.siblings(name).length === 0) yield name
+    }
+  }
+
+  /** Names of a key's cells with one tag that the change has touched. */
+  changed(key: string, tag: Tag): ReadonlySet<string> {
+    return this.#names.with(cellPrefix(key, tag))
+  }
+
+  /** The name of each touched cell with this prefix, in the order of the changes. */
+  log(prefix: string): readonly string[] | undefined {
+    return this.#names.log(prefix)
+  }
+
+  /**
+   * Whether readers may notice that a committed item goes. They know that generations have expired up to `expiredUntil`, so the
+   * removal of their items is silent (E12).
+   */
+  isRemovalVisible(item: Item, expiredUntil: number): boolean {
+    const { generations } = this.#replica
+    const isRecord = isRecordName(item.key)
+    const generation = isRecord ? generations.named(item.key) : generations.of(item)
+    // The removal of a record matters only to values, whose deadline can then be earlier.
+    if (isRecord && !generation?.values) return false
+    return (generation?.deadline ?? Infinity) > expiredUntil
+  }
+
+  /** The replica has the change now. Updates the indexes that read whole keys. */
+  applied(removals: readonly Removal[], wall: number): void {
+    updateOrders(this.#replica, wall)
+    updateKeyEnds(this.#replica, wall)
+    for (const removal of removals) this.#replica.cellCounts.removedBy(removal, removal.key, wall)
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * The secondary indexes of a replica: what the data types keep about its items, so that no command has to read them all.
+ *
+ * The replica reports each item that it inserts or removes, and calls `settle` after the last one of a commit. Nothing here is
+ * stored or sent.
+ */
+import { GenerationIndex } from '../../expiry/generation-index.ts'
+import { sizeOf } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { CellCounter } from '../cells/cell-counts.ts'
+import { isCell, isOfKinds, isRecordName, keyOfCell } from '../cells/cells.ts'
+import { KeyCounts } from '../cells/key-counts.ts'
+import { Orders } from '../cells/orders.ts'
+import { isTombstone } from '../counter/item-counts.ts'
+
+/** The primary index, which already has each change when it is reported. */
+interface HeldItems {
+  siblings(name: string): readonly Item[]
+  findSiblings(name: string): readonly Item[]
+  siblingCount(name: string): number
+  fromKey(name: string): Iterable<Item>
+}
+
+export class ReplicaIndexes {
+  readonly cellCounts = new CellCounter()
+  readonly orders = new Orders()
+  readonly keyCounts = new KeyCounts(() => this.keys)
+  readonly generations: GenerationIndex
+  /** The tombstones of resets, and their memory. */
+  readonly tombstones = { items: 0, bytes: 0 }
+  readonly #held: HeldItems
+  readonly #tombstonesByName = new Map<string, number>()
+  /** Names with at least one held item that is no tombstone. */
+  #names = 0
+  /** Keys that have a string or a counter under their own name, and cells as well. */
+  #keysWithValueAndCells = 0
+  /** Items of counters and collections. */
+  #itemsOfKinds = 0
+
+  constructor(held: HeldItems) {
+    this.#held = held
+    this.generations = new GenerationIndex(held, (key) => this.keyCounts.touched.add(key))
+  }
+
+  /** Approximate memory of the indexes. */
+  get bytes(): number {
+    return this.generations.bytes + this.orders.bytes
+  }
+
+  /** Whether any item is more than a plain string (`cells/cells.ts`). */
+  get hasKinds(): boolean {
+    return this.#itemsOfKinds > 0
+  }
+
+  /** Keys with at least one held item. A key with many cells counts once. */
+  get keys(): number {
+    return this.#names - this.cellCounts.cells + this.cellCounts.keys - this.#keysWithValueAndCells
+  }
+
+  /** Whether a name has held items, and all of them are tombstones. */
+  hasOnlyTombstones(name: string): boolean {
+    return this.#tombstonesByName.get(name) === this.#held.siblingCount(name)
+  }
+
+  /** `others`: how many other items of its name were inserted before. */
+  insert(item: Item, others: number): void {
+    const { keys } = this
+    this.#countItem(item, 1)
+    if (!isRecordName(item.key)) this.#addToName(item, others)
+    this.#countKey(item, keys)
+  }
+
+  /** `others`: how many items of its name stay. */
+  remove(item: Item, others: number): void {
+    const { keys } = this
+    this.#countItem(item, -1)
+    if (!isRecordName(item.key)) this.#removeFromName(item, others)
+    this.#countKey(item, keys)
+  }
+
+  /** A plain string has taken the place of another one, which was the only item of its key. */
+  replace(old: Item, item: Item): void {
+    this.#countItem(old, -1)
+    this.#countItem(item, 1)
+    if (old.isFixed) this.keyCounts.count(old, 0)
+    this.keyCounts.count(item, 0)
+  }
+
+  settle(): void {
+    this.generations.settle()
+  }
+
+  /** After the inserts of a load. The primary index had all items from the first one on, so `insert` has miscounted these keys. */
+  loaded(): void {
+    this.#keysWithValueAndCells = 0
+    for (const key of this.cellCounts.names())
+      if (this.#hasValue(key)) this.#keysWithValueAndCells++
+  }
+
+  #countItem(item: Item, by: 1 | -1): void {
+    if (isOfKinds(item)) this.#itemsOfKinds += by
+    if (isTombstone(item)) {
+      this.tombstones.items += by
+      this.tombstones.bytes += by * sizeOf(item)
+    }
+    this.generations.count(item, by)
+    this.orders.count(item, by)
+  }
+
+  #addToName(item: Item, others: number): void {
+    const { key: name } = item
+    const tombstones = this.#tombstonesByName.get(name) ?? 0
+    if (isTombstone(item)) {
+      this.#tombstonesByName.set(name, tombstones + 1)
+      this.cellCounts.removedBy(item, name, item.ms)
+      return
+    }
+    const isFirst = others === tombstones
+    if (isFirst) this.#names++
+    const owner = this.cellCounts.add(item, isFirst)
+    if (owner !== undefined ? this.#hasValue(owner) : isFirst && this.#hasCells(name))
+      this.#keysWithValueAndCells++
+  }
+
+  #removeFromName(item: Item, others: number): void {
+    const { key: name } = item
+    const tombstones = this.#tombstonesByName.get(name) ?? 0
+    if (isTombstone(item)) {
+      if (tombstones === 1) this.#tombstonesByName.delete(name)
+      else this.#tombstonesByName.set(name, tombstones - 1)
+      return
+    }
+    const isLast = others === tombstones
+    if (isLast) this.#names--
+    const owner = this.cellCounts.remove(item, isLast)
+    if (owner !== undefined ? this.#hasValue(owner) : isLast && this.#hasCells(name))
+      this.#keysWithValueAndCells--
+  }
+
+  #countKey(item: Item, keysBefore: number): void {
+    const { key: name } = item
+    this.keyCounts.count(item, this.keys - keysBefore)
+    // A plain string may have been all that was visible among the items of its key.
+    if (this.keys === keysBefore) this.keyCounts.touched.add(keyOfCell(name))
+    if (!isCell(name)) return
+    const hasTombstones = this.#tombstonesByName.has(name)
+    if (hasTombstones || isTombstone(item))
+      this.cellCounts.doubt(name, hasTombstones && !this.hasOnlyTombstones(name))
+  }
+
+  /** Whether a key has an item under its own name that is no tombstone. */
+  #hasValue(key: string): boolean {
+    return this.#held.siblings(key).length > (this.#tombstonesByName.get(key) ?? 0)
+  }
+
+  #hasCells(key: string): boolean {
+    return this.cellCounts.keys > 0 && this.cellCounts.of(key) !== undefined
+  }
+}
