@@ -6,5 +6,7 @@ import { runDaemon } from './hearsayd/run-daemon.ts'
 
 // The daemon must continue when its terminal or log reader closes.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
-lookUpInChildProcess()
-process.exit(await runDaemon(setFlagsAfterStart))
+const endLookups = lookUpInChildProcess()
+const code = await runDaemon(setFlagsAfterStart)
+await endLookups()
+process.exit(code)

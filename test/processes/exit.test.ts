@@ -1,8 +1,8 @@
-/** What must not keep `hearsayd` from working or from ending. Both tests would wait for ever. */
+/** What must not keep `hearsayd` from working or from ending. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, constants, openSync, writeSync } from 'node:fs'
+import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs'
 import path from 'node:path'
 import { Home, RunningDaemon, until } from '../support/cli.ts'
 import { PROJECT_ROOT } from '../support/test-daemon.ts'
@@ -33,6 +33,21 @@ describe('hearsayd', function () {
       await home.close()
       closeSync(writer)
     }
+  })
+
+  it('leaves no process behind that it has started for lookups', async function () {
+    if (process.platform !== 'linux') this.skip()
+    const daemon = await RunningDaemon.start(home, ['--bootstrap', '/dns4/localhost/tcp/1'])
+    const { pid } = daemon.child
+    const child = await until('the child', () =>
+      Promise.resolve(
+        Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) || undefined,
+      ),
+    )
+    // It cannot end itself now, as on a busy machine.
+    process.kill(child, 'SIGSTOP')
+    assert.equal(await daemon.stop(), 0)
+    assert.throws(() => process.kill(child, 'SIGKILL'), { code: 'ESRCH' })
   })
 
   it('works and exits while nobody reads its log', async () => {

@@ -10,10 +10,11 @@ import type { ChildProcess } from 'node:child_process'
 import { getDefaultResultOrder } from 'node:dns'
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
+import { once } from 'node:events'
 
 export type Resolve = (name: string) => Promise<LookupAddress[]>
 
-/** It ends only with its parent, and by a signal, because an exit would wait for its lookups, too. */
+/** The child ends itself if its parent dies. It does so by a signal, because an exit would wait for its lookups, too. */
 const PROGRAM = `
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
@@ -21,6 +22,9 @@ process.on('message', ({ id, name }) =>
   require('node:dns').lookup(name, { all: true }, (error, found) =>
     process.send({ id, found, error: error && { ...error, message: error.message } }, () => {})))
 if (!process.connected) process.exit()`
+
+/** A killed process is gone within milliseconds, unless it hangs in the kernel. */
+const KILLED_WITHIN_MS = 1_000
 
 type Answer = { id: number } & (
   { found: LookupAddress[]; error: null } | { error: { message: string; code?: string } }
@@ -32,6 +36,7 @@ class LookupProcess {
   readonly #pending = new Map<number, (answer: Answer | undefined) => void>()
   #child: ChildProcess | undefined
   #lastId = 0
+  #isEnded = false
 
   /** If the child cannot be started, or is killed, this process does the lookup. */
   readonly resolve: Resolve = async (name) => {
@@ -41,8 +46,21 @@ class LookupProcess {
     throw Object.assign(new Error(answer.error.message), answer.error)
   }
 
+  /** Lookups that are running, and later ones, never settle: in this process they would delay its exit. */
+  async end(): Promise<void> {
+    this.#isEnded = true
+    this.#pending.clear()
+    const child = this.#child
+    if (child?.kill('SIGKILL') !== true) return
+    // Waiting reaps the child. An orphan stays a zombie where no init process does that.
+    await once(child, 'exit', { signal: AbortSignal.timeout(KILLED_WITHIN_MS) }).catch(
+      () => undefined,
+    )
+  }
+
   #ask(name: string): Promise<Answer | undefined> {
     return new Promise((resolve) => {
+      if (this.#isEnded) return
       const child = (this.#child ??= this.#start())
       const id = ++this.#lastId
       this.#pending.set(id, resolve)
@@ -75,7 +93,11 @@ let resolver = inProcess
 
 export const resolveName: Resolve = (name) => resolver(name)
 
-/** For a program that ends with `process.exit`. The child begins with the first lookup. */
-export function lookUpInChildProcess(): void {
-  resolver = new LookupProcess().resolve
+/** For a program that ends with `process.exit`. The child begins with the first lookup. Returns the function that ends it. */
+export function lookUpInChildProcess(): () => Promise<void> {
+  const lookups = new LookupProcess()
+  resolver = lookups.resolve
+  // A fatal error exits at once. The child is then killed, but not waited for.
+  process.once('exit', () => void lookups.end())
+  return () => lookups.end()
 }
