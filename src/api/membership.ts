@@ -69,6 +69,11 @@ export const Member = z.strictObject({
     .describe('Why it is not connected, by the last attempt: as a code and as text.')
     .exactOptional(),
   reason: text.exactOptional(),
+  stalled: flag
+    .describe(
+      'Present, and true, if the last handshake with it began and then stalled. Absent up to 0.3.0.',
+    )
+    .exactOptional(),
   replacedBy: text.describe('The daemon that has its name now.').exactOptional(),
 })
 export type Member = z.infer<typeof Member>

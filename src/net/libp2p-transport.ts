@@ -72,6 +72,7 @@ class Libp2pTransport implements FleetTransport {
         nonce,
         connections: () => this.#running?.node.getConnections() ?? [],
         handshake: (handshake) => this.#handshake(handshake),
+        detectStall: (peer, step) => this.#detectStall(peer, step),
         counters,
         log,
       }),
@@ -237,21 +238,27 @@ class Libp2pTransport implements FleetTransport {
   async #dial(addresses: string[]): Promise<PeerId> {
     try {
       if (this.#running === undefined) throw new Error('the transport is closed')
-      const peer = await dialLink(
-        this.#running,
+      const reached = await dialLink(
+        { ...this.#running, detectStall: (peer, step) => this.#detectStall(peer, step) },
         addresses,
         this.#host.tuning.dialTimeoutMs,
         this.#closing.signal,
       )
-      this.#host.dialFailures.reached(addresses, peer)
-      this.#running?.bootstrap.reached(addresses[0] ?? '', peer)
-      return peer
+      this.#host.dialFailures.reached(addresses, reached)
+      this.#running?.bootstrap.reached(addresses[0] ?? '', reached)
+      return reached
     } catch (error) {
       this.#host.counters.dialsFailed++
       this.#host.dialFailures.failed(addresses, error)
       this.#running?.bootstrap.failed(addresses[0] ?? '', error)
       throw error
     }
+  }
+
+  #detectStall(peer: PeerId, step: Promise<void>): Promise<void> {
+    const { dialFailures, tuning } = this.#host
+    // The deadline of the other side began earlier, with the connection.
+    return dialFailures.detectStall(peer, step, tuning.addressDialTimeoutMs / 2)
   }
 
   #duplicate(address: string, startedLater: boolean): void {

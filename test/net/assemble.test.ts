@@ -78,6 +78,7 @@ describe('the parts of a transport', () => {
       log,
       tuning: { ...TUNING_DEFAULTS, ...RARELY, ...more.tuning },
       gate: new FleetGate(options, {
+        detectStall: (_peer, step) => step,
         self: SELF,
         nonce: Buffer.of(1),
         connections,
@@ -325,7 +326,8 @@ describe('the parts of a transport', () => {
   describe('in a dial', () => {
     function dial(address: string): ReturnType<typeof follow> {
       running.node.services.wires.dial = () => Promise.resolve(connect(B).connection)
-      return follow(dialLink(running, [address], 1_000, new AbortController().signal))
+      const parts = { ...running, detectStall: (_peer: string, step: Promise<void>) => step }
+      return follow(dialLink(parts, [address], 1_000, new AbortController().signal))
     }
 
     it('wait for the link, and remember the address that worked', async () => {

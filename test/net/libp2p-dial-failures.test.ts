@@ -5,6 +5,27 @@ import { linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
 import { until } from '../contract/libp2p-world.ts'
 import { isUp } from '../contract/transport.ts'
+import type { RosterPort } from '../../src/net/roster-port.ts'
+import { StreamChannel } from '../../src/roster/channel.ts'
+import { answerJoins } from '../../src/roster/join-protocol.ts'
+
+/** A roster that lists everybody, and sends a large message in each handshake. */
+const LARGE_ROSTER: RosterPort = {
+  isInForce: true,
+  admits: () => true,
+  isRemoved: () => false,
+  ticketAddresses: () => [],
+  memberAddresses: () => [],
+  meet: async (stream, _peer, signal) => {
+    const channel = new StreamChannel(stream, signal)
+    channel.send({ records: 'x'.repeat(4_000) })
+    await channel.receive()
+    channel.release()
+  },
+  joins: (components) =>
+    answerJoins({ secretOf: () => undefined, redeem: () => assert.fail() }, components),
+  attach: () => Promise.resolve(),
+}
 
 describe('libp2p transport: peers that are not linked', () => {
   const net = useLibp2p()
@@ -30,6 +51,33 @@ describe('libp2p transport: peers that are not linked', () => {
       a.transport.failures().some(({ peer }) => peer === back.self),
     )
   })
+
+  for (const [who, dialTimeoutMs] of [
+    ['the peer', 60_000],
+    ['the dialler', 1_800],
+  ] as const) {
+    it(`says on both ends that large packets vanish in a handshake, which ${who} gives up`, async () => {
+      const tuning = { addressDialTimeoutMs: 2_000, dialTimeoutMs }
+      const hub = await net.fleetPeer('hub', { roster: LARGE_ROSTER, tuning })
+      const path = await net.proxyTo(hub.address)
+      path.bytesMax = 2_000
+      const bootstrap = [`${path.address}/p2p/${hub.self}`]
+      const device = await net.fleetPeer('device', { roster: LARGE_ROSTER, tuning, bootstrap })
+      const stallOf = ({ transport }: FleetPeer) =>
+        transport.failures().find(({ reason }) => /stalled.*MTU/.test(reason))
+      await until('both to notice', () => [hub, device].every((one) => stallOf(one) !== undefined))
+      assert.deepEqual(
+        [hub, device].map((one) => [stallOf(one)?.peer, stallOf(one)?.kind]),
+        [
+          [device.self, 'unreachable'],
+          [hub.self, 'unreachable'],
+        ],
+      )
+      path.bytesMax = Infinity
+      await linked(hub, device)
+      assert.deepEqual([hub, device].map(stallOf), [undefined, undefined])
+    })
+  }
 
   it('says which peers it refused, and why', async () => {
     const a = await net.fleetPeer('a')

@@ -100,6 +100,8 @@ export class Proxy {
   bytesFromTarget = 0
   /** How long all data takes, in either direction. */
   delayMs = 0
+  /** A new connection stalls after so many bytes in each direction, as at the first packet above the MTU of a path. */
+  bytesMax = Infinity
 
   private constructor(server: Server) {
     this.#server = server
@@ -121,7 +123,12 @@ export class Proxy {
     near.on('data', (chunk) => (this.bytesToTarget += chunk.length))
     far.on('data', (chunk) => (this.bytesFromTarget += chunk.length))
     for (const [from, to] of [pair, [far, near] as const]) {
-      from.on('data', (chunk) => this.#stopped || this.#pass(() => to.write(chunk)))
+      let left = this.bytesMax
+      from.on('data', (chunk) => {
+        const part = left >= chunk.length ? chunk : chunk.subarray(0, left)
+        left -= part.length
+        if (!this.#stopped) this.#pass(() => to.write(part))
+      })
       from.on('end', () => this.#stopped || to.end())
       from.on('error', () => {})
       from.on('close', () => {

@@ -1,7 +1,8 @@
 /** Checks of replication lag: who is behind, by how much, and whether that is getting better. */
 import type { PeerStatus } from '../../api/daemon.ts'
 import { count, span } from '../../text/quantities.ts'
-import { namesIn } from '../output/names.ts'
+import { memberNames } from '../output/member-lines.ts'
+import { missingOf, namesIn } from '../output/names.ts'
 import { isLag } from '../output/peer-lines.ts'
 import type { Check } from './check.ts'
 
@@ -65,11 +66,13 @@ export const packets: Check = {
   name: 'packets',
   problem: () => undefined,
   note(status) {
-    const stalled = status.peers.filter(({ stalledLinks = 0 }) => stalledLinks >= STALLS_NOTED)
-    if (stalled.length === 0) return undefined
-    const names = stalled.slice(0, NAMED_MAX).map(namesIn(status)).join(', ')
+    const linked = status.peers.filter(({ stalledLinks = 0 }) => stalledLinks >= STALLS_NOTED)
+    // The exchange of rosters is large enough to stall before there is a link.
+    const missing = missingOf(status).filter(({ stalled }) => stalled === true)
+    const names = [...linked.map(namesIn(status)), ...missing.map(memberNames(missingOf(status)))]
+    if (names.length === 0) return undefined
     return (
-      `Connections with ${names} open, and then stall as soon as data is sent. Small packets pass, and large ones seem to ` +
+      `Connections with ${names.slice(0, NAMED_MAX).join(', ')} open, and then stall as soon as data is sent. Small packets pass, and large ones seem to ` +
       'vanish: lower the MTU of the interface, or clamp the TCP MSS on the router or tunnel.'
     )
   },

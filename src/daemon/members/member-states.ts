@@ -159,12 +159,16 @@ function absenceOf(
   { entry, failure, hasBlindSpot }: Signs,
   isLost: boolean,
   mono: number,
-): Pick<Member, 'state' | 'reason' | 'cause' | 'replacedBy'> {
+): Pick<Member, 'state' | 'reason' | 'cause' | 'stalled' | 'replacedBy'> {
   const replacedBy = entry?.record.replacedBy
   if (replacedBy !== undefined) return { state: 'replaced', replacedBy }
   const isRerouted = entry === undefined || mono - entry.unreachableAt >= REROUTE_MS
   if (failure !== undefined && failure.kind !== 'parted' && failure.mono >= (entry?.seenAt ?? 0)) {
-    const why = { reason: failure.reason, cause: failure.kind }
+    const why = {
+      reason: failure.reason,
+      cause: failure.kind,
+      ...(failure.isStalled && { stalled: true }),
+    }
     if (failure.kind !== 'unreachable') return { ...why, state: 'refused' }
     if (isRerouted) return { ...why, state: 'away' }
   }
@@ -206,10 +210,10 @@ function neverMet(
     .filter(({ peer = '' }) => !members.has(peer))
     .flatMap(({ address, ...failure }) => (address === undefined ? [] : [{ address, ...failure }]))
     .filter(({ address }) => !met.has(endpointOf(address)) && !hosts.has(hostOf(address)))
-    .map(({ address, reason, kind }) => {
+    .map(({ address, reason, kind, isStalled }) => {
       const cause = kind === 'parted' ? 'unreachable' : kind
       const state = cause === 'unreachable' ? 'unreached' : 'refused'
-      return { addresses: [address], state, reason, cause }
+      return { addresses: [address], state, reason, cause, ...(isStalled && { stalled: true }) }
     })
 }
 
@@ -225,7 +229,7 @@ function withReplaced(
     ({ state, peer = '' }) => state === 'linked' || entries.get(peer)?.isReachable === true,
   )
   return members.map((member) => {
-    const { name, lastSeen, cause: _cause, reason: _reason, ...rest } = member
+    const { name, lastSeen, cause: _cause, reason: _reason, stalled: _stalled, ...rest } = member
     if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
     if (namesakes.length === 0) return member

@@ -73,10 +73,12 @@ export type HandshakeListener = (handshake: {
   direction: 'inbound' | 'outbound'
 }) => void
 
+export type HandshakeRoster = Pick<RosterPort, 'isInForce' | 'meet' | 'joins'>
+
 interface Handshake {
   protocol: string
   prologue: Uint8Array
-  roster?: RosterPort
+  roster?: HandshakeRoster
 }
 
 function derive(secret: AdmissionSecret): Handshake {
@@ -103,7 +105,7 @@ export function admissionEncrypters(
   secrets: readonly AdmissionSecret[],
   nonce: Uint8Array,
   onHandshake: HandshakeListener,
-  roster?: RosterPort,
+  roster?: HandshakeRoster,
 ): ((components: NoiseComponents) => ConnectionEncrypter)[] {
   const admissions =
     secrets.length === 0
@@ -123,7 +125,7 @@ export function admissionEncrypters(
 export class Admission {
   readonly #nonce: Uint8Array
   readonly #onHandshake: HandshakeListener
-  readonly #roster: RosterPort | undefined
+  readonly #roster: HandshakeRoster | undefined
   #secrets: readonly AdmissionSecret[]
   #protocols = new Set<string>()
   #components: NoiseComponents | undefined
@@ -132,7 +134,7 @@ export class Admission {
     secrets: readonly AdmissionSecret[],
     nonce: Uint8Array,
     onHandshake: HandshakeListener,
-    roster?: RosterPort,
+    roster?: HandshakeRoster,
   ) {
     this.#roster = roster
     this.#secrets = secrets
@@ -189,7 +191,7 @@ type SecureOptions = Parameters<ConnectionEncrypter['secureOutbound']>[1]
 class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
   readonly protocol: string
   readonly #noise: ConnectionEncrypter<NoiseExtensions>
-  readonly #roster: RosterPort | undefined
+  readonly #roster: HandshakeRoster | undefined
   readonly #onHandshake: HandshakeListener
 
   constructor(

@@ -1,7 +1,7 @@
 /** Who may be connected: peers that have a secret of the fleet, and that the roster and the allow list allow. */
 import type { Connection } from '@libp2p/interface'
 import { Admission, assertListenAllowed } from './admission.ts'
-import type { AdmissionSecret, HandshakeListener } from './admission.ts'
+import type { AdmissionSecret, HandshakeListener, HandshakeRoster } from './admission.ts'
 import type { Libp2pTransportOptions } from '../fleet-transport.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId, TransportCounters } from '../transport.ts'
@@ -16,6 +16,8 @@ export interface GateHost {
   nonce: Uint8Array
   connections(): Connection[]
   handshake: HandshakeListener
+  /** Awaits the exchange of rosters with a peer, and notes if it stalls. */
+  detectStall(peer: PeerId, step: Promise<void>): Promise<void>
   counters: TransportCounters
   log: Log
 }
@@ -30,7 +32,8 @@ export class FleetGate {
     assertListenAllowed(options.admission, options.listen)
     this.#options = options
     this.#host = host
-    this.#admission = new Admission(options.admission, host.nonce, host.handshake, options.roster)
+    const roster = options.roster && withStallDetection(options.roster, host)
+    this.#admission = new Admission(options.admission, host.nonce, host.handshake, roster)
   }
 
   get encrypters(): ReturnType<Admission['encrypters']> {
@@ -99,5 +102,15 @@ export class FleetGate {
     const ended = this.#host.connections().filter(ends)
     for (const connection of ended) connection.abort(new Error(reason))
     return [...new Set(ended.map(({ remotePeer }) => remotePeer.toString()))]
+  }
+}
+
+function withStallDetection(roster: HandshakeRoster, host: GateHost): HandshakeRoster {
+  return {
+    get isInForce() {
+      return roster.isInForce
+    },
+    meet: (stream, peer, signal) => host.detectStall(peer, roster.meet(stream, peer, signal)),
+    joins: (components) => roster.joins(components),
   }
 }

@@ -8,6 +8,19 @@ import { isLinkLocal, isPeerId, LINK_LOCAL } from '../address/addresses.ts'
  */
 export type FailureKind = 'network-key' | 'refused' | 'unreachable'
 
+export interface FailureCause {
+  kind: FailureKind
+  /** Human-readable. */
+  reason: string
+  /** The peer has proved its identity, and then nothing more arrived. */
+  isStalled?: true
+}
+
+/** The message of an error that `DialFailures.detectStall` throws. */
+export const HANDSHAKE_STALLED = 'the handshake stalled'
+const STALL_REASON =
+  'it answered, and then the handshake stalled. Unless it is overloaded, large packets vanish on the way: check the MTU.'
+
 const NO_FAMILY = 'this machine does not have that IP version.'
 
 /** Parts of the messages of libp2p, with the probable cause. The first match is used, so answers come before silence. */
@@ -27,6 +40,7 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
     'this daemon is not on the roster of the peer. It needs a ticket: "hearsay fleet invite".',
     'refused',
   ],
+  [new RegExp(HANDSHAKE_STALLED), STALL_REASON],
   [/ECONNREFUSED/, 'nothing listens there. Is the daemon running, and is the port right?'],
   [/EINVAL:? [^\n]*\bfe[89ab][0-9a-f]:/i, LINK_LOCAL],
   [/EAFNOSUPPORT/, NO_FAMILY],
@@ -52,7 +66,7 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
   ],
   [
     /ECONNRESET|EPIPE|Unexpected EOF|connection closed/i,
-    'the peer closed the connection. If it has an allow list or a roster, this daemon may not be on it. If it is, large packets may vanish on the way: check the MTU.',
+    'the peer closed the connection. If it has an allow list or a roster, this daemon may not be on it.',
     'refused',
   ],
   [
@@ -72,7 +86,7 @@ export function connectFailed(address: string, error: unknown): HearsayError {
 }
 
 /** The probable cause of a failed attempt to connect. */
-export function failureOf(error: unknown): { kind: FailureKind; reason: string } {
+export function failureOf(error: unknown): FailureCause {
   const messages = messagesOf(error)
   // A peer may have many addresses, and some lead to other machines, as those of containers do. They are not the reason why
   // it cannot be reached.
@@ -80,7 +94,7 @@ export function failureOf(error: unknown): { kind: FailureKind; reason: string }
   const text = (relevant.length > 0 ? relevant : messages).join('; ')
   const [, reason = text, kind = 'unreachable'] =
     CAUSES.find(([pattern]) => pattern.test(text)) ?? []
-  return { kind, reason }
+  return { kind, reason, ...(reason === STALL_REASON && { isStalled: true }) }
 }
 
 /** The peers that answered a dial in place of the one that it named. */

@@ -4,19 +4,17 @@
  * This is for diagnostics and for the list of members. The dialler itself decides whom it dials next.
  */
 import { parseAddress } from '../address/addresses.ts'
-import { failureOf } from './connect-errors.ts'
-import type { FailureKind } from './connect-errors.ts'
+import { failureOf, HANDSHAKE_STALLED } from './connect-errors.ts'
+import type { FailureCause, FailureKind } from './connect-errors.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Why there is no link: a dial or a greeting failed, or one of the two had enough links. */
-export interface Failure {
+export interface Failure extends Omit<FailureCause, 'kind'> {
   /** The peer that was there, or should have been; absent if only the address is known. */
   peer?: PeerId
   /** The address as it was dialled; absent if the peer connected to this daemon. */
   address?: string
   kind: FailureKind | 'parted'
-  /** Human-readable. */
-  reason: string
   /** Wall clock, milliseconds. */
   at: number
   /** The same moment by the monotonic clock. */
@@ -54,6 +52,22 @@ export class DialFailures {
       address,
       ...failureOf(error),
     })
+  }
+
+  /**
+   * Awaits a step of a handshake with a peer that has proved its identity. A peer refuses at once. So a failure after `stallMs`
+   * is a stall, although it looks like a refusal if the peer gives up first and closes the connection.
+   */
+  async detectStall(peer: PeerId, step: Promise<void>, stallMs: number): Promise<void> {
+    const beganAt = performance.now()
+    try {
+      await step
+    } catch (cause) {
+      if (performance.now() - beganAt < stallMs) throw cause
+      const error = new Error(HANDSHAKE_STALLED, { cause })
+      this.#note(peer, { peer, ...failureOf(error) })
+      throw error
+    }
   }
 
   /** A link was ended because one side refuses the other. */

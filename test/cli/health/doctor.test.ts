@@ -137,6 +137,15 @@ describe('hearsay doctor', () => {
     )
   })
 
+  it('the MTU, when the handshake with a missing member stalls', () => {
+    const away: Member = { name: 'c', peer: 'c', addresses: [], state: 'away', stalled: true }
+    const findings = examine({ members: { known: 3, missing: 1, named: [away] } })
+    assert.match(
+      findings.find(({ check }) => check === 'packets')!.text,
+      /^Connections with c .* MTU/,
+    )
+  })
+
   it('data that differs although nothing is missing: soon without writes, later with writes', () => {
     const differs = (minutes: number) => [
       {
