@@ -37,6 +37,11 @@ export const RosterView = z.strictObject({
   needsRestart: flag.describe(
     '`fleet init` has made a network key, which the daemon uses only after a restart.',
   ),
+  wasRemoved: flag
+    .describe(
+      'Present, and true, if a member has said since the start that this daemon was removed. Absent up to 0.3.0.',
+    )
+    .exactOptional(),
   members: z.array(RosterMember),
   invited: z.array(Invitation),
   removed: z.array(Removal).describe('The latest first.'),

@@ -114,6 +114,7 @@ export class FleetRoster implements RosterAdmin {
       admin: roster.label,
       isAdmin,
       needsRestart: this.#isKeyless,
+      ...(this.network.wasRemoved && { wasRemoved: true }),
       members,
       invited,
       removed,

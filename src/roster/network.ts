@@ -37,6 +37,7 @@ export class RosterNetwork implements RosterPort {
   #node: Libp2p | undefined
   #isHandling = false
   #hasLoggedRemoval = false
+  #wasRemoved = false
   #timer: NodeJS.Timeout | undefined
 
   constructor(host: NetworkHost) {
@@ -45,6 +46,11 @@ export class RosterNetwork implements RosterPort {
 
   get isInForce(): boolean {
     return this.#host.roster() !== undefined
+  }
+
+  /** Whether a member has said, since the start, that this daemon was removed. */
+  get wasRemoved(): boolean {
+    return this.#wasRemoved
   }
 
   admits(peer: PeerId): boolean {
@@ -77,15 +83,16 @@ export class RosterNetwork implements RosterPort {
     const channel = new StreamChannel(stream, signal)
     const proof = roster.proofOf(this.#host.self)
     const { standing, revision } = await exchange(roster, peer, channel, 'no receipts', proof)
-    if (standing === 'removed') this.#logRemoval(peer)
+    if (standing === 'removed') this.#noteRemoval(peer)
     if (!this.admits(peer)) await channel.linger()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#note(roster, peer, revision)
     channel.release()
   }
 
-  /** Only the peer says so: a removed daemon gets no records. */
-  #logRemoval(peer: PeerId): void {
+  /** A removed daemon gets no records, so it has only the word of the peer. */
+  #noteRemoval(peer: PeerId): void {
+    this.#wasRemoved ||= this.admits(peer)
     if (this.#hasLoggedRemoval) return
     this.#hasLoggedRemoval = true
     this.#host.log.error(

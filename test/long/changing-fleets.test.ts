@@ -242,6 +242,10 @@ describe('a fleet that changes', function () {
         assert.equal((await a.waits.convergedFleet(TIMEOUT)).reason, 'alone')
         await assert.rejects(a.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
         assert.match((await type('doctor')).out, /b fell silent/)
+        assert.doesNotMatch((await type('doctor')).out, /All is well/)
+        assert.match((await type('members')).out, /silent.*: b$/m)
+        assert.match((await type('converged')).out, /not connected: b$/m)
+        assert.match((await type('converged', '--fleet')).out, /not reached: b$/m)
         assert.equal((await type('leave')).code, 5)
         await a.stop()
 

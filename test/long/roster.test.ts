@@ -4,6 +4,7 @@ import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSy
 import { connect } from 'node:net'
 import { encode } from 'it-length-prefixed'
 import { pino } from 'pino'
+import { evaluateChecks } from '../../src/cli/health/checks.ts'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
@@ -368,12 +369,14 @@ describe('daemons with a roster', function () {
     await arrives(await start('b', profile), 'k')
   })
 
-  it('logs on a removed machine that it was removed', async () => {
+  it('says on a removed machine that it was removed, also when it has forgotten the others', async () => {
     const a = await found()
-    const b = await add(a, 'b', BEHIND_NAT)
+    const b = await add(a, 'b', { ...BEHIND_NAT, members: { forgetAfter: 1_000 } })
     await until('a link', () => isLinked(b, a))
     await rosterOf(a).remove({ member: 'b', timeoutMs: 0 })
     await until('the log', () => /REMOVED_FROM_FLEET.*was removed/.test(warnings.join()))
+    await until('a to be forgotten', () => b.membership.members().length === 1)
+    assert.match(evaluateChecks(await b.status(), Date.now()).problems.join(), /was removed/)
   })
 
   describe('and a hub with a new disk', () => {

@@ -10,6 +10,8 @@ import { lag } from '../health/lag-checks.ts'
 import { EXIT } from '../exit.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
+import { members } from '../health/member-checks.ts'
+import type { Style } from '../output/output.ts'
 
 export function doctorCommand(): Command {
   const command = new Command('doctor')
@@ -81,17 +83,21 @@ async function show(findings: readonly Finding[], problems: number): Promise<voi
     const [colour, mark] = MARKS[level]
     await printLine(`${style(colour, mark)}  ${check.padEnd(width)}  ${text}`)
   }
-  const isLagging = findings.some(({ check, level }) => check === lag.name && level === 'note')
-  const verdict = isLagging
-    ? 'Nothing needs you, but not all have caught up.'
-    : style('green', 'All is well.')
   await printLine('')
   await printLine(
     problems === 0
-      ? verdict
+      ? verdictOf(findings, style)
       : style(
           ['bold', 'yellow'],
           `${count(problems, 'check')} of ${findings.length} ${problems === 1 ? 'needs' : 'need'} you.`,
         ),
   )
+}
+
+/** For findings without a problem. */
+function verdictOf(findings: readonly Finding[], style: Style): string {
+  const notes = new Set(findings.filter(({ level }) => level === 'note').map(({ check }) => check))
+  if (notes.has(members.name)) return 'No check has failed, but members are missing.'
+  if (notes.has(lag.name)) return 'Nothing needs you, but not all have caught up.'
+  return style('green', 'All is well.')
 }

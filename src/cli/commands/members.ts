@@ -2,6 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import { silentIfAlone } from '../options/peer-argument.ts'
 import { memberLines } from '../output/member-lines.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
 import { rosterLines } from '../../text/roster.ts'
@@ -47,7 +48,9 @@ async function members(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const { members: all, roster } = await client.membersAndRoster()
     if (options.json === true) return printJson(all)
-    for (const line of memberLines(all, Date.now(), styleFor(process.stdout))) await printLine(line)
+    const silent = await silentIfAlone(client, all)
+    for (const line of memberLines(all, Date.now(), styleFor(process.stdout), silent))
+      await printLine(line)
     for (const line of roster === undefined ? [] : rosterLines(roster, Date.now()))
       await printLine(line)
   })

@@ -43,7 +43,7 @@ const networkKey: Check = {
   fine: () => 'no daemon with another network key was found',
 }
 
-const members: Check = {
+export const members: Check = {
   name: 'members',
   problem(status, now) {
     const missing = missingOf(status).filter(({ cause }) => cause !== 'network-key')

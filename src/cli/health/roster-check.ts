@@ -1,4 +1,4 @@
-/** The check of the roster: can a removed machine still connect somewhere? Only for a status that has a roster. */
+/** The check of the roster: was this daemon removed, and can a removed machine still connect somewhere? Only for a status that has a roster. */
 import { namesOf, rosterFacts } from '../../text/roster.ts'
 import { count } from '../../text/quantities.ts'
 import type { Check } from './check.ts'
@@ -9,6 +9,9 @@ const UNCONFIRMED_LONG_MS = 3 * 60_000
 export const rosterCheck: Check = {
   name: 'roster',
   problem({ roster }, now) {
+    if (roster!.wasRemoved === true) {
+      return 'A member says that this daemon was removed from the fleet, so its writes stay here. It can return only with an empty data directory and a new ticket.'
+    }
     if (roster!.needsRestart) {
       return 'The roster is in force only after a restart. "hearsay fleet init" prints the command again.'
     }

@@ -41,7 +41,18 @@ export function findPeer(members: readonly Member[], text: string): PeerId {
  * list its members.
  */
 export async function fleetNames(client: ControlClient): Promise<NameOfPeer> {
-  return namesOf(await client.members().catch(() => []))
+  const members = await client.members().catch(() => [])
+  return namesOf([...members, ...(await silentIfAlone(client, members))])
+}
+
+/** The members that are no longer listed after `members.forgetAfter`. They matter only to a daemon without a link. */
+export async function silentIfAlone(
+  client: ControlClient,
+  members: readonly Member[],
+): Promise<Member[]> {
+  if (members.some(({ state }) => state === 'linked')) return []
+  const status = await client.status().catch(() => undefined)
+  return status?.members?.silent ?? []
 }
 
 export type NameOfPeer = (peer: PeerId) => string

@@ -7,7 +7,12 @@ import type { Style } from './output.ts'
 import { lagTime } from './peer-lines.ts'
 import { count, number, placeOf, span } from '../../text/quantities.ts'
 
-export function memberLines(members: readonly Member[], now: number, style: Style): string[] {
+export function memberLines(
+  members: readonly Member[],
+  now: number,
+  style: Style,
+  silent: readonly Member[] = [],
+): string[] {
   const nameOf = memberNames(members)
   const header = ['NAME', 'STATE', 'BEHIND', 'VERSION', 'ADDRESS']
   const rows = members.map((member) => [
@@ -19,7 +24,13 @@ export function memberLines(members: readonly Member[], now: number, style: Styl
   ])
   const [first = '', ...lines] = table([header, ...rows])
   const coloured = lines.map((line, i) => (isMissing(members[i]!) ? style('yellow', line) : line))
-  return [style('dim', first), ...coloured, '', ...totals(members), ...reasons(members, nameOf)]
+  return [
+    style('dim', first),
+    ...coloured,
+    '',
+    ...totals(members, silent),
+    ...reasons(members, nameOf),
+  ]
 }
 
 /** This daemon is as far behind as the member that is furthest ahead of it. */
@@ -75,11 +86,15 @@ function stateOf(
   return successor === undefined ? STATES[state] : `replaced by ${nameOf(successor)}`
 }
 
-function totals(members: readonly Member[]): string[] {
+function totals(members: readonly Member[], silent: readonly Member[]): string[] {
   const present = members.filter(({ state }) => state !== 'replaced')
   const missing = present.filter(isMissing).length
   const all = count(present.length, 'daemon')
-  return [missing === 0 ? `${all}, none is missing` : `${all}, ${missing} missing`]
+  if (silent.length === 0) return [`${all}, ${missing === 0 ? 'none is' : missing} missing`]
+  return [
+    missing === 0 ? all : `${all}, ${missing} missing`,
+    `silent for longer than members.forgetAfter, and not listed: ${silent.map(memberNames(silent)).join(', ')}`,
+  ]
 }
 
 function reasons(members: readonly Member[], nameOf: MemberName): string[] {

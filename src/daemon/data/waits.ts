@@ -52,13 +52,13 @@ export class Waits {
   async converged({ timeoutMs }: WaitOptions): Promise<Converged> {
     const asked = { type: 'converged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedView(result, this.#others(), this.#host.expectsPeers())
+    return convergedView(result, this.#othersOrSilent(), this.#host.expectsPeers())
   }
 
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
     const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedFleetView(result, this.#others(), this.#host.expectsPeers())
+    return convergedFleetView(result, this.#othersOrSilent(), this.#host.expectsPeers())
   }
 
   /** The peers that have the write on disk. Resolves when there are enough of them, or when the time is over. */
@@ -130,6 +130,19 @@ export class Waits {
     const open = unproven(far, wave.result)
     if (open.length > 0) refuse(open)
     return { ageMs: Math.ceil(Math.max(ageMs, ageOf(wave, asked))) }
+  }
+
+  /** A daemon without a link is cut off from the silent members, too. */
+  #othersOrSilent(): { peer: PeerId; linked: boolean }[] {
+    const others = this.#others()
+    if (others.some(({ linked }) => linked)) return others
+    const listed = new Set(others.map(({ peer }) => peer))
+    const silent = this.#host
+      .silent()
+      .flatMap(({ peer }) =>
+        peer === undefined || listed.has(peer) ? [] : [{ peer, linked: false }],
+      )
+    return [...others, ...silent]
   }
 
   /** The members that may have writes: not this daemon, and none that was replaced. */

@@ -38,6 +38,14 @@ describe('the command doctor', () => {
     )
   })
 
+  it('does not say that all is well while it is cut off from silent members, but ends with 0', async () => {
+    const silent = [{ peer: 'b', name: 'hub', addresses: [], state: 'away' as const }]
+    assert.match(
+      printed(await doctor({ peers: [], members: { known: 1, missing: 0, named: [], silent } })),
+      /hub fell silent[^]*\n\nNo check has failed, but members are missing\.\n$/,
+    )
+  })
+
   it('marks and counts problems, and ends with 1', async () => {
     const one = await doctor({ doubts: { removalsHeld: 2, actorsDoubted: 0 } })
     assert.match(one.out, /\n!! {4}removals [^]*\n\n1 check of \d+ needs you\.\n$/)
