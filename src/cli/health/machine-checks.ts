@@ -63,42 +63,57 @@ const HEAP_SHARE_MAX = 0.85
 
 export const heap: Check = {
   name: 'memory',
-  problem({ memory }) {
+  problem(status) {
+    const { memory } = status
     const { heapUsedBytes, heapLimitBytes, nearlyFull, mapBytes = 0, mapBytesMax = 0 } = memory
     const refused = 'Writes that make the map larger are refused, or will be soon.'
     if (nearlyFull === true) {
       return (
-        `The memory is nearly full: the map has ${bytesInWords(mapBytes)}, and there is room for ${bytesInWords(mapBytesMax)}. ` +
-        `${refused} ${moreMemory(memory)}`
+        `The memory is nearly full: the map has ${bytesInWords(mapBytes)} of at most ${bytesInWords(mapBytesMax)}. ` +
+        `${refused} ${memoryAdvice(status, memory.boundBy)}`
       )
     }
     if (heapUsedBytes < HEAP_SHARE_MAX * heapLimitBytes) return undefined
     return (
       `The heap is nearly full: ${bytesInWords(heapUsedBytes)} of ${bytesInWords(heapLimitBytes)}. ` +
-      `${refused} ${moreMemory({ heapLimitBytes })}`
+      `${refused} ${memoryAdvice(status, 'heap')}`
     )
   },
-  note({ memory, counters }) {
+  note(status) {
+    const { memory, counters } = status
     const refused = counters['writesRefusedForMemory'] ?? 0
     const leftOut = counters['itemsLeftOut'] ?? 0
     if (refused + leftOut === 0) return undefined
     return (
       `Since its start the daemon has refused ${count(refused, 'write')} and left out ${count(leftOut, 'value')} of peers, ` +
-      `because its memory was nearly full. ${moreMemory(memory)}`
+      `because its memory was nearly full. ${memoryAdvice(status, memory.boundBy)}`
     )
   },
   fine: ({ memory: { rssBytes, heapUsedBytes, heapLimitBytes } }) =>
     `${bytesInWords(rssBytes)}, heap ${bytesInWords(heapUsedBytes)} of ${bytesInWords(heapLimitBytes)}`,
 }
 
-function moreMemory({
-  heapLimitBytes,
-  boundBy = 'heap',
-}: Pick<Status['memory'], 'heapLimitBytes' | 'boundBy'>): string {
+/** Shares of the map: from which tombstones are named, and from which deleting keys is no advice. */
+const TOMBSTONES_NAMED_SHARE = 0.1
+const TOMBSTONES_DOMINANT_SHARE = 0.5
+
+function memoryAdvice(
+  { memory, tombstones }: Status,
+  boundBy: Status['memory']['boundBy'] = 'heap',
+): string {
+  const { heapLimitBytes, mapBytes = 0 } = memory
   const ways = {
     heap: `Restart the daemon with more memory (NODE_OPTIONS=--max-old-space-size=${Math.ceil((2 * heapLimitBytes) / MiB)})`,
     'limits.memory': 'Raise limits.memory and restart the daemon',
     machine: 'Give the machine or container more memory',
   }
-  return `${ways[boundBy]}, or delete keys.`
+  const { items = 0, bytes = 0 } = tombstones ?? {}
+  if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes)
+    return `${ways[boundBy]}, or delete keys.`
+  const orDelete =
+    bytes < TOMBSTONES_DOMINANT_SHARE * mapBytes ? ', or delete keys other than counters' : ''
+  return (
+    `${count(items, 'tombstone')} of deleted counters take ${bytesInWords(bytes)} of the map. Each stays for up to seven days, ` +
+    `and deleting a counter makes more: give such counters a TTL instead. ${ways[boundBy]}${orDelete}.`
+  )
 }

@@ -229,9 +229,26 @@ describe('hearsay doctor', () => {
     for (const [boundBy, way] of Object.entries(ways) as ['heap', RegExp][]) {
       const memory = { rssBytes: 2 * GiB, heapUsedBytes: GiB, heapLimitBytes: 4 * GiB }
       const text = problem('memory', { memory: { ...memory, ...full, boundBy } })
-      assert.match(text, /the map has 1013\.8 MiB, and there is room for 1\.0 GiB/)
+      assert.match(text, /the map has 1013\.8 MiB of at most 1\.0 GiB/)
       assert.match(text, way)
     }
+  })
+
+  it('a map that is full of tombstones, where deleting keys does not help', () => {
+    const MiB = 1024 ** 2
+    const room = { mapBytes: 99 * MiB, mapBytesMax: 100 * MiB, nearlyFull: true }
+    const memory = {
+      rssBytes: 300 * MiB,
+      heapUsedBytes: 100 * MiB,
+      heapLimitBytes: 256 * MiB,
+      ...room,
+    }
+    const textWith = (bytes: number): string =>
+      problem('memory', { memory, tombstones: { items: 9_000, bytes } })
+    assert.match(textWith(90 * MiB), /9,000 tombstones .* 90\.0 MiB.*seven days.*more memory/)
+    assert.doesNotMatch(textWith(90 * MiB), /delete keys/)
+    assert.match(textWith(20 * MiB), /tombstones.*delete keys/)
+    assert.doesNotMatch(textWith(MiB), /tombstones/)
   })
 
   it('writes that were refused for want of memory, and what to set', () => {
