@@ -71,7 +71,7 @@ export class TombstoneLimit {
     this.#host.emit({
       type: 'log',
       level: 'warn',
-      message: `memory is short, so tombstones of deleted counters were deleted early: ${risk} can bring their totals back`,
+      message: `tombstones of deleted counters were deleted early, to leave memory for keys: ${risk} can bring their totals back`,
       fields: { code: 'RESETS_FORGOTTEN', count, whose },
     })
   }
