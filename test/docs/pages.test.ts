@@ -101,6 +101,30 @@ describe('pages', () => {
     }
   })
 
+  it('show only the commands and flags that the help shows, except for upgrades', () => {
+    const root = program()
+    const help = root.createHelp()
+    const unlisted: string[] = []
+    for (const page of pages.filter((name) => name !== 'docs/upgrade.md')) {
+      for (const [line, typed = ''] of read(page).matchAll(/(?:^|`|\$ )hearsay ([^`|#\n]+)/gm)) {
+        // What follows " -- " is the command line of another program.
+        const words = typed.split(' -- ')[0]!.split(' ')
+        let command = root
+        for (const word of words) {
+          const next = command.commands.find((one) => one.name() === word)
+          if (next !== undefined && !help.visibleCommands(command).includes(next))
+            unlisted.push(line)
+          command = next ?? command
+        }
+        const flags = [root, command].flatMap((one) => help.visibleOptions(one))
+        const isUnlisted = (word: string): boolean =>
+          /^--[a-z]/.test(word) && !flags.some(({ long }) => long === word)
+        if (words.some(isUnlisted)) unlisted.push(line)
+      }
+    }
+    assert.deepEqual(unlisted, [])
+  })
+
   it('README.md leads to every page', () => {
     const readme = read('README.md')
     for (const page of filesOf('docs', '.md')) assert.ok(readme.includes(`](${page})`), page)
