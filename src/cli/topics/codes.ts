@@ -10,7 +10,7 @@ const MEANINGS: Record<ErrorCode, string> = {
     'A setting is wrong. The message names the file, the line and the setting, and says what was expected.',
   BAD_ARGUMENT: 'A flag or argument is wrong. "--help" of the command shows what it accepts.',
   BAD_KEY_FILE:
-    'The network key file is missing or damaged, or other users can read it. It must belong to the user that runs hearsayd, with mode 600.',
+    'The network key file is missing or damaged, or other users can read it. It must belong to the user that runs hearsayd, with mode 600, or to root, with mode 440 and a group of the daemon.',
   BAD_ALLOW_LIST:
     'The file allow.json in the data directory is damaged. Restore it, or delete it and set "allow" in the configuration: without this file, removed peers could join again.',
   BAD_ROSTER:
