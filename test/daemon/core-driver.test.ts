@@ -62,7 +62,7 @@ describe('the driver of the core', () => {
     const mistake = new TypeError('a mistake')
     const add = (key: string, fails = false): Promise<unknown> =>
       driver.command((txn) => {
-        txn.replace(binary(key), {})
+        txn.mutate(binary(key), txn.siblings(binary(key)), {})
         if (fails) throw mistake
       })
     for (const isBusy of [false, true]) {

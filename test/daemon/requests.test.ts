@@ -3,7 +3,8 @@ import type { Answer } from '../../src/core/asking.ts'
 import type { CommandOutcome, CoreEvent } from '../../src/core/events.ts'
 import { Requests } from '../../src/daemon/engine/requests.ts'
 import { HearsayError } from '../../src/errors.ts'
-import { Again, Unfinished } from '../../src/core/data-types/write/transaction.ts'
+import { Yield } from '../../src/core/data-types/write/step-limit.ts'
+import { RefusedWrite } from '../../src/core/data-types/write/refusals.ts'
 import { Seeded } from '../support/seeded.ts'
 
 type Asked = Extract<CoreEvent, { type: 'command' }>
@@ -89,8 +90,8 @@ describe('requests to the core', () => {
     )
   })
 
-  it('let a command tell the core that it must go on later', () => {
-    for (const signal of [new Unfinished(), new Again()]) {
+  it('let a command tell the core that it yields, or is refused', () => {
+    for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
       const { requests, asked } = world()
       void requests.command(() => {
         throw signal

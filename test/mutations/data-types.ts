@@ -22,9 +22,9 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/format1/writing.js',
     find: `    if (minus.size === 0)
-        return txn.mutate(name, items);`,
+        return void txn.mutate(name, items);`,
     replace: `    if (minus.size >= 0)
-        return txn.mutate(name, items);`,
+        return void txn.mutate(name, items);`,
   },
   {
     name: 'K2',

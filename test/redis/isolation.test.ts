@@ -1,7 +1,7 @@
 /** Commands that take several commits, beside other clients, the clock and a crash. */
 import assert from 'node:assert/strict'
-import { STEP_MUTATIONS_MAX } from '../../src/core/data-types/write/transaction.ts'
 import { Operations } from '../../src/core/data-types/write/operations.ts'
+import { STEP_MUTATIONS_MAX } from '../../src/core/data-types/write/step-limit.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'
 import { writeTo } from '../support/writes.ts'

@@ -1,9 +1,9 @@
 /** Writes that share a commit, need several commits, or are refused. */
 import assert from 'node:assert/strict'
-import { STEP_MUTATIONS_MAX } from '../../src/core/data-types/write/transaction.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../src/core/work.ts'
 import { dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
+import { STEP_MUTATIONS_MAX } from '../../src/core/data-types/write/step-limit.ts'
 
 /** More than one commit changes. */
 const COUNT = STEP_MUTATIONS_MAX + 2
@@ -59,6 +59,20 @@ describe('writes of a Redis client', () => {
   it('share one commit when they arrive together', async () => {
     await redis.client().say('INCR n; SADD n m; INCR n; GET n')
     assert.equal(redis.commits, 1, 'commits')
+  })
+
+  it('share one commit although some of them are rolled back', async () => {
+    const member = 'm'.repeat(1025)
+    const replies = await redis
+      .client()
+      .say(
+        `INCR n; ZADD z 1 a 2 b; SADD s a; MSET n 9 s 9 ${LONG} 1; ZADD z 3 a 0 c 1 ${member}; ` +
+          `SADD t a ${member}; INCR n; ZRANGE z 0 -1; SCARD s; EXISTS t; DBSIZE`,
+      )
+    assert.match(replies, /^:1; :2; :1; (-ERR the key[^;]*; ){3}:2; \*\["a" "b"\]; :1; :0; :3$/)
+    assert.equal(redis.commits, 1, 'commits')
+    const stored = await redis.client().say('GET n; ZRANGE z 0 -1; SMEMBERS s; DBSIZE')
+    assert.equal(stored, '"2"; *["a" "b"]; *["a"]; :3')
   })
 
   it('reach the core in groups of 128, with the memory that they need', async () => {

@@ -38,11 +38,7 @@ export { Operations } from './write/operations.ts'
 export type { LocalOperation, LocalResult } from './write/operations.ts'
 export { clearCell, removeCell, removeKey, removeRanked, setExpiry } from './write/key-writes.ts'
 export { Replacement } from './write/replacement.ts'
-export {
-  Again,
-  RefusedWrite,
-  STEP_MUTATIONS_MAX,
-  Unfinished,
-  WriteTransaction,
-} from './write/transaction.ts'
-export type { Command, Mutated, WriteRequest } from './write/transaction.ts'
+export { growthOf, NoRequestMemory } from './write/budget.ts'
+export { needFormat2, RefusedWrite } from './write/refusals.ts'
+export { runStep, STEP_MUTATIONS_MAX, UNFINISHED, Yield } from './write/step-limit.ts'
+export type { Command, Mutated, WriteRequest, WriteTransaction } from './write/transaction.ts'

@@ -1,7 +1,7 @@
 /** Pending requests: each command and query has an id, with which the core answers it. */
 import type { Answer, Question } from '../../core/asking.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
-import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
+import { RefusedWrite, Yield } from '../../core/data-types/index.ts'
 import type { Command, Mutated, WriteRequest } from '../../core/data-types/index.ts'
 import type { HearsayError } from '../../errors.ts'
 
@@ -62,7 +62,7 @@ export class Requests {
         try {
           return run(txn)
         } catch (error) {
-          if (isUncommitted(error)) throw error
+          if (error instanceof RefusedWrite || error instanceof Yield) throw error
           mistake = error instanceof Error ? error : new Error(String(error))
           throw new RefusedWrite('BAD_ARGUMENT', mistake.message)
         }
@@ -130,9 +130,4 @@ export class Requests {
     for (const waiting of this.#questions.values()) waiting.fail(error)
     this.#questions.clear()
   }
-}
-
-/** What a command throws to tell the core how to continue. */
-function isUncommitted(error: unknown): boolean {
-  return error instanceof RefusedWrite || error instanceof Unfinished || error instanceof Again
 }

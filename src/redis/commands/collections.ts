@@ -34,7 +34,7 @@ export function* entriesAt(
 ): Generator<Entry> {
   if (!isKind(view, key, BY_TAG[tag].kind)) return
   for (const entry of entriesInOrder(view, key, tag, view.wall)) {
-    view.reserve(bytes)
+    view.budget.reserve(bytes)
     yield entry
   }
 }
@@ -113,7 +113,7 @@ export function scanEntries(
   let seen = 0
   for (const entry of entriesInOrder(view, key, tag, view.wall, after)) {
     if (matches(entry.field)) {
-      view.reserve(replyBytesOf(tag))
+      view.budget.reserve(replyBytesOf(tag))
       found.push(...show(entry))
     }
     if (++seen >= count) return [cursors.add(of, entry.field), found]
@@ -146,11 +146,11 @@ export function randomEntries(view: ReadView, key: string, tag: PartTag, count: 
   if (!isKind(view, key, BY_TAG[tag].kind)) return []
   if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
   const most = count < 0 ? -count : Math.min(count, view.committed.cellCounts.of(key)?.[tag] ?? 0)
-  view.reserve(most * replyBytesOf(tag))
+  view.budget.reserve(most * replyBytesOf(tag))
   const sample = sampleEntries(view, key, tag, { count: Math.abs(count), mayRepeat: count < 0 })
   if (sample !== undefined) return sample
   const entries = Array.from(entriesAt(view, key, tag), (entry) => {
-    view.reserve(ENTRY_BYTES)
+    view.budget.reserve(ENTRY_BYTES)
     return entry
   })
   return count >= 0 ? chosenOf(entries, count) : drawnOf(entries, -count)

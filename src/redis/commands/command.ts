@@ -16,7 +16,7 @@ import type { Scripts } from '../scripts/scripts.ts'
 import type { Stats } from '../monitoring/stats.ts'
 import type { Subscriptions, Way } from '../pubsub/subscriptions.ts'
 
-/** Called again if it throws `Unfinished` (`core/data-types/write/transaction.ts`). */
+/** Called again if it yields (`core/data-types/write/step-limit.ts`). */
 export type Write = (txn: WriteTransaction) => Reply
 
 /** The daemon, as far as commands ask about other daemons. */

@@ -5,6 +5,7 @@ import {
   cellName,
   cellPrefix,
   entriesInOrder,
+  growthOf,
   hasFixedTtl,
   isTombstone,
   kindOf,
@@ -16,7 +17,6 @@ import {
   setExpiry,
   setString,
   STEP_MUTATIONS_MAX,
-  Unfinished,
 } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { ITEM_BYTES, sizeOf } from '../../core/map/item.ts'
@@ -31,7 +31,7 @@ import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { bytesAt, endOf, isThere } from '../db/values.ts'
 
-/** Called again if it throws `Unfinished`. */
+/** Called again if it yields. */
 type Step = (txn: WriteTransaction) => void
 
 /** Parts that are read at a time. */
@@ -49,15 +49,15 @@ function finishing<T>(step: (txn: WriteTransaction) => T): (txn: WriteTransactio
   let capacity: number | undefined
   let total = 0
   return (txn) => {
-    const mark = txn.mark()
+    const mark = txn.mutations.length
     try {
       return step(txn)
     } finally {
       const { memory, bytes } = txn.committed
-      const growth = txn.growthSince(mark)
+      const growth = growthOf(txn.mutations.slice(mark))
       total += growth
       if (capacity === undefined) capacity = memory.capacityForPeers
-      else if (total <= 0 || bytes + growth <= capacity) txn.excuseGrowth(mark, growth)
+      else if (total <= 0 || bytes + growth <= capacity) txn.budget.exemptFromMemoryLimit(growth)
     }
   }
 }
@@ -93,10 +93,11 @@ function needRoom(txn: WriteTransaction, from: string, to: string, takesAway: bo
   const count = committed.cellCounts.of(from)?.[COLLECTIONS[kind].tag] ?? 0
   // An item has its name twice: as text, and in its envelope.
   const names = 2 * count * (to.length - from.length)
-  txn.needRoomAhead(
-    names + (takesAway ? 0 : committed.bytes),
-    () => names + (takesAway ? 0 : memoryOf(txn, from)) - memoryOf(txn, to),
-  )
+  if (!txn.step.isAtomic)
+    txn.budget.needRoom(
+      names + (takesAway ? 0 : committed.bytes),
+      () => names + (takesAway ? 0 : memoryOf(txn, from)) - memoryOf(txn, to),
+    )
 }
 
 /** Linear, so it is asked only where the memory may be short. */
@@ -136,23 +137,23 @@ function transferringCells(
   let hasEnd = until === 0
   let after: string | undefined
   const transfer = (txn: WriteTransaction, { field, value }: Entry): void => {
-    const mark = txn.mark()
+    const mark = txn.mutations.length
     MODULES[kind].copy(txn, to, field, value)
     // The others get the expiry that the key has by then.
     if (!hasEnd) setExpiry(txn, to, until, progress)
     hasEnd = true
     if (!takesAway) return
     removeCell(txn, from, tag, field)
-    txn.excuseGrowth(mark, MOVE_GROWTH_MAX)
+    txn.budget.exemptFromMemoryLimit(Math.min(MOVE_GROWTH_MAX, growthOf(txn.mutations.slice(mark))))
   }
   return (txn) => {
-    if (isLarge) txn.shortenSteps()
+    if (isLarge) txn.step.shorten()
     // Pages grow, because each one looks at all that the transaction has changed.
     for (let size = PAGE; ; size *= 2) {
       const page = take(entriesInOrder(txn, from, tag, txn.wall, after), size)
       for (const entry of page) {
         if (entry.field > last) return
-        if (txn.isFull) throw new Unfinished()
+        txn.step.yieldIfFull()
         transfer(txn, entry)
         after = entry.field
       }
@@ -201,7 +202,7 @@ export function storing<T>(key: string, result: Result<T>, event: string, notify
   let wasThere = false
   return finishing((txn) => {
     if (replacement === undefined) {
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       const { parts, names } = readIfRoom(txn, key, result)
       rest = parts[Symbol.iterator]()
       page = take(rest, STEP_MUTATIONS_MAX + 1)
@@ -232,18 +233,19 @@ function readIfRoom<T>(
   const { bytes, size } = txn.committed
   // An item has its name twice: as text, and in its envelope.
   const each = PART_BYTES + indexBytesOf(result.tag) + 2 * key.length
-  txn.needRoomAhead(bytes + size * each, () => {
-    const all = [...parts]
-    parts = all
-    names = new Set(all.map(result.name))
-    let needed = 0
-    for (const name of names) {
-      needed += each + 2 * name.length
-      // The members of a set stay until its sorted set is whole.
-      if (result.tag !== 'm') needed += memoryOfCell(txn, cellName(key, 'm', name))
-    }
-    return needed - memoryOf(txn, key)
-  })
+  if (!txn.step.isAtomic)
+    txn.budget.needRoom(bytes + size * each, () => {
+      const all = [...parts]
+      parts = all
+      names = new Set(all.map(result.name))
+      let needed = 0
+      for (const name of names) {
+        needed += each + 2 * name.length
+        // The members of a set stay until its sorted set is whole.
+        if (result.tag !== 'm') needed += memoryOfCell(txn, cellName(key, 'm', name))
+      }
+      return needed - memoryOf(txn, key)
+    })
   return { parts, names }
 }
 

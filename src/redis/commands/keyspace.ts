@@ -8,7 +8,6 @@ import {
   kindOf,
   removeKey,
   STEP_MUTATIONS_MAX,
-  Unfinished,
 } from '../../core/data-types/index.ts'
 import type { KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
 import { sizeOf } from '../../core/map/item.ts'
@@ -72,7 +71,7 @@ function* keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
     else {
       const key = userKey(args.database, name)
       if (!matches(key)) continue
-      view.reserve(KEY_REPLY_BYTES)
+      view.budget.reserve(KEY_REPLY_BYTES)
       found.push(key)
     }
   }
@@ -97,7 +96,7 @@ function isDeleted(replica: Replica, key: string): boolean {
   return replica.hasOnlyTombstones(key) && replica.cellCounts.of(key) === undefined
 }
 
-/** Adds the keys to `found`, also those that have expired (E4). Called again if it throws `Unfinished`. */
+/** Adds the keys to `found`, also those that have expired (E4). Called again if it yields. */
 function listing(databases: readonly number[], found: string[]): (txn: WriteTransaction) => void {
   let at = 0
   let from = ''
@@ -108,7 +107,7 @@ function listing(databases: readonly number[], found: string[]): (txn: WriteTran
       const added = new Set(view.keysAdded(databases[at]!))
       for (const key of view.keysFrom(databases[at]!, from)) {
         from = key
-        if (++read > LISTED_MAX) txn.pause()
+        if (++read > LISTED_MAX) txn.step.yieldNow()
         if (!isDeleted(view.committed, key) || added.has(key)) found.push(key)
       }
     }
@@ -125,9 +124,9 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
   let at = 0
   return (txn) => {
     list(txn)
-    if (found.length > STEP_MUTATIONS_MAX) txn.shortenSteps()
+    if (found.length > STEP_MUTATIONS_MAX) txn.step.shorten()
     for (; at < found.length; at++) {
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       removeKey(txn, found[at]!)
       notify(undefined, found[at]!)
     }
@@ -187,7 +186,7 @@ export const KEYSPACE: Commands = {
       const isWanted = options.type === undefined ? type !== 'none' : type === options.type
       const name = userKey(database, key)
       if (isWanted && options.matches(name)) {
-        view.reserve(KEY_REPLY_BYTES)
+        view.budget.reserve(KEY_REPLY_BYTES)
         found.push(name)
       }
       if (++seen >= options.count) return [cursors.add(of, key), found]

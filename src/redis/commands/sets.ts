@@ -102,7 +102,7 @@ function* inAny(sets: readonly Iterable<string>[]): Generator<string> {
 
 function collected(view: ReadView, members: Iterable<string>): string[] {
   return Array.from(members, (member) => {
-    view.reserve(NAME_BYTES)
+    view.budget.reserve(NAME_BYTES)
     return member
   })
 }
@@ -110,7 +110,7 @@ function collected(view: ReadView, members: Iterable<string>): string[] {
 const intersection: Combine = (view, sets) => collected(view, inAll(sets))
 const difference: Combine = (view, sets) => collected(view, inFirstAlone(sets))
 const union: Combine = (view, sets) => {
-  view.reserve(NAME_BYTES * sets.reduce((sum, { size }) => sum + size, 0))
+  view.budget.reserve(NAME_BYTES * sets.reduce((sum, { size }) => sum + size, 0))
   return inAny(sets.map((set) => set.snapshot()))
 }
 

@@ -259,7 +259,7 @@ export class Execution {
     if (typeof reply !== 'object' || reply instanceof Uint8Array) return reply
     const { heap, external } = replyFootprint(reply)
     const unread = external > LARGE_REPLY_BYTES ? this.#serverState.backlogs.replies.taken : 0
-    view.reserve(heap, external + unread)
+    view.budget.reserve(heap, external + unread)
     return reply
   }
 
@@ -285,9 +285,9 @@ function nameOf(found: Found | Failure): string {
 async function finish(steps: Generator<void, Reply>, view: CommittedReadView): Promise<Reply> {
   const { requests } = view.committed.memory
   for (;;) {
-    requests.hold(view.footprint)
+    requests.hold(view.budget)
     await new Promise((resolve) => setImmediate(resolve))
-    requests.release(view.footprint)
+    requests.release(view.budget)
     const step = steps.next()
     if (step.done === true) return step.value
   }
@@ -318,7 +318,7 @@ function commit(client: Client): Reply | Promise<Reply> {
   }
   const keys = (): string[] =>
     queue.flatMap(({ command, args }) => keysOf(command, new Arguments(args, database)))
-  return client.writes.whole(run, bytes, keys).then((value) => {
+  return client.writes.atomic(run, bytes, keys).then((value) => {
     transaction.release()
     const isDone = !(value instanceof Failure)
     if (isDone) write.done()
@@ -341,7 +341,7 @@ async function runScript(client: Client, command: ScriptCommand, args: Arguments
     reply = orFailure(() => reserveReply(txn, evaluate(write, command, args)))
     return null
   }
-  const refusal = await client.writes.whole(run, args.bytesOfAll, () => keysOf(command, args))
+  const refusal = await client.writes.atomic(run, args.bytesOfAll, () => keysOf(command, args))
   if (refusal === null) write!.done()
   events.end(refusal === null)
   if (refusal !== null) return refusal

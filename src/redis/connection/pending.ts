@@ -15,13 +15,13 @@ import type { Pending } from './writes.ts'
 type Answer = (reply: Reply) => void
 
 export class PendingWrite implements Pending {
+  run!: Write
   readonly #command: WriteCommand
   readonly #args: Arguments
   readonly #shared: Shared
   #replied!: PendingEvents
   #creations!: Creations
-  #write!: Write
-  #answer: Answer = () => undefined
+  #answer!: Answer
 
   /** Throws a `Failure` for wrong arguments. */
   constructor(command: WriteCommand, args: Arguments, shared: Shared) {
@@ -35,7 +35,7 @@ export class PendingWrite implements Pending {
     this.#replied = this.#shared.events.begin()
     this.#creations = new Creations(this.#shared)
     const write = this.#command.prepare(this.#args, this.#replied.notify)
-    this.#write = this.#creations.observe(this.#command, this.#args, write)
+    this.run = this.#creations.observe(this.#command, this.#args, write)
   }
 
   answeredBy(answer: Answer): this {
@@ -49,10 +49,6 @@ export class PendingWrite implements Pending {
 
   keys(): string[] {
     return keysOf(this.#command, this.#args)
-  }
-
-  run(txn: WriteTransaction): Reply {
-    return this.#write(txn)
   }
 
   reset(): void {
@@ -90,9 +86,8 @@ export class PendingRead implements Pending {
     return keysOf(this.#command, this.#args)
   }
 
-  run(txn: WriteTransaction): Reply {
-    return reserveReply(txn, this.#lookups.read(this.#command, transactionView(txn), this.#args))
-  }
+  readonly run = (txn: WriteTransaction): Reply =>
+    reserveReply(txn, this.#lookups.read(this.#command, transactionView(txn), this.#args))
 
   reset(): void {
     this.#lookups = new Lookups()

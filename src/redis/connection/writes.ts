@@ -1,74 +1,72 @@
 /**
- * The writes of one client. They take effect in their order, even if one of them needs several commits.
+ * Sends the writes of one client to the core. They take effect in their order, even if one of them needs several commits.
  *
- * Those that arrive together share one write transaction, because a transaction for each would cost as much as the write itself.
- * If one of them is refused halfway, the transaction is rolled back, and each of them gets its own transaction.
+ * Commands that arrive together share one write transaction, because a transaction for each would cost as much as the write itself.
  */
-import { Again, RefusedWrite, Unfinished } from '../../core/data-types/index.ts'
+import { NoRequestMemory, RefusedWrite, runStep, UNFINISHED } from '../../core/data-types/index.ts'
 import type { Command, WriteRequest, WriteTransaction } from '../../core/data-types/index.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
 import type { Dot } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
-import { failureInside, failureOf } from './failures.ts'
+import { failureOf, failureOrThrow } from './failures.ts'
 import type { Commands } from '../db/port.ts'
 import type { Failure, Reply } from '../resp/reply.ts'
 
-/** A command that sees what was written before it. */
+/** A command that waits for a commit: a write, or a read that must see the writes before it. */
 export interface Pending {
-  /** Memory of its words while it waits. */
+  /** The size of its arguments. */
   readonly bytes: number
+  readonly run: Command<Reply>
   keys(): string[]
-  run(txn: WriteTransaction): Reply
-  /** Forgets what it has done, because that was not kept. */
+  /** Forgets its progress after a rollback, so that `run` begins again. */
   reset(): void
+  /** Gets the reply when the batch is on the disk, or has failed. */
   answer(reply: Reply): void
 }
 
-const TOGETHER_MAX = 128
+const BATCH_COMMANDS_MAX = 128
 
 export class Writes {
   readonly #map: Commands
-  readonly #done: (dots: readonly Dot[], removed: readonly Dot[]) => void
+  readonly #onCommitted: (dots: readonly Dot[], removed: readonly Dot[]) => void
   #pending: Pending[] = []
 
-  constructor(map: Commands, done: (dots: readonly Dot[], removed: readonly Dot[]) => void) {
+  constructor(map: Commands, onCommitted: (dots: readonly Dot[], removed: readonly Dot[]) => void) {
     this.#map = map
-    this.#done = done
+    this.#onCommitted = onCommitted
   }
 
-  /** Those of one turn are sent together. */
-  add(one: Pending): void {
-    const count = this.#pending.push(one)
-    if (count === 1) queueMicrotask(() => this.#send())
-    else if (count === TOGETHER_MAX) this.#send()
+  /** Adds a command to the batch, which is submitted when it is full, or when the input at hand is parsed. */
+  add(command: Pending): void {
+    const count = this.#pending.push(command)
+    if (count === 1) queueMicrotask(() => this.#submitBatch())
+    else if (count === BATCH_COMMANDS_MAX) this.#submitBatch()
   }
 
-  #send(): void {
-    if (this.#pending.length === 0) return
-    const together = new Together(this.#pending)
-    this.#pending = []
-    const options = { bytes: together.bytes, isWhole: false, keys: () => together.keys() }
-    void this.#submit((txn) => together.run(txn), options).then((refusal) =>
-      together.answer(refusal),
-    )
-  }
-
-  /** Atomic. */
-  async whole(run: Command<Reply>, bytes: number, keys: () => string[]): Promise<Reply> {
-    this.#send()
+  /** Runs EXEC or a script in one commit, after the commands so far. */
+  async atomic(run: Command<Reply>, bytes: number, keys: () => string[]): Promise<Reply> {
+    this.#submitBatch()
     let reply: Reply = null
     const refusal = await this.#submit((txn) => (reply = run(txn)), { bytes, isWhole: true, keys })
     return refusal ?? reply
   }
 
-  /** Never rejects for anything that a client can do: a refusal is an answer. */
+  #submitBatch(): void {
+    if (this.#pending.length === 0) return
+    const batch = new WriteBatch(this.#pending)
+    this.#pending = []
+    const options = { bytes: batch.bytes, isWhole: false, keys: () => batch.keys() }
+    void this.#submit((txn) => batch.run(txn), options).then((refusal) => batch.answer(refusal))
+  }
+
+  /** Resolves when the write is on the disk, or with the error reply if the core has refused it. */
   #submit(
     run: Command<unknown>,
     { bytes, isWhole, keys }: Omit<WriteRequest, 'run'>,
   ): Promise<Failure | undefined> {
     return this.#map.command(run, { bytes, isWhole, keys, stream: this }).then(
       ({ dots, removed }) => {
-        this.#done(dots, removed)
+        this.#onCommitted(dots, removed)
         return undefined
       },
       (error: unknown) => {
@@ -79,83 +77,63 @@ export class Writes {
   }
 }
 
-class Together {
-  readonly #all: readonly Pending[]
-  #replies: Reply[] = []
-  /** Each gets its own transaction. */
-  #isApart: boolean
+/**
+ * Commands that share a transaction, with a savepoint after each. So one that fails is rolled back alone.
+ *
+ * The limits of a step and of request memory apply to the transaction, but must not depend on how commands were batched. So a
+ * command that reaches one of them behind other commands is rolled back, and begins the next commit.
+ */
+class WriteBatch {
+  readonly #commands: readonly Pending[]
+  readonly #replies: Reply[] = []
 
-  constructor(all: readonly Pending[]) {
-    this.#all = all
-    // Or a large command would do its first step twice.
-    this.#isApart = all.length === 1
+  constructor(commands: readonly Pending[]) {
+    this.#commands = commands
   }
 
+  /** The size in the queue of local writes, which adds the overhead of one command by itself. */
   get bytes(): number {
-    let bytes = (this.#all.length - 1) * MUTATION_OVERHEAD_BYTES
-    for (const one of this.#all) bytes += one.bytes
+    let bytes = (this.#commands.length - 1) * MUTATION_OVERHEAD_BYTES
+    for (const command of this.#commands) bytes += command.bytes
     return bytes
   }
 
   keys(): string[] {
-    return this.#all.flatMap((one) => one.keys())
+    return this.#commands.flatMap((command) => command.keys())
   }
 
-  run(txn: WriteTransaction): void {
-    if (this.#isApart) return this.#runNext(txn)
-    const { memory } = txn.committed
-    const { writesRefused } = memory
-    try {
-      for (const one of this.#all) this.#replies.push(replyOf(one, txn))
-      txn.checkMemory()
-    } catch (error) {
-      if (!(error instanceof Unfinished || error instanceof RefusedWrite)) throw error
-      // No client gets this refusal. Each write counts when it is refused in its own transaction.
-      memory.writesRefused = writesRefused
-      for (const one of this.#all) one.reset()
-      this.#replies = []
-      this.#isApart = true
-      throw new Again()
+  /** Runs the commands that have no reply yet, as far as one commit allows. */
+  run(txn: WriteTransaction): typeof UNFINISHED | undefined {
+    const first = this.#replies.length
+    for (let at = first; at < this.#commands.length; at++) {
+      const command = this.#commands[at]!
+      try {
+        const reply = runStep(command.run, txn)
+        if (reply === UNFINISHED && at > first) return postpone(command, txn)
+        txn.savepoint()
+        if (reply === UNFINISHED) return UNFINISHED
+        this.#replies.push(reply)
+      } catch (error) {
+        if (error instanceof NoRequestMemory && at > first) return postpone(command, txn)
+        txn.rollBack()
+        this.#replies.push(
+          error instanceof RefusedWrite ? failureOf(error.refusal) : failureOrThrow(error),
+        )
+      }
     }
+    return undefined
   }
 
-  #runNext(txn: WriteTransaction): void {
-    const one = this.#all[this.#replies.length]
-    if (one === undefined) return
-    let reply: Reply | undefined
-    try {
-      reply = unlessUnfinished(() => replyOf(one, txn))
-      txn.checkMemory()
-    } catch (error) {
-      if (!(error instanceof RefusedWrite)) throw error
-      this.#replies.push(failureOf(error.refusal))
-      throw new Again()
-    }
-    if (reply !== undefined) this.#replies.push(reply)
-    if (this.#replies.length < this.#all.length) throw new Unfinished()
-  }
-
+  /** `refusal` concerns the whole batch, and takes the place of every reply. */
   answer(refusal: Failure | undefined): void {
-    for (const [at, one] of this.#all.entries()) one.answer(refusal ?? this.#replies[at]!)
+    for (const [at, command] of this.#commands.entries()) {
+      command.answer(refusal ?? this.#replies[at]!)
+    }
   }
 }
 
-/** A command that refuses before it has changed anything gets its answer, and the others continue. */
-function replyOf(one: Pending, txn: WriteTransaction): Reply {
-  try {
-    return one.run(txn)
-  } catch (error) {
-    const failure = failureInside(error)
-    if (failure === undefined) throw error
-    return failure
-  }
-}
-
-function unlessUnfinished(run: () => Reply): Reply | undefined {
-  try {
-    return run()
-  } catch (error) {
-    if (error instanceof Unfinished) return undefined
-    throw error
-  }
+function postpone(command: Pending, txn: WriteTransaction): typeof UNFINISHED {
+  txn.rollBack()
+  command.reset()
+  return UNFINISHED
 }

@@ -13,7 +13,7 @@ import type { PartTag } from '../../api/data-types.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { noMemoryFor } from '../../core/map/request-memory.ts'
-import type { Footprint } from '../../core/map/request-memory.ts'
+import type { Footprint, RequestMemory } from '../../core/map/request-memory.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 import { growthOf, UncommittedKeys } from './uncommitted.ts'
@@ -21,8 +21,8 @@ import { growthOf, UncommittedKeys } from './uncommitted.ts'
 /** The map at one moment: what is committed, or an uncommitted write. */
 export interface ReadView extends MapView {
   readonly wall: number
-  /** For what a command collects, if its arguments do not bound that. Throws if memory has no room for it. */
-  reserve(heap: number, external?: number): void
+  /** Is charged for what a command collects, if its arguments do not bound that. Throws if request memory has no room for it. */
+  readonly budget: { reserve(heap: number, external?: number): void }
 }
 
 /** With all of its keys. */
@@ -41,12 +41,12 @@ export function committedView(replica: Replica, wall: number): CommittedReadView
 
 export class CommittedReadView extends CommittedView implements IndexedView {
   readonly wall: number
-  /** Of the command that reads. */
-  readonly footprint: Footprint = { heap: 0, external: 0 }
+  readonly budget: ReadBudget
 
   constructor(replica: Replica, wall: number) {
     super(replica)
     this.wall = wall
+    this.budget = new ReadBudget(replica.memory.requests)
   }
 
   keysFrom(database: number, from?: string): Iterable<string> {
@@ -61,17 +61,28 @@ export class CommittedReadView extends CommittedView implements IndexedView {
     return this.committed.keyCounts.visible(database, this.wall)
   }
 
-  reserve(heap: number, external = 0): void {
-    this.footprint.heap += heap
-    this.footprint.external += external
-    if (this.committed.memory.requests.fits(this.footprint)) return
-    throw new Refusal(`OOM ${noMemoryFor('what this command reads', 'read less at once')}`)
+  forNextCommand(): this {
+    this.budget.heap = 0
+    this.budget.external = 0
+    return this
+  }
+}
+
+/** The footprint of one command that reads the committed map. */
+class ReadBudget implements Footprint {
+  heap = 0
+  external = 0
+  readonly #memory: RequestMemory
+
+  constructor(memory: RequestMemory) {
+    this.#memory = memory
   }
 
-  forNextCommand(): this {
-    this.footprint.heap = 0
-    this.footprint.external = 0
-    return this
+  reserve(heap: number, external = 0): void {
+    this.heap += heap
+    this.external += external
+    if (this.#memory.fits(this)) return
+    throw new Refusal(`OOM ${noMemoryFor('what this command reads', 'read less at once')}`)
   }
 }
 
@@ -98,7 +109,7 @@ function newTransactionView(txn: WriteTransaction): IndexedView {
     siblings: (name) => txn.siblings(name),
     cells: (key, tag, after) => txn.cells(key, tag, after),
     committed,
-    reserve: (heap, external) => txn.reserve(heap, external),
+    budget: txn.budget,
     changed: (key, tag) => txn.changed(key, tag),
     logs: (key, tag) => txn.logs(key, tag),
     countChanges: (key) => txn.countChanges(key),

@@ -40,7 +40,7 @@ export function sampleEntries(
   const prefix = cellPrefix(key, tag)
   const ranks = view.committed.ranksWith(prefix)
   if (ranks.count < MISSES_MAX + MISSES_EACH * count) return undefined
-  view.reserve(count * ENTRY_BYTES)
+  view.budget.reserve(count * ENTRY_BYTES)
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {

@@ -52,7 +52,10 @@ export class UncommittedKeys {
 
   #catchUp(): void {
     const txn = this.#txn
-    const names = this.#mark === undefined ? txn.namesChanged() : txn.namesSince(this.#mark)
+    const names =
+      this.#mark === undefined
+        ? txn.namesChanged()
+        : txn.mutations.slice(this.#mark).map(({ name }) => name)
     const before = viewOf(txn.committed)
     for (const key of new Set(Array.from(names, keyOfCell))) {
       if (!isOfDatabase(this.#database, key)) continue
@@ -62,7 +65,7 @@ export class UncommittedKeys {
       this.#isAdded.add(key)
       this.#added.insert({ key })
     }
-    this.#mark = txn.mark()
+    this.#mark = txn.mutations.length
   }
 }
 

@@ -45,7 +45,7 @@ export function replyFootprint(reply: Reply): Footprint {
 /** For a reply that waits until a commit has ended. Throws if memory has no room for it. */
 export function reserveReply(txn: WriteTransaction, reply: Reply): Reply {
   const { heap, external } = replyFootprint(reply)
-  txn.reserve(heap, external)
+  txn.budget.reserve(heap, external)
   return reply
 }
 

@@ -132,10 +132,10 @@ class Evaluation implements LuaHost {
     if (command.does === 'connection') return this.#connectionCommand(name, command, args)
     if (command.does === 'script') return new Failure(NOT_ALLOWED)
     const { txn } = this.#write
-    const reply = txn.briefly(() => {
+    const reply = txn.budget.withTemporaryReservation(() => {
       const made = this.#write.run(command, args)
       const { heap, external } = luaFootprint(made)
-      txn.reserve(heap, external)
+      txn.budget.reserve(heap, external)
       return made
     })
     if (command.does === 'write') {

@@ -161,11 +161,11 @@ describe('a counter whose daemon counts before its clock was compared', () => {
     const shards = Array.from({ length: 4_096 }, (_, i) => run(i))
     const plus = new Map(shards.map((shard) => [shardId(shard), shard]))
     fleet.command(node, (txn) => {
-      txn.replace(KEY, { kind: KIND_PART, counts: { plus, minus: NO_SHARDS } })
+      txn.mutate(KEY, txn.siblings(KEY), { kind: KIND_PART, counts: { plus, minus: NO_SHARDS } })
     })
     const refused = fleet.command(node, (txn) => {
       assert.throws(() => increment(txn, KEY, 1n), /4096 times/)
-      return txn.mark()
+      return txn.mutations.length
     })
     fleet.pass(1_000)
     assert.deepEqual(refused, [0])

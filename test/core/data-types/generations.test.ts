@@ -266,7 +266,11 @@ describe('a key that expires on one side of a partition, and is extended on the 
     fleet.startAll()
     fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
     for (const value of ['x', '1;2;3;4', ';NaN', '9'.repeat(200_000), `;;${'1,'.repeat(2_000)}`]) {
-      fleet.command(node, (txn) => txn.replace(cellName(KEY, 't'), { value: Buffer.from(value) }))
+      fleet.command(node, (txn) =>
+        txn.mutate(cellName(KEY, 't'), txn.siblings(cellName(KEY, 't')), {
+          value: Buffer.from(value),
+        }),
+      )
       fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
       fleet.pass(1_000)
       assert.deepEqual(membersOf(fleet, node), ['new', 'old'], value.slice(0, 10))

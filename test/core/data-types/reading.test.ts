@@ -1,7 +1,7 @@
 /** What a key is while commands change it, and how much is read to know it. */
 import assert from 'node:assert/strict'
-import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
+import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
 import { entriesInOrder, entriesOf, kindOf } from '../../../src/core/data-types/read/reading.ts'
 import { addMember, removeCell, setExpiry, setField } from '../../../src/core/data-types/index.ts'
 import { binary, Fleet } from '../../support/fleet.ts'

@@ -1,6 +1,6 @@
 /** Clients that count, add, remove, reset and expire, at any daemon. */
-import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
 import { Operations } from '../../../src/core/data-types/write/operations.ts'
+import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
 import {
   addMember,
   increment,

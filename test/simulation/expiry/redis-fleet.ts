@@ -1,7 +1,7 @@
 /** A simulated fleet whose clients speak Redis: commands go through the daemon's own command table. */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import { RefusedWrite } from '../../../src/core/data-types/write/transaction.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
+import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
 import type { CoreSettings, EngineOptions } from '../../../src/core/settings.ts'
 import { Arguments } from '../../../src/redis/commands/arguments.ts'
 import { committedView, transactionView } from '../../../src/redis/db/read-view.ts'

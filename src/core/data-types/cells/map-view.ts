@@ -7,7 +7,7 @@ import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
 /** The prefix that all cells of one key and tag have, where they were last found to have nothing to show. */
-export type Emptiness = { [Tag in PartTag]?: string | undefined }
+export type EmptyCollections = { [Tag in PartTag]?: string | undefined }
 
 /** A view of the map: a replica, a change, or a write that is being prepared. */
 export interface MapView {
@@ -27,7 +27,7 @@ export interface MapView {
   readonly hasKinds: boolean
   readonly format: Format
   /** Only in a view that knows when it changes. */
-  readonly empty?: Emptiness
+  readonly empty?: EmptyCollections
 }
 
 const NONE: readonly never[] = []

@@ -8,7 +8,6 @@
  */
 import { cellName, isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
-import { Unfinished } from '../write/transaction.ts'
 import { isOver, keyTtlOf, generationsIn, namesOf, withName } from '../format1/expiry.ts'
 import { isTombstone, isVisible, kindOf, viewOf } from '../read/reading.ts'
 import { peerOf } from '../../dots/dot.ts'
@@ -246,7 +245,7 @@ function compactingCells(names: readonly string[]): Command<void> {
   let at = 0
   return (txn) => {
     for (; at < names.length; at++) {
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       compactCell(txn, names[at]!)
     }
   }

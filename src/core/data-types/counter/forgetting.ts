@@ -9,7 +9,6 @@ import type { Item } from '../../map/item.ts'
 import { boundAt, boundOf } from '../../map/replica.ts'
 import { isPartOf, tombstoneExpiry } from '../cells/cell-items.ts'
 import { renew } from '../write/renewing.ts'
-import { Unfinished } from '../write/transaction.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 import { isCounted, join, knows, NO_SHARDS, only, peersOf, together } from './shards.ts'
@@ -33,8 +32,8 @@ export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<n
     for (const item of txn.committed.fromBound(from)) {
       if (left <= 0) break
       from = boundOf(item)
-      if (txn.isFull) throw new Unfinished()
-      if (++seen > STEP_ITEMS) txn.pause()
+      txn.step.yieldIfFull()
+      if (++seen > STEP_ITEMS) txn.step.yieldNow()
       if (!isOfReset(item) || (whose === 'own' && !isPartOf(item, txn.peer))) continue
       if (!txn.siblings(item.key).includes(item)) continue
       forget(txn, item)

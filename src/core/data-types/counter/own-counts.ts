@@ -71,7 +71,7 @@ export function counted(
  */
 function ownShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
   const { actor, peer } = txn
-  const at = txn.countedAt(name)
+  const at = txn.latestIncrementOf(name)
   for (const shard of plus.values()) {
     if (shard.actor !== actor) continue
     if (at === shard.at) return shard

@@ -58,7 +58,7 @@ function writeTombstones(txn: WriteTransaction, name: string, items: readonly It
   for (const peer of peers) {
     const own = left.filter((item) => isPartOf(item, peer))
     // A reset counts as one change towards the limit of a transaction.
-    if (left !== items) txn.allowOneMore()
+    if (left !== items) txn.step.allowOneMore()
     left = left.filter((item) => !own.includes(item))
     writeTombstone(txn, name, own, only(plus, peer), undefined, items)
   }

@@ -10,7 +10,6 @@ import type { Replica } from '../../map/replica.ts'
 import { cellName, isRecordName, keyOfCell, parseCell } from '../cells/cells.ts'
 import { BY_TAG, isPartTag } from '../../../api/data-types.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
-import { Unfinished } from '../write/transaction.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
@@ -51,7 +50,7 @@ export function convertTimed(
     ({ counts }) => (hasEnd ? counts.old : counts.timed) > 0,
   )
   for (const name of hasCells ? cellsAfter(txn, key, progress.converted, isTimed) : [key]) {
-    if (txn.isFull) throw new Unfinished()
+    txn.step.yieldIfFull()
     for (const item of txn.siblings(name).filter(isTimed)) {
       renew(txn, name, item, {
         expiry: 0,
@@ -81,7 +80,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
     // Format 1 cannot hold these, and no peer has seen what they cancel.
     tombstones ??= longTombstones(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       const item = tombstones.at(-1)!
       if (txn.siblings(item.key).includes(item)) txn.mutate(item.key, [item])
     }
@@ -91,7 +90,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
       const isExpired = deadline <= txn.wall
       const isWanted = (item: Item): boolean =>
         generation.has(item) && (item.generation !== undefined || deadline !== NEVER)
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       const isString = generation.cells === undefined && !txn.siblings(key).some(isCounting)
       if (
         last === undefined &&
@@ -108,7 +107,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
         )
       }
       for (const name of cellsAfter(txn, key, last, isWanted)) {
-        if (last !== undefined && txn.isFull) throw new Unfinished()
+        if (last !== undefined) txn.step.yieldIfFull()
         for (const item of txn.siblings(name).filter(isWanted)) {
           if (isExpired) txn.mutate(name, [item])
           else revert(txn, item, deadline)

@@ -7,7 +7,6 @@ import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellsAfter, tombstoneExpiry } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
-import { Unfinished } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
   encodeEnd,
@@ -58,7 +57,7 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
     isVisible(item, txn.wall) && !withName(item, names) && !isTombstone(item)
   for (const name of cellsAfter(txn, key, undefined, isUnaware)) {
     for (const item of txn.siblings(name).filter(isUnaware)) {
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       renew(txn, name, item, { expiry })
       generations.add(expiry)
     }
@@ -75,7 +74,7 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   const name = cellName(key, 't')
   const old = txn.siblings(name)
   const expiry = Math.min(lastMoment(old), tombstoneExpiry(txn, old))
-  if (expiry === 0) return txn.mutate(name, old)
+  if (expiry === 0) return void txn.mutate(name, old)
   const value = encodeEnd({ goesOn: [], over: generationsOf(txn, key).over }, expiry)
   txn.mutate(name, old, { kind: KIND_PART, value, expiry })
 }
@@ -119,7 +118,7 @@ export function sweep(txn: WriteTransaction, key: string, all = false): void {
   for (const name of cellsAfter(txn, key, undefined, isLeft)) {
     const left = txn.siblings(name).filter(isLeft)
     if (left.length === 0) continue
-    if (txn.isFull) throw new Unfinished()
+    txn.step.yieldIfFull()
     txn.mutate(name, left)
   }
 }

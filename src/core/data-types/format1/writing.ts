@@ -10,7 +10,6 @@ import type { Dot, Item } from '../../map/item.ts'
 import { cellsAfter, tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { keyOfCell } from '../cells/cells.ts'
-import { Unfinished } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { kindOf, readCell } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
@@ -78,8 +77,8 @@ export function replaceString(
   { until, isFixed }: { until: number; isFixed: boolean },
   observed?: readonly Item[],
 ): Dot {
+  const dot = { actor: txn.actor, counter: txn.next }
   if (!txn.hasKinds) {
-    const dot = txn.nextDot
     txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until, isFixed })
     return dot
   }
@@ -89,7 +88,6 @@ export function replaceString(
   const counts = { plus: NO_SHARDS, minus }
   const hasTtl = hasEnd(txn, key)
   const { over } = generationsOf(txn, key)
-  const dot = txn.nextDot
   if (until === 0 || (minus.size === 0 && !hasTtl)) {
     txn.mutate(key, items, { value, expiry: until, isFixed, counts })
     if (hasTtl) writeEnd(txn, key, { until, goesOn: [], over })
@@ -157,7 +155,7 @@ export function clearFields(txn: WriteTransaction, key: string): void {
       const items = ofThisGeneration(txn.siblings(name), hidden)
       // The tombstones that an earlier commit of this command has left stay as they are.
       if (items.every(isTombstone)) continue
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       clearCell(txn, name, items)
     }
   }
@@ -171,7 +169,7 @@ export function clearCell(
 ): void {
   const shown = isOver(txn, keyOfCell(name), txn.wall) ? [] : visible(txn, name)
   const minus = together(shown.map(countsOf)).plus
-  if (minus.size === 0) return txn.mutate(name, items)
+  if (minus.size === 0) return void txn.mutate(name, items)
   const counts = { plus: NO_SHARDS, minus }
   txn.mutate(name, items, { kind: KIND_PART, counts, expiry: tombstoneExpiry(txn, items) })
 }
@@ -210,13 +208,11 @@ export function setExpiry(
       writeEnd(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
       progress.said = generations.size
     }
-    try {
-      renewCells(txn, key, progress, (held) => until !== 0 && isRight(held))
-    } catch (error) {
+    const beforeYield = (): void => {
       // The old end may pass before the next commit. If the daemon is killed, it renews the other cells after its start.
-      if (error instanceof Unfinished && progress.said === undefined) say()
-      throw error
+      if (progress.said === undefined) say()
     }
+    renewCells(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
     const { said } = progress
     if (said === undefined) {
       say()
@@ -238,6 +234,7 @@ function renewCells(
   key: string,
   progress: Progress,
   isRight: (held: number) => boolean,
+  beforeYield?: () => void,
 ): void {
   const { expiry = 0, generations = new Set() } = progress
   const { hidden } = stateOf(txn, key, txn.wall)
@@ -245,7 +242,8 @@ function renewCells(
   for (const name of cellsAfter(txn, key, progress.cell, isWanted)) {
     for (const item of visible(txn, name, ofThisGeneration(txn.siblings(name), hidden))) {
       if (isTombstone(item) || isRight(item.expiry)) continue
-      if (txn.isFull) throw new Unfinished()
+      if (txn.step.isFull) beforeYield?.()
+      txn.step.yieldIfFull()
       renew(txn, name, item, { expiry })
       // Elsewhere, this generation may be over, by an end that has not arrived here yet.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)

@@ -16,8 +16,8 @@ import { isWithinBounds, OWN_SHARDS_MAX, together } from '../counter/shards.ts'
 import * as format1 from '../format1/writing.ts'
 import { bytesOf, decimalIn, integerOf, readCellOf } from '../read/reading.ts'
 import { joined, needKind, needLooseTtl } from '../write/key-writes.ts'
-import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
+import { needFormat2, RefusedWrite } from '../write/refusals.ts'
 import type { Operations } from './module.ts'
 
 export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
@@ -68,7 +68,7 @@ export function incrementFloat(
       'the result would be beyond 1.8e308: nothing was changed',
     )
   }
-  txn.needFormat2('float counters')
+  needFormat2(txn, 'float counters')
   addToCell(txn, { key, name, exists }, { sum: 0n, decimal })
   return toBinary(bytesOf(readCellOf(txn, key, name, txn.wall)!))
 }
@@ -91,8 +91,7 @@ export function addToCell(
   const gone = items.filter(
     (item) => isPartOf(item, txn.peer) && (txn.format === 1 || !isTombstone(item)),
   )
-  txn.count(name)
-  txn.mutate(name, gone, { kind: KIND_PART, counts, ...ttl })
+  txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })
 }
 
 function beginIncrement(

@@ -10,8 +10,8 @@ import * as format1 from '../format1/writing.ts'
 import { bytesOf, countsOf, readCellOf } from '../read/reading.ts'
 import { needKind, putPart, removeCell } from '../write/key-writes.ts'
 import { lifetimeOf } from '../write/renewing.ts'
-import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
+import { checkValueSize, RefusedWrite } from '../write/refusals.ts'
 import { increment, incrementFloat } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -45,7 +45,7 @@ export function setField(
   const name = cellName(key, 'f', field)
   if (txn.format === 1) return format1.setField(txn, key, name, value)
   const isNew = readCellOf(txn, key, name, txn.wall) === undefined
-  txn.checkValue(value)
+  checkValueSize(value, txn.limits)
   putPart(txn, { key, kind: 'hash', exists }, name, value)
   return isNew
 }
@@ -59,8 +59,8 @@ function addToField(
 ): boolean {
   const name = cellName(key, 'f', field)
   const kept = readCellOf(txn, key, name, txn.wall)?.registers ?? []
-  if (kept.length >= txn.siblingsMax && !anySiblings) {
-    const message = `the field would have more than ${txn.siblingsMax} concurrent values`
+  if (kept.length >= txn.limits.siblings && !anySiblings) {
+    const message = `the field would have more than ${txn.limits.siblings} concurrent values`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
   }
   const isNew = setField(txn, key, field, value)

@@ -19,6 +19,7 @@ import { bytesOf, readCellOf } from '../read/reading.ts'
 import { clearCell, joined, needKind, removeRanked } from '../write/key-writes.ts'
 import type { Progress } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
+import { checkValueSize, needFormat2 } from '../write/refusals.ts'
 import type { CollectionModule, Operations, Outcome } from './module.ts'
 
 export type End = 'left' | 'right'
@@ -77,8 +78,8 @@ export function pushElements(
   values: readonly Uint8Array[],
 ): number {
   const exists = needKind(txn, key, ['list'])
-  txn.needFormat2('lists')
-  for (const value of values) txn.checkValue(value)
+  needFormat2(txn, 'lists')
+  for (const value of values) checkValueSize(value, txn.limits)
   const ranks = exists ? ranksOf(txn, key, 'list', txn.wall) : undefined
   const before = ranks?.size ?? 0
   const { start, isTimed } = startOfNames(txn, end, ranks && endOf(ranks, end)?.field)

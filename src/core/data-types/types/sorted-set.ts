@@ -14,8 +14,8 @@ import { encodeScore, scoreOf } from '../read/scores.ts'
 import type { Keep } from '../read/scores.ts'
 import { scoreText } from '../../../api/data-types.ts'
 import { needKind, putPart, removeCell } from '../write/key-writes.ts'
-import { RefusedWrite } from '../write/transaction.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
+import { needFormat2, RefusedWrite } from '../write/refusals.ts'
 import { addToCell } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -90,6 +90,6 @@ export function incrementScore(
 /** Returns whether the key exists. */
 function begin(txn: WriteTransaction, key: string): boolean {
   const exists = needKind(txn, key, ['zset'])
-  txn.needFormat2('sorted sets')
+  needFormat2(txn, 'sorted sets')
   return exists
 }

@@ -12,7 +12,10 @@ import * as format1 from '../format1/writing.ts'
 import { expiryOf, kindOf } from '../read/reading.ts'
 import { clearCells, joined, needLooseTtl } from '../write/key-writes.ts'
 import type { Progress } from '../write/key-writes.ts'
-import type { NewCell, WriteTransaction } from '../write/transaction.ts'
+import type { NewItem, WriteTransaction } from '../write/transaction.ts'
+import { checkValueSize } from '../write/refusals.ts'
+import { dotOf } from '../../dots/dot.ts'
+import { nameInDatabase } from '../cells/databases.ts'
 
 /** The TTL of a new string: a moment in wall-clock milliseconds, 0 for none, the one that the key has, or a fixed one. */
 export type Until = number | 'keep' | { fixed: number }
@@ -29,7 +32,7 @@ export function setString(
   progress: Progress,
 ): void {
   if (txn.format > 1 && txn.hasKinds && until !== 0 && until !== 'keep') {
-    txn.checkValue(value)
+    checkValueSize(value, txn.limits)
     clearCells(txn, key)
     progress.written = replaceString(txn, key, value, until)
     return
@@ -51,7 +54,8 @@ export function replaceString(
 ): Dot {
   if (typeof until === 'object') return putFixed(txn, key, value, until.fixed, observed)
   if (until === 'keep') needLooseTtl(txn, key)
-  else if (until !== 0 && txn.wantsFixedTtl(key)) return putFixed(txn, key, value, until, observed)
+  else if (until !== 0 && hasFixedPrefix(txn, key))
+    return putFixed(txn, key, value, until, observed)
   if (txn.format === 1) {
     const end = until === 'keep' ? expiryOf(txn, key, txn.wall) : until
     return format1.replaceString(txn, key, value, { until: end, isFixed: false }, observed)
@@ -64,6 +68,11 @@ export function replaceString(
   const isPlain =
     lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasEnd(txn, key)
   return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
+}
+
+/** Whether the settings make every TTL of a put of this key a fixed one. */
+function hasFixedPrefix({ fixedPrefixes }: WriteTransaction, key: string): boolean {
+  return fixedPrefixes?.some((prefix) => nameInDatabase(key).startsWith(prefix)) === true
 }
 
 /** An item with an expiry of its own, in no generation (E18). */
@@ -86,13 +95,11 @@ function putFixed(
 function put(
   txn: WriteTransaction,
   key: string,
-  cell: NewCell & { value: Uint8Array },
+  cell: NewItem & { value: Uint8Array },
   observed?: readonly Item[],
 ): Dot {
   // Checked first, because tombstones are written before the string.
-  txn.checkValue(cell.value)
+  checkValueSize(cell.value, txn.limits)
   const gone = leaveTombstones(txn, key, key, observed ?? txn.siblings(key))
-  const dot = txn.nextDot
-  txn.mutate(key, gone, cell)
-  return dot
+  return dotOf(txn.mutate(key, gone, cell)!)
 }

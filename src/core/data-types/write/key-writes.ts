@@ -24,8 +24,9 @@ import { hasFixedTtl, hasValue, kindOf, shownGenerations } from '../read/reading
 import type { KeyKind } from '../read/reading.ts'
 import { BY_TAG, labelOf, PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
-import { RefusedWrite, STEP_MUTATIONS_MAX, Unfinished } from './transaction.ts'
 import type { WriteTransaction } from './transaction.ts'
+import { RefusedWrite } from './refusals.ts'
+import { STEP_MUTATIONS_MAX } from './step-limit.ts'
 
 /** What a command has already done that continues in the next commit. */
 export interface Progress extends format1.Progress, Converting {
@@ -109,9 +110,9 @@ export function removeRanked(
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
   // Only then: a pipeline that is interrupted takes one commit for each of its commands.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
-  if (isLarge) txn.shortenSteps()
+  if (isLarge) txn.step.shorten()
   for (; state.at < state.parts.length; state.at++) {
-    if (isLarge && txn.isFull) throw new Unfinished()
+    if (isLarge) txn.step.yieldIfFull()
     const { field, score } = state.parts[state.at]!
     if (ranks.get(field)?.score !== score) continue
     clearCell(txn, key, cellName(key, tag, field))
@@ -139,7 +140,7 @@ export function clearCells(txn: WriteTransaction, key: string): void {
     // Tombstones stay, and a delete in steps must not pass all of them again in each commit.
     const counts = txn.committed.cellCounts.of(key)
     const cleared = counts?.cleared
-    if (cleared !== undefined || (counts?.[tag] ?? 0) > STEP_MUTATIONS_MAX) txn.shortenSteps()
+    if (cleared !== undefined || (counts?.[tag] ?? 0) > STEP_MUTATIONS_MAX) txn.step.shorten()
     if (cleared?.startsWith(cellPrefix(key, tag))) clearAfter(txn, key, tag, cleared)
     clearAfter(txn, key, tag, undefined)
   }
@@ -160,10 +161,8 @@ function clearAfter(
   for (const name of cellsWith(txn, { key, tag, after }, (item) => !isTombstone(item))) {
     const items = txn.siblings(name)
     if (items.every(isTombstone)) continue
-    if (txn.isFull) {
-      if (last !== undefined) txn.committed.cellCounts.stoppedClearing(key, last)
-      throw new Unfinished()
-    }
+    if (txn.step.isFull && last !== undefined) txn.committed.cellCounts.stoppedClearing(key, last)
+    txn.step.yieldIfFull()
     clearCell(txn, key, name, items)
     last = name
   }
@@ -216,7 +215,8 @@ export function needLooseTtl(txn: WriteTransaction, key: string): void {
 }
 
 export function writeRecord(txn: WriteTransaction, key: string, lifetime: Lifetime): void {
-  txn.replace(recordName(key, lifetime.generation), { kind: KIND_RECORD, lifetime })
+  const name = recordName(key, lifetime.generation)
+  txn.mutate(name, txn.siblings(name), { kind: KIND_RECORD, lifetime })
 }
 
 /** Returns whether the key exists. */

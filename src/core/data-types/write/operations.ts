@@ -13,8 +13,9 @@ import type { Outcome } from '../types/module.ts'
 import type { Progress } from './key-writes.ts'
 import { putOrDelete } from './put-delete.ts'
 import type { LocalMutation } from './put-delete.ts'
-import { RefusedWrite } from './transaction.ts'
 import type { Mutated, WriteRequest, WriteTransaction } from './transaction.ts'
+import { RefusedWrite } from './refusals.ts'
+import type { Mutation } from './overlay.ts'
 
 export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
 
@@ -81,13 +82,13 @@ export class Operations {
   #runNext(txn: WriteTransaction): void {
     const one = this.#all[this.#done.length]!
     const progress = this.#progress
-    const mark = txn.mark()
+    const mark = txn.mutations.length
     let held: Dot[] | undefined
     let outcome: Outcome | undefined
     if (one.op === 'typed') outcome = operate(txn, one.key, one.write, progress)
     else {
       // Puts and deletes do not count for the limit: their work is no larger than the request.
-      txn.allowOneMore()
+      txn.step.allowOneMore()
       putOrDelete(txn, one, progress)
       held = txn.siblings(one.key).map(dotOf)
     }
@@ -95,7 +96,7 @@ export class Operations {
       progress,
       held,
       outcome,
-      mutated: this.#isWhole ? txn.since(mark) : undefined,
+      mutated: this.#isWhole ? mutatedBy(txn.mutations.slice(mark)) : undefined,
     })
     this.#progress = {}
   }
@@ -115,6 +116,13 @@ export class Operations {
   #numbered(refusal: Refusal, at: number): Refusal {
     if (!this.#isWhole) return refusal
     return { ...refusal, message: `write ${at + 1} of ${this.#all.length}: ${refusal.message}` }
+  }
+}
+
+function mutatedBy(mutations: readonly Mutation[]): Mutated {
+  return {
+    dots: mutations.map(({ dot }) => dotOf(dot)),
+    removed: mutations.flatMap(({ gone }) => gone.map(dotOf)),
   }
 }
 

@@ -22,8 +22,8 @@ import { replaceString, setString } from '../types/string.ts'
 import type { Until } from '../types/string.ts'
 import { clearCell, removeKey } from './key-writes.ts'
 import type { Progress } from './key-writes.ts'
-import { RefusedWrite } from './transaction.ts'
 import type { WriteTransaction } from './transaction.ts'
+import { RefusedWrite } from './refusals.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -90,8 +90,8 @@ function writeObserved(
   const kept = held.filter(
     (item) => item.kind === KIND_REGISTER && !gone.includes(item) && isUnexpired(item),
   )
-  if (kept.length >= txn.siblingsMax && !anySiblings) {
-    const message = `the key would have more than ${txn.siblingsMax} concurrent values: read them all, and write the right one without a version token, which replaces all`
+  if (kept.length >= txn.limits.siblings && !anySiblings) {
+    const message = `the key would have more than ${txn.limits.siblings} concurrent values: read them all, and write the right one without a version token, which replaces all`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
   }
   progress.written = replaceString(txn, key, value, untilOf(mutation), gone)

@@ -7,7 +7,6 @@ import { sameBytes } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
-import { Unfinished } from './transaction.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { stateOf, withName } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
@@ -81,7 +80,7 @@ export function renewing(items: readonly Item[]): Command<void> {
   let at = 0
   return (txn) => {
     for (; at < items.length; at++) {
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       const item = items[at]!
       const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
       if (isKnown && txn.siblings(item.key).includes(item)) renew(txn, item.key, item, {})

@@ -21,13 +21,13 @@ import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import { clearCell, removeKey, setExpiry } from './key-writes.ts'
 import type { Progress } from './key-writes.ts'
-import { STEP_MUTATIONS_MAX, Unfinished } from './transaction.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
+import { STEP_MUTATIONS_MAX } from './step-limit.ts'
 
 /** Cells that one commit looks at. */
 const VISITED_MAX = 5_000
 
-/** Call `begin`, `put` for each member, and `end`. Each is called again if it throws `Unfinished`. */
+/** Call `begin`, `put` for each member, and `end`. Each is called again if it yields. */
 export class Replacement {
   readonly #key: string
   readonly #tag: PartTag
@@ -57,7 +57,7 @@ export class Replacement {
   }
 
   begin(txn: WriteTransaction): void {
-    if (this.#isLarge) txn.shortenSteps()
+    if (this.#isLarge) txn.step.shorten()
     if (this.#isOld === undefined) {
       this.#prepare(txn)
       this.#isOld = heldNow(txn, this.#key)
@@ -66,7 +66,7 @@ export class Replacement {
   }
 
   put(txn: WriteTransaction, member: string, value?: Uint8Array): void {
-    if (this.#isLarge && txn.isFull) throw new Unfinished()
+    if (this.#isLarge) txn.step.yieldIfFull()
     const key = this.#key
     const name = cellName(key, this.#tag, member)
     if (txn.format === 1) return void format1.addMember(txn, key, name)
@@ -95,8 +95,8 @@ export class Replacement {
         if (!this.#hasOthers(txn, tag)) continue
         const start = cellPrefix(key, tag).length
         for (const name of cellsInOrder(txn, { key, tag, after }, () => true)) {
-          if (this.#isLarge && txn.isFull) throw new Unfinished()
-          if (this.#isLarge && ++visited > VISITED_MAX) txn.pause()
+          if (this.#isLarge) txn.step.yieldIfFull()
+          if (this.#isLarge && ++visited > VISITED_MAX) txn.step.yieldNow()
           if (!isSpared(tag, name.slice(start))) this.#removeOld(txn, name)
           after = name
         }
@@ -128,7 +128,8 @@ function isSource(tag: PartTag, result: PartTag): boolean {
 
 /** In format 1 a new member takes the TTL of its key. A key that is no set is no input, and an atomic write shows no step. */
 function withoutTtl(start: WriteTransaction, key: string): Command<unknown> {
-  if (start.isWhole || kindOf(start, key, start.wall) !== 'set') return (txn) => removeKey(txn, key)
+  if (start.step.isAtomic || kindOf(start, key, start.wall) !== 'set')
+    return (txn) => removeKey(txn, key)
   if (expiryOf(start, key, start.wall) === 0) return () => undefined
   const progress: Progress = {}
   return (txn) => setExpiry(txn, key, 0, progress)

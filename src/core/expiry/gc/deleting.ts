@@ -6,7 +6,6 @@
 import { cellsAfter } from '../../data-types/cells/cell-items.ts'
 import { isRecordName, parseCell } from '../../data-types/cells/cells.ts'
 import { keepingResets } from '../../data-types/counter/forgetting.ts'
-import { Unfinished } from '../../data-types/write/transaction.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
 import { followsGeneration, generationOf, latestDeadline } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
@@ -30,7 +29,7 @@ export function deleting(generations: readonly Generation[], version: number): C
     for (; at < generations.length; at++, begun = undefined) {
       const generation = generations[at]!
       const { key, name, deadline } = generation
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       const isUnchanged =
         begun === undefined ? generation.changedAt <= version : deadline <= begun.deadline
       if (!isUnchanged || txn.changed(key, 'e').some((names) => names.has(name))) continue
@@ -42,7 +41,7 @@ export function deleting(generations: readonly Generation[], version: number): C
       const names =
         generation.cells === undefined ? [key] : cellsAfter(txn, key, begun?.last, isWanted)
       for (const cell of names) {
-        if (begun !== undefined && txn.isFull) throw new Unfinished()
+        if (begun !== undefined) txn.step.yieldIfFull()
         count += remove(txn, cell, txn.siblings(cell).filter(isWanted))
         begun = { last: cell, deadline }
       }
@@ -57,7 +56,7 @@ export function deletingItems(items: readonly Item[]): Command<number> {
   let count = 0
   return (txn) => {
     for (; at < items.length; at++) {
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
       const item = items[at]!
       if (txn.siblings(item.key).includes(item)) count += remove(txn, item.key, [item])
     }

@@ -46,7 +46,7 @@ function inputAt(view: ReadView, key: string): Input {
     scoreOf: (member) => ranks.get(member)?.score,
     *members() {
       for (let rank = 0; rank < ranks.size; rank++) {
-        view.reserve(PART_BYTES)
+        view.budget.reserve(PART_BYTES)
         yield ranks.at(rank)!
       }
     },
@@ -85,7 +85,7 @@ const smallestFirst = (inputs: readonly Input[]): Input[] =>
   inputs.toSorted((a, b) => a.size - b.size)
 
 function union({ view, inputs, aggregate }: Combination): Iterable<Ranked> {
-  view.reserve(PART_BYTES * inputs.reduce((all, { size }) => all + size, 0))
+  view.budget.reserve(PART_BYTES * inputs.reduce((all, { size }) => all + size, 0))
   const others = smallestFirst(inputs)
   const largest = others.pop()!
   const totals = new Map<string, number>()

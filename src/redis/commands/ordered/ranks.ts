@@ -5,7 +5,6 @@ import {
   kindOf,
   ranksOf,
   STEP_MUTATIONS_MAX,
-  Unfinished,
 } from '../../../core/data-types/index.ts'
 import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
@@ -46,7 +45,7 @@ export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
 
 /** `ranks.slice`, if memory has room for the result. */
 export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number): Ranked[] {
-  view.reserve((end - start) * PART_BYTES)
+  view.budget.reserve((end - start) * PART_BYTES)
   return ranks.slice(start, end)
 }
 
@@ -81,7 +80,7 @@ export function popping<T>(
       const { size } = ranks
       const left = Math.min(count - popped.length, size)
       isLarge ||= left > STEP
-      if (isLarge) txn.shortenSteps()
+      if (isLarge) txn.step.shorten()
       const some = isLarge ? Math.min(left, SHORT_STEP) : left
       const first = isLast ? size - some : 0
       const parts = sliceOf(txn, ranks, first, first + some)
@@ -90,7 +89,7 @@ export function popping<T>(
         clearCell(txn, key, cellName(key, COLLECTIONS[kind].tag, part.field))
       }
       if (popped.length === count || some === size) break
-      if (txn.isFull) throw new Unfinished()
+      txn.step.yieldIfFull()
     }
     if (popped.length > 0) notifyRemoval(txn, notify, event, key)
     return popped

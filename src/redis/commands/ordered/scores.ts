@@ -1,5 +1,5 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
-import { encodeScore } from '../../../core/data-types/index.ts'
+import { encodeScore, needFormat2 } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
 import { scoreOfText, scoreText } from '../../../api/data-types.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
@@ -42,7 +42,7 @@ export function storingScores(
   const result: Result<Ranked> = {
     read: (txn) => {
       const members = choose(txn)
-      if (txn.format === 1 && [...members].length > 0) txn.needFormat2('sorted sets')
+      if (txn.format === 1 && [...members].length > 0) needFormat2(txn, 'sorted sets')
       return members
     },
     tag: 'score',

@@ -141,7 +141,7 @@ function randomMembers(view: ReadView, key: string, count: number): Ranked[] {
   const { size } = ranks
   if (size === 0) return []
   if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
-  view.reserve(PART_BYTES * (count < 0 ? -count : Math.min(count, size)))
+  view.budget.reserve(PART_BYTES * (count < 0 ? -count : Math.min(count, size)))
   if (count < 0) return Array.from({ length: -count }, () => ranks.at(below(size))!)
   // A Fisher-Yates shuffle of the ranks that stores only those it has moved.
   const moved = new Map<number, number>()

@@ -1,0 +1,98 @@
+/**
+ * How much one command may do in one commit, so that a large one does not block the daemon.
+ *
+ * A command that can be large calls `yieldIfFull` wherever it may be interrupted. Its mutations so far are then committed, and it is
+ * called again for its next step. An atomic write never yields: it is refused if it is too large.
+ */
+import type { Change } from '../../map/change.ts'
+import { parseCell } from '../cells/cells.ts'
+import type { WriteBudget } from './budget.ts'
+import type { Mutation } from './overlay.ts'
+import { RefusedWrite } from './refusals.ts'
+
+/** A step is full at this many mutations, or at this many bytes of new items. */
+export const STEP_MUTATIONS_MAX = 1_000
+const STEP_BYTES_MAX = 4 * 1024 * 1024
+/**
+ * The work of a short step: some 8 ms. The core has no clock, so work is counted in removals of a part. While V8 marks the heap, a
+ * step takes several times as long. Shorter steps cost CPU time: a commit with its message takes as long as 200 removals.
+ */
+const SHORT_STEP_WORK = 750
+const ATOMIC_MUTATIONS_MAX = 10_000
+
+/** The result of a command that continues in the next commit. */
+export const UNFINISHED = Symbol('unfinished')
+
+/** Unwinds a command from a yield to `runStep`, so that the functions between them need not know of steps. */
+export class Yield extends Error {}
+
+/** Runs a command until it ends or yields. */
+export function runStep<Txn, T>(command: (txn: Txn) => T, txn: Txn): T | typeof UNFINISHED {
+  try {
+    return command(txn)
+  } catch (error) {
+    if (error instanceof Yield) return UNFINISHED
+    throw error
+  }
+}
+
+export class StepLimit {
+  /** Whether the write takes one commit, however large it is. */
+  readonly isAtomic: boolean
+  readonly #change: Change
+  readonly #mutations: readonly Mutation[]
+  readonly #budget: WriteBudget
+  #mutationsMax = ATOMIC_MUTATIONS_MAX
+  #work = 0
+  #isShort = false
+
+  constructor(
+    change: Change,
+    mutations: readonly Mutation[],
+    budget: WriteBudget,
+    isAtomic: boolean,
+  ) {
+    this.#change = change
+    this.#mutations = mutations
+    this.#budget = budget
+    this.isAtomic = isAtomic
+  }
+
+  get isFull(): boolean {
+    if (this.isAtomic) return false
+    if (this.#isShort && this.#work >= SHORT_STEP_WORK) return true
+    return this.#mutations.length >= STEP_MUTATIONS_MAX || this.#budget.itemBytes >= STEP_BYTES_MAX
+  }
+
+  yieldIfFull(): void {
+    if (this.isFull) throw new Yield()
+  }
+
+  /** For a command that has read much. It continues after a commit, even an empty one, so that other clients get their turn. */
+  yieldNow(): void {
+    if (this.isAtomic) return
+    this.#change.touch()
+    throw new Yield()
+  }
+
+  /** For a command that is too large for one commit anyway. Other clients then wait less for each of its steps. */
+  shorten(): void {
+    this.#isShort = true
+  }
+
+  /** Raises the limit of an atomic write by one mutation. */
+  allowOneMore(): void {
+    this.#mutationsMax++
+  }
+
+  /** Counts the latest mutation. The weights are measured. */
+  count({ name, item, gone }: Mutation): void {
+    if (this.isAtomic && this.#mutations.length > this.#mutationsMax) {
+      const message = `a transaction, script or batch changes at most ${ATOMIC_MUTATIONS_MAX} strings, fields, members and elements: split it, or send a large delete or trim on its own`
+      throw new RefusedWrite('WRITE_TOO_LARGE', message)
+    }
+    if (item !== undefined) this.#work += item.hasCounts ? 5 : 3
+    // A string with a TTL has a generation of its own, which ends with it.
+    else this.#work += gone[0]!.generation !== undefined && parseCell(name) === undefined ? 3 : 1
+  }
+}
