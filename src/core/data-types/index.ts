@@ -4,7 +4,7 @@ export type { Cell } from './cells/cells.ts'
 export { DATABASE_COUNT, DATABASES, databaseOf, isOfDatabase, prefixOf } from './cells/databases.ts'
 export { CommittedView, viewOf } from './cells/map-view.ts'
 export type { MapView } from './cells/map-view.ts'
-export { compareRanked, RANKED_BYTES } from './cells/orders.ts'
+export { compareRanked } from './cells/orders.ts'
 export type { Ranked, Ranks } from './cells/orders.ts'
 export { keysFrom, mergedNames, sizeOfKey, snapshotOfSet } from './cells/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
@@ -16,6 +16,7 @@ export {
   entriesInOrder,
   entriesOf,
   expiryOf,
+  hasFixedTtl,
   integerOf,
   isVisible,
   kindOf,
@@ -32,13 +33,14 @@ export { elementAt, pushedTo, pushElements, removeElements, trimList } from './t
 export type { End } from './types/list.ts'
 export { addMember } from './types/set.ts'
 export { incrementScore, scoreAt, setScore } from './types/sorted-set.ts'
-export { hasFixedTtl } from './read/reading.ts'
 export { setString } from './types/string.ts'
 export { Operations } from './write/operations.ts'
 export type { LocalOperation, LocalResult } from './write/operations.ts'
 export { clearCell, removeCell, removeKey, removeRanked, setExpiry } from './write/key-writes.ts'
-export { Replacement } from './write/replacement.ts'
-export { growthOf, NoRequestMemory } from './write/budget.ts'
+export { replacing } from './write/replacement.ts'
+export type { NewCollection } from './write/replacement.ts'
+export { transferring } from './write/transfer.ts'
+export { NoRequestMemory } from './write/budget.ts'
 export { needFormat2, RefusedWrite } from './write/refusals.ts'
 export { runStep, STEP_MUTATIONS_MAX, UNFINISHED, Yield } from './write/step-limit.ts'
 export type { Command, Mutated, WriteRequest, WriteTransaction } from './write/transaction.ts'

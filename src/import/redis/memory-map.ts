@@ -16,11 +16,11 @@ import type { Refusal } from '../../core/map/refusal.ts'
 import { Replica } from '../../core/map/replica.ts'
 import { bytesOfLatin1 } from '../../latin1.ts'
 import { Arguments } from '../../redis/commands/arguments.ts'
-import { entriesAt } from '../../redis/commands/collections.ts'
 import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
 import { committedView } from '../../redis/db/read-view.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
 import { bytesAt, endOf } from '../../redis/db/values.ts'
+import { entriesAt } from '../../redis/db/results.ts'
 import type { Entry, RedisKey } from './keys.ts'
 
 /** Hashes are for anti-entropy, and this map has no peers. */

@@ -10,7 +10,7 @@ import {
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongNumber } from './arguments.ts'
-import { choosing, entriesAt, namesAt, removing, scanEntries, sizeAt } from './collections.ts'
+import { choosing, removing, scanEntries, sizeAt } from './collections.ts'
 import type { Entry } from './collections.ts'
 import { read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
@@ -19,6 +19,7 @@ import type { ReadView } from '../db/read-view.ts'
 import { Failure, OK, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { isKind } from '../db/values.ts'
+import { entriesAt, namesAt } from '../db/results.ts'
 
 function fieldAt(view: ReadView, key: string, field: string): Uint8Array | null {
   if (!isKind(view, key, 'hash')) return null

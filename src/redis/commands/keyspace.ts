@@ -19,17 +19,16 @@ import { ALL_KEYS, read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView, IndexedView } from '../db/read-view.ts'
-import { prefixOf, userKey } from '../db/databases.ts'
+import { userKey } from '../db/databases.ts'
 import { globOf, literalStart } from '../resp/glob.ts'
 import { sizeIn, transactionView } from '../db/read-view.ts'
 import { Failure, OK, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { sampleKey } from '../db/sampling.ts'
-import { shownKeys } from '../db/shown-keys.ts'
 import { isThere, stringAt } from '../db/values.ts'
+import { matchingKeys, pageOfKeys } from '../db/results.ts'
+import type { Cursors } from '../db/cursors.ts'
 
-/** Heap of a key in a reply. It shares its bytes with the map. */
-const KEY_REPLY_BYTES = 48
 /** Parts that MEMORY USAGE reads. */
 const SAMPLES_MAX = 100
 /** Keys that a flush lists in one step. */
@@ -62,20 +61,22 @@ function countThere(view: ReadView, args: Arguments): number {
   return args.keys().filter((key) => isThere(view, key)).length
 }
 
-function* keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
+function keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
   const pattern = args.text(1)
-  const matches = globOf(pattern)
-  const found: string[] = []
-  for (const name of shownKeys(view, args.database, literalStart(pattern))) {
-    if (name === undefined) yield
-    else {
-      const key = userKey(args.database, name)
-      if (!matches(key)) continue
-      view.budget.reserve(KEY_REPLY_BYTES)
-      found.push(key)
-    }
-  }
-  return found
+  return matchingKeys(view, args.database, literalStart(pattern), globOf(pattern))
+}
+
+// oxlint-disable-next-line require-yield -- one page is one step
+function* scan(view: IndexedView, args: Arguments, cursors: Cursors): Generator<void, Reply> {
+  const cursor = cursorAt(args, 1)
+  const { pattern, matches, count, type } = scanOptions(args, 2, { hasType: true })
+  const of = `k${args.database}`
+  const range = { start: literalStart(pattern), after: cursors.after(cursor, of), count }
+  const { found, last } = pageOfKeys(view, args.database, range, (name, key) => {
+    const shown = typeAt(view, key)
+    return (type === undefined ? shown !== 'none' : shown === type) && matches(name)
+  })
+  return [last === undefined ? '0' : cursors.add(of, last), found]
 }
 
 function randomKey(view: IndexedView, { database }: Arguments): string | null {
@@ -170,29 +171,7 @@ export const KEYSPACE: Commands = {
   randomkey: read(1, randomKey, [0, 0, 0]),
   keys: scanCommand(2, keys),
   dbsize: read(1, (view, { database }) => view.keyCount(database), [0, 0, 0]),
-  // oxlint-disable-next-line require-yield -- one page is one step
-  scan: scanCommand(-2, function* (view, args, cursors) {
-    const cursor = cursorAt(args, 1)
-    const options = scanOptions(args, 2, { hasType: true })
-    const { database } = args
-    const of = `k${database}`
-    const start = prefixOf(database) + literalStart(options.pattern)
-    const after = `${cursors.after(cursor, of) ?? ''}\0`
-    const found: string[] = []
-    let seen = 0
-    for (const key of view.keysFrom(database, after > start ? after : start)) {
-      if (!key.startsWith(start)) break
-      const type = typeAt(view, key)
-      const isWanted = options.type === undefined ? type !== 'none' : type === options.type
-      const name = userKey(database, key)
-      if (isWanted && options.matches(name)) {
-        view.budget.reserve(KEY_REPLY_BYTES)
-        found.push(name)
-      }
-      if (++seen >= options.count) return [cursors.add(of, key), found]
-    }
-    return ['0', found]
-  }),
+  scan: scanCommand(-2, scan),
   flushdb: write(-1, flush, [0, 0, 0]),
   flushall: write(-1, (args, notify) => flush(args, notify, DATABASES), [0, 0, 0]),
   'object|encoding': read(3, (view, args) => encodingAt(view, args.key(2)), [2, 2, 1]),

@@ -5,32 +5,20 @@ import {
   entriesInOrder,
   readCellOf,
   removeCell,
-  snapshotOfSet,
 } from '../../core/data-types/index.ts'
+import type { NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import {
-  choosing,
-  entriesAt,
-  NAME_BYTES,
-  randomEntries,
-  removing,
-  scanEntries,
-  sizeAt,
-} from './collections.ts'
+import { choosing, removing, scanEntries, sizeAt } from './collections.ts'
 import { ALL_KEYS, NO_KEYS, read, scanCommand, withKeyCount, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import { storing as storingResult } from './copying.ts'
-import type { Result } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { isKind, isThere } from '../db/values.ts'
-
-function membersAt(view: ReadView, key: string): string[] {
-  return Array.from(entriesAt(view, key, 'm'), ({ field }) => field)
-}
+import { collectMembers, namesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
 
 function hasMember(view: ReadView, key: string, member: string): number {
   return readCellOf(view, key, cellName(key, 'm', member), view.wall) === undefined ? 0 : 1
@@ -52,7 +40,7 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
     return {
       size,
       has: (member) => size > 0 && hasMember(view, key, member) === 1,
-      snapshot: () => (size === 0 ? [] : snapshotOfSet(view, key, view.wall)),
+      snapshot: () => (size === 0 ? [] : snapshotOfMembers(view, key)),
       *[Symbol.iterator]() {
         for (const { field } of entriesInOrder(view, key, 'm', view.wall)) yield field
       },
@@ -73,7 +61,7 @@ function storing(combine: Combine, event: string): WriteCommand {
     -3,
     (args, notify) => {
       const [target, keys] = [args.target(1), args.keys(2)]
-      const result: Result<string> = {
+      const result: NewCollection<string> = {
         read: (txn) => combine(txn, setsAt(txn, keys)),
         tag: 'm',
         name: (member) => member,
@@ -100,19 +88,9 @@ function* inAny(sets: readonly Iterable<string>[]): Generator<string> {
   }
 }
 
-function collected(view: ReadView, members: Iterable<string>): string[] {
-  return Array.from(members, (member) => {
-    view.budget.reserve(NAME_BYTES)
-    return member
-  })
-}
-
-const intersection: Combine = (view, sets) => collected(view, inAll(sets))
-const difference: Combine = (view, sets) => collected(view, inFirstAlone(sets))
-const union: Combine = (view, sets) => {
-  view.budget.reserve(NAME_BYTES * sets.reduce((sum, { size }) => sum + size, 0))
-  return inAny(sets.map((set) => set.snapshot()))
-}
+const intersection: Combine = (view, sets) => collectMembers(view, inAll(sets))
+const difference: Combine = (view, sets) => collectMembers(view, inFirstAlone(sets))
+const union: Combine = (_view, sets) => inAny(sets.map((set) => set.snapshot()))
 
 /** SINTERCARD. */
 function countCommon(view: ReadView, args: Arguments): Reply {
@@ -180,7 +158,7 @@ export const SETS: Commands = {
   }),
   srem: removing('m', 'srem'),
   spop: write(-2, spop),
-  smembers: read(2, (view, args) => aggregate('set', membersAt(view, args.key(1)))),
+  smembers: read(2, (view, args) => aggregate('set', namesAt(view, args.key(1), 'm'))),
   sismember: read(3, (view, args) => {
     const key = args.key(1)
     return isKind(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0

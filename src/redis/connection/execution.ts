@@ -18,7 +18,7 @@ import type { ServerState } from '../server-state.ts'
 import { failureOrThrow } from './failures.ts'
 import { committedView } from '../db/read-view.ts'
 import type { CommittedReadView } from '../db/read-view.ts'
-import { commandFootprint, replyFootprint, reserveReply } from '../resp/footprints.ts'
+import { commandFootprint, reserveReply } from '../resp/footprints.ts'
 import type { Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
 import { flushRefusal, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
@@ -34,7 +34,6 @@ import { orFailure, AtomicWrite } from './atomic-write.ts'
 /** How many answers one client may wait for. After that its next commands wait. */
 const WAITING_MAX = 4096
 const QUEUED_BYTES_MAX = 64 * 1024 * 1024
-const LARGE_REPLY_BYTES = 1024 * 1024
 const QUEUED = new Status('QUEUED')
 /** These run at once, also inside a transaction. */
 const AT_ONCE = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
@@ -254,13 +253,10 @@ export class Execution {
     return this.#view.forNextCommand()
   }
 
-  /** Throws a `Refusal` if memory has no room to send it. A large reply counts beside all that clients have not read yet. */
+  /** Throws a `Refusal` if memory has no room to send it. */
   #sendable(view: CommittedReadView, reply: Reply): Reply {
     if (typeof reply !== 'object' || reply instanceof Uint8Array) return reply
-    const { heap, external } = replyFootprint(reply)
-    const unread = external > LARGE_REPLY_BYTES ? this.#serverState.backlogs.replies.taken : 0
-    view.budget.reserve(heap, external + unread)
-    return reply
+    return reserveReply(view, reply, this.#serverState.backlogs.replies.taken)
   }
 
   /** At once if it is short. */

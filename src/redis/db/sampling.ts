@@ -14,9 +14,6 @@ const MISSES_MAX = 64
 const MISSES_EACH = 4
 const CELLS = cellPrefix('').slice(0, 2)
 
-/** Heap of an `Entry`. */
-export const ENTRY_BYTES = 250
-
 export interface Entry {
   field: string
   value: CellValue
@@ -30,7 +27,12 @@ interface Ranks {
 
 const below = (count: number): number => Math.floor(Math.random() * count)
 
-/** `count` visible entries of a collection, each as likely as any other. Undefined if it is better to read all. */
+/** Whether to draw `count` entries of a collection is quicker than to read all. */
+export function isWorthSampling(view: ReadView, key: string, tag: PartTag, count: number): boolean {
+  return view.committed.ranksWith(cellPrefix(key, tag)).count >= MISSES_MAX + MISSES_EACH * count
+}
+
+/** `count` visible entries of a collection, each as likely as any other. Undefined if too many draws have failed. */
 export function sampleEntries(
   view: ReadView,
   key: string,
@@ -39,8 +41,6 @@ export function sampleEntries(
 ): Entry[] | undefined {
   const prefix = cellPrefix(key, tag)
   const ranks = view.committed.ranksWith(prefix)
-  if (ranks.count < MISSES_MAX + MISSES_EACH * count) return undefined
-  view.budget.reserve(count * ENTRY_BYTES)
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {
@@ -57,7 +57,7 @@ export function sampleEntries(
   return entries
 }
 
-/** Of a committed cell or an uncommitted one. Undefined where a name stands a second time, so that each has one chance. */
+/** Draws the name of a committed or an uncommitted cell. Undefined where a name stands a second time, so that each has one chance. */
 function drawName(
   { committed }: ReadView,
   { first, count }: Ranks,
@@ -109,4 +109,33 @@ export function sampleKey(view: ReadView, database: number): string | undefined 
   const rank = below(keyCounts.expiring(database, view.wall))
   const key = keyCounts.expiringAt(database, view.wall, rank)?.key
   return key !== undefined && isThere(view, key) ? key : undefined
+}
+
+/** The first `count` elements of a Fisher-Yates shuffle. Changes the array. */
+export function shuffled<T>(all: T[], count: number): T[] {
+  const wanted = Math.min(count, all.length)
+  for (let at = 0; at < wanted; at++) {
+    const other = at + below(all.length - at)
+    const one = all[at]!
+    all[at] = all[other]!
+    all[other] = one
+  }
+  return all.slice(0, wanted)
+}
+
+export function sampleWithRepeats<T>(all: readonly T[], count: number): T[] {
+  return Array.from({ length: count }, () => all[below(all.length)]!)
+}
+
+/** Different ranks below `size`; with a negative count, ones that may repeat. */
+export function sampleRanks(size: number, count: number): number[] {
+  if (count < 0) return Array.from({ length: -count }, () => below(size))
+  // A Fisher-Yates shuffle that stores only the ranks that it has moved.
+  const moved = new Map<number, number>()
+  return Array.from({ length: Math.min(count, size) }, (_, at) => {
+    const other = at + below(size - at)
+    const chosen = moved.get(other) ?? other
+    moved.set(other, moved.get(at) ?? at)
+    return chosen
+  })
 }

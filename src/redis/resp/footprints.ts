@@ -3,6 +3,7 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Footprint } from '../../core/map/request-memory.ts'
 import { COPIED_BYTES_MAX } from './reply.ts'
 import type { Reply } from './reply.ts'
+import type { ReadView } from '../db/read-view.ts'
 
 /** The buffer of an argument, its text, and what a command makes for it before it writes. */
 const ARGUMENT_BYTES = 320
@@ -16,6 +17,7 @@ const FRAME_BYTES = 12
 const PIECE_BYTES = 512
 /** An element of a reply in flight to a script. */
 const LUA_ELEMENT_BYTES = 256
+const LARGE_REPLY_BYTES = 1024 * 1024
 
 const onHeap = (length: number): number => (length > HEAP_STRING_BYTES_MAX ? 0 : length)
 
@@ -33,7 +35,7 @@ export function commandFootprint(args: readonly Uint8Array[]): Footprint {
 }
 
 /** What it takes to send a reply to a client. */
-export function replyFootprint(reply: Reply): Footprint {
+function replyFootprint(reply: Reply): Footprint {
   const footprint = { heap: 0, external: 0 }
   eachElement(reply, (length, isText) => {
     if (length > COPIED_BYTES_MAX) footprint.heap += PIECE_BYTES
@@ -42,15 +44,25 @@ export function replyFootprint(reply: Reply): Footprint {
   return footprint
 }
 
-/** For a reply that waits until a commit has ended. Throws if memory has no room for it. */
-export function reserveReply(txn: WriteTransaction, reply: Reply): Reply {
+/** Charges a reply before it is encoded, and throws if memory has no room. A large one counts beside all unread replies. */
+export function reserveReply({ budget }: ReadView, reply: Reply, unreadBytes = 0): Reply {
   const { heap, external } = replyFootprint(reply)
-  txn.budget.reserve(heap, external)
+  budget.reserve(heap, external > LARGE_REPLY_BYTES ? external + unreadBytes : external)
   return reply
 }
 
+/** Runs a command for a script, and throws if memory has no room for its reply. Nothing stays charged: the script takes the reply. */
+export function replyForScript({ budget }: WriteTransaction, run: () => Reply): Reply {
+  return budget.withTemporaryReservation(() => {
+    const reply = run()
+    const { heap, external } = luaFootprint(reply)
+    budget.reserve(heap, external)
+    return reply
+  })
+}
+
 /** What it takes to give a reply to a script. Each value becomes a string, a message to its thread, and a string there. */
-export function luaFootprint(reply: Reply): Footprint {
+function luaFootprint(reply: Reply): Footprint {
   const footprint = { heap: 0, external: 0 }
   eachElement(reply, (length) => {
     footprint.heap += LUA_ELEMENT_BYTES + length

@@ -5,7 +5,7 @@ import { Arguments } from '../commands/arguments.ts'
 import { hasArity } from '../commands/command.ts'
 import type { ConnectionCommand, ScriptCommand } from '../commands/command.ts'
 import { flushRefusal, UnknownCommand, UNSUPPORTED_BY_DESIGN } from '../monitoring/refusals.ts'
-import { luaFootprint } from '../resp/footprints.ts'
+import { replyForScript } from '../resp/footprints.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { commandOf } from '../commands/table.ts'
@@ -131,13 +131,7 @@ class Evaluation implements LuaHost {
     this.#write.commands.push(name)
     if (command.does === 'connection') return this.#connectionCommand(name, command, args)
     if (command.does === 'script') return new Failure(NOT_ALLOWED)
-    const { txn } = this.#write
-    const reply = txn.budget.withTemporaryReservation(() => {
-      const made = this.#write.run(command, args)
-      const { heap, external } = luaFootprint(made)
-      txn.budget.reserve(heap, external)
-      return made
-    })
+    const reply = replyForScript(this.#write.txn, () => this.#write.run(command, args))
     if (command.does === 'write') {
       this.#count(args.bytesOfAll + (GROWING.has(name) && typeof reply === 'number' ? reply : 0))
     }

@@ -22,13 +22,61 @@ import type { PartTag } from '../../../api/data-types.ts'
 import { clearCell, removeKey, setExpiry } from './key-writes.ts'
 import type { Progress } from './key-writes.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
-import { STEP_MUTATIONS_MAX } from './step-limit.ts'
+import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
+import { needRoomForMembers, withRoomToFinish } from './map-room.ts'
 
 /** Cells that one commit looks at. */
 const VISITED_MAX = 5_000
 
+/** The members of a new set or sorted set. */
+export interface NewCollection<T> {
+  /** Called once, before the first write. What it gives may be read in later commits, so it must not depend on the map. */
+  read: (txn: WriteTransaction) => Iterable<T>
+  tag: PartTag
+  name: (part: T) => string
+  value?: (part: T) => Uint8Array
+}
+
+/** A small collection replaces a small key in one commit. Returns its size, and whether the key existed before. */
+export function replacing<T>(
+  key: string,
+  collection: NewCollection<T>,
+): Command<{ size: number; existed: boolean }> {
+  const { tag } = collection
+  const outcome = { size: 0, existed: false }
+  let replacement: Replacement | undefined
+  let rest: Iterator<T>
+  let page: T[] = []
+  let at = 0
+  return withRoomToFinish((txn) => {
+    if (replacement === undefined) {
+      txn.step.yieldIfFull()
+      let parts = collection.read(txn)
+      let names: Set<string> | undefined
+      needRoomForMembers(txn, key, tag, () => {
+        const all = [...parts]
+        parts = all
+        return (names = new Set(all.map(collection.name)))
+      })
+      rest = parts[Symbol.iterator]()
+      page = take(rest, STEP_MUTATIONS_MAX + 1)
+      outcome.existed = kindOf(txn, key, txn.wall) !== undefined
+      const isLarge = page.length > STEP_MUTATIONS_MAX
+      replacement = new Replacement(txn, { key, tag, isLarge }, names)
+    }
+    replacement.begin(txn)
+    for (; page.length > 0; page = take(rest, PAGE_PARTS), at = 0) {
+      for (; at < page.length; at++, outcome.size++) {
+        replacement.put(txn, collection.name(page[at]!), collection.value?.(page[at]!))
+      }
+    }
+    replacement.end(txn)
+    return outcome
+  })
+}
+
 /** Call `begin`, `put` for each member, and `end`. Each is called again if it yields. */
-export class Replacement {
+class Replacement {
   readonly #key: string
   readonly #tag: PartTag
   readonly #prepare: Command<void>

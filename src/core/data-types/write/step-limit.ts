@@ -19,6 +19,8 @@ const STEP_BYTES_MAX = 4 * 1024 * 1024
  */
 const SHORT_STEP_WORK = 750
 const ATOMIC_MUTATIONS_MAX = 10_000
+/** How many parts a large command reads at a time. */
+export const PAGE_PARTS = 256
 
 /** The result of a command that continues in the next commit. */
 export const UNFINISHED = Symbol('unfinished')
@@ -95,4 +97,15 @@ export class StepLimit {
     // A string with a TTL has a generation of its own, which ends with it.
     else this.#work += gone[0]!.generation !== undefined && parseCell(name) === undefined ? 3 : 1
   }
+}
+
+/** The next page of what a large command reads. The rest can still be read. */
+export function take<T>(from: Iterator<T>, count: number): T[] {
+  const taken: T[] = []
+  while (taken.length < count) {
+    const next = from.next()
+    if (next.done === true) break
+    taken.push(next.value)
+  }
+  return taken
 }

@@ -1,20 +1,15 @@
 /** Unions, intersections and differences of sorted sets. A set counts as one whose scores are 1. */
-import {
-  cellName,
-  compareRanked,
-  kindOf,
-  readCellOf,
-  snapshotOfSet,
-} from '../../../core/data-types/index.ts'
+import { cellName, compareRanked, kindOf, readCellOf } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
+import { membersAsRanked, partsByRank, sliceOf, snapshotAsRanked } from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { entriesAt, sizeAt } from '../collections.ts'
+import { sizeAt } from '../collections.ts'
 import { NO_KEYS, read, withKeyCount, write } from '../command.ts'
 import type { Commands } from '../command.ts'
-import { PART_BYTES, ranksAt } from './ranks.ts'
+import { ranksAt } from './ranks.ts'
 import { membersReply, scoreArgument, storingScores } from './scores.ts'
 
 /** A key that is read only as far as needed. */
@@ -23,7 +18,7 @@ interface Input {
   weight: number
   scoreOf(member: string): number | undefined
   members(): Iterable<Ranked>
-  /** The same, but later writes do not change it. */
+  /** All members at once. Later writes do not change the result. */
   snapshot(): Iterable<Ranked>
 }
 
@@ -33,10 +28,8 @@ function inputAt(view: ReadView, key: string): Input {
       size: sizeAt(view, key, 'm'),
       weight: 1,
       scoreOf: (member) => readCellOf(view, key, cellName(key, 'm', member), view.wall) && 1,
-      *members() {
-        for (const { field } of entriesAt(view, key, 'm', PART_BYTES)) yield { field, score: 1 }
-      },
-      snapshot: () => withScore1(snapshotOfSet(view, key, view.wall)),
+      members: () => membersAsRanked(view, key),
+      snapshot: () => snapshotAsRanked(view, key),
     }
   }
   const ranks = ranksAt(view, key, 'zset')
@@ -44,18 +37,9 @@ function inputAt(view: ReadView, key: string): Input {
     size: ranks.size,
     weight: 1,
     scoreOf: (member) => ranks.get(member)?.score,
-    *members() {
-      for (let rank = 0; rank < ranks.size; rank++) {
-        view.budget.reserve(PART_BYTES)
-        yield ranks.at(rank)!
-      }
-    },
-    snapshot: () => ranks.slice(0, ranks.size),
+    members: () => partsByRank(view, ranks),
+    snapshot: () => sliceOf(view, ranks, 0, ranks.size),
   }
-}
-
-function* withScore1(members: Iterable<string>): Generator<Ranked> {
-  for (const field of members) yield { field, score: 1 }
 }
 
 type Aggregate = (total: number, score: number) => number
@@ -70,7 +54,6 @@ const AGGREGATES = new Map<string, Aggregate>([
 ])
 
 interface Combination {
-  view: ReadView
   inputs: readonly Input[]
   aggregate: Aggregate
   /** 0 for none. */
@@ -84,8 +67,7 @@ type Combine = (combination: Combination) => Iterable<Ranked>
 const smallestFirst = (inputs: readonly Input[]): Input[] =>
   inputs.toSorted((a, b) => a.size - b.size)
 
-function union({ view, inputs, aggregate }: Combination): Iterable<Ranked> {
-  view.budget.reserve(PART_BYTES * inputs.reduce((all, { size }) => all + size, 0))
+function union({ inputs, aggregate }: Combination): Iterable<Ranked> {
   const others = smallestFirst(inputs)
   const largest = others.pop()!
   const totals = new Map<string, number>()
@@ -164,7 +146,7 @@ function combined(
     else throw new Failure(SYNTAX)
     if (aggregate === undefined) throw new Failure(SYNTAX)
   }
-  return { members: combine({ view, inputs, aggregate, limit }), withScores }
+  return { members: combine({ inputs, aggregate, limit }), withScores }
 }
 
 /** The command that replies with the result, and the one that stores it. */

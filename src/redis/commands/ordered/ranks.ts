@@ -10,6 +10,7 @@ import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/i
 import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { isKind, isThere } from '../../db/values.ts'
+import { sliceOf } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
@@ -26,9 +27,6 @@ const STEP = STEP_MUTATIONS_MAX
 /** A larger pop asks after so many whether its commit is full. */
 const SHORT_STEP = 25
 
-/** Heap of a part in a result: a member with its score, or an element. */
-export const PART_BYTES = 250
-
 const EMPTY: Ranks = {
   size: 0,
   at: () => undefined,
@@ -41,12 +39,6 @@ const EMPTY: Ranks = {
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
   return isKind(view, key, kind) ? ranksOf(view, key, COLLECTIONS[kind].tag, view.wall) : EMPTY
-}
-
-/** `ranks.slice`, if memory has room for the result. */
-export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number): Ranked[] {
-  view.budget.reserve((end - start) * PART_BYTES)
-  return ranks.slice(start, end)
 }
 
 /** After a removal. A collection ends with its last part. */

@@ -1,6 +1,6 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
 import { encodeScore, needFormat2 } from '../../../core/data-types/index.ts'
-import type { Ranked } from '../../../core/data-types/index.ts'
+import type { NewCollection, Ranked } from '../../../core/data-types/index.ts'
 import { scoreOfText, scoreText } from '../../../api/data-types.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure, Scalar } from '../../resp/reply.ts'
@@ -9,7 +9,6 @@ import { NOT_A_FLOAT } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import type { Write } from '../command.ts'
 import { storing } from '../copying.ts'
-import type { Result } from '../copying.ts'
 
 export function scoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
   const score = scoreOfText(args.text(at))
@@ -35,11 +34,11 @@ export function membersReply(members: readonly Ranked[], withScores: boolean): R
 /** Replaces a key by the members that `choose` gives at the start. Replies with their number. */
 export function storingScores(
   key: string,
-  choose: Result<Ranked>['read'],
+  choose: NewCollection<Ranked>['read'],
   event: string,
   notify: Notify,
 ): Write {
-  const result: Result<Ranked> = {
+  const result: NewCollection<Ranked> = {
     read: (txn) => {
       const members = choose(txn)
       if (txn.format === 1 && [...members].length > 0) needFormat2(txn, 'sorted sets')

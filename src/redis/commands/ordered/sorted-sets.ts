@@ -10,15 +10,16 @@ import type { Ranked } from '../../../core/data-types/index.ts'
 import { scoreText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { isKind } from '../../db/values.ts'
+import { randomRanked } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { COUNT_OUT_OF_RANGE, DRAWN_MAX, scanEntries } from '../collections.ts'
+import { scanEntries } from '../collections.ts'
 import { read, scanCommand, write } from '../command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from '../command.ts'
-import { notifyRemoval, PART_BYTES, popCount, popping, poppingFirst, ranksAt } from './ranks.ts'
+import { notifyRemoval, popCount, popping, poppingFirst, ranksAt } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 import { membersReply, pairOf, scoreArgument, scoreReply } from './scores.ts'
 
@@ -133,31 +134,11 @@ function pop(end: PopEnd<Reply[]>): WriteCommand {
   })
 }
 
-const below = (count: number): number => Math.floor(Math.random() * count)
-
-/** Different members; with a negative count, ones that may repeat. */
-function randomMembers(view: ReadView, key: string, count: number): Ranked[] {
-  const ranks = ranksAt(view, key, 'zset')
-  const { size } = ranks
-  if (size === 0) return []
-  if (-count > DRAWN_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
-  view.budget.reserve(PART_BYTES * (count < 0 ? -count : Math.min(count, size)))
-  if (count < 0) return Array.from({ length: -count }, () => ranks.at(below(size))!)
-  // A Fisher-Yates shuffle of the ranks that stores only those it has moved.
-  const moved = new Map<number, number>()
-  return Array.from({ length: Math.min(count, size) }, (_, at) => {
-    const other = at + below(size - at)
-    const chosen = moved.get(other) ?? other
-    moved.set(other, moved.get(at) ?? at)
-    return ranks.at(chosen)!
-  })
-}
-
 function zrandmember(view: ReadView, args: Arguments): Reply {
   const count = args.length > 2 ? args.integer(2) : undefined
   const withScores = args.length > 3
   if (args.length > 4 || (withScores && args.word(3) !== 'WITHSCORES')) throw new Failure(SYNTAX)
-  const chosen = randomMembers(view, args.key(1), count ?? 1)
+  const chosen = randomRanked(view, ranksAt(view, args.key(1), 'zset'), count ?? 1)
   return count === undefined ? (chosen[0]?.field ?? null) : membersReply(chosen, withScores)
 }
 

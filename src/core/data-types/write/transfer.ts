@@ -1,0 +1,106 @@
+/**
+ * RENAME and COPY: one key gets everything that another one has, in several commits if need be.
+ *
+ * Each part is read when its turn comes, and a move removes it in the same commit (K17). So nothing is lost that others write to the
+ * old key between the commits: it stays there, or moves with the rest.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { cellPrefix } from '../cells/cells.ts'
+import {
+  bytesOf,
+  entriesInOrder,
+  expiryOf,
+  hasFixedTtl,
+  kindOf,
+  readCellOf,
+} from '../read/reading.ts'
+import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
+import type { Collection, PartTag } from '../../../api/data-types.ts'
+import { MODULES } from '../types/all.ts'
+import { setString } from '../types/string.ts'
+import { removeCell, removeKey, setExpiry } from './key-writes.ts'
+import { allowMove, needRoomForTransfer, withRoomToFinish } from './map-room.ts'
+import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
+import type { Command, WriteTransaction } from './transaction.ts'
+
+interface Transfer {
+  from: string
+  to: string
+  /** Whether `from` is removed. */
+  isMove: boolean
+}
+
+export function transferring(transfer: Transfer): Command<void> {
+  let hasRoom = false
+  let isCleared = false
+  let transferParts: Command<void> | undefined
+  return withRoomToFinish((txn) => {
+    if (!hasRoom) needRoomForTransfer(txn, transfer)
+    hasRoom = true
+    if (!isCleared) removeKey(txn, transfer.to)
+    isCleared = true
+    if (transferParts === undefined) {
+      const kind = kindOf(txn, transfer.from, txn.wall)
+      if (!isCollection(kind)) return transferString(txn, transfer)
+      transferParts = transferringParts(txn, transfer, kind)
+    }
+    transferParts(txn)
+  })
+}
+
+function transferString(txn: WriteTransaction, { from, to, isMove }: Transfer): void {
+  const string = readCellOf(txn, from, from, txn.wall)
+  if (string === undefined) return
+  const expiry = expiryOf(txn, from, txn.wall)
+  const until = hasFixedTtl(txn, from, txn.wall) ? { fixed: expiry } : expiry
+  setString(txn, to, bytesOf(string), until, {})
+  if (isMove) removeKey(txn, from)
+}
+
+function transferringParts(
+  start: WriteTransaction,
+  { from, to, isMove }: Transfer,
+  kind: Collection,
+): Command<void> {
+  const { tag } = COLLECTIONS[kind]
+  const until = expiryOf(start, from, start.wall)
+  // So it ends, however fast others add to the key.
+  const last = lastField(start, from, tag)
+  const isLarge = (start.committed.cellCounts.of(from)?.[tag] ?? 0) > STEP_MUTATIONS_MAX
+  const progress = {}
+  let needsTtl = until !== 0
+  let after: string | undefined
+  return (txn) => {
+    if (isLarge) txn.step.shorten()
+    // Pages grow, because each one looks at all that the transaction has changed.
+    for (let size = PAGE_PARTS; ; size *= 2) {
+      const page = take(entriesInOrder(txn, from, tag, txn.wall, after), size)
+      for (const { field, value } of page) {
+        if (field > last) return
+        txn.step.yieldIfFull()
+        const first = txn.mutations.length
+        MODULES[kind].copy(txn, to, field, value)
+        // The later parts get the TTL that the key has by then.
+        if (needsTtl) setExpiry(txn, to, until, progress)
+        needsTtl = false
+        if (isMove) {
+          removeCell(txn, from, tag, field)
+          allowMove(txn, first)
+        }
+        after = field
+      }
+      if (page.length < size) return
+    }
+  }
+}
+
+/** The greatest name of a part of the key, whether it is visible or not. */
+function lastField(txn: WriteTransaction, key: string, tag: PartTag): string {
+  const { committed } = txn
+  const prefix = cellPrefix(key, tag)
+  const { first, count } = committed.ranksWith(prefix)
+  let last = count > 0 ? committed.nameAtRank(first + count - 1)! : prefix
+  for (const names of txn.changed(key, tag)) for (const name of names) if (name > last) last = name
+  return last.slice(prefix.length)
+}
