@@ -1,7 +1,8 @@
 /** Keys of users in a map of cells: in order, each once, counted, and with their size. */
 import assert from 'node:assert/strict'
 import { keyOfCell, parseCell } from '../../../src/core/data-types/cells/cells.ts'
-import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
+import { beginTransaction } from '../../../src/core/data-types/write/attempt.ts'
 import type { KeyKind } from '../../../src/core/data-types/read/reading.ts'
 import {
   entriesOf,
@@ -41,7 +42,7 @@ class World {
     const clock = { wall, clockInDoubt: false, latest: wall }
     const writer = this.#writers.reverse()[0]!
     const host = { change, writer, ...clock, hash: quickHash, limits: LIMITS }
-    const txn = new WriteTransaction({ ...host, isWhole: false })
+    const txn = beginTransaction({ ...host, isWhole: false })
     command(txn)
     txn.apply()
     change.apply()

@@ -1,7 +1,8 @@
 /** A daemon without an engine: the real map, a disk that has what was synced, and a clock that may be wrong. */
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
+import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
+import { beginTransaction } from '../../../src/core/data-types/write/attempt.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { readCellOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
@@ -101,7 +102,7 @@ export class Site {
     isWhole = true,
     change = new Change(this.replica, this.wall),
   ): T {
-    const txn = new WriteTransaction({
+    const txn = beginTransaction({
       change,
       writer: this.writer,
       wall: this.wall,

@@ -18,8 +18,7 @@ import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
-import { isOver, keyTtlOf } from '../format1/expiry.ts'
-import { generationOf } from '../../expiry/generation.ts'
+import { keyTtlOf } from '../format1/expiry.ts'
 import { takenOver } from '../counter/own-counts.ts'
 import { countsOf, isTombstone, isVisible } from '../read/reading.ts'
 import {
@@ -41,7 +40,7 @@ import { renew } from '../write/renewing.ts'
 export function compactCell(txn: WriteTransaction, name: string): boolean {
   const key = keyOfCell(name)
   if (txn.clockInDoubt) return true
-  if (txn.format === 1 && isOver(txn, key, txn.wall)) return false
+  if (!txn.rules.mayCompact(txn, key)) return false
   const items = unexpiredIn(txn, key, name, txn.wall).filter((item) => isVisible(item, txn.wall))
   const { minus } = together(items.map(countsOf))
   const keyTtl = keyTtlOf(txn, key)
@@ -67,7 +66,7 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
       renew(txn, name, item, { expiry })
       continue
     }
-    const { plus } = together(takenOver(txn, items, generationOf(item)).map(countsOf))
+    const { plus } = together(takenOver(txn, items, txn.rules.generationOf(item)).map(countsOf))
     const own = { plus: only(plus, txn.peer), minus: only(minus, txn.peer) }
     const reset = Array.from(peers, (peer) => only(minus, peer))
     const joined = isOld

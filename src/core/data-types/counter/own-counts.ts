@@ -6,7 +6,6 @@
 import type { Item } from '../../map/item.ts'
 import { isPartOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { generationOf } from '../../expiry/generation.ts'
 import {
   hasPast,
   isWithinBounds,
@@ -28,8 +27,8 @@ import { countsOf, isTombstone } from './item-counts.ts'
  */
 export function takenOver(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isApart = (item: Item): boolean =>
-    generationOf(item) !== generation && isPartOf(item, txn.peer) && !isTombstone(item)
-  if (txn.format === 1 || !items.some(isApart)) return items
+    txn.rules.generationOf(item) !== generation && isPartOf(item, txn.peer) && !isTombstone(item)
+  if (!items.some(isApart)) return items
   const own = only(together(items.map(countsOf)).plus, txn.peer)
   return hasPast(own, txn.wall) ? items : items.filter((item) => !isApart(item))
 }

@@ -19,21 +19,14 @@ import { renew } from '../write/renewing.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { removeKeyTtl, generationsOf, writeEnd } from './expiry-writes.ts'
 import { isHiddenBy, keyTtlOf, stateOf } from './expiry.ts'
-
-/** How far a conversion has come that takes several commits. */
-export interface Converting {
-  /** Wall clock at its start. What was visible then is copied, even if its old TTL ends meanwhile. */
-  convertsAt?: number
-  /** The last cell that was copied. */
-  converted?: string
-}
+import type { Format1Progress } from './progress.ts'
 
 /** No record can extend a TTL of format 1. So the first EXPIRE or PERSIST of such a key copies its values, once (E14). */
 export function convertTimed(
   txn: WriteTransaction,
   key: string,
   deadline: number,
-  progress: Converting,
+  progress: Format1Progress,
 ): void {
   const wall = (progress.convertsAt ??= txn.wall)
   const state = stateOf(txn, key, wall)

@@ -34,6 +34,7 @@ import {
   ofThisGeneration,
   stateOf,
 } from './expiry.ts'
+import type { Format1Progress } from './progress.ts'
 
 /** The held items of a cell, without those of earlier generations of its key. */
 export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
@@ -53,20 +54,6 @@ export function beginIncrement(
   const { expiry, isNew } = ttlForWrite(txn, key)
   const items = isNew ? [] : visible(txn, name)
   return { items, expiry: keyTtlOf(txn, key) === undefined ? endOf(items) : expiry }
-}
-
-/** What an EXPIRE has already done that continues in the next commit. */
-export interface Progress {
-  /** With which cells are written again. */
-  expiry?: number
-  /** The last cell that it has changed. */
-  cell?: string | undefined
-  /** The expiries of cells that it has written again. */
-  generations?: Set<number>
-  /** How many of these the new TTL of the key names; absent while the key has its old end. */
-  said?: number
-  /** All cells that the key had are written again. */
-  isRenewed?: boolean
 }
 
 /** Puts a string in the place of some of the values that the key has as a string. It says how much had been counted (K1). Returns its dot. */
@@ -185,7 +172,7 @@ export function setExpiry(
   txn: WriteTransaction,
   key: string,
   until: number,
-  progress: Progress,
+  progress: Format1Progress,
 ): boolean {
   // If it has begun, the key was there, and may have reached its new end since.
   if (kindOf(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
@@ -204,21 +191,21 @@ export function setExpiry(
   const isRight = (held: number): boolean => held >= until && held <= expiry && isNamed(held, names)
   if (progress.isRenewed !== true) {
     const generations = (progress.generations ??= new Set())
-    const say = (): void => {
+    const writeTtl = (): void => {
       writeEnd(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
-      progress.said = generations.size
+      progress.generationsNamed = generations.size
     }
     const beforeYield = (): void => {
       // The old end may pass before the next commit. If the daemon is killed, it renews the other cells after its start.
-      if (progress.said === undefined) say()
+      if (progress.generationsNamed === undefined) writeTtl()
     }
     renewCells(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
-    const { said } = progress
-    if (said === undefined) {
-      say()
+    const named = progress.generationsNamed
+    if (named === undefined) {
+      writeTtl()
       return true
     }
-    if (generations.size > said && keyTtlOf(txn, key)?.until === until) say()
+    if (generations.size > named && keyTtlOf(txn, key)?.until === until) writeTtl()
     progress.isRenewed = true
     progress.cell = undefined
   }
@@ -232,7 +219,7 @@ export function setExpiry(
 function renewCells(
   txn: WriteTransaction,
   key: string,
-  progress: Progress,
+  progress: Format1Progress,
   isRight: (held: number) => boolean,
   beforeYield?: () => void,
 ): void {

@@ -1,8 +1,8 @@
 /** The module of each row of `api/data-types.ts`. */
 import type { Collection, KindMutation, OperationName } from '../../../api/data-types.ts'
 import { setExpiry } from '../write/key-writes.ts'
-import type { Progress } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
+import type { Progress } from '../write/progress.ts'
 import { COUNTER_OPERATIONS } from './counter.ts'
 import { HASH, HASH_OPERATIONS } from './hash.ts'
 import { LIST, LIST_OPERATIONS } from './list.ts'

@@ -5,19 +5,17 @@
  */
 import { toBinary } from '../../dots/bytes.ts'
 import { KIND_PART } from '../../map/item.ts'
-import type { Item, Lifetime } from '../../map/item.ts'
-import { currentItems, isPartOf } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
-import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { counted, takenOver } from '../counter/own-counts.ts'
+import { countsOf } from '../counter/item-counts.ts'
+import { counted } from '../counter/own-counts.ts'
 import type { Increment } from '../counter/own-counts.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
 import { isWithinBounds, OWN_SHARDS_MAX, together } from '../counter/shards.ts'
-import * as format1 from '../format1/writing.ts'
 import { bytesOf, decimalIn, integerOf, readCellOf } from '../read/reading.ts'
-import { joined, needKind, needLooseTtl } from '../write/key-writes.ts'
+import { needKind, needLooseTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { needFormat2, RefusedWrite } from '../write/refusals.ts'
+import type { Target } from '../write/format-rules.ts'
 import type { Operations } from './module.ts'
 
 export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
@@ -73,35 +71,15 @@ export function incrementFloat(
   return toBinary(bytesOf(readCellOf(txn, key, name, txn.wall)!))
 }
 
-/** Writes the shards of this daemon again, with one more increment. `exists`: the key does. */
-export function addToCell(
-  txn: WriteTransaction,
-  { key, name, exists }: { key: string; name: string; exists: boolean },
-  by: Increment,
-): void {
+/** Writes the shards of this daemon again, with one more increment. */
+export function addToCell(txn: WriteTransaction, target: Target, by: Increment): void {
+  const { key, name } = target
   if (name === key) needLooseTtl(txn, key)
-  const { items, ...ttl } =
-    txn.format === 1
-      ? format1.beginIncrement(txn, key, name)
-      : beginIncrement(txn, key, name, exists)
+  const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)
   const counts = counted(txn, name, together(items.map(countsOf)), by)
   // A new key has no shards, so nothing was written before this refusal.
   if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyStarts()
-  // A reset must outlive the generation of this increment (E5).
-  const gone = items.filter(
-    (item) => isPartOf(item, txn.peer) && (txn.format === 1 || !isTombstone(item)),
-  )
   txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })
-}
-
-function beginIncrement(
-  txn: WriteTransaction,
-  key: string,
-  name: string,
-  exists: boolean,
-): { items: Item[]; lifetime: Lifetime } {
-  const lifetime = joined(txn, key, exists)
-  return { items: takenOver(txn, currentItems(txn, key, name), lifetime.generation), lifetime }
 }
 
 function tooManyStarts(): RefusedWrite {

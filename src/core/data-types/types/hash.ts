@@ -6,12 +6,11 @@
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
-import * as format1 from '../format1/writing.ts'
 import { bytesOf, countsOf, readCellOf } from '../read/reading.ts'
-import { needKind, putPart, removeCell } from '../write/key-writes.ts'
+import { needKind, removeCell } from '../write/key-writes.ts'
 import { lifetimeOf } from '../write/renewing.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { checkValueSize, RefusedWrite } from '../write/refusals.ts'
+import { RefusedWrite } from '../write/refusals.ts'
 import { increment, incrementFloat } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -42,12 +41,7 @@ export function setField(
   value: Uint8Array,
 ): boolean {
   const exists = needKind(txn, key, ['hash'])
-  const name = cellName(key, 'f', field)
-  if (txn.format === 1) return format1.setField(txn, key, name, value)
-  const isNew = readCellOf(txn, key, name, txn.wall) === undefined
-  checkValueSize(value, txn.limits)
-  putPart(txn, { key, kind: 'hash', exists }, name, value)
-  return isNew
+  return txn.rules.addPart(txn, { key, name: cellName(key, 'f', field), exists }, 'hash', value)
 }
 
 /** As HSET, but the values that the field has stay as siblings: an import brings them back this way. Returns whether the field is new. */

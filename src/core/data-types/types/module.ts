@@ -1,8 +1,8 @@
 /** What the module of a data type provides. `all.ts` lists the modules. */
 import type { KindMutation, KindWritten, OperationName } from '../../../api/data-types.ts'
 import type { CellValue } from '../read/reading.ts'
-import type { Progress } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
+import type { Progress } from '../write/progress.ts'
 
 export interface Outcome extends KindWritten {
   /** A removal found nothing visible. It may still have removed what had expired. */

@@ -5,9 +5,7 @@
  */
 import { toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
-import * as format1 from '../format1/writing.ts'
-import { readCellOf } from '../read/reading.ts'
-import { needKind, putPart, removeCell } from '../write/key-writes.ts'
+import { needKind, removeCell } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -21,9 +19,5 @@ export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
 /** SADD of one member. It gets a new dot even if it is there already (K8). Returns whether it is new. */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
   const exists = needKind(txn, key, ['set'])
-  const name = cellName(key, 'm', member)
-  if (txn.format === 1) return format1.addMember(txn, key, name)
-  const isNew = readCellOf(txn, key, name, txn.wall) === undefined
-  putPart(txn, { key, kind: 'set', exists }, name)
-  return isNew
+  return txn.rules.addPart(txn, { key, name: cellName(key, 'm', member), exists }, 'set')
 }

@@ -13,9 +13,10 @@ import { readCellOf } from '../read/reading.ts'
 import { encodeScore, scoreOf } from '../read/scores.ts'
 import type { Keep } from '../read/scores.ts'
 import { scoreText } from '../../../api/data-types.ts'
-import { needKind, putPart, removeCell } from '../write/key-writes.ts'
+import { needKind, removeCell } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { needFormat2, RefusedWrite } from '../write/refusals.ts'
+import { putPart } from '../write/format2.ts'
 import { addToCell } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -63,7 +64,7 @@ export function setScore(
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
   }
   const name = cellName(key, 'score', member)
-  putPart(txn, { key, kind: 'zset', exists }, name, encodeScore(score, keep))
+  putPart(txn, { key, name, exists }, 'zset', encodeScore(score, keep))
   return { before, after: score }
 }
 

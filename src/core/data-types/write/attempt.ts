@@ -6,6 +6,8 @@ import { RefusedWrite } from './refusals.ts'
 import { runStep, UNFINISHED } from './step-limit.ts'
 import { WriteTransaction } from './transaction.ts'
 import type { Command, TransactionHost } from './transaction.ts'
+import { FORMAT_2 } from './format2.ts'
+import { FORMAT_1 } from '../format1/rules.ts'
 
 /** If it is not done, the command continues in the next commit. */
 export type Attempt<T> =
@@ -16,12 +18,16 @@ interface Written {
   removed: Dot[]
 }
 
+export function beginTransaction(host: TransactionHost): WriteTransaction {
+  return new WriteTransaction(host, host.change.format === 1 ? FORMAT_1 : FORMAT_2)
+}
+
 /** Adds the command's mutations to the commit, up to its end or its first yield. A refusal adds nothing. */
 export function attempt<T>(
   host: TransactionHost,
   command: Command<T | typeof UNFINISHED>,
 ): Attempt<T> {
-  const txn = new WriteTransaction(host)
+  const txn = beginTransaction(host)
   try {
     const value = runStep(command, txn)
     const { deltas, removed } = txn.apply()

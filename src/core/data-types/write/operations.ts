@@ -10,12 +10,12 @@ import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { parseCell } from '../cells/cells.ts'
 import { operate } from '../types/all.ts'
 import type { Outcome } from '../types/module.ts'
-import type { Progress } from './key-writes.ts'
 import { putOrDelete } from './put-delete.ts'
 import type { LocalMutation } from './put-delete.ts'
 import type { Mutated, WriteRequest, WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import type { Mutation } from './overlay.ts'
+import type { Progress } from './progress.ts'
 
 export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
 

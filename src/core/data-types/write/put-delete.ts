@@ -14,16 +14,14 @@ import type { Dot, Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { isCounted, together } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/expiry-writes.ts'
-import { isOver } from '../format1/expiry.ts'
-import * as format1 from '../format1/writing.ts'
 import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { replaceString, setString } from '../types/string.ts'
 import type { Until } from '../types/string.ts'
-import { clearCell, removeKey } from './key-writes.ts'
-import type { Progress } from './key-writes.ts'
+import { removeKey } from './key-writes.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
+import type { Progress } from './progress.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -55,7 +53,7 @@ export function putOrDelete(
     writeObserved(txn, { ...mutation, anySiblings: true }, known, progress)
   } else if (op === 'put') setString(txn, key, value, untilOf(mutation), progress)
   else {
-    progress.foundNothing ??= txn.format > 1 && kindOf(txn, key, txn.wall) === undefined
+    progress.foundNothing ??= txn.rules.removesExpired && kindOf(txn, key, txn.wall) === undefined
     removeKey(txn, key)
   }
 }
@@ -78,12 +76,10 @@ function writeObserved(
 ): void {
   const { op, key, value = NO_BYTES, anySiblings = false } = mutation
   checkToken(txn, key, observed)
-  const held = txn.format === 1 ? format1.itemsOf(txn, key) : txn.siblings(key)
+  const held = txn.rules.stringsOf(txn, key)
   const gone = held.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
   if (op === 'delete') {
-    if (txn.format > 1) clearCell(txn, key, key, gone)
-    // What an expired key has left may be alive elsewhere (K9).
-    else if (gone.length > 0 && !isOver(txn, key, txn.wall)) format1.clearCell(txn, key, gone)
+    txn.rules.removeStrings(txn, key, gone)
     return removeOrphanTtl(txn, key)
   }
   const isUnexpired = unexpired(txn, key, txn.wall)

@@ -51,10 +51,9 @@ export function renew(
 
 /** What a copy needs to stay in the generation of an item (E1). */
 export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefined {
-  const generation = generationOf(item)
   const isImplied =
-    item.generation === undefined && (txn.format === 1 || generation === GENERATION_ZERO)
-  return isImplied ? undefined : { generation, deadline: item.deadline() }
+    item.generation === undefined && txn.rules.generationOf(item) === GENERATION_ZERO
+  return isImplied ? undefined : { generation: generationOf(item), deadline: item.deadline() }
 }
 
 /** With the item itself. One of an earlier generation is no copy, because it may go on elsewhere. */
@@ -64,7 +63,7 @@ function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Ite
   return held.filter((one) => {
     if (one === item) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
-    if (txn.format > 1 && generationOf(one) !== generationOf(item)) return false
+    if (txn.rules.generationOf(one) !== txn.rules.generationOf(item)) return false
     if (one.deadline() !== item.deadline() || withName(one, hidden) !== withName(item, hidden))
       return false
     const content = one.content()

@@ -7,20 +7,14 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { cellGenerations } from '../../expiry/expiring.ts'
-import { generationOf } from '../../expiry/generation.ts'
-import { newLifetime, OWN_GENERATION } from '../../map/item.ts'
+import { newLifetime } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
 import { cellsInOrder } from '../cells/map-view.ts'
 import { isTombstone } from '../counter/item-counts.ts'
-import { leaveTombstones } from '../counter/resets.ts'
-import { removeKeyTtl } from '../format1/expiry-writes.ts'
-import * as format1 from '../format1/writing.ts'
-import { expiryOf, kindOf } from '../read/reading.ts'
+import { kindOf } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { clearCell, removeKey, setExpiry } from './key-writes.ts'
-import type { Progress } from './key-writes.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
 import { needRoomForMembers, withRoomToFinish } from './map-room.ts'
@@ -79,7 +73,7 @@ export function replacing<T>(
 class Replacement {
   readonly #key: string
   readonly #tag: PartTag
-  readonly #prepare: Command<void>
+  readonly #prepare: Command<unknown>
   readonly #makeRoom: Command<void> | undefined
   readonly #removeRest = this.#removing(() => false)
   #isOld: ((item: Item) => boolean) | undefined
@@ -100,7 +94,7 @@ class Replacement {
       0,
     )
     this.#isLarge = isLarge || held > STEP_MUTATIONS_MAX
-    this.#prepare = txn.format === 1 ? withoutTtl(txn, key) : () => undefined
+    this.#prepare = txn.rules.prepareReplacement(txn, key)
     this.#makeRoom = names && this.#removing((of, name) => isSource(of, tag) && names.has(name))
   }
 
@@ -117,18 +111,12 @@ class Replacement {
     if (this.#isLarge) txn.step.yieldIfFull()
     const key = this.#key
     const name = cellName(key, this.#tag, member)
-    if (txn.format === 1) return void format1.addMember(txn, key, name)
-    const gone = leaveTombstones(txn, key, name, txn.siblings(name))
-    const lifetime = this.#lifetime
-    txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-    if (lifetime.generation !== OWN_GENERATION) return
-    const first = txn.siblings(name).find((item) => !isTombstone(item))!
-    this.#lifetime = { ...lifetime, generation: generationOf(first) }
+    this.#lifetime = txn.rules.putResult(txn, key, { name, value, lifetime: this.#lifetime })
   }
 
   end(txn: WriteTransaction): void {
     this.#removeRest(txn)
-    if (txn.format > 1) removeKeyTtl(txn, this.#key)
+    txn.rules.endReplacement(txn, this.#key)
   }
 
   /** Removes what the key had at the start. What a peer has added since then stays: the result could not include it. */
@@ -161,26 +149,14 @@ class Replacement {
   }
 
   #removeOld(txn: WriteTransaction, name: string): void {
-    const items = txn.siblings(name)
-    const old = items.filter(this.#isOld!)
-    if (old.every(isTombstone)) return
-    if (txn.format > 1) clearCell(txn, this.#key, name, old)
-    else if (old.length === items.length) format1.removeCell(txn, this.#key, name)
+    const old = txn.siblings(name).filter(this.#isOld!)
+    if (!old.every(isTombstone)) txn.rules.removeReplaced(txn, this.#key, name, old)
   }
 }
 
 /** Whether a key with parts of this tag can be an input of a result with that one. */
 function isSource(tag: PartTag, result: PartTag): boolean {
   return tag === result || tag === 'm'
-}
-
-/** In format 1 a new member takes the TTL of its key. A key that is no set is no input, and an atomic write shows no step. */
-function withoutTtl(start: WriteTransaction, key: string): Command<unknown> {
-  if (start.step.isAtomic || kindOf(start, key, start.wall) !== 'set')
-    return (txn) => removeKey(txn, key)
-  if (expiryOf(start, key, start.wall) === 0) return () => undefined
-  const progress: Progress = {}
-  return (txn) => setExpiry(txn, key, 0, progress)
 }
 
 /** Selects the items that the key has now, also in later commits. */

@@ -25,6 +25,7 @@ import { Overlay } from './overlay.ts'
 import type { Mutation } from './overlay.ts'
 import { checkLongName, checkValueSize } from './refusals.ts'
 import { StepLimit } from './step-limit.ts'
+import type { FormatRules } from './format-rules.ts'
 
 /** A command that yields (`step-limit.ts`) is called again in the next commit. So it keeps its progress outside of this function. */
 export type Command<T> = (txn: WriteTransaction) => T
@@ -90,6 +91,8 @@ export class WriteTransaction extends Overlay {
   readonly latest: number
   readonly limits: WriteLimits
   readonly fixedPrefixes: readonly string[] | undefined
+  /** How the store's format writes. */
+  readonly rules: FormatRules<WriteTransaction>
   readonly budget: WriteBudget
   readonly step: StepLimit
   /** Whether its deletes are those of garbage collection (E17). */
@@ -103,7 +106,7 @@ export class WriteTransaction extends Overlay {
   /** The counter of the latest increment of each cell in this transaction. */
   #increments: Map<string, number> | undefined
 
-  constructor(host: TransactionHost) {
+  constructor(host: TransactionHost, rules: FormatRules<WriteTransaction>) {
     super(host.change)
     this.#host = host
     this.actor = host.writer.actor
@@ -112,6 +115,7 @@ export class WriteTransaction extends Overlay {
     this.latest = host.latest
     this.limits = host.limits
     this.fixedPrefixes = host.fixedPrefixes
+    this.rules = rules
     const { mutations } = this
     this.budget = new WriteBudget(host.change, mutations)
     this.step = new StepLimit(host.change, mutations, this.budget, host.isWhole)

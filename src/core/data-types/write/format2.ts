@@ -1,0 +1,249 @@
+/**
+ * Writes in format 2. Every value belongs to a generation, whose TTL is a record of its own. So EXPIRE writes no value again.
+ *
+ * A key can still have items and a TTL of format 1, from before its fleet switched. Writes convert or remove these.
+ *
+ * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
+ */
+import { cellGenerations, unexpired, unexpiredIn } from '../../expiry/expiring.ts'
+import { GENERATION_ZERO, generationOf, recordName } from '../../expiry/generation.ts'
+import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
+import type { Dot, Item, Lifetime } from '../../map/item.ts'
+import { cellPrefix } from '../cells/cells.ts'
+import { cellsWith } from '../cells/map-view.ts'
+import { currentItems, isPartOf } from '../cells/cell-items.ts'
+import { isTombstone } from '../counter/item-counts.ts'
+import { leaveTombstones } from '../counter/resets.ts'
+import { takenOver } from '../counter/own-counts.ts'
+import { convertTimed } from '../format1/converting.ts'
+import { generationsOf, hasEnd, removeKeyTtl } from '../format1/expiry-writes.ts'
+import { momentFor } from '../format1/expiry.ts'
+import { hasValue, kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
+import type { Collection, PartTag } from '../../../api/data-types.ts'
+import type { NewItem, WriteTransaction } from './transaction.ts'
+import { checkValueSize } from './refusals.ts'
+import { STEP_MUTATIONS_MAX } from './step-limit.ts'
+import type { FormatRules, IncrementBase, ResultMember, Target } from './format-rules.ts'
+import type { Progress } from './progress.ts'
+import { dotOf } from '../../dots/dot.ts'
+
+export const FORMAT_2: FormatRules<WriteTransaction> = {
+  removesExpired: true,
+  writesExpiringStringLast: true,
+  putString,
+  putFixedString,
+  stringsOf: (txn, key) => txn.siblings(key),
+  removeStrings: (txn, key, items) => clearCell(txn, key, key, items),
+  addPart,
+  removePart,
+  removeAllParts: clearCells,
+  beginIncrement,
+  removeKey,
+  setExpiry,
+  prepareReplacement: () => () => undefined,
+  putResult,
+  removeReplaced: clearCell,
+  endReplacement: removeKeyTtl,
+  generationOf,
+  mayCompact: () => true,
+}
+
+function putString(
+  txn: WriteTransaction,
+  key: string,
+  value: Uint8Array,
+  until: number | 'keep',
+  observed?: readonly Item[],
+): Dot {
+  const lifetime =
+    until === 'keep'
+      ? joined(txn, key, kindOf(txn, key, txn.wall) !== undefined)
+      : newLifetime(until)
+  // A plain string is the same in both formats, unless a TTL of format 1 could hide it.
+  const isPlain =
+    lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasEnd(txn, key)
+  return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
+}
+
+/** A fixed TTL is an expiry of the item itself, which is in no generation (E18). */
+function putFixedString(
+  txn: WriteTransaction,
+  key: string,
+  value: Uint8Array,
+  until: number,
+  observed?: readonly Item[],
+): Dot {
+  // What is left of a TTL of format 1 hides items by the last digits of their expiry.
+  const expiry = hasEnd(txn, key)
+    ? momentFor(until, undefined, generationsOf(txn, key).over)
+    : until
+  return put(txn, key, { value, expiry, isFixed: true }, observed)
+}
+
+function put(
+  txn: WriteTransaction,
+  key: string,
+  string: NewItem & { value: Uint8Array },
+  observed?: readonly Item[],
+): Dot {
+  // Checked first, because tombstones are written before the string.
+  checkValueSize(string.value, txn.limits)
+  const gone = leaveTombstones(txn, key, key, observed ?? txn.siblings(key))
+  return dotOf(txn.mutate(key, gone, string)!)
+}
+
+function addPart(
+  txn: WriteTransaction,
+  target: Target,
+  kind: Collection,
+  value?: Uint8Array,
+): boolean {
+  const isNew = readCellOf(txn, target.key, target.name, txn.wall) === undefined
+  if (value !== undefined) checkValueSize(value, txn.limits)
+  putPart(txn, target, kind, value)
+  return isNew
+}
+
+/** A write joins the visible generation with the latest deadline. If the key shows nothing, it begins one (E1). */
+export function joined(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
+  let best = { generation: OWN_GENERATION, deadline: 0 }
+  for (const [generation, deadline] of exists ? shownGenerations(txn, key, txn.wall) : []) {
+    const isLater =
+      deadline === best.deadline ? generation > best.generation : deadline > best.deadline
+    if (isLater) best = { generation, deadline }
+  }
+  return best.generation === OWN_GENERATION ? newLifetime(0) : best
+}
+
+/** The items of a cell that a new part replaces. Those that have expired stay: elsewhere, their TTL may have been extended (E1). */
+function replaced(txn: WriteTransaction, key: string, name: string): readonly Item[] {
+  const items = txn.siblings(name)
+  return items.length === 0 ? items : items.filter(unexpired(txn, key, txn.wall))
+}
+
+/** Writes one part of a collection in the place of what its cell shows. */
+export function putPart(
+  txn: WriteTransaction,
+  { key, name, exists }: Target,
+  kind: Collection,
+  value?: Uint8Array,
+): void {
+  const lifetime = latestPart(txn, key)?.lifetime ?? joined(txn, key, exists)
+  const gone = leaveTombstones(txn, key, name, replaced(txn, key, name))
+  txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
+  // The deadline of generation zero depends on which of its items are left.
+  if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
+  txn.latestPart = { key, kind, lifetime, next: txn.next }
+}
+
+/** A part changes neither the type of its key nor the generation that the next one joins. So a run of parts looks these up once. */
+export function latestPart(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
+  const latest = txn.latestPart
+  return latest?.key === key && latest.next === txn.next ? latest : undefined
+}
+
+function putResult(
+  txn: WriteTransaction,
+  key: string,
+  { name, value, lifetime }: ResultMember,
+): Lifetime {
+  const gone = leaveTombstones(txn, key, name, txn.siblings(name))
+  const item = txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })!
+  // The first member begins a generation, and the others join it.
+  if (lifetime.generation !== OWN_GENERATION) return lifetime
+  return { ...lifetime, generation: generationOf(item) }
+}
+
+function beginIncrement(txn: WriteTransaction, { key, name, exists }: Target): IncrementBase {
+  const lifetime = joined(txn, key, exists)
+  const items = takenOver(txn, currentItems(txn, key, name), lifetime.generation)
+  // A reset must outlive the generation of this increment (E5).
+  const gone = items.filter((item) => isPartOf(item, txn.peer) && !isTombstone(item))
+  return { items, gone, ttl: { lifetime } }
+}
+
+function removePart(txn: WriteTransaction, key: string, name: string): boolean {
+  const wasThere = hasValue(unexpiredIn(txn, key, name, txn.wall), txn.wall)
+  clearCell(txn, key, name)
+  return wasThere
+}
+
+function removeKey(txn: WriteTransaction, key: string): boolean {
+  const wasThere = kindOf(txn, key, txn.wall) !== undefined
+  clearCells(txn, key)
+  // The string goes last, because it may hide the rest.
+  clearCell(txn, key, key)
+  return wasThere
+}
+
+function clearCells(txn: WriteTransaction, key: string): void {
+  const hasCells = cellGenerations(txn, key).length > 0
+  for (const tag of hasCells ? PART_TAGS : []) {
+    // Tombstones stay, and a delete in steps must not pass all of them again in each commit.
+    const counts = txn.committed.cellCounts.of(key)
+    const cleared = counts?.cleared
+    if (cleared !== undefined || (counts?.[tag] ?? 0) > STEP_MUTATIONS_MAX) txn.step.shorten()
+    if (cleared?.startsWith(cellPrefix(key, tag))) clearAfter(txn, key, tag, cleared)
+    clearAfter(txn, key, tag, undefined)
+  }
+  removeKeyTtl(txn, key)
+}
+
+function clearAfter(
+  txn: WriteTransaction,
+  key: string,
+  tag: PartTag,
+  after: string | undefined,
+): void {
+  const hasValues = cellGenerations(txn, key).some(
+    ({ counts }) => counts.byTag[tag] > 0 || counts.old > 0,
+  )
+  if (!hasValues) return
+  let last: string | undefined
+  for (const name of cellsWith(txn, { key, tag, after }, (item) => !isTombstone(item))) {
+    const items = txn.siblings(name)
+    if (items.every(isTombstone)) continue
+    if (txn.step.isFull && last !== undefined) txn.committed.cellCounts.stoppedClearing(key, last)
+    txn.step.yieldIfFull()
+    clearCell(txn, key, name, items)
+    last = name
+  }
+}
+
+/** Removes the items of a cell, or some of them. */
+export function clearCell(
+  txn: WriteTransaction,
+  key: string,
+  name: string,
+  items: readonly Item[] = txn.siblings(name),
+): void {
+  const gone = leaveTombstones(txn, key, name, items)
+  if (gone.length > 0) txn.mutate(name, gone)
+}
+
+/** Writes one record for each visible generation, and no value (E2). */
+function setExpiry(txn: WriteTransaction, key: string, until: number, progress: Progress): boolean {
+  const deadline = until === 0 ? NEVER : until
+  if (progress.hasRecords !== true) {
+    if (kindOf(txn, key, txn.wall) === undefined) {
+      if (deadline <= txn.wall) removeKey(txn, key)
+      return false
+    }
+    if (deadline <= txn.wall) progress.isDelete = true
+    else {
+      for (const generation of shownGenerations(txn, key, txn.wall).keys()) {
+        writeRecord(txn, key, { generation, deadline })
+      }
+    }
+    progress.hasRecords = true
+  }
+  if (progress.isDelete === true) removeKey(txn, key)
+  else convertTimed(txn, key, deadline, progress)
+  return true
+}
+
+export function writeRecord(txn: WriteTransaction, key: string, lifetime: Lifetime): void {
+  const name = recordName(key, lifetime.generation)
+  txn.mutate(name, txn.siblings(name), { kind: KIND_RECORD, lifetime })
+}
