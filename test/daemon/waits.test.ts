@@ -113,36 +113,36 @@ describe('a read of recent data behind a hub', () => {
   const time = useStoppedTime()
   const options = { staleMs: 1_000, timeoutMs: 50 }
 
-  function behindHub(wave: object) {
+  function behindHub(echo: object) {
     const result = {
       converged: true,
       count: 3,
       members: ['me', 'hub', 'far'],
       laggards: [],
-      ...wave,
+      ...echo,
     }
     const { waits, asked } = world(() => ({ peers: [{ peer: 'hub', ageMs: 0 }], result }), {
       far: ['far'],
     })
-    return { waits, waves: () => asked.filter(({ type }) => type === 'fleetConverged').length }
+    return { waits, echoes: () => asked.filter(({ type }) => type === 'fleetConverged').length }
   }
 
   it('asks the fleet once for all readers, and again when that is too long ago', async () => {
-    const { waits, waves } = behindHub({})
+    const { waits, echoes } = behindHub({})
     await Promise.all([waits.freshen(options), waits.freshen(options)])
     time.tick(1_000)
-    assert.deepEqual([await waits.freshen(options), waves()], [{ ageMs: 1_000 }, 1])
+    assert.deepEqual([await waits.freshen(options), echoes()], [{ ageMs: 1_000 }, 1])
     time.tick(1)
-    assert.deepEqual([await waits.freshen(options), waves()], [{ ageMs: 0 }, 2])
+    assert.deepEqual([await waits.freshen(options), echoes()], [{ ageMs: 0 }, 2])
   })
 
   it('asks again after the machine has slept', async () => {
-    const { waits, waves } = behindHub({})
+    const { waits, echoes } = behindHub({})
     await waits.freshen(options)
     time.tick(1)
     time.setWallClock(Date.now() + 60_000)
     await waits.freshen(options)
-    assert.equal(waves(), 2)
+    assert.equal(echoes(), 2)
   })
 
   it('names a member that the question did not reach, or that did not answer', async () => {

@@ -68,7 +68,7 @@ describe('a fleet that changes', function () {
       const { hub, a, b } = await star()
       const on = await a.waits.confirm(KEY, await a.put(KEY, VALUE), { peers: 2, ...TIMEOUT })
       assert.deepEqual(on.sort(), [hub.peerId, b.peerId].sort())
-      // More reads than a daemon remembers waves.
+      // More reads than a daemon remembers echoes.
       for (let i = 0; i < 70; i++) {
         await b.put(KEY, bytes(String(i)))
         await a.waits.freshen({ staleMs: 0, ...TIMEOUT })

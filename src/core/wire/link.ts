@@ -23,7 +23,7 @@
  * | convergeAnswer | both     | the answer, or how much is missing (`converge.ts`)                         |
  * | coverAsk       | both     | "tell me when these dots are on your disk"                                 |
  * | coverAnswer    | both     | they are (`write-confirmations.ts`)                                        |
- * | tourAsk        | both     | has the whole fleet converged? (`fleet-wave.ts`)                           |
+ * | tourAsk        | both     | has the whole fleet converged? (`fleet-converge.ts`)                           |
  * | tourSpread     | both     | now come to have what I have, and then those behind you                    |
  * | tourReport     | both     | already asked; gathered; done, and who lags                                |
  * | stopping       | both     | the sender drains, or has drained (`drain.ts`)                             |

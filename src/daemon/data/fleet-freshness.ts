@@ -1,35 +1,35 @@
 /**
- * How old the data here may be, compared to members that are no neighbours. A wave over the whole fleet
- * (`core/convergence/fleet-wave.ts`) proves it for the moment when the wave began. Readers share waves, and one runs at a time.
+ * How old the data here may be, compared to members that are no neighbours. An echo over the whole fleet
+ * (`core/convergence/fleet-converge.ts`) proves it for the moment when the echo began. Readers share echoes, and one runs at a time.
  */
 import type { FleetConvergence } from '../../core/answers.ts'
 import type { Now } from '../../core/now.ts'
 import { settlesWithin } from '../../settles-within.ts'
 import { nowOfProcess } from '../now.ts'
 
-export interface Wave {
+export interface FleetEcho {
   began: Now
   result: FleetConvergence
 }
 
 export class FleetFreshness {
   readonly #ask: (withinMs: number) => Promise<FleetConvergence>
-  #latest: Wave | undefined
-  #running: Promise<Wave> | undefined
+  #latest: FleetEcho | undefined
+  #running: Promise<FleetEcho> | undefined
 
   constructor(ask: (withinMs: number) => Promise<FleetConvergence>) {
     this.#ask = ask
   }
 
   /**
-   * A wave that began at most `staleMs` before `asked`; an earlier one only if `suffices`. Undefined if the waves of other
+   * An echo that began at most `staleMs` before `asked`; an earlier one only if `suffices`. Undefined if the echoes of other
    * readers take all the time.
    */
   async since(
     asked: Now,
     { staleMs, timeoutMs }: { staleMs: number; timeoutMs: number },
     suffices: (result: FleetConvergence) => boolean,
-  ): Promise<Wave | undefined> {
+  ): Promise<FleetEcho | undefined> {
     for (;;) {
       const latest = this.#latest
       if (latest !== undefined) {
@@ -42,7 +42,7 @@ export class FleetFreshness {
     }
   }
 
-  async #begin(withinMs: number): Promise<Wave> {
+  async #begin(withinMs: number): Promise<FleetEcho> {
     const began = nowOfProcess()
     this.#running = this.#ask(withinMs)
       .then((result) => (this.#latest = { began, result }))
@@ -52,7 +52,7 @@ export class FleetFreshness {
 }
 
 /** By both clocks: the monotonic one stops while the machine sleeps. */
-export function ageOf({ began }: Wave, asked: Now): number {
+export function ageOf({ began }: FleetEcho, asked: Now): number {
   if (began.mono >= asked.mono) return 0
   return Math.max(asked.mono - began.mono, Math.abs(asked.wall - began.wall))
 }

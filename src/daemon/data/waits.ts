@@ -125,11 +125,11 @@ export class Waits {
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
     if (far.length === 0) return { ageMs: Math.ceil(ageMs) }
-    const wave = await this.#fleet.since(asked, options, (one) => unproven(far, one).length === 0)
-    if (wave === undefined) return refuse(far.map((peer) => [peer, 'has not been compared yet']))
-    const open = unproven(far, wave.result)
+    const echo = await this.#fleet.since(asked, options, (one) => unproven(far, one).length === 0)
+    if (echo === undefined) return refuse(far.map((peer) => [peer, 'has not been compared yet']))
+    const open = unproven(far, echo.result)
     if (open.length > 0) refuse(open)
-    return { ageMs: Math.ceil(Math.max(ageMs, ageOf(wave, asked))) }
+    return { ageMs: Math.ceil(Math.max(ageMs, ageOf(echo, asked))) }
   }
 
   /** A daemon without a link is cut off from the silent members, too. */
@@ -155,7 +155,7 @@ export class Waits {
   }
 }
 
-/** Why a wave does not show that the writes of these members are here. */
+/** Why an echo does not show that the writes of these members are here. */
 function unproven(members: readonly PeerId[], result: FleetConvergence): [PeerId, string][] {
   // Everything behind a laggard is unproven too, but it is the one to look at.
   if (!result.converged)

@@ -6,6 +6,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
 import { creatorOf } from '../generation.ts'
@@ -24,7 +25,7 @@ import { Mark } from './mark.ts'
 import { MemberWatcher } from './member-changes.ts'
 import { Relief } from './relief.ts'
 import type { Reach, ReliefHost } from './relief.ts'
-import { ROUND_ID_BYTES, Rounds } from './round.ts'
+import { Rounds } from './round.ts'
 import type { RoundsHost } from './round.ts'
 import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks } from './verdict.ts'
 import type { Attendance, Candidate } from './verdict.ts'
@@ -38,7 +39,7 @@ const FULL_SHARE = 0.95
 const HOT_KEY_ITEMS = 8
 const HOT_KEY_CELLS = 1_000
 /** Of the fence around a daemon without links, which needs no round. */
-const NO_ROUND = '\0'.repeat(ROUND_ID_BYTES)
+const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
 export interface CollectorHost
   extends ReliefHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
@@ -99,8 +100,8 @@ export class Collector {
       self: () => this.#self(),
       leavesOut: () => replica.memory.leavesOut,
       idleMs: (peer) => this.#idleMs([peer]),
-      asked: () => this.#yield(),
-      fenced: (round, members, since) => {
+      onOtherRound: () => this.#yield(),
+      onFence: (round, members, since) => {
         if (members.includes(options.peerId)) this.#fence.set(round, members, since, host.lastDot())
       },
     })
@@ -348,7 +349,7 @@ export class Collector {
 
   #begin(sparesMetered: boolean): void {
     const { replica, options, clock } = this.#host
-    const id = toBinary(options.random.bytes(ROUND_ID_BYTES))
+    const id = toBinary(options.random.bytes(ECHO_ID_BYTES))
     const { version } = replica.generations
     const { jumps } = clock
     this.#isRunning = true

@@ -1,5 +1,6 @@
 /**
- * A round of garbage collection asks the fleet before anything is deleted (E6). It is one echo over a spanning tree of the links:
+ * A round of garbage collection asks the fleet before anything is deleted (E6). It is one pass of the echo algorithm
+ * (`convergence/echo.ts`):
  *
  * 1. Downwards, each daemon gets everything that its parent has, removals too. So it cannot extend a TTL that the collector knows to be replaced.
  * 2. Upwards, each reads its clock, and then its parent gets everything that it has. So the collector knows every extension that a
@@ -10,6 +11,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { ProofOutcome } from '../../answers.ts'
+import { Echo, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { MEMBERS_MAX } from '../../members/record.ts'
 import type { Now } from '../../now.ts'
@@ -20,13 +22,10 @@ import type { Participant } from '../../wire/messages.ts'
 import { barrier } from '../../work.ts'
 import type { Work } from '../../work.ts'
 
-export const ROUND_ID_BYTES = 8
 const ROUND_MS = 30_000
 /** Parts of a daemon's time: until its children must have reported, and what they are given. */
 const REPORTS_PART = 0.85
 const CHILD_PART = 0.8
-/** Rounds that are remembered, also after their end. */
-const ROUNDS_MAX = 64
 
 export interface RoundsHost {
   peers: ReadonlyMap<string, Peer>
@@ -40,10 +39,10 @@ export interface RoundsHost {
   leavesOut(): boolean
   /** How rarely the link with a peer is to be used, milliseconds; 0 unless it is metered. */
   idleMs(peer: Peer): number
-  /** Another daemon collects. */
-  asked(): void
+  /** A round of another daemon has arrived. */
+  onOtherRound(): void
   /** The collector has set a fence in a round that reached this daemon at the monotonic time `since`. */
-  fenced(round: string, members: readonly string[], since: number): void
+  onFence(round: string, members: readonly string[], since: number): void
 }
 
 interface Round {
@@ -52,14 +51,13 @@ interface Round {
   parent: Peer | undefined
   /** It leaves out metered links that were asked within their interval. */
   sparesMetered: boolean
-  /** Monotonic. */
+  /** Monotonic times: of its arrival, of its end, and when the children must have reported. */
   startedAt: number
   by: number
   reportsBy: number
-  /** Children that have not reported, and those whose data is in flight. */
-  asked: Set<Peer>
-  proving: number
-  /** Those that take part. */
+  /** Absent until this daemon has all that its parent has. */
+  echo?: Echo
+  /** The children that take part. */
   children: Peer[]
   participants: Participant[]
   finish(participants: Participant[]): void
@@ -68,8 +66,8 @@ interface Round {
 export class Rounds {
   readonly #host: RoundsHost
   readonly #rounds = new Map<string, Round>()
-  /** Those that wait for reports. */
-  readonly #open = new Set<Round>()
+  /** The echoes that have not finished, also of rounds that `#rounds` has evicted. */
+  readonly #running = new Set<Echo>()
   /** When a round last used each link, monotonic. */
   readonly #usedAt = new WeakMap<Peer, number>()
 
@@ -82,9 +80,9 @@ export class Rounds {
     this.#ask(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
   }
 
-  /** False if it is malformed. */
+  /** False if the message is malformed. */
   onAsk(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
-    if (wire.round.length !== ROUND_ID_BYTES) return false
+    if (wire.round.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.round)
     const report = (participants: Participant[]): void =>
       this.#send(peer, 'roundReport', { round: fromBinary(id), participants })
@@ -95,7 +93,7 @@ export class Rounds {
     const asked = { id, parent: peer, sparesMetered: wire.sparesMetered === true, finish: report }
     const round = this.#add(asked, Math.min(wire.withinMs, ROUND_MS))
     this.#usedAt.set(peer, round.startedAt)
-    this.#host.asked()
+    this.#host.onOtherRound()
     this.#getItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {
       if (hasItems) this.#ask(round)
       else report([])
@@ -105,54 +103,44 @@ export class Rounds {
 
   onReport(peer: Peer, wire: LinkBodies['roundReport']): void {
     const round = this.#rounds.get(toBinary(wire.round))
-    if (round === undefined || !round.asked.delete(peer)) return
-    if (wire.participants.length > 0) {
-      round.proving++
+    if (wire.participants.length === 0) return round?.echo?.onReport(peer)
+    round?.echo?.onReport(peer, (done) => {
+      // Removals do not matter on the way up: a record that the collector still has only delays.
       this.#getItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
-        round.proving--
         if (hasItems) {
           round.children.push(peer)
-          round.participants.push(
-            ...wire.participants.slice(0, MEMBERS_MAX - round.participants.length),
-          )
+          const room = MEMBERS_MAX - round.participants.length
+          round.participants.push(...wire.participants.slice(0, room))
         }
-        this.#goOn(round)
+        done()
       })
-    }
-    this.#goOn(round)
+    })
   }
 
-  /** Sends to the participants of a round, down its tree. */
+  /** Sets a fence around the participants of a round, and passes it down the tree. `from` is absent at the collector. */
   fence(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
     if (round === undefined || round.parent !== from) return
-    this.#host.fenced(id, members, round.startedAt)
+    this.#host.onFence(id, members, round.startedAt)
     for (const child of round.children.splice(0)) {
       this.#send(child, 'roundFence', { round: fromBinary(id), members })
     }
   }
 
   linkLost(peer: Peer): void {
-    for (const round of this.#open) if (round.asked.delete(peer)) this.#goOn(round)
+    for (const echo of this.#running) echo.linkLost(peer)
   }
 
   tick(): void {
-    for (const round of this.#open) {
-      if (this.#host.now().mono < round.reportsBy) continue
-      round.asked.clear()
-      this.#goOn(round)
-    }
+    for (const echo of this.#running) echo.tick(this.#host.now().mono)
   }
 
   deadline(): number {
     let deadline = Infinity
-    for (const { asked, reportsBy } of this.#open) {
-      if (asked.size > 0) deadline = Math.min(deadline, reportsBy)
-    }
+    for (const echo of this.#running) deadline = Math.min(deadline, echo.deadline())
     return deadline
   }
 
-  /** Upwards, removals do not matter: a record that the collector still has only delays. */
   #getItems(
     peer: Peer,
     by: number,
@@ -170,22 +158,17 @@ export class Rounds {
 
   #add(fields: Pick<Round, 'id' | 'parent' | 'sparesMetered' | 'finish'>, withinMs: number): Round {
     const { mono } = this.#host.now()
-    const times = {
+    const round: Round = {
+      ...fields,
       startedAt: mono,
       by: mono + withinMs,
       reportsBy: mono + withinMs * REPORTS_PART,
-    }
-    const round = {
-      ...fields,
-      ...times,
-      asked: new Set<Peer>(),
-      proving: 0,
       children: [],
       participants: [],
     }
     this.#rounds.set(round.id, round)
     const [oldest] = this.#rounds.keys()
-    if (this.#rounds.size > ROUNDS_MAX) this.#rounds.delete(oldest!)
+    if (this.#rounds.size > ECHOES_MAX) this.#rounds.delete(oldest!)
     return round
   }
 
@@ -193,25 +176,29 @@ export class Rounds {
     const { mono } = this.#host.now()
     const { id, sparesMetered } = round
     const withinMs = Math.max(0, Math.floor((round.by - mono) * CHILD_PART))
-    for (const peer of this.#host.peers.values()) {
-      if (peer === round.parent || peer.hello === undefined) continue
-      const restsUntil = (this.#usedAt.get(peer) ?? -Infinity) + this.#host.idleMs(peer)
-      if (sparesMetered && mono < restsUntil) continue
-      this.#usedAt.set(peer, mono)
-      round.asked.add(peer)
-      this.#send(peer, 'roundAsk', {
-        round: fromBinary(id),
-        withinMs,
-        ...(sparesMetered && { sparesMetered }),
-      })
-    }
-    this.#open.add(round)
-    this.#goOn(round)
+    const isResting = (peer: Peer): boolean =>
+      sparesMetered && mono < (this.#usedAt.get(peer) ?? -Infinity) + this.#host.idleMs(peer)
+    const echo: Echo = new Echo(round.reportsBy, {
+      ask: (peer) => {
+        this.#usedAt.set(peer, mono)
+        const onward = sparesMetered && { sparesMetered }
+        this.#send(peer, 'roundAsk', { round: fromBinary(id), withinMs, ...onward })
+      },
+      finish: () => {
+        this.#running.delete(echo)
+        this.#finish(round)
+      },
+    })
+    round.echo = echo
+    this.#running.add(echo)
+    const peers = [...this.#host.peers.values()]
+    echo.start(
+      peers.filter((peer) => peer !== round.parent && peer.hello !== undefined && !isResting(peer)),
+    )
   }
 
   /** The barrier comes after the clock is read, so a write that had begun by then is committed. */
-  #goOn(round: Round): void {
-    if (round.asked.size > 0 || round.proving > 0 || !this.#open.delete(round)) return
+  #finish(round: Round): void {
     const participants = [this.#host.self(), ...round.participants.splice(0)]
     this.#host.submit(barrier((committed) => round.finish(committed ? participants : [])))
   }

@@ -1,0 +1,310 @@
+/**
+ * "Has the whole fleet converged?", also daemons that are no neighbours of the one that is asked. It is the question of
+ * `converge.ts`, in two passes of the echo algorithm (`echo.ts`):
+ *
+ * 1. *Gather*, over all links. A daemon proves that it has everything that each of its children has, makes that durable, and
+ *    reports `gathered`. So in the end the root has everything that any daemon had when the question arrived.
+ * 2. *Spread*, over the tree of the first pass. Each child proves that it has everything that its parent has, and only then asks
+ *    its own children. It reports `done`, with the members and the laggards at and below it.
+ *
+ * Any doubt makes a daemon a laggard, and then the answer is no: a peer that did not report, a proof that failed, a link
+ * that was lost, a peer that was linked meanwhile, a store with a loss. Messages: `tourAsk` and `tourSpread` down,
+ * `tourReport` up. Their field `tour` is the id of the question.
+ *
+ * Limits: questions at a time, names in one report, and the time. Each level gets a part of its parent's time.
+ */
+import type { FleetConvergence, Laggard, Standing } from '../answers.ts'
+import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { WITHIN_MS_MAX } from './converge.ts'
+import type { ConvergeHost } from './converge.ts'
+import { Echo, ECHO_ID_BYTES, ECHOES_MAX } from './echo.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { LinkBodies } from '../wire/link.ts'
+import { barrier } from '../work.ts'
+
+const NAMED_MAX = 1024
+const LAGGARDS_MAX = 128
+const TEXT_MAX = 256
+/** Gathering takes as long as spreading, and a level needs some of its parent's time for itself. */
+const GATHER_PART = 0.5
+const LEVEL_PART = 0.85
+
+/** `already`: the sender has another parent. */
+const STEP = { already: 1, gathered: 2, done: 3 } as const
+
+export interface FleetConvergeHost extends ConvergeHost {
+  self: { peer: string; name: string }
+  randomBytes(count: number): Uint8Array
+}
+
+interface Question {
+  id: string
+  /** The peer that asked first; absent at the root. */
+  parent: Peer | undefined
+  /** Only at the root. */
+  client: { id: number; asOf: number; startedAt: number } | undefined
+  /** Monotonic times when gathering must be done, and when everything must be. */
+  gatherBy: number
+  by: number
+  /** The two passes, once they have begun. */
+  gather?: Echo
+  spread?: Echo
+  /** The parent has sent `tourSpread`. */
+  isSpreadAsked: boolean
+  /** The peers when the question arrived. */
+  linked: Set<Peer>
+  /** Children that have gathered, and wait for the second pass. */
+  children: Set<Peer>
+  /** The result, for this daemon and those below it. */
+  count: number
+  members: string[]
+  laggards: Laggard[]
+}
+
+export class FleetConverge {
+  readonly #host: FleetConvergeHost
+  /** Except at the root, a question stays until its time is over, so that a late copy does not begin it again. */
+  readonly #questions = new Map<string, Question>()
+
+  constructor(host: FleetConvergeHost) {
+    this.#host = host
+  }
+
+  ask(clientId: number, withinMs: number): void {
+    const { mono, wall } = this.#host.now()
+    const id = toBinary(this.#host.randomBytes(ECHO_ID_BYTES))
+    const client = { id: clientId, asOf: wall, startedAt: mono }
+    const within = Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
+    const question = this.#create({ id, parent: undefined, client }, within * GATHER_PART, within)
+    if (this.#makeRoom()) return this.#gather(question)
+    this.#addLaggard(question, { ...this.#host.self, why: 'busy' })
+    this.#end(question)
+  }
+
+  // Messages.
+
+  /** False if the message is malformed. */
+  onAsk(peer: Peer, wire: LinkBodies['tourAsk']): boolean {
+    if (wire.tour.length !== ECHO_ID_BYTES) return false
+    const id = toBinary(wire.tour)
+    if (this.#questions.has(id)) this.#report(peer, id, STEP.already)
+    // Without room there is no report, which the parent takes for a no.
+    else if (this.#makeRoom()) {
+      const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
+      const gatherMs = Math.min(wire.gatherMs, withinMs)
+      this.#gather(this.#create({ id, parent: peer, client: undefined }, gatherMs, withinMs))
+    }
+    return true
+  }
+
+  onReport(peer: Peer, wire: LinkBodies['tourReport']): void {
+    const question = this.#questions.get(toBinary(wire.tour))
+    if (question === undefined) return
+    const { gather, spread } = question
+    if (wire.step === STEP.already) gather?.onReport(peer)
+    else if (wire.step === STEP.gathered) {
+      gather?.onReport(peer, (done) => {
+        question.children.add(peer)
+        this.#prove(question, peer, question.gatherBy, done)
+      })
+    } else if (wire.step === STEP.done) {
+      spread?.onReport(peer, (done) => {
+        this.#addResult(question, wire)
+        done()
+      })
+    }
+  }
+
+  onSpread(peer: Peer, wire: LinkBodies['tourSpread']): void {
+    const question = this.#questions.get(toBinary(wire.tour))
+    if (question?.parent !== peer || question.gather?.isFinished !== true) return
+    if (question.isSpreadAsked) return
+    question.isSpreadAsked = true
+    const { mono } = this.#host.now()
+    question.by = Math.min(question.by, mono + wire.withinMs)
+    this.#prove(question, peer, mono + (question.by - mono) * LEVEL_PART, () =>
+      this.#durably(question, () => this.#spread(question)),
+    )
+  }
+
+  linkLost(peer: Peer): void {
+    for (const question of this.#questions.values()) {
+      if (question.parent === peer) this.#questions.delete(question.id)
+      else if (question.children.delete(peer)) this.#abandon(question, peer, 'link-lost')
+      else (question.spread ?? question.gather)?.linkLost(peer)
+    }
+  }
+
+  tick(): void {
+    const { mono } = this.#host.now()
+    for (const question of this.#questions.values()) {
+      question.gather?.tick(mono)
+      question.spread?.tick(mono)
+      if (mono < question.by || !this.#questions.delete(question.id)) continue
+      if (question.client === undefined) continue
+      this.#addLaggard(question, { ...this.#host.self, why: 'late' })
+      this.#end(question)
+    }
+  }
+
+  deadline(): number {
+    let deadline = Infinity
+    for (const { gather, by } of this.#questions.values()) {
+      deadline = Math.min(deadline, by, gather?.deadline() ?? Infinity)
+    }
+    return deadline
+  }
+
+  // The two passes.
+
+  /** Fresh reads may ask many times a second. The oldest question that is answered is evicted. */
+  #makeRoom(): boolean {
+    if (this.#questions.size < ECHOES_MAX) return true
+    const answered = [...this.#questions.values()].find(({ spread }) => spread?.isFinished)
+    return answered !== undefined && this.#questions.delete(answered.id)
+  }
+
+  #create(
+    origin: Pick<Question, 'id' | 'parent' | 'client'>,
+    gatherMs: number,
+    withinMs: number,
+  ): Question {
+    const { mono } = this.#host.now()
+    return {
+      ...origin,
+      gatherBy: mono + gatherMs,
+      by: mono + withinMs,
+      isSpreadAsked: false,
+      linked: new Set(this.#host.peers.values()),
+      children: new Set(),
+      count: 1,
+      members: [this.#host.self.peer],
+      laggards: [],
+    }
+  }
+
+  #gather(question: Question): void {
+    const { id, parent, gatherBy, by } = question
+    const times = { gatherMs: this.#msForChild(gatherBy), withinMs: this.#msForChild(by) }
+    this.#questions.set(id, question)
+    question.gather = new Echo(gatherBy, {
+      // A peer that has not said hello is awaited all the same, and so becomes a laggard.
+      ask: (peer) => {
+        if (peer.hello !== undefined)
+          this.#host.send(peer, 'tourAsk', { tour: fromBinary(id), ...times })
+      },
+      abandon: (peer, why) => this.#abandon(question, peer, why),
+      finish: () =>
+        this.#durably(question, () => {
+          if (parent === undefined) this.#spread(question)
+          else this.#report(parent, id, STEP.gathered)
+        }),
+    })
+    question.gather.start([...question.linked].filter((peer) => peer !== parent))
+  }
+
+  #spread(question: Question): void {
+    const { id, by, children } = question
+    const withinMs = this.#msForChild(by)
+    question.children = new Set()
+    question.spread = new Echo(by, {
+      ask: (peer) => this.#host.send(peer, 'tourSpread', { tour: fromBinary(id), withinMs }),
+      abandon: (peer, why) => this.#abandon(question, peer, why),
+      finish: () => this.#end(question),
+    })
+    question.spread.start(children)
+  }
+
+  #end(question: Question): void {
+    const { self, peers } = this.#host
+    const hasNewLink = [...peers.values()].some((peer) => !question.linked.has(peer))
+    if (hasNewLink) this.#addLaggard(question, { ...self, why: 'linked-meanwhile' })
+    if (this.#host.hasLoss()) this.#addLaggard(question, { ...self, why: 'loss' })
+    const { id, parent, client, count, members, laggards } = question
+    if (parent !== undefined) return this.#report(parent, id, STEP.done, question)
+    this.#questions.delete(id)
+    if (client === undefined) return
+    const result: FleetConvergence = {
+      converged: laggards.length === 0,
+      asOf: client.asOf,
+      durationMs: Math.round(this.#host.now().mono - client.startedAt),
+      count,
+      members,
+      laggards,
+    }
+    this.#host.emit({ type: 'fleetConvergence', id: client.id, result })
+  }
+
+  /** Proves that this replica has everything that the peer has. Otherwise this daemon is a laggard. */
+  #prove(question: Question, peer: Peer, by: number, done: () => void): void {
+    this.#host.proofs.want(peer, by, (outcome) => {
+      if (outcome !== 'has-all') this.#addLaggard(question, this.#selfBehind(peer, outcome))
+      done()
+    })
+  }
+
+  /** Calls `next` after a synced commit, unless the question has ended by then. */
+  #durably(question: Question, next: () => void): void {
+    const done = (committed: boolean): void => {
+      if (!committed) this.#addLaggard(question, { ...this.#host.self, why: 'store-failed' })
+      if (this.#questions.get(question.id) === question) next()
+    }
+    this.#host.submit(barrier(done))
+  }
+
+  #report(parent: Peer, id: string, step: number, result?: Question): void {
+    if (this.#host.peers.get(parent.id) !== parent) return
+    const laggards = result?.laggards.map(({ missingMs = 0, ...rest }) => ({ missingMs, ...rest }))
+    this.#host.send(parent, 'tourReport', {
+      tour: fromBinary(id),
+      step,
+      count: result?.count ?? 0,
+      members: result?.members ?? [],
+      laggards: laggards ?? [],
+    })
+  }
+
+  /** A child's share of the time until `by`. The rest is for the way back. */
+  #msForChild(by: number): number {
+    return Math.ceil(Math.max(by - this.#host.now().mono, 0) * LEVEL_PART)
+  }
+
+  // The result.
+
+  #addResult(question: Question, wire: LinkBodies['tourReport']): void {
+    question.count += Math.max(wire.count, 1)
+    const members = wire.members.filter((member) => member.length <= TEXT_MAX)
+    question.members.push(...members.slice(0, NAMED_MAX - question.members.length))
+    for (const { peer, name, why, lacking, missingMs } of wire.laggards) {
+      this.#addLaggard(question, {
+        peer: peer.slice(0, TEXT_MAX),
+        name: name.slice(0, TEXT_MAX),
+        why: why.slice(0, TEXT_MAX) as Standing,
+        ...(lacking === undefined ? {} : { lacking, missingMs }),
+      })
+    }
+  }
+
+  #abandon(question: Question, { id, hello }: Peer, why: Standing): void {
+    this.#addLaggard(question, { peer: id, name: hello?.name ?? '', why })
+  }
+
+  #addLaggard({ laggards }: Question, laggard: Laggard): void {
+    // All neighbours of a silent daemon name it.
+    const isKnown = laggards.some(({ peer, why }) => peer === laggard.peer && why === laggard.why)
+    if (!isKnown && laggards.length < LAGGARDS_MAX) laggards.push(laggard)
+  }
+
+  /** This daemon as a laggard, with how much of the peer's data it lacks. */
+  #selfBehind(peer: Peer, why: Standing): Laggard {
+    const { context } = this.#host.replica
+    const lacking = peer.dotsBehind(context)
+    const since = peer.behindSince(context)
+    return {
+      ...this.#host.self,
+      why,
+      ...(lacking === undefined ? {} : { lacking }),
+      ...(since === undefined ? {} : { missingMs: Math.round(this.#host.now().mono - since) }),
+    }
+  }
+}
