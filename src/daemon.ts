@@ -55,16 +55,18 @@ const MEMBERS_FILE = 'members.json'
  * cannot start.
  */
 export async function createDaemon(
-  given: DaemonConfig,
-  asked: Partial<DaemonOptions> = {},
+  givenConfig: DaemonConfig,
+  givenOptions: Partial<DaemonOptions> = {},
 ): Promise<Daemon> {
-  const { log = pino({ level: 'warn' }, new LogDestination('stderr')) } = asked
-  const options = { ...asked, log }
-  const [listen, announce, bootstrap] = [given.listen, given.announce, given.bootstrap].map(
-    (addresses) => addresses.map(readAddress),
-  ) as [string[], string[], string[]]
-  const settings = withoutAbsentKeyFile({ ...given, listen, announce, bootstrap })
-  checkTogether(settings)
+  const { log = pino({ level: 'warn' }, new LogDestination('stderr')) } = givenOptions
+  const options = { ...givenOptions, log }
+  const [listen, announce, bootstrap] = [
+    givenConfig.listen,
+    givenConfig.announce,
+    givenConfig.bootstrap,
+  ].map((addresses) => addresses.map(readAddress)) as [string[], string[], string[]]
+  const settings = withoutAbsentKeyFile({ ...givenConfig, listen, announce, bootstrap })
+  refuseContradictions(settings)
   const data = await openDataDirectory(settings.data)
   try {
     const opened = await openRoster(settings, {
@@ -79,8 +81,8 @@ export async function createDaemon(
   }
 }
 
-/** Before the data directory is touched. */
-function checkTogether(config: DaemonConfig): void {
+/** Refuses settings that contradict each other, before the data directory is touched. */
+function refuseContradictions(config: DaemonConfig): void {
   if (config.networkKey !== undefined) readKeyFile(config.networkKey)
   const isKeyless = config.networkKey === undefined && !usesRoster(config)
   if (config.adopt && isKeyless) {
@@ -100,6 +102,7 @@ function checkTogether(config: DaemonConfig): void {
   }
 }
 
+/** Opens the state files and the store, creates the transport, and starts the daemon on them. */
 async function assemble(
   opened: OpenedRoster,
   data: DataDirectory,

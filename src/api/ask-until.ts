@@ -8,7 +8,7 @@ interface PollOptions {
   withinMs: number
   /** How long the first question may take. */
   firstMs: number
-  /** Nobody waits for the answer any more. */
+  /** Whether the caller has stopped waiting for the answer. */
   isOver?: () => boolean
 }
 

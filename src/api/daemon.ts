@@ -87,10 +87,10 @@ export type Mutation =
     }
   | { op: 'delete'; key: Uint8Array; token?: string }
 
-/** Whatever can be written. */
+/** Any write. */
 export type Operation = Mutation | KindMutation
 
-/** What every write answers. */
+/** The result of every write. */
 export const WriteResult = z.strictObject({
   dot: DotView.describe(
     'Absent if a delete found nothing to remove: then nothing was written.',
@@ -147,7 +147,7 @@ export type SnapshotPart =
 export interface HeldRemovals {
   /** Number of all keys that are held back. */
   held: number
-  /** Those that have been held for longest, at most a thousand. */
+  /** The keys that have been held for longest, at most a thousand. */
   keys: {
     key: Uint8Array
     /** The first peer that reported the removal. */
@@ -158,12 +158,12 @@ export interface HeldRemovals {
   }[]
 }
 
-/** A field of a hash, or a member of a set. */
+/** A field of a hash, a member of a set or a sorted set, or an element of a list. */
 export interface PartView {
   name: Uint8Array
-  /** Of a field its concurrent values, the one that is shown first. A member has none. */
+  /** The concurrent values of a field, the winner first. A member has none. */
   siblings: SiblingView[]
-  /** Of a member of a sorted set its score as text; of an element of a list its value. */
+  /** The score of a member of a sorted set, as text, or the value of an element of a list. */
   value?: Uint8Array
 }
 
@@ -193,7 +193,7 @@ export interface Kinds {
    * call; an element that is removed before its page is read is left out.
    */
   range(key: Uint8Array, kind: Collection, options: RangeOptions): Iterable<PartView[]>
-  /** Of a member of a sorted set; rank 0 has the least score. */
+  /** The score and the rank of a member of a sorted set. Rank 0 has the least score. */
   score(key: Uint8Array, member: Uint8Array): { score: number; rank: number } | undefined
   /** Whether a set has the member. */
   has(key: Uint8Array, member: Uint8Array): boolean
@@ -214,7 +214,7 @@ export interface Daemon {
   readonly waits: {
     /** Whether everything that was written before this call is on every connected peer. */
     converged(options: WaitOptions): Promise<Converged>
-    /** The same for all daemons that can be reached, also through others. */
+    /** Whether everything that was written before this call is on all daemons that can be reached, also through others. */
     convergedFleet(options: WaitOptions): Promise<ConvergedFleet>
     /**
      * The peers that have a write of this daemon on disk. Resolves when there are `peers` of them, or when the time is over.
@@ -243,10 +243,13 @@ export interface Daemon {
    * unless they are given the same object as `stream`.
    */
   write(operations: readonly Operation[], stream?: object): Promise<Written[]>
+  /** Writes a value, as `write` does. Without a token it replaces all values that this daemon has of the key. */
   put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written>
+  /** Deletes a key of any type, as `write` does. */
   delete(key: Uint8Array, options?: { token?: string }): Promise<Written>
+  /** The key from memory; undefined if it is absent or has expired. */
   get(key: Uint8Array): EntryView | undefined
-  /** What is in collections. */
+  /** Reads the contents of collections. */
   readonly kinds: Kinds
   /** Visible keys in byte order, at most `limit` of them. */
   scan(options: ScanOptions): EntryView[]
@@ -270,6 +273,7 @@ export interface Daemon {
   ailment(): string | undefined
   /** From now on Redis clients need the password that is in `redis.passwordFile`, if that is set. Throws BAD_CONFIG. */
   reloadRedisPassword(): void
+  /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */
   connect(address: string): Promise<PeerId>
   /** Runs one anti-entropy session now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */
   repair(peer?: PeerId): Promise<RepairReceipt[]>

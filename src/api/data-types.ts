@@ -8,16 +8,16 @@
 
 /** A key that consists of parts, each in a cell of its own. */
 export interface CollectionRow {
-  /** For people. */
+  /** The name of the type in messages. */
   readonly label: string
   /**
-   * Of its cells (`core/data-types/cells/cells.ts`). Its first character is its own, from `f` to `s`: the cells of TTLs sort before and after. Since
+   * The tag in the names of its cells (`core/data-types/cells/cells.ts`). Its first character is its own, from `f` to `s`: the cells of TTLs sort before and after. Since
    * format 2 it is a word, so that no binary key of an earlier release is taken for a cell.
    */
   readonly tag: string
-  /** One part, for people. */
+  /** What one part is called in messages. */
   readonly part: string
-  /** Its parts in JSON and in URLs. */
+  /** What its parts are called in JSON and in URLs. */
   readonly parts: string
   /** The JSON fields of a part: the name of its cell, unless that is internal, and its value, if it has one. */
   readonly name?: 'field' | 'member'

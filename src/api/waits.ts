@@ -67,6 +67,7 @@ const verdict = {
   durationMs: ms,
 }
 
+/** Whether this daemon and its connected peers have converged. */
 export const Converged = z.strictObject({
   ...verdict,
   peers: z.array(ConvergedPeer).describe('Every connected peer.'),
@@ -87,7 +88,7 @@ export const FleetLaggard = z.strictObject({
 })
 export type FleetLaggard = z.infer<typeof FleetLaggard>
 
-/** As `Converged`, for all daemons that can be reached, also through others. */
+/** Whether the whole fleet has converged: all daemons that can be reached, also through others. */
 export const ConvergedFleet = z.strictObject({
   ...verdict,
   count: count.describe('Daemons that the answer covers, this one included.'),

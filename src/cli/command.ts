@@ -7,7 +7,7 @@ import { HearsayError } from '../errors.ts'
 import { VERSION } from '../version.ts'
 import { say } from './output/output.ts'
 import { withSlowNotice } from './output/slow-notice.ts'
-import { typed } from './output/shell-words.ts'
+import { invocationOf } from './output/shell-words.ts'
 import { findSocket } from '../config/find-socket.ts'
 import type { FoundSocket } from '../config/find-socket.ts'
 
@@ -48,12 +48,13 @@ export async function withClient<T>(
   try {
     return await task(isSilent ? client : withSlowNotice(client, () => say(`waiting for ${what}`)))
   } catch (error) {
-    if (!(error instanceof HearsayError)) throw await blamed(error, client)
-    throw error.code === 'NO_DAEMON' ? await withHint(error, socket) : error
+    if (!(error instanceof HearsayError)) throw await explainVersionMismatch(error, client)
+    throw error.code === 'NO_DAEMON' ? await withStartHint(error, socket) : error
   }
 }
 
-async function withHint(error: HearsayError, socket: FoundSocket): Promise<HearsayError> {
+/** Adds to a NO_DAEMON error how to start the daemon. */
+async function withStartHint(error: HearsayError, socket: FoundSocket): Promise<HearsayError> {
   const code = (error.cause as { code?: string } | undefined)?.code
   // There is a daemon, but this user may not connect to it.
   if (code === 'EACCES' || code === 'EPERM') return error
@@ -61,15 +62,15 @@ async function withHint(error: HearsayError, socket: FoundSocket): Promise<Hears
     socket.others.length === 0 ? '' : `, and there is none at ${socket.others.join(', ')}`
   // Loaded only here, because it loads everything that reads a daemon's settings.
   const { startHint } = await import('./output/start-hint.ts')
-  const hint = startHint(socket.path, surroundings(), typed('hearsayd'))
+  const hint = startHint(socket.path, surroundings(), invocationOf('hearsayd'))
   return new HearsayError('NO_DAEMON', `${error.message}${others}. ${hint}`, { cause: error })
 }
 
 /**
- * After an update without a restart, the daemon has another version. If this command then cannot read an answer, that is no
- * bug.
+ * Explains an unexpected error, if the daemon has another version: after an update without a restart, an unreadable answer
+ * is no bug.
  */
-async function blamed(error: unknown, client: ControlClient): Promise<unknown> {
+async function explainVersionMismatch(error: unknown, client: ControlClient): Promise<unknown> {
   const { version } = await client.id()
   if (version === VERSION) return error
   return new HearsayError(

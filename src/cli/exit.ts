@@ -35,7 +35,7 @@ export function exitCodeOf(error: unknown): number {
   return EXIT_OF_CODE[error.code] ?? EXIT.failed
 }
 
-/** On one line and harmless to a terminal, whatever the message quotes from a damaged file or a peer. */
+/** An error on one line and harmless to a terminal, whatever its message quotes from a damaged file or a peer. */
 export function refusalText({ message, code }: HearsayError): string {
   return `${printable(message)} (${code})`
 }

@@ -11,20 +11,20 @@ const actions = new Set<() => void>()
 
 /** Returns a function that removes the action. Actions run at once, the latest first; they cannot wait for anything. */
 export function whenInterrupted(action: () => void): () => void {
-  if (actions.size === 0) for (const signal of SIGNALS) process.on(signal, end)
+  if (actions.size === 0) for (const signal of SIGNALS) process.on(signal, runActionsAndRaise)
   actions.add(action)
   return () => {
-    if (actions.delete(action) && actions.size === 0) ignore()
+    if (actions.delete(action) && actions.size === 0) stopListening()
   }
 }
 
-function ignore(): void {
-  for (const signal of SIGNALS) process.off(signal, end)
+function stopListening(): void {
+  for (const signal of SIGNALS) process.off(signal, runActionsAndRaise)
 }
 
-function end(signal: NodeJS.Signals): void {
+function runActionsAndRaise(signal: NodeJS.Signals): void {
   for (const action of [...actions].toReversed()) action()
   actions.clear()
-  ignore()
+  stopListening()
   process.kill(process.pid, signal)
 }

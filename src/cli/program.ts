@@ -129,7 +129,7 @@ Examples:
   return hearsay
 }
 
-/** Without options and other names, which the command's own help has: so a line is enough for most. */
+/** The name and the arguments of a command, without options and aliases, so that most fit on one line. */
 function shortUsage(command: Command): string {
   // The command after `--` would widen the whole column.
   const own = command.registeredArguments.filter((argument) => argument.name() !== 'command')

@@ -24,7 +24,7 @@ const ELSEWHERE = new Map([
   ['version', '"hearsay --version" prints it'],
 ])
 
-/** By the parser's error codes. */
+/** Hints for a wrong command line, by the error codes of the parser. */
 const HINTS: Record<string, (command: Command, message: string) => string | undefined> = {
   'commander.excessArguments': (command) =>
     command.name() === 'put' ? 'a value with spaces needs quotes around it' : undefined,
@@ -59,7 +59,7 @@ export function explainWrongUsage(command: Command): void {
   command.commands.forEach(explainWrongUsage)
 }
 
-/** The parser keeps only the last value, so the first of two checks would never run. A script may override on purpose. */
+/** Warns of an option that is given twice, because only the last value counts. It is no error: a script may override on purpose. */
 export function warnOfRepeatedOptions(command: Command): void {
   for (const option of command.options) {
     if (!option.required || option.variadic || option.parseArg !== undefined) continue

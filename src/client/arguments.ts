@@ -20,7 +20,7 @@ export interface Signature {
   streams?: true
 }
 
-/** Settings from the environment are text. */
+/** Also takes digits as text, because settings often come from the environment. */
 const number: Reader = (value, name) => {
   const isDigits = typeof value === 'string' && /^-?\d+$/.test(value)
   if (isDigits || typeof value === 'bigint') return Number(value)

@@ -11,12 +11,12 @@ import { checkArgumentsOf, METHODS } from './arguments.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { operationOf } from './operations.ts'
 import type { Write } from './operations.ts'
-import { retrying, retryingRead } from './restarts.ts'
+import { retryWrite, retryRead } from './restarts.ts'
 import { bytesOfKey, bytesOfValue, textOf, textOfKey } from './text.ts'
 import type { Value } from './text.ts'
 import { keyChanges } from './watch.ts'
 
-/** If absent, values are text. */
+/** Asks for values as bytes. Without it they are text. */
 export interface AsBytes {
   as: 'bytes'
 }
@@ -102,7 +102,7 @@ export interface WatchOptions {
   signal?: AbortSignal
 }
 
-/** A misspelt one would be ignored, and a value kept forever that was meant to expire. */
+/** The options of `put`. If a misspelt one were ignored, a value that should expire would be kept forever. */
 const PUT_FIELDS = new Set(['ttlMs', 'fixed', 'wait', 'timeoutMs'])
 const LEASE_FIELDS = new Set(['ttlMs', 'check', 'toleratedFailures', 'onStatus'])
 
@@ -135,7 +135,7 @@ export class Client {
   async ready({ waitMs = 0, signal }: ReadyOptions = {}): Promise<boolean> {
     const until = performance.now() + waitMs
     const ask = () => awaitReady(this.#control, until - performance.now(), signal)
-    return (await this.#reading(ask)).ready
+    return (await this.#retryRead(ask)).ready
   }
 
   /** The value of a string, or the digits of a counter; undefined if there is none. */
@@ -143,9 +143,9 @@ export class Client {
   get(key: string, options?: GetOptions & { as?: 'text' }): Promise<string | undefined>
   async get(key: string, { as, ...options }: GetOptions = {}): Promise<Value | undefined> {
     const name = bytesOfKey(key)
-    const found = await this.#reading(() => this.#control.get(name, options))
+    const found = await this.#retryRead(() => this.#control.get(name, options))
     if (!found.found) return undefined
-    refuseWhole(key, found.kind)
+    refuseCollection(key, found.kind)
     return valueAs(found.value, as)
   }
 
@@ -157,9 +157,9 @@ export class Client {
   getAll(key: string, options?: GetOptions & { as?: 'text' }): Promise<string[]>
   async getAll(key: string, { as, ...options }: GetOptions = {}): Promise<Value[]> {
     const name = bytesOfKey(key)
-    const { entry } = await this.#reading(() => this.#control.getAll(name, options))
+    const { entry } = await this.#retryRead(() => this.#control.getAll(name, options))
     const siblings = entry?.siblings ?? []
-    refuseWhole(key, siblings[0]?.kind)
+    refuseCollection(key, siblings[0]?.kind)
     return siblings.map(({ value }) => valueAs(value, as))
   }
 
@@ -167,7 +167,7 @@ export class Client {
   async put(key: string, value: Value, options: PutOptions = {}): Promise<Written> {
     refuseUnknownFields({ ...options }, PUT_FIELDS)
     const [name, bytes] = [bytesOfKey(key), bytesOfValue(value)]
-    return this.#writing(() => this.#control.put(name, bytes, options))
+    return this.#retryWrite(() => this.#control.put(name, bytes, options))
   }
 
   /**
@@ -183,10 +183,10 @@ export class Client {
     return lease
   }
 
-  /** Whether there was something to delete. */
+  /** Deletes a key of any type. Returns whether it was there. */
   async delete(key: string, options: ConfirmOptions = {}): Promise<boolean> {
     const name = bytesOfKey(key)
-    const { dot } = await this.#writing(() => this.#control.delete(name, options))
+    const { dot } = await this.#retryWrite(() => this.#control.delete(name, options))
     return dot !== undefined
   }
 
@@ -203,7 +203,7 @@ export class Client {
       ...(after === undefined ? {} : { after: bytesOfKey(after, 'after') }),
       ...(limit === undefined ? {} : { limit }),
     }
-    const listed = await this.#reading(() => this.#control.list(options))
+    const listed = await this.#retryRead(() => this.#control.list(options))
     for await (const { key, value, kind } of listed) {
       const name = textOfKey(key)
       if (name === undefined || value === undefined) continue
@@ -242,7 +242,7 @@ export class Client {
   async batch(writes: readonly Write[], options: ConfirmOptions = {}): Promise<Written[]> {
     const operations = writes.map(operationOf)
     if (operations.length === 0) return []
-    return this.#writing(() => this.#control.batch(operations, options))
+    return this.#retryWrite(() => this.#control.batch(operations, options))
   }
 
   /**
@@ -276,7 +276,7 @@ export class Client {
   hget(key: string, field: string, options?: { as?: 'text' }): Promise<string | undefined>
   async hget(key: string, field: string, { as }: As = {}): Promise<Value | undefined> {
     const [name, part] = [bytesOfKey(key), bytesOfKey(field, 'the field')]
-    const found = await this.#reading(() => this.#control.kinds.field(name, part))
+    const found = await this.#retryRead(() => this.#control.kinds.field(name, part))
     return found.found ? valueAs(found.value, as) : undefined
   }
 
@@ -289,23 +289,23 @@ export class Client {
     return Object.fromEntries(fields.map(({ field, value }) => [textOf(field), valueAs(value, as)]))
   }
 
-  /** Whether the field was there. */
+  /** Deletes a field of a hash. Returns whether it was there. */
   async hdel(key: string, field: string): Promise<boolean> {
     return (await this.#write({ op: 'hdel', key, field })).dot !== undefined
   }
 
-  /** Adds to a number in a field of a hash; as `incr`. */
+  /** Adds to a number in a field of a hash, and returns the sum as this machine knows it. */
   async hincr(key: string, field: string, by: number | bigint = 1): Promise<number> {
     return Number((await this.#write({ op: 'hincr', key, field, by })).value)
   }
 
-  /** Adds members to a set. How many of them are new. */
+  /** Adds members to a set. Returns how many of them are new. */
   async sadd(key: string, ...members: Value[]): Promise<number> {
     const done = await this.batch(members.map((member) => ({ op: 'sadd', key, member })))
     return done.filter(({ added }) => added === true).length
   }
 
-  /** Removes members of a set. How many of them were there. */
+  /** Removes members of a set. Returns how many of them were there. */
   async srem(key: string, ...members: Value[]): Promise<number> {
     const done = await this.batch(members.map((member) => ({ op: 'srem', key, member })))
     return done.filter(({ dot }) => dot !== undefined).length
@@ -322,20 +322,21 @@ export class Client {
 
   async sismember(key: string, member: Value): Promise<boolean> {
     const [name, part] = [bytesOfKey(key), bytesOfValue(member, 'the member')]
-    return (await this.#reading(() => this.#control.kinds.has(name, part))).isMember
+    return (await this.#retryRead(() => this.#control.kinds.has(name, part))).isMember
   }
 
-  /** As `incr`, with a fraction. The sum is exact; `get` has all its digits. */
+  /** Adds a number that may have a fraction to a counter. The sum is exact; `get` has all its digits. */
   async incrFloat(key: string, by: number | string): Promise<number> {
     return Number((await this.#write({ op: 'incrfloat', key, by })).value)
   }
 
+  /** Adds a number that may have a fraction to a field of a hash. */
   async hincrFloat(key: string, field: string, by: number | string): Promise<number> {
     return Number((await this.#write({ op: 'hincrfloat', key, field, by })).value)
   }
 
   /**
-   * Sets scores in a sorted set. How many members are new. Of concurrent scores the latest stays. With `greater` a score only
+   * Sets scores in a sorted set. Returns how many members are new. Of concurrent scores the latest stays. With `greater` a score only
    * rises, and of concurrent ones the greatest stays; `less` is the opposite.
    */
   async zadd(
@@ -354,7 +355,7 @@ export class Client {
     return scoreOfText((await this.#write({ op: 'zincr', key, member, by })).value!)!
   }
 
-  /** How many of the members were there. */
+  /** Removes members of a sorted set. Returns how many of them were there. */
   async zrem(key: string, ...members: Value[]): Promise<number> {
     const done = await this.batch(members.map((member) => ({ op: 'zrem', key, member })))
     return done.filter(({ dot }) => dot !== undefined).length
@@ -363,7 +364,7 @@ export class Client {
   /** Undefined if the sorted set does not have the member. Rank 0 has the least score. */
   async zscore(key: string, member: Value): Promise<{ score: number; rank: number } | undefined> {
     const [name, part] = [bytesOfKey(key), bytesOfValue(member, 'the member')]
-    const found = await this.#reading(() => this.#control.kinds.score(name, part))
+    const found = await this.#retryRead(() => this.#control.kinds.score(name, part))
     return found.found ? { score: found.score, rank: found.rank } : undefined
   }
 
@@ -375,12 +376,12 @@ export class Client {
     return parts.map(({ member, score }) => ({ member: valueAs(member!, as), score: score! }))
   }
 
-  /** Adds each value at the head of a list. Its length. Concurrent pushes all stay, in the same order everywhere. */
+  /** Adds each value at the head of a list. Returns its length. Concurrent pushes all stay, in the same order everywhere. */
   lpush(key: string, value: Value, ...more: Value[]): Promise<number> {
     return this.#push('lpush', key, [value, ...more])
   }
 
-  /** The same at the tail. */
+  /** Adds each value at the tail of a list. Returns its length. */
   rpush(key: string, value: Value, ...more: Value[]): Promise<number> {
     return this.#push('rpush', key, [value, ...more])
   }
@@ -392,12 +393,12 @@ export class Client {
     return (await this.#range(key, 'list', range)).map(({ value }) => valueAs(value!, as))
   }
 
-  /** Keeps the elements from `start` to `stop`. How many it has removed. */
+  /** Keeps the elements from `start` to `stop`. Returns how many it has removed. */
   async ltrim(key: string, start: number, stop: number): Promise<number> {
     return (await this.#write({ op: 'ltrim', key, start, stop })).count ?? 0
   }
 
-  /** Removes the elements with this value: all, the first `count`, or the last ones if that is negative. How many. */
+  /** Removes the elements with this value: all, the first `count`, or the last ones if that is negative. Returns how many. */
   async lrem(key: string, value: Value, count = 0): Promise<number> {
     return (await this.#write({ op: 'lrem', key, value, count })).count ?? 0
   }
@@ -409,7 +410,7 @@ export class Client {
     return popped(await this.#write({ op: 'lpop', key }), as)
   }
 
-  /** The same with the last element. */
+  /** Removes the last element; undefined if there is none. Two machines can pop the same one. */
   rpop(key: string, options: AsBytes): Promise<Uint8Array | undefined>
   rpop(key: string, options?: { as?: 'text' }): Promise<string | undefined>
   async rpop(key: string, { as }: As = {}): Promise<Value | undefined> {
@@ -433,7 +434,7 @@ export class Client {
 
   /** All fields or members of a key; none if it is absent. */
   #parts<T>(read: () => Promise<AsyncIterable<T>>): Promise<T[]> {
-    return this.#reading(async () => {
+    return this.#retryRead(async () => {
       const parts: T[] = []
       try {
         for await (const part of await read()) parts.push(part)
@@ -444,12 +445,12 @@ export class Client {
     })
   }
 
-  #reading<T>(ask: () => Promise<T>): Promise<T> {
-    return retryingRead(this.#retryTimeoutMs, ask)
+  #retryRead<T>(ask: () => Promise<T>): Promise<T> {
+    return retryRead(this.#retryTimeoutMs, ask)
   }
 
-  #writing<T>(ask: () => Promise<T>): Promise<T> {
-    return retrying(this.#retryTimeoutMs, ask)
+  #retryWrite<T>(ask: () => Promise<T>): Promise<T> {
+    return retryWrite(this.#retryTimeoutMs, ask)
   }
 }
 
@@ -462,8 +463,8 @@ function popped({ value, valueBase64 }: Written, as: As['as']): Value | undefine
   return valueBase64 === undefined ? undefined : valueAs(Buffer.from(valueBase64, 'base64'), as)
 }
 
-/** Throws WRONG_KIND for what has no value of its own. */
-function refuseWhole(key: string, kind: SiblingView['kind'] | undefined): void {
+/** Throws WRONG_KIND for a collection, which has no value of its own. */
+function refuseCollection(key: string, kind: SiblingView['kind'] | undefined): void {
   if (!isCollection(kind)) return
   const { label, reader } = COLLECTIONS[kind]
   throw new HearsayError('WRONG_KIND', `${key} is a ${label}: read it with ${reader}`)

@@ -6,9 +6,9 @@ import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
 import { checked, CONNECT } from './arguments.ts'
 import { Client } from './client.ts'
-import { retrying } from './restarts.ts'
+import { retryWrite } from './restarts.ts'
 
-/** A daemon is back after a restart long before that. */
+/** A restart of the daemon takes far less. */
 const RETRY_TIMEOUT_MS = 10_000
 
 export interface ConnectOptions {
@@ -19,7 +19,7 @@ export interface ConnectOptions {
    * calls wait for 10,000, because a daemon that is restarted is soon back.
    */
   retryTimeoutMs?: number
-  /** The same as `retryTimeoutMs`, which wins if both are given. */
+  /** The older name of `retryTimeoutMs`, which wins if both are given. */
   patienceMs?: number
   /**
    * No read is answered from a map that is still syncing. `connect` waits until the daemon has copied the map. If the daemon
@@ -42,7 +42,7 @@ export async function connect(...args: unknown[]): Promise<Client> {
   const { path: socket, others } = findSocket(surroundings(), named)
   const control = new ControlClient({ socketPath: socket, refusesSyncing: waitForReady })
   try {
-    await retrying(retryTimeoutMs ?? 0, () => control.id())
+    await retryWrite(retryTimeoutMs ?? 0, () => control.id())
     if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'NO_DAEMON'

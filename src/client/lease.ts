@@ -15,19 +15,19 @@ import type { HealthCheck } from './health-check.ts'
 
 const DAY_MS = 86_400_000
 export const LEASE_TTL_MS = { usual: 15_000, least: 100, most: 30 * DAY_MS }
-/** One lost renewal does no harm. */
+/** With three renewals for each TTL, one may be lost. */
 const RENEWALS_PER_TTL = 3
 /** However long the TTL is, a failing service is noticed this soon. */
 const CHECK_INTERVAL_MS_MAX = 10_000
-/** While the key is not held. */
+/** The time between attempts while the key is not held. */
 const RETRY_MS = 500
 /** A stalled daemon must not keep a service from exiting. */
 const RELEASE_MS = 3000
-/** Of all leases of one client. They renew at the same moment, and must not use up the requests that the daemon takes. */
+/** The limit for all leases of one client. They renew at the same moment, and must not use up the requests that the daemon takes. */
 const CONCURRENT_REQUESTS_MAX = 64
 
-/** Trying again would not help. */
-const REFUSALS = new Set<ErrorCode>(['RESERVED_KEY', 'KEY_TOO_LARGE', 'VALUE_TOO_LARGE'])
+/** After these errors, trying again would not help. */
+const PERMANENT_ERRORS = new Set<ErrorCode>(['RESERVED_KEY', 'KEY_TOO_LARGE', 'VALUE_TOO_LARGE'])
 
 export interface LeaseOptions {
   /** The key expires this long after the last renewal. 15,000 if absent. */
@@ -98,10 +98,10 @@ export class LeaseKeeper implements Lease {
   async start(): Promise<void> {
     const began = performance.now()
     const first = this.#renew()
-    this.#running = first.then(() => this.#keep(began))
+    this.#running = first.then(() => this.#renewUntilReleased(began))
     const status = await first
     if (status.held || !(status.error instanceof HearsayError)) return
-    if (!REFUSALS.has(status.error.code)) return
+    if (!PERMANENT_ERRORS.has(status.error.code)) return
     await this.release()
     throw status.error
   }
@@ -114,7 +114,7 @@ export class LeaseKeeper implements Lease {
     done.abort()
   }
 
-  async #keep(firstAt: number): Promise<void> {
+  async #renewUntilReleased(firstAt: number): Promise<void> {
     const { signal } = this.#released
     for (let began = firstAt; ;) {
       const interval = this.held ? this.#intervalMs : Math.min(this.#intervalMs, RETRY_MS)
@@ -129,10 +129,10 @@ export class LeaseKeeper implements Lease {
 
   async #renew(): Promise<LeaseStatus> {
     const status = await this.#attempt()
-    const isNews = this.#status === undefined || summaryOf(this.#status) !== summaryOf(status)
+    const hasChanged = this.#status === undefined || summaryOf(this.#status) !== summaryOf(status)
     this.#status = status
     // Outside of the loop, so that an exception of the listener is the program's own and does not end the renewals.
-    if (isNews && !this.#released.signal.aborted) queueMicrotask(() => this.#onStatus?.(status))
+    if (hasChanged && !this.#released.signal.aborted) queueMicrotask(() => this.#onStatus?.(status))
     return status
   }
 
@@ -149,7 +149,7 @@ export class LeaseKeeper implements Lease {
     }
     try {
       const ttlMs = this.#ttlMs
-      const { token, clockDoubt } = await inTurn(this.#control, () => {
+      const { token, clockDoubt } = await throttled(this.#control, () => {
         this.#released.signal.throwIfAborted()
         return this.#control.put(this.#key, this.#value, { ttlMs })
       })
@@ -182,7 +182,7 @@ export class LeaseKeeper implements Lease {
     const token = this.#token
     if (token === undefined) return
     try {
-      await inTurn(this.#control, () => this.#control.delete(this.#key, { token }))
+      await throttled(this.#control, () => this.#control.delete(this.#key, { token }))
       this.#token = undefined
     } catch {
       // The next failed check tries again, and the TTL removes the value in any case.
@@ -194,7 +194,7 @@ export class LeaseKeeper implements Lease {
 const latestRequests = new WeakMap<ControlClient, Promise<unknown>[]>()
 
 /** Each request waits for the one that came CONCURRENT_REQUESTS_MAX before it. */
-function inTurn<T>(control: ControlClient, request: () => Promise<T>): Promise<T> {
+function throttled<T>(control: ControlClient, request: () => Promise<T>): Promise<T> {
   const latest = latestRequests.get(control) ?? []
   latestRequests.set(control, latest)
   const before = latest.length < CONCURRENT_REQUESTS_MAX ? undefined : latest.shift()

@@ -39,7 +39,7 @@ export type Write =
   | TableWrite
 
 const ARGUMENTS = Object.values(OPERATIONS).flatMap((all) => all.map(({ name }) => name))
-/** Not `beside` and `expiresAt`, which only import and HTTP have. */
+/** The fields that a write may have. Only import and HTTP have `beside` and `expiresAt`. */
 const FIELDS = new Set([
   'op',
   'key',
@@ -48,10 +48,13 @@ const FIELDS = new Set([
   ...ARGUMENTS.filter((name) => name !== 'beside' && name !== 'expiresAt'),
 ])
 
-/** Throws BAD_REQUEST for a misspelt or misplaced name: a value would be kept forever that was meant to expire. */
+/**
+ * Converts a write to the form of the daemon. Throws BAD_REQUEST for a misspelt or misplaced field: a value that should
+ * expire would be kept forever.
+ */
 export function operationOf(write: Write): Operation {
   refuseUnknownFields(write, FIELDS)
-  const operation = translated(write)
+  const operation = convertWrite(write)
   for (const [name, value] of Object.entries<unknown>(write)) {
     const isExpiry = name === 'ttlMs'
     if (value === undefined || (isExpiry ? 'expiresAt' : name) in operation) continue
@@ -61,7 +64,7 @@ export function operationOf(write: Write): Operation {
   return operation
 }
 
-function translated(write: Write): Operation {
+function convertWrite(write: Write): Operation {
   const { op } = write
   const key = bytesOfKey(write.key)
   if (op === 'put')
@@ -73,14 +76,11 @@ function translated(write: Write): Operation {
       ...fixedOf(write.fixed),
     }
   if (op === 'delete') return { op, key }
-  if (op === 'expire') return { op, key, expiresAt: Date.now() + spanOf(write.ttlMs) }
+  if (op === 'expire') return { op, key, expiresAt: Date.now() + checkTtl(write.ttlMs) }
   if (!isOperationName(op)) {
     throw new TypeError(`op must be put, delete, incr and so on, not ${String(op)}`)
   }
-  const all = OPERATIONS[op].map((one) => [
-    one.name,
-    translatedArgument(one, argumentOf(write, one)),
-  ])
+  const all = OPERATIONS[op].map((one) => [one.name, convertArgument(one, argumentOf(write, one))])
   return {
     op,
     key,
@@ -88,21 +88,21 @@ function translated(write: Write): Operation {
   } as Operation
 }
 
-function translatedArgument({ name, type }: Argument, value: unknown): unknown {
-  if (type === 'integer') return wholeOf(value as number | bigint | undefined)
+function convertArgument({ name, type }: Argument, value: unknown): unknown {
+  if (type === 'integer') return checkInteger(value as number | bigint | undefined)
   if (type === 'decimal' && typeof value === 'number') return String(value)
   const isNumber = type === 'score' || type === 'index'
   if (isNumber && value !== undefined && (typeof value !== 'number' || Number.isNaN(value))) {
     throw wrongType(name, 'a number', value)
   }
-  if (type === 'index' && value !== undefined) return Number(wholeOf(value as number, name))
+  if (type === 'index' && value !== undefined) return Number(checkInteger(value as number, name))
   if (type !== 'bytes') return value
   if (name === 'field') return bytesOfKey(value as string, 'the field')
   return bytesOfValue(value as Value, `the ${name}`)
 }
 
 function expiryOf(ttlMs: number | undefined): { expiresAt?: number } {
-  return ttlMs === undefined ? {} : { expiresAt: Date.now() + spanOf(ttlMs) }
+  return ttlMs === undefined ? {} : { expiresAt: Date.now() + checkTtl(ttlMs) }
 }
 
 function fixedOf(fixed: unknown): { fixed?: boolean } {
@@ -111,7 +111,7 @@ function fixedOf(fixed: unknown): { fixed?: boolean } {
   return { fixed }
 }
 
-function spanOf(ttlMs: number): number {
+function checkTtl(ttlMs: number): number {
   if (Number.isSafeInteger(ttlMs) && ttlMs > 0) return ttlMs
   throw new HearsayError(
     'BAD_REQUEST',
@@ -119,12 +119,12 @@ function spanOf(ttlMs: number): number {
   )
 }
 
-function wholeOf(by: number | bigint = 1, name = 'by'): bigint {
+function checkInteger(by: number | bigint = 1, name = 'by'): bigint {
   if (typeof by === 'bigint' || Number.isSafeInteger(by)) return BigInt(by)
   throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${shown(by)}`)
 }
 
-/** Without quotes, a number from the environment would look right. */
+/** A value for a message. A string gets quotes, because a number from the environment would look right without them. */
 function shown(value: unknown): string {
   return typeof value === 'string' ? `the string ${JSON.stringify(value)}` : String(value)
 }

@@ -7,22 +7,22 @@ import type { ErrorCode } from '../errors.ts'
 /** How often to try again while no daemon runs, in milliseconds. */
 const RETRY_MS = 100
 
-/** The daemon has not received the request. */
-const NOT_TAKEN: readonly ErrorCode[] = ['NO_DAEMON', 'STOPPING']
-/** The daemon may have received it before the connection broke. Reading twice does no harm. */
-const NOT_READ: readonly ErrorCode[] = [...NOT_TAKEN, 'DAEMON_FAILED', 'NOT_READY']
+/** After these errors the daemon has not received the request. */
+const WRITE_RETRY_CODES: readonly ErrorCode[] = ['NO_DAEMON', 'STOPPING']
+/** After these errors the daemon may have received the request. Reading twice does no harm. */
+const READ_RETRY_CODES: readonly ErrorCode[] = [...WRITE_RETRY_CODES, 'DAEMON_FAILED', 'NOT_READY']
 
 /** Tries again for `retryTimeoutMs` while no daemon accepts the request. Then it throws the last error. */
-export function retrying<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
-  return again(retryTimeoutMs, NOT_TAKEN, ask)
+export function retryWrite<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
+  return retryOn(retryTimeoutMs, WRITE_RETRY_CODES, ask)
 }
 
-/** The same for a request that changes nothing. */
-export function retryingRead<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
-  return again(retryTimeoutMs, NOT_READ, ask)
+/** Retries a read. Unlike a write, it is also repeated if the connection broke after it was sent. */
+export function retryRead<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
+  return retryOn(retryTimeoutMs, READ_RETRY_CODES, ask)
 }
 
-async function again<T>(
+async function retryOn<T>(
   retryTimeoutMs: number,
   codes: readonly ErrorCode[],
   ask: () => Promise<T>,

@@ -5,7 +5,10 @@ import { HearsayError, wrongType } from '../errors.ts'
 
 export type Value = string | Uint8Array
 
-/** Throws a TypeError. Otherwise a program could write the text "undefined" or "[object Object]" by mistake. */
+/**
+ * Throws a TypeError for anything else than text or bytes, so that no program writes "undefined" or "[object Object]" by
+ * mistake.
+ */
 export function bytesOfValue(value: Value, what = 'the value'): Uint8Array {
   if (value instanceof Uint8Array) return value
   if (typeof value === 'string') return bytesOfText(value, what)

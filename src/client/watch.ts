@@ -11,7 +11,7 @@ import { setTimeout } from 'node:timers/promises'
 import type { ControlClient, FollowEvent } from '../control/client/client.ts'
 import type { SiblingView } from '../api/daemon.ts'
 import { bytesOfLatin1, latin1Of } from '../latin1.ts'
-import { retryingRead } from './restarts.ts'
+import { retryRead } from './restarts.ts'
 
 /** How often to ask a daemon that is copying the map whether it has finished, in milliseconds. */
 const READY_POLL_MS = 500
@@ -30,22 +30,22 @@ export async function* keyChanges(
   prefix: Uint8Array,
   { retryTimeoutMs, signal: outer }: { retryTimeoutMs: number; signal: AbortSignal | undefined },
 ): AsyncGenerator<KeyChange> {
-  const left = new AbortController()
-  const signal = outer === undefined ? left.signal : AbortSignal.any([outer, left.signal])
+  const ended = new AbortController()
+  const signal = outer === undefined ? ended.signal : AbortSignal.any([outer, ended.signal])
   const keys = new KnownKeys()
   let isCaughtUp = false
   let completed: Promise<'complete'> | undefined
   try {
     const begin = () => control.follow(prefix, { after: '', signal })
-    const events = (await retryingRead(retryTimeoutMs, begin))[Symbol.asyncIterator]()
+    const events = (await retryRead(retryTimeoutMs, begin))[Symbol.asyncIterator]()
     let next = events.next()
     for (;;) {
-      if (keys.missing.size > 0) completed ??= complete(control, signal)
+      if (keys.missing.size > 0) completed ??= whenComplete(control, signal)
       const got = await (completed === undefined ? next : Promise.race([next, completed]))
       if (got === 'complete') {
         completed = undefined
         for (const key of keys.takeMissing()) {
-          const { found } = await retryingRead(Infinity, () => {
+          const { found } = await retryRead(Infinity, () => {
             signal.throwIfAborted()
             return control.get(key)
           })
@@ -73,15 +73,15 @@ export async function* keyChanges(
       } else if (keys.remove(key)) yield { key, isFirst }
     }
   } catch (error) {
-    // To abort is how the reader ends it.
+    // An abort is the normal end of a watch.
     if (outer?.aborted !== true) throw error
   } finally {
-    left.abort()
+    ended.abort()
   }
 }
 
 /** Resolves when the daemon has the whole map. After an abort it never resolves. */
-async function complete(control: ControlClient, signal: AbortSignal): Promise<'complete'> {
+async function whenComplete(control: ControlClient, signal: AbortSignal): Promise<'complete'> {
   while (!signal.aborted) {
     const { ready } = await control.ready().catch(() => ({ ready: false }))
     if (ready) return 'complete'
@@ -94,30 +94,30 @@ async function complete(control: ControlClient, signal: AbortSignal): Promise<'c
 class KnownKeys {
   readonly #known = new Set<string>()
   /** While the daemon sends every key: the known keys that it has not sent yet. */
-  #unnamed: Set<string> | undefined
+  #notResent: Set<string> | undefined
   /** The known keys that it had not sent at the end. */
   missing = new Set<string>()
 
   add(key: Uint8Array): void {
     const name = latin1Of(key)
     this.#known.add(name)
-    this.#unnamed?.delete(name)
+    this.#notResent?.delete(name)
     this.missing.delete(name)
   }
 
   /** Whether the key was known. */
   remove(key: Uint8Array): boolean {
     const name = latin1Of(key)
-    this.#unnamed?.delete(name)
+    this.#notResent?.delete(name)
     this.missing.delete(name)
     return this.#known.delete(name)
   }
 
   note(notice: FollowEvent['notice']): void {
-    if (notice === 'anew') this.#unnamed = new Set(this.#known)
-    if (notice !== 'caught-up' || this.#unnamed === undefined) return
-    this.missing = this.#unnamed
-    this.#unnamed = undefined
+    if (notice === 'anew') this.#notResent = new Set(this.#known)
+    if (notice !== 'caught-up' || this.#notResent === undefined) return
+    this.missing = this.#notResent
+    this.#notResent = undefined
   }
 
   takeMissing(): Uint8Array[] {

@@ -58,14 +58,14 @@ export const namedConsul: JsonForm = {
 
 /** Without flags, a list for Consul has the same fields as one of plain keys and values. Only its values can tell. */
 export function mayBeConsul(list: readonly JsonObject[]): boolean {
-  let isTelling = false
+  let hasEvidence = false
   for (const { key, value, ...others } of list) {
     if (key === undefined || typeof value !== 'string' || Object.keys(others).length > 0)
       return false
     const bytes = Buffer.from(value, 'base64')
     if (bytes.toString('base64') !== value) return false
     // Any word of four letters is base64, but few are that of a text.
-    isTelling ||= value.endsWith('=') || (value !== '' && isUtf8(bytes))
+    hasEvidence ||= value.endsWith('=') || (value !== '' && isUtf8(bytes))
   }
-  return isTelling
+  return hasEvidence
 }

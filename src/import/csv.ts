@@ -9,7 +9,7 @@ import { CsvError, parse } from 'csv-parse/sync'
 import { count } from '../text/quantities.ts'
 import { BadLine, badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
-import { hashOfRow, indexOf, keyColumns, listed } from './rows.ts'
+import { hashOfRow, indexOf, keyColumns, columnsText } from './rows.ts'
 
 const SEPARATORS = [',', ';', '\t', '|']
 
@@ -74,7 +74,7 @@ export function readCsv(
   return { keys, warning }
 }
 
-/** Each of the first lines with each separator. Within a line, those with more columns come first. */
+/** The possible headers: each of the first lines with each separator. Within a line, those with more columns come first. */
 function headersOf(text: string): Header[] {
   const headers: Header[] = []
   let line = 0
@@ -123,7 +123,7 @@ function headerWith(column: string, candidates: Header[], text: string): Header 
   return keyColumns(columnNames(likely?.names ?? []), column) === undefined ? undefined : likely
 }
 
-/** If no line has the names that are looked for. */
+/** The most likely header, if no line has the names that are looked for. */
 function likelyHeader(candidates: readonly Header[], text: string): Header | undefined {
   const tables = candidates.filter(
     (one) => width(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
@@ -131,7 +131,7 @@ function likelyHeader(candidates: readonly Header[], text: string): Header | und
   return tables.find((one) => fitsNextRow(one, text)) ?? tables[0] ?? candidates[0]
 }
 
-/** Otherwise it is a title, or the file has a mistake in that row. */
+/** Whether the next row has the columns of this header. If not, the line is a title, or that row has a mistake. */
 function fitsNextRow({ at, separator, names }: Header, text: string): boolean {
   const [, cells] = firstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
   return cells !== undefined && fits(cells, names)
@@ -153,7 +153,7 @@ function columnNames(names: readonly string[]): string[] {
 const LINE_ENDS = ['\r\n', '\n', '\r']
 const HEADER_CHARACTERS_MAX = 64 * 1024
 
-/** None if the row that begins here is no CSV with this separator. */
+/** The cells of the row that begins at `at`; none if it is no CSV with this separator. */
 function namesOf(text: string, at: number, delimiter: string, hasBareMarks: boolean): string[] {
   const [names = []] = firstRows(text, at, { delimiter, to: 1, relax_quotes: hasBareMarks })
   return names.map((name) => name.trim())
@@ -187,7 +187,7 @@ function pairColumns(names: readonly string[]): { key: number; value: number } |
 const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
 
 function columnList(names: readonly string[]): string {
-  return listed(columnNames(names.slice(0, cellsNeeded(names))))
+  return columnsText(columnNames(names.slice(0, cellsNeeded(names))))
 }
 
 function noHeader(text: string, candidates: readonly Header[], keyColumn?: string): Error {
@@ -215,7 +215,7 @@ function noHeader(text: string, candidates: readonly Header[], keyColumn?: strin
   )
 }
 
-/** Those below the header that are not blank. */
+/** The rows below the header that are not blank. */
 function rowsOf(text: string, { at, line: first, separator, isPadded, names }: Header): Row[] {
   const bytes = Buffer.from(text.slice(at))
   // Not the option `ltrim`, which would also trim the first cell.

@@ -35,8 +35,8 @@ interface Failure {
   error: HearsayError
 }
 
-/** The refusals for which the line is to blame. */
-const OF_THE_LINE: ReadonlySet<ErrorCode> = new Set([
+/** The errors that the content of a line causes. */
+const LINE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'BAD_IMPORT_LINE',
   'BAD_REQUEST',
   'BAD_ARGUMENT',
@@ -61,7 +61,7 @@ const REMEDIES: Partial<Record<ErrorCode, string>> = {
 }
 
 function resumeAdvice(code: ErrorCode, line: number): string {
-  const remedy = OF_THE_LINE.has(code) ? 'correct the line' : REMEDIES[code]
+  const remedy = LINE_ERRORS.has(code) ? 'correct the line' : REMEDIES[code]
   return `To resume, ${remedy === undefined ? '' : `${remedy} and `}import again with --from-line ${line}`
 }
 
@@ -78,7 +78,7 @@ export class Import {
   readonly #hasLines: boolean
   readonly #onClockDoubt: ImportOptions['onClockDoubt']
   /** Sent and not yet answered, by number. The daemon bounds how many there are, but there may be very many. */
-  readonly #underWay = new Map<number, Sent>()
+  readonly #inFlight = new Map<number, Sent>()
   #sent = 0
   #whenIdle: (() => void) | undefined
   #failure: Failure | undefined
@@ -98,13 +98,14 @@ export class Import {
     this.#onClockDoubt = onClockDoubt
   }
 
+  /** How far the import has come, for the message after an error or an interrupt. */
   get soFar(): string {
-    const [oldest] = this.#underWay.values()
-    const goOn =
+    const [oldest] = this.#inFlight.values()
+    const advice =
       oldest === undefined || !this.#hasLines
         ? ''
         : `; to resume, import again with --from-line ${oldest.line}`
-    return `imported until then: ${count(this.#keys, 'key')}${goOn}`
+    return `imported until then: ${count(this.#keys, 'key')}${advice}`
   }
 
   /** How many keys were written. Throws BAD_IMPORT_LINE, or the code of the daemon's refusal, naming the line. */
@@ -114,8 +115,8 @@ export class Import {
   ): Promise<number> {
     try {
       for await (const answer of this.#client.write(this.#mutations(keys), { anySiblings: true })) {
-        const sent = this.#underWay.get(answer.line)
-        this.#underWay.delete(answer.line)
+        const sent = this.#inFlight.get(answer.line)
+        this.#inFlight.delete(answer.line)
         if (sent === undefined)
           throw new HearsayError('DAEMON_FAILED', 'the daemon answered a write that was not sent')
         if ('error' in answer) this.#fail({ ...sent, error: answer.error })
@@ -123,7 +124,7 @@ export class Import {
           this.#clockDoubt ??= answer.written.clockDoubt
           if (sent.lastOfKey) this.#count(sent.line)
         }
-        if (this.#underWay.size === 0) this.#whenIdle?.()
+        if (this.#inFlight.size === 0) this.#whenIdle?.()
         progressed(this.#keys)
       }
     } catch (error) {
@@ -179,7 +180,7 @@ export class Import {
       for (const [i, operation] of operations.entries()) {
         if (this.#failure !== undefined) return
         const lastOfKey = i === operations.length - 1 && continued !== true
-        this.#underWay.set(++this.#sent, { line, key, lastOfKey })
+        this.#inFlight.set(++this.#sent, { line, key, lastOfKey })
         yield operation
       }
       return
@@ -187,7 +188,7 @@ export class Import {
     const token = siblings.length > 1 ? await this.#tokenBefore(key) : undefined
     for (const [i, { value, expiresAt, fixed }] of siblings.toReversed().entries()) {
       if (this.#failure !== undefined) return
-      this.#underWay.set(++this.#sent, { line, key, lastOfKey: i === siblings.length - 1 })
+      this.#inFlight.set(++this.#sent, { line, key, lastOfKey: i === siblings.length - 1 })
       yield {
         op: 'put',
         key,
@@ -202,7 +203,7 @@ export class Import {
 
   /** A token for all values of the key. If the key is not there, a delete that removes nothing gives one. */
   async #tokenBefore(key: Uint8Array): Promise<string> {
-    while (this.#underWay.size > 0 && this.#failure === undefined) {
+    while (this.#inFlight.size > 0 && this.#failure === undefined) {
       await new Promise<void>((resolve) => (this.#whenIdle = resolve))
     }
     // From a listing: it does not bring the values, which may be very large.
@@ -218,9 +219,9 @@ export class Import {
         ? ''
         : `, and ${count(this.#keysAfterFailure, 'key')} after it, which had been sent already`
     const before = `imported before this ${this.#hasLines ? 'line' : 'key'}: ${count(this.#keys, 'key')}${after}`
-    const goOn = this.#hasLines ? `. ${resumeAdvice(error.code, line)}` : ''
+    const advice = this.#hasLines ? `. ${resumeAdvice(error.code, line)}` : ''
     const place = this.#hasLines || key === undefined ? line : ` key ${quoted(Buffer.from(key))}`
-    const message = `${this.#source}:${place}: ${error.message}; ${before}${goOn}`
+    const message = `${this.#source}:${place}: ${error.message}; ${before}${advice}`
     return new HearsayError(error.code, message, { cause: error })
   }
 

@@ -20,7 +20,7 @@ export function jsonFormOf(value: unknown): JsonForm | undefined {
   return isObject(value) ? FORMS.find((form) => form.matches(value)) : undefined
 }
 
-/** Tried last: its error says which fields a key must have. */
+/** Reads one key in the given form. If that fails, the error says how to import settings or records instead. */
 export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): ImportedKey {
   if (!isObject(value)) throw badFile(`not a JSON object, but ${nameOf(value)}`)
   try {

@@ -5,7 +5,7 @@ import { BadLine, badFile, LeftOut } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
 import { readJsonSettings } from './json-settings.ts'
 import { jsonValues } from './json-values.ts'
-import { hashOfRow, keyColumns, listed } from './rows.ts'
+import { hashOfRow, keyColumns, columnsText } from './rows.ts'
 import type { Field } from './rows.ts'
 
 export function readJsonRows(text: string, leftOut: LeftOut, option: string): FileKey[] {
@@ -40,7 +40,7 @@ function keyCellsOf(fields: readonly Field[], option: string): string[] {
   if (positions !== undefined) return positions.map((at) => texts[at]!)
   const hasList = texts.some((text) => text.startsWith('[{'))
   throw badFile(
-    `this object has no field ${JSON.stringify(option)}; its fields are ${listed(names)}` +
+    `this object has no field ${JSON.stringify(option)}; its fields are ${columnsText(names)}` +
       (hasList ? '. If the rows are a list inside it, take that out first: jq .NAME' : ''),
   )
 }

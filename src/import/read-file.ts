@@ -40,7 +40,7 @@ const HEAD_BYTES_MAX = 64 * 1024
 /** Largest file that is read completely, in bytes. The longest string of the engine is twice as long. */
 const DOCUMENT_BYTES_MAX = 256 * 1024 * 1024
 
-/** Of a key with all its concurrent values, which are in memory then: the largest buffer of every engine. */
+/** The longest line: a key with all its concurrent values. It is the largest buffer that every Node version has. */
 const LONG_LINE_BYTES_MAX = 4 * 1024 * 1024 * 1024 - 1
 
 /** Blank lines and comments, then the first line with content, and whether that line is complete. */
@@ -157,7 +157,7 @@ async function readJson(
     return { form: form.name, keys: keysOfLines(text, form, leftOut) }
   }
   const read = readDocument(await textOf(text), leftOut, named)
-  return { ...read, keys: distinct(read.keys) }
+  return { ...read, keys: refuseDuplicates(read.keys) }
 }
 
 function readText(
@@ -170,18 +170,21 @@ function readText(
   const ofRows =
     key === undefined ? undefined : `${KEEP_ONE}, or make the key of several columns: --key A,B`
   if (format === 'json' && key !== undefined) {
-    return { form: 'JSON objects', keys: distinct(readJsonRows(text, leftOut, key), ofRows) }
+    return {
+      form: 'JSON objects',
+      keys: refuseDuplicates(readJsonRows(text, leftOut, key), ofRows),
+    }
   }
   if (format === 'json')
-    return { form: JSON_SETTINGS, keys: distinct(readJsonSettings(text, leftOut)) }
+    return { form: JSON_SETTINGS, keys: refuseDuplicates(readJsonSettings(text, leftOut)) }
   if (format === 'yaml')
-    return { form: 'YAML', keys: distinct(readYamlSettings(text, leftOut, document)) }
+    return { form: 'YAML', keys: refuseDuplicates(readYamlSettings(text, leftOut, document)) }
   if (format === 'csv') {
     const table = readCsv(text, leftOut, key)
-    return { ...table, form: 'CSV', keys: distinct(table.keys, ofRows) }
+    return { ...table, form: 'CSV', keys: refuseDuplicates(table.keys, ofRows) }
   }
   if (format === 'properties')
-    return { form: 'Java properties', keys: distinct(readProperties(text, leftOut)) }
+    return { form: 'Java properties', keys: refuseDuplicates(readProperties(text, leftOut)) }
   const read = { form: 'a .env file', keys: readEnvFile(text, leftOut, literal) }
   if (options.format !== undefined || !hasJavaEscapes(text)) return read
   const warning =
@@ -201,8 +204,8 @@ function unknownKind(line: string): HearsayError {
 const SHOWN_LINES_MAX = 10
 const KEEP_ONE = 'keep one of them'
 
-/** If a key has two values, nobody can tell which one is right. */
-function distinct(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
+/** Refuses an empty key, and one that occurs twice: nobody can tell which of its values is right. */
+function refuseDuplicates(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
   const lines = new Map<string, number>()
   const faults: { line: number; name: string }[] = []
   for (const { line, key } of keys) {

@@ -24,7 +24,7 @@ export function indexOf(names: readonly string[], wanted: string): number {
   return names.findIndex((name) => name.toLowerCase() === wanted.toLowerCase())
 }
 
-export function listed(names: readonly string[]): string {
+export function columnsText(names: readonly string[]): string {
   const shown = names.slice(0, SHOWN_MAX).map((name) => JSON.stringify(name))
   const more = names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more` : ''
   return shown.join(', ') + more

@@ -14,7 +14,7 @@ export type Members = ReadonlyMap<string, { line: number; value: Setting }>
 
 export const DEPTH_MAX = 100
 
-/** Of one document, with all aliases expanded. */
+/** The limits of one document, with all aliases expanded. */
 const NODES_MAX = 4_000_000
 const CHARACTERS_MAX = 256 * 1024 * 1024
 
@@ -26,7 +26,7 @@ export function stringSetting(text: string): Setting {
   return { type: 'scalar', text, json: JSON.stringify(text) }
 }
 
-/** In the order of their lines, so that an import can continue at a line. */
+/** Flattens settings into keys, in the order of their lines, so that an import can resume at a line. */
 export function keysOfSettings(root: Members, leftOut: LeftOut): FileKey[] {
   const keys: FileKey[] = []
   let line = 1

@@ -9,7 +9,7 @@ import { latin1Of } from '../latin1.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
 
-/** Of the cell of a list's element. */
+/** The length of the internal name of a list's element. */
 const ELEMENT_NAME_BYTES = 32
 
 /** What a part takes of `KEY_BYTES_MAX` besides its field or member. */

@@ -23,7 +23,7 @@ export interface SourceOptions extends ReadOptions, ServerFlags {
   fromLine: number
 }
 
-/** It is read once. */
+/** The keys of one source. It can be read only once. */
 export class Source {
   /** For messages. */
   readonly name: string
@@ -62,7 +62,7 @@ export class Source {
     )
   }
 
-  /** Of a file that is in memory as a whole. Keys of Redis that are too large are left out instead. */
+  /** Checks a file that is in memory as a whole. Keys of Redis that are too large are left out instead. */
   #checkSizes(): void {
     const { keys } = this.#read
     if (!Array.isArray(keys)) return
@@ -85,7 +85,7 @@ export class Source {
     return this.#read.positions === undefined
   }
 
-  /** In bytes or in keys. */
+  /** How much has been read, in bytes or in keys. */
   get progress(): { done: number; total: number | undefined } {
     if (this.hasLines) return { done: this.#bytesRead, total: this.#bytes }
     return { done: this.lines, total: this.#read.positions }

@@ -32,7 +32,7 @@ const UMASK = 0o077
 
 const run = promisify(execFile)
 
-/** The kernel would shorten a longer path, and so use another file. */
+/** Throws SOCKET_PATH_TOO_LONG: the kernel would shorten a longer path, and so use another file. */
 export function checkSocketPath(path: string, isExtra = false): void {
   const length = Buffer.byteLength(path)
   if (length <= SOCKET_PATH_BYTES_MAX) return

@@ -72,7 +72,7 @@ function Tab({ place, current, children }: { place: Place; current: Place; child
   )
 }
 
-/** What is shown below is old then. */
+/** Says that nobody answers, so that what the page shows is old. */
 function Outage({ status: { failure, at } }: { status: Polled<Status> }) {
   const now = useNow()
   if (failure === undefined) return null

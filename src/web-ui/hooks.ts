@@ -78,7 +78,7 @@ export function usePlace(): [Place, (place: Place) => void] {
   return [placeOf(hash), (place) => (location.hash = addressOf(place))]
 }
 
-/** For the control where the user begins. */
+/** Focuses the control at which the user begins. */
 export function useFocus<T extends HTMLElement>(): RefObject<T | null> {
   const control = useRef<T>(null)
   useEffect(() => control.current?.focus(), [])

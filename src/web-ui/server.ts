@@ -111,7 +111,7 @@ export interface Change {
   token?: string
 }
 
-/** Atomic. */
+/** Sends the writes as one atomic batch. */
 export async function write(...operations: Change[]): Promise<void> {
   const body = operations.map(({ key, ...rest }) =>
     JSON.stringify({ ...rest, keyBase64: base64(bytesOf(key)) }),

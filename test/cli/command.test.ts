@@ -7,7 +7,7 @@ import type { Server } from 'node:http'
 import { install } from '@sinonjs/fake-timers'
 import type { Clock } from '@sinonjs/fake-timers'
 import { withClient } from '../../src/cli/command.ts'
-import { failure } from '../../src/control/client/http.ts'
+import { connectionError } from '../../src/control/client/http.ts'
 import { VERSION_HEADER } from '../../src/control/format/headers.ts'
 import { VERSION } from '../../src/version.ts'
 import { prompt, said } from '../support/prompt.ts'
@@ -118,7 +118,7 @@ describe('a command', () => {
   })
 
   describe('without a daemon', () => {
-    const failing = (code: string) => failure('/s', Object.assign(new Error(), { code }))
+    const failing = (code: string) => connectionError('/s', Object.assign(new Error(), { code }))
 
     it('ends with code 4, and says how to start one', async () => {
       const { err, ...rest } = await type('id')

@@ -1,6 +1,6 @@
 /** A command in a hint can be pasted into a shell. */
 import assert from 'node:assert/strict'
-import { typed } from '../../src/cli/output/shell-words.ts'
+import { invocationOf } from '../../src/cli/output/shell-words.ts'
 import { useReplacements } from '../support/replacements.ts'
 
 describe('the daemon is typed', () => {
@@ -17,7 +17,7 @@ describe('the daemon is typed', () => {
       replace(process, 'argv', ['node', `${directory}/hearsay`])
       replace(process, 'env', { PATH: '/bin:/usr/bin' })
       replace(process, 'cwd', () => '/app')
-      assert.equal(typed('hearsayd'), word)
+      assert.equal(invocationOf('hearsayd'), word)
     })
   }
 })

@@ -1,7 +1,7 @@
 /** How long the small client waits for a daemon that is away, and which calls it repeats. */
 import assert from 'node:assert/strict'
 import { connect } from '../../src/client/index.ts'
-import { retrying, retryingRead } from '../../src/client/restarts.ts'
+import { retryWrite, retryRead } from '../../src/client/restarts.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { ScriptedSocket } from '../support/scripted-socket.ts'
 import { NOW } from '../support/status-fixture.ts'
@@ -11,11 +11,11 @@ describe('the small client, while its daemon is away,', () => {
   const time = useStoppedTime()
 
   for (const [what, call, code, times] of [
-    ['a write', retrying, 'NO_DAEMON', [0, 100, 200]],
-    ['a write', retrying, 'STOPPING', [0, 100, 200]],
-    ['a write', retrying, 'DAEMON_FAILED', [0]],
-    ['a read', retryingRead, 'DAEMON_FAILED', [0, 100, 200]],
-    ['a read', retryingRead, 'TOO_STALE', [0]],
+    ['a write', retryWrite, 'NO_DAEMON', [0, 100, 200]],
+    ['a write', retryWrite, 'STOPPING', [0, 100, 200]],
+    ['a write', retryWrite, 'DAEMON_FAILED', [0]],
+    ['a read', retryRead, 'DAEMON_FAILED', [0, 100, 200]],
+    ['a read', retryRead, 'TOO_STALE', [0]],
   ] as const) {
     it(`${times.length > 1 ? 'repeats' : 'does not repeat'} ${what} after ${code}`, async () => {
       const asked: number[] = []

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { answerText, failure } from '../../src/control/client/http.ts'
+import { readBody, connectionError } from '../../src/control/client/http.ts'
 import { ControlClient } from '../../src/control/client/client.ts'
 import { ANSWER_BYTES_MAX } from '../../src/control/format/limits.ts'
 import { collect, utf8 } from '../support/control.ts'
@@ -186,7 +186,7 @@ describe('control: a client', () => {
   })
 
   it('says what to do if the socket belongs to another user', () => {
-    const { message } = failure('s', Object.assign(new Error('denied'), { code: 'EACCES' }))
+    const { message } = connectionError('s', Object.assign(new Error('denied'), { code: 'EACCES' }))
     assert.match(
       message,
       /^no access to the socket s: it belongs to another user\. Run as that user/,
@@ -198,7 +198,7 @@ describe('control: a client', () => {
     const chunks = Array.from({ length: ANSWER_BYTES_MAX / megabyte.length + 1 }, () => megabyte)
     const message = Readable.from(chunks) as IncomingMessage
     await assert.rejects(
-      answerText({ status: 200, header: () => undefined, message }),
+      readBody({ status: 200, header: () => undefined, message }),
       /the answer is longer than/,
     )
   })

@@ -5,8 +5,8 @@ import { stopping } from '../../src/control/server/context.ts'
 import { exportedLines, isLong } from '../../src/control/format/export-lines.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../src/control/format/limits.ts'
 import { COLLECTIONS } from '../../src/api/data-types.ts'
-import { pagesOf, partLines } from '../../src/control/format/parts.ts'
-import { scanned, watched, type Pages } from '../../src/control/server/streams.ts'
+import { partPages, partLines } from '../../src/control/format/parts.ts'
+import { listingBody, watchBody, type Pages } from '../../src/control/server/streams.ts'
 import type { Daemon, EntryView, PartView } from '../../src/api/daemon.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { entry, objectsOf, sibling, STAMP } from '../support/entry-views.ts'
@@ -41,7 +41,7 @@ describe('control: the chunks of a listing', () => {
     const line = ({ key, siblings }: EntryView) => [
       text(key).padEnd(siblings[0]!.value.length - 1, '.'),
     ]
-    const chunks = await collect(scanned(daemon, { signal, line, ...pages }))
+    const chunks = await collect(listingBody(daemon, { signal, line, ...pages }))
     return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
   }
 
@@ -95,7 +95,7 @@ describe('control: the chunks of a hash or a set', () => {
   const type = COLLECTIONS.set
   const chunksOf = (members: string[], stop = signal): Promise<string[]> =>
     collect(
-      partLines(pagesOf(withMembers(members).kinds, utf8('k'), type), {
+      partLines(partPages(withMembers(members).kinds, utf8('k'), type), {
         type,
         all: false,
         signal: stop,
@@ -187,7 +187,7 @@ describe('control: the lines of a watch', () => {
     const stop = new AbortController()
     const sent: string[] = []
     const reading = (async () => {
-      for await (const piece of watched(daemon, { ...options, signal: stop.signal })) {
+      for await (const piece of watchBody(daemon, { ...options, signal: stop.signal })) {
         assert.ok(sent.push(String(piece)) < 10, 'it sends without a pause')
       }
     })()
@@ -212,7 +212,7 @@ describe('control: the lines of a watch', () => {
     }
     const chunks: string[] = []
     await once(
-      watched(daemon, options).on('data', (chunk) => chunks.push(String(chunk))),
+      watchBody(daemon, options).on('data', (chunk) => chunks.push(String(chunk))),
       'end',
     )
     const lines = names(3).map((name) => `{"key":"${name}","siblings":[]}\n`)
@@ -229,7 +229,7 @@ describe('control: the lines of a watch', () => {
         yield { key: utf8('k'), entry: { key: utf8('k'), token: 't', siblings } }
       }
     }
-    const body = watched(daemon, options)
+    const body = watchBody(daemon, options)
     await time.pass(5000)
     assert.equal(taken, 0)
     const lines = (await body.toArray()).join('').trim().split('\n')
@@ -250,7 +250,7 @@ describe('control: the lines of a watch', () => {
         isOpen = false
       }
     }
-    watched(daemon, options).destroy()
+    watchBody(daemon, options).destroy()
     await turns()
     assert.ok(!isOpen, 'the watch is still open')
   })

@@ -11,25 +11,31 @@ import { span } from '../../text/quantities.ts'
 import { say } from '../output/output.ts'
 import { printable } from '../options/bytes.ts'
 
-/** These ask a process to exit. */
-const STOPS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
-const PASSED: readonly NodeJS.Signals[] = [...STOPS, 'SIGUSR1', 'SIGUSR2', 'SIGWINCH']
+/** The signals that ask a process to exit. */
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
+/** The signals that are passed on to the command. */
+const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
+  ...STOP_SIGNALS,
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGWINCH',
+]
 /** A terminal sends these to its whole foreground process group. Many programs take a second SIGINT for "exit at once". */
-const OF_TERMINAL: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGWINCH']
-/** These end Node without a core dump. */
-const RAISED: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL']
+const TERMINAL_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT', 'SIGWINCH']
+/** The signals that this process may raise on itself: they end Node without a core dump. */
+const RAISABLE_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGKILL']
 
 /** A step that runs this long is reported, because every later change waits for it. */
 const SLOW_MS = 30_000
-/** From SIGTERM to SIGKILL, after the time limit. */
+/** The time from SIGTERM to SIGKILL for a command that ran too long. */
 const GRACE_MS = 5000
-/** As that of the program `timeout`. */
+/** The exit code after a time limit, as in timeout(1). */
 const TIMED_OUT_CODE = 124
 
 export interface Outcome {
   /** As a shell reports it: 126 or 127 if the command could not start, 128 + N after signal N. */
   code: number
-  /** Which has killed the command. */
+  /** The signal that killed the command. */
   signal?: NodeJS.Signals
   /** A message; absent after exit code 0. */
   problem?: string
@@ -46,7 +52,7 @@ interface RunOptions {
   limitMs?: number | undefined
   /** For messages; the program if absent. */
   name?: string | undefined
-  /** Signals cannot interrupt it. */
+  /** Runs after the command has exited. Signals cannot interrupt it. */
   cleanUp?: () => Promise<void>
 }
 
@@ -57,17 +63,17 @@ export async function runChild(words: readonly string[], options: RunOptions): P
   const name = options.name ?? printable(program)
   const detached = limitMs !== undefined
   const timers: NodeJS.Timeout[] = []
-  let isLate = false
+  let hasTimedOut = false
   let stopped: Pick<Outcome, 'stoppedBy'> = {}
   let child: ReturnType<typeof spawn> | undefined
   const pass = (signal: NodeJS.Signals): void => {
-    if (STOPS.includes(signal)) stopped = { stoppedBy: signal }
+    if (STOP_SIGNALS.includes(signal)) stopped = { stoppedBy: signal }
     // Without a pid, kill() would signal the whole process group.
     if (child?.pid === undefined) return
     if (detached) killGroup(child.pid, signal)
-    else if (!OF_TERMINAL.includes(signal) || !isInForeground()) child.kill(signal)
+    else if (!TERMINAL_SIGNALS.includes(signal) || !isInForeground()) child.kill(signal)
   }
-  for (const signal of PASSED) process.on(signal, pass)
+  for (const signal of FORWARDED_SIGNALS) process.on(signal, pass)
   try {
     const outcome = await new Promise<Outcome>((resolve, reject) => {
       const stdin = input === undefined ? 'inherit' : 'pipe'
@@ -75,7 +81,7 @@ export async function runChild(words: readonly string[], options: RunOptions): P
       child = own
       own.on('error', (error) => own.pid === undefined && reject(error))
       own.once('exit', (code, signal) => {
-        if (!isLate) return resolve(exited(name, code, signal))
+        if (!hasTimedOut) return resolve(exited(name, code, signal))
         killGroup(own.pid!, 'SIGKILL')
         const problem = `${name} was ended after ${span(limitMs!)}`
         resolve({ code: TIMED_OUT_CODE, problem, started: true })
@@ -83,7 +89,7 @@ export async function runChild(words: readonly string[], options: RunOptions): P
       own.once('spawn', () => {
         onStart?.()
         const end = (): void => {
-          isLate = true
+          hasTimedOut = true
           killGroup(own.pid!, 'SIGTERM')
           timers.push(setTimeout(() => killGroup(own.pid!, 'SIGKILL'), GRACE_MS))
         }
@@ -96,11 +102,11 @@ export async function runChild(words: readonly string[], options: RunOptions): P
     return { ...outcome, ...stopped }
   } finally {
     timers.forEach(clearTimeout)
-    for (const signal of PASSED) process.off(signal, pass)
+    for (const signal of FORWARDED_SIGNALS) process.off(signal, pass)
   }
 }
 
-/** For a command that is one step of many: if this process was asked to exit meanwhile, it does so afterwards. */
+/** Runs a command that is one step of many. If this process was asked to exit meanwhile, it exits afterwards. */
 export async function runStep(
   words: readonly string[],
   options: Pick<RunOptions, 'input' | 'limitMs' | 'name'>,
@@ -127,12 +133,12 @@ export async function runUntilStopped({
   let stop: (signal: NodeJS.Signals) => void
   const signal = await new Promise<NodeJS.Signals>((resolve) => {
     stop = resolve
-    for (const one of STOPS) process.on(one, stop)
+    for (const one of STOP_SIGNALS) process.on(one, stop)
     onStart?.()
   })
   await cleanUp?.()
   clearInterval(alive)
-  for (const one of STOPS) process.off(one, stop!)
+  for (const one of STOP_SIGNALS) process.off(one, stop!)
   return { code: codeOf(signal), signal, started: true }
 }
 
@@ -158,9 +164,9 @@ function killGroup(leader: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** A supervisor sees the same exit code or signal as it would without this process in between. */
+/** Exits with the code or the signal of the command, so that a supervisor sees the same as without this process in between. */
 export function exitLike({ code, signal }: Pick<Outcome, 'code' | 'signal'>): never {
-  if (signal !== undefined && RAISED.includes(signal)) process.kill(process.pid, signal)
+  if (signal !== undefined && RAISABLE_SIGNALS.includes(signal)) process.kill(process.pid, signal)
   // Process 1 of a container survives its own signal.
   process.exit(code)
 }

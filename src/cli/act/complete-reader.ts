@@ -29,7 +29,7 @@ export class CompleteReader {
     this.#timeoutMs = timeoutMs
   }
 
-  /** The connection to the daemon broke. */
+  /** Notes that the connection broke: the daemon may have restarted. */
   lost(): void {
     this.#mayHaveRestarted = true
   }

@@ -32,7 +32,7 @@ export interface Reaction<T> {
   act(result: T): Promise<'done' | 'retry'>
 }
 
-/** Ends only with an error. */
+/** Runs the loop. It ends only with an error. */
 export async function react<T>(
   client: ControlClient,
   { debounceMs, timeoutMs }: Timing,
@@ -68,7 +68,7 @@ class Changes {
   readonly #watches = new Map<string, AbortController>()
   #view: View | undefined
   /** The latest event of each key, while a view is being read and cannot be compared yet. */
-  #early: Map<string, FollowEvent> | undefined
+  #eventsDuringRead: Map<string, FollowEvent> | undefined
   /** Monotonic time of the latest change since the view was begun. */
   #changedAt: number | undefined
   #failure: { error: unknown } | undefined
@@ -86,7 +86,7 @@ class Changes {
   /** Runs `read`, which fills `view`. From its beginning on, no change of what it reads is missed. */
   async during<T>(view: View, read: () => Promise<T>): Promise<T> {
     const early = new Map<string, FollowEvent>()
-    this.#early = early
+    this.#eventsDuringRead = early
     this.#changedAt = undefined
     try {
       const result = await read()
@@ -96,7 +96,7 @@ class Changes {
       if ([...early.values()].some((event) => view.isOutdatedBy(event))) this.#changed()
       return result
     } finally {
-      this.#early = undefined
+      this.#eventsDuringRead = undefined
     }
   }
 
@@ -127,7 +127,10 @@ class Changes {
     this.#watches.clear()
   }
 
-  /** Whether a watch had to begin. Watches only widen, so a template that reads other keys each time comes to rest. */
+  /**
+   * Watches these prefixes, and returns whether a new watch began. Watches only widen, so a template that reads other keys
+   * each time comes to rest.
+   */
   async #cover(prefixes: string[]): Promise<boolean> {
     const watched = [...this.#watches.keys()]
     let missing = outermost([...watched, ...prefixes]).filter((one) => !this.#watches.has(one))
@@ -157,7 +160,8 @@ class Changes {
     if (event.notice !== undefined) {
       this.#lost()
       this.#changed()
-    } else if (this.#early !== undefined) this.#early.set(latin1Of(event.key), event)
+    } else if (this.#eventsDuringRead !== undefined)
+      this.#eventsDuringRead.set(latin1Of(event.key), event)
     else if (this.#view?.isOutdatedBy(event) === true) this.#changed()
   }
 
@@ -167,7 +171,7 @@ class Changes {
   }
 }
 
-/** Without those that begin with another one. */
+/** The prefixes that do not begin with another one of them. */
 function outermost(prefixes: string[]): string[] {
   const kept: string[] = []
   for (const prefix of prefixes.toSorted()) {

@@ -98,7 +98,10 @@ async function hasFailedBefore(file: string): Promise<boolean> {
   return marker !== undefined && (await stat(marker).catch(() => undefined)) !== undefined
 }
 
-/** Hidden from a reader that includes `DIRECTORY/*`. A pipe or a device has none: it is written each time. */
+/**
+ * The path of the marker of a failed command. It is hidden from a reader that includes `DIRECTORY/*`. A pipe or a device has
+ * none.
+ */
 async function markerOf(file: string): Promise<string | undefined> {
   try {
     const target = await realpath(file)
@@ -109,7 +112,7 @@ async function markerOf(file: string): Promise<string | undefined> {
   }
 }
 
-/** Whether the file had to be written. */
+/** Writes the file if its content differs, and returns whether it did. */
 async function update(
   { file, check, commandTimeoutMs }: Rendering,
   text: string,

@@ -23,7 +23,7 @@ const RENDER_MEMORY_MAX = 500_000_000
 
 const names = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/))
 /** These and `TO_JSON` take collections and objects. Every other filter makes text or a number of its input and its arguments. */
-const OF_STRUCTURES =
+const STRUCTURE_FILTERS =
   names(`first last reverse sort sort_natural size map sum compact concat push unshift pop shift slice
   where reject where_exp reject_exp group_by group_by_exp has has_exp find find_exp find_index find_index_exp uniq sample`)
 const TO_JSON = names('json jsonify inspect')
@@ -55,7 +55,7 @@ export function strictLiquid(warn: Warn): Liquid {
   return liquid
 }
 
-/** For what works on characters, where Liquid would take the number or the boolean. */
+/** A counter or a flag as its stored text, for filters that work on characters. */
 function storedText(value: unknown): unknown {
   return value instanceof Compared ? String(value) : value
 }
@@ -87,7 +87,7 @@ function guardFilters(liquid: Liquid, warn: Warn): void {
         }
         return handler.call(this, input, ...args)
       }
-      if (OF_STRUCTURES.has(name)) {
+      if (STRUCTURE_FILTERS.has(name)) {
         if (Array.isArray(input)) warnOfTexts(name, input, args, warn)
         return handler.call(this, storedText(input), ...args)
       }

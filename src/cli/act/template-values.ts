@@ -12,7 +12,7 @@ export function booleanOf(text: string): boolean | undefined {
   return /^(?:false|no|off|0)$/i.test(text.trim()) ? false : undefined
 }
 
-/** Exact, whatever the number of digits. */
+/** A text or a number as an exact decimal, whatever the number of digits. */
 export function decimalOf(value: unknown): Big | undefined {
   if (typeof value !== 'string' && typeof value !== 'number') return undefined
   const text = String(value).trim().replace(/^\+/, '')
@@ -24,7 +24,7 @@ export abstract class Compared extends Drop {
   /** As it is stored. */
   abstract override toString(): string
 
-  /** That of the text, as for every other value of the map. */
+  /** The length of the text, as for every other value of the map. */
   get size(): number {
     return String(this).length
   }
@@ -120,7 +120,10 @@ export class Flag extends Compared {
   }
 }
 
-/** Other text stays text, because `get: false` may also stand for "a path, or none". */
+/**
+ * Makes a `Flag` of a value that was read with a boolean default. Other text stays text, because `get: false` may also stand
+ * for "a path, or none".
+ */
 export function likeDefault(value: unknown, fallback: unknown): unknown {
   if (typeof fallback !== 'boolean') return value
   // Every other counter is true already.

@@ -15,13 +15,13 @@ import { fieldOf, strictLiquid } from './strict-liquid.ts'
 import { booleanOf, Decimal, decimalOf, Flag, likeDefault } from './template-values.ts'
 import type { Item, View } from './view.ts'
 
-/** In valid JSON. */
+/** Matches the strings and numbers of valid JSON. */
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** The text, or why this state of the map gives none. It throws if the daemon could not be read. */
 export type Template = (view: View) => Promise<string | HearsayError>
 
-/** Those of one rendering, by their digits. `uniq` and `group_by` need equal counters to be the same object. */
+/** The counters of one rendering, by their digits. `uniq` and `group_by` need equal counters to be the same object. */
 type Counters = Map<string, Decimal>
 
 /** Throws BAD_TEMPLATE. A template renders one view at a time. */

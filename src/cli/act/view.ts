@@ -10,7 +10,7 @@ import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
 import { bytesInWords } from '../../text/quantities.ts'
 
-/** All of it is held in memory. */
+/** A view is held in memory as a whole. */
 const VIEW_BYTES_MAX = 256 * 1024 * 1024
 
 /** A key with the value that `get` shows. */

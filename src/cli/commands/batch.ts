@@ -5,6 +5,7 @@ import { reasonOf } from '../../config/yaml-file.ts'
 import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
 import { mutationsOfLines } from '../../control/format/mutation-json.ts'
 import { HearsayError } from '../../errors.ts'
+import type { ErrorCode } from '../../errors.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { writeBatch } from '../key-command.ts'
@@ -14,6 +15,7 @@ import { withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
 import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
+import { readAtMost } from '../input.ts'
 
 type Options = GlobalOptions & FormOptions & WaitOptions
 
@@ -54,25 +56,29 @@ merge key by key.`,
 
 async function batch(file: string, options: Options): Promise<void> {
   const name = file === '-' ? 'standard input' : file
-  const all = await naming(name, async () =>
-    writeBatch(options, mutationsOfLines(file === '-' ? await input() : await readFile(file))),
+  const all = await withFileInError(name, async () =>
+    writeBatch(options, mutationsOfLines(file === '-' ? await readInput() : await readFile(file))),
   )
   warnOfClock(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
   if (options.json === true) return printJson(all)
   sayOnTerminal(`done: ${count(all.length, 'write')}`)
 }
 
-async function naming<T>(name: string, task: () => Promise<T>): Promise<T> {
+/** The errors that the content of the file causes. */
+const LINE_ERRORS = new Set<ErrorCode>([
+  'BAD_REQUEST',
+  'WRONG_KIND',
+  'NOT_AN_INTEGER',
+  'NOT_A_NUMBER',
+  'FIXED_TTL',
+])
+
+async function withFileInError<T>(name: string, task: () => Promise<T>): Promise<T> {
   try {
     return await task()
   } catch (error) {
     if (error instanceof HearsayError) {
-      if (
-        !['BAD_REQUEST', 'WRONG_KIND', 'NOT_AN_INTEGER', 'NOT_A_NUMBER', 'FIXED_TTL'].includes(
-          error.code,
-        )
-      )
-        throw error
+      if (!LINE_ERRORS.has(error.code)) throw error
       throw new HearsayError(error.code, `${name}: ${error.message}`, { cause: error })
     }
     if ((error as NodeJS.ErrnoException).code === undefined) throw error
@@ -80,16 +86,9 @@ async function naming<T>(name: string, task: () => Promise<T>): Promise<T> {
   }
 }
 
-async function input(): Promise<Buffer> {
+async function readInput(): Promise<Buffer> {
   if (process.stdin.isTTY) say('type the writes, one per line, and end with Ctrl-D')
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of process.stdin) {
-    chunks.push(chunk as Buffer)
-    length += (chunk as Buffer).length
-    if (length > LINE_BYTES_MAX) {
-      throw new HearsayError('WRITE_TOO_LARGE', `a batch has at most ${LINE_BYTES_MAX} bytes`)
-    }
-  }
-  return Buffer.concat(chunks)
+  const input = await readAtMost(process.stdin, LINE_BYTES_MAX)
+  if (input !== undefined) return input
+  throw new HearsayError('WRITE_TOO_LARGE', `a batch has at most ${LINE_BYTES_MAX} bytes`)
 }

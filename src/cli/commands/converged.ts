@@ -10,7 +10,7 @@ import { convergedFleetLines, convergedLines } from '../output/converged-text.ts
 import { olderWaitOption, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, sayOnTerminal } from '../output/output.ts'
-import { withSlowNotices } from '../output/slow-notice.ts'
+import { notifyIfSlow } from '../output/slow-notice.ts'
 import { fleetNames } from '../options/peer-argument.ts'
 import { span } from '../../text/quantities.ts'
 
@@ -51,7 +51,7 @@ async function converged(options: Options): Promise<void> {
   const waitMs = parseTimeout(options) ?? 0
   const ask = options.fleet === true ? ofFleet : ofPeers
   const answer = withClient(options, (client) => ask(client, options, waitMs), null)
-  const isYes = await withSlowNotices(answer, () => {
+  const isYes = await notifyIfSlow(answer, () => {
     if (options.json !== true) sayOnTerminal('waiting for the other daemons')
   })
   if (isYes) return

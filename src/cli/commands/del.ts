@@ -11,7 +11,7 @@ import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { LineWriter, printJson, say, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
-import { namingFlag, parseToken } from '../options/tokens.ts'
+import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { count } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions, WaitOptions {
@@ -20,8 +20,8 @@ interface Options extends GlobalOptions, FormOptions, WaitOptions {
   versionToken?: string
 }
 
-/** Requests at the same time, so that the daemon can write them to the disk together. */
-const AT_ONCE = 16
+/** Deletes in flight at once, so that they share a commit. */
+const DELETES_IN_FLIGHT = 16
 
 /** Keys of a prefix that are listed, and then deleted, at a time. */
 const PAGE_KEYS = 1000
@@ -124,8 +124,8 @@ async function deleteEach(client: ControlClient, keys: Uint8Array[], options: Op
   const form = formOf(options)
   const missing: string[] = []
   let superseded = 0
-  for (let i = 0; i < keys.length; i += AT_ONCE) {
-    const some = keys.slice(i, i + AT_ONCE)
+  for (let i = 0; i < keys.length; i += DELETES_IN_FLIGHT) {
+    const some = keys.slice(i, i + DELETES_IN_FLIGHT)
     const all = await Promise.all(some.map((key) => deleteOne(client, key, options)))
     for (const [j, written] of all.entries()) {
       if (options.json === true) await printJson(written)
@@ -159,5 +159,5 @@ function deleteOne(client: ControlClient, key: Uint8Array, options: Options): Pr
     ...(token === undefined ? {} : { token: parseToken('--version-token', token) }),
     ...confirmOptions(options),
   })
-  return namingFlag('--version-token', deleted)
+  return withFlagInTokenError('--version-token', deleted)
 }

@@ -24,7 +24,7 @@ export function doctorCommand(): Command {
       `
 Each line is one check: "ok", "note" (good to know, but nothing has to be done),
 or "!!" with what is wrong and what to do. The checks cover the store and its
-disk, completeness, peers that do not answer, missing changes, stuck repairs,
+disk, completeness, peers that do not answer, replication lag, stuck repairs,
 lasting differences, clocks, lost changes, gossip, stalls, memory, bootstrap
 addresses, siblings, copied data directories, and what was dropped. --json
 prints {"well", "findings": [{"check", "level", "text"}]}.`,

@@ -11,7 +11,7 @@ import { olderWaitOption, parseDurationFlag, parseTimeout } from '../options/dur
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, say, styleFor, table, sayOnTerminal } from '../output/output.ts'
 import { memberState, namesOf, ticketState } from '../../text/roster.ts'
-import { quote, typed } from '../output/shell-words.ts'
+import { quote, invocationOf } from '../output/shell-words.ts'
 import { count, span } from '../../text/quantities.ts'
 
 export function fleetCommand(): Command {
@@ -83,7 +83,7 @@ function olderRemoveCommand(): Command {
     )
 }
 
-/** A daemon that was not restarted after an upgrade has none of the routes. */
+/** Like `withClient`, but refuses a daemon before 0.3.0, which has no roster. */
 function withRoster<T>(
   options: GlobalOptions,
   task: (client: ControlClient) => Promise<T>,
@@ -102,7 +102,7 @@ async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void
   const newKey = options.newKey === true
   const made = await withRoster(options, (client) => client.initRoster({ newKey }))
   if (options.json === true) return printJson(made)
-  const hearsay = typed('hearsay') + daemonFlag(options)
+  const hearsay = invocationOf('hearsay') + daemonFlag(options)
   for (const line of initLines(made, hearsay)) await printLine(line)
 }
 
@@ -132,7 +132,7 @@ function initLines(
   const why = needsRestart
     ? 'The daemon needs a restart for its new network key, and keeps its data.'
     : 'Other machines cannot reach this daemon.'
-  const command = [typed('hearsayd'), ...restartWith.map(quote)].join(' ')
+  const command = [invocationOf('hearsayd'), ...restartWith.map(quote)].join(' ')
   return [...lines, '', `${why} Stop it, then type:`, '', `  ${command}`]
 }
 

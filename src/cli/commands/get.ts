@@ -15,7 +15,7 @@ import { fleetNames } from '../options/peer-argument.ts'
 import { quote } from '../output/shell-words.ts'
 import { printAllParts, printLines } from '../output/printed-parts.ts'
 import { printValue, valueText } from '../output/printed-value.ts'
-import { namingFlag } from '../options/tokens.ts'
+import { withFlagInTokenError } from '../options/tokens.ts'
 import { awaitedBy, readOptions } from '../options/waiting.ts'
 import { span } from '../../text/quantities.ts'
 
@@ -38,7 +38,7 @@ export function getCommand(): Command {
     )
     .option('--after <token>', 'wait for the write that gave this token, on this or another daemon')
     .option(
-      '--max-staleness <ms>',
+      '--max-staleness <duration>',
       'answer only if the data is at most this old; 0: it has everything that its known peers have',
     )
     .option(
@@ -51,8 +51,8 @@ export function getCommand(): Command {
     .addHelpText(
       'after',
       `
-A string is printed as its exact bytes. With --all, and for a hash, each value
-is on one line.
+A string is printed as its exact bytes. With --all, and for a collection, each
+value is on one line.
 ${PIPED_VALUES}`,
     )
   return withExamples(withFormOptions(command), [
@@ -60,10 +60,10 @@ ${PIPED_VALUES}`,
     'hearsay get config/app > app.json       # the exact bytes',
     'hearsay get greeting --all              # concurrent values, and the token to merge them',
     'hearsay get greeting --json | jq .siblings[0].value',
-    'hearsay get users/anna                  # of a hash all fields, of a set all members',
+    'hearsay get users/anna                  # all parts of a collection',
     'hearsay get --hex 00ff',
     'hearsay get greeting --after "$TOKEN"     # of "put --json" on another machine',
-    'hearsay get greeting --max-staleness 2000',
+    'hearsay get greeting --max-staleness 2s',
   ])
 }
 
@@ -77,7 +77,7 @@ async function get(text: string, options: Options): Promise<void> {
 async function getWinner(key: Uint8Array, form: Form, options: Options): Promise<void> {
   const found = await withClient(
     options,
-    (client) => namingFlag('--after', client.get(key, readOptions(options))),
+    (client) => withFlagInTokenError('--after', client.get(key, readOptions(options))),
     awaitedBy(options),
   )
   if (!found.found)
@@ -90,7 +90,7 @@ async function getWinner(key: Uint8Array, form: Form, options: Options): Promise
   else await printValue(found.value, form)
 }
 
-/** Some programs read all keys that begin with the text. */
+/** A hint for a key that looks like a prefix, because in other stores "get" reads all keys with a prefix. */
 function hintOfPrefix(text: string): string {
   const prefix = text.replace(/\*$/, '')
   return /[/:.]$/.test(prefix) || prefix !== text
@@ -101,7 +101,7 @@ function hintOfPrefix(text: string): string {
 async function getAll(key: Uint8Array, form: Form, options: Options): Promise<void> {
   const humanReadable = process.stdout.isTTY && options.json !== true
   const print = async (client: ControlClient): Promise<void> => {
-    const found = await namingFlag('--after', client.getAll(key, readOptions(options)))
+    const found = await withFlagInTokenError('--after', client.getAll(key, readOptions(options)))
     const { entry, completeness, message } = found
     if (options.json === true) await printEntryJson(key, entry, completeness)
     if (entry === undefined) {

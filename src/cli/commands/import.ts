@@ -16,8 +16,8 @@ import type { Source } from '../../import/source.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { LineWriter, printJson, say, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
-import { wholeMapWait, withWholeMapOptions } from '../whole-map.ts'
-import type { WholeMapOptions } from '../whole-map.ts'
+import { wholeMapWait, withWholeMapOptions } from '../options/whole-map.ts'
+import type { WholeMapOptions } from '../options/whole-map.ts'
 import { count } from '../../text/quantities.ts'
 
 interface Options
@@ -97,7 +97,7 @@ merge with the one that arrives later; after --timeout the exit code is 5.`,
     'hearsay import products.csv --key sku --prefix products/',
     'consul kv export | hearsay import - --dry-run --values',
     `echo '{"key": "greeting", "value": "hello"}' | hearsay import -`,
-    'hearsay --socket A export | hearsay --socket B import -',
+    'hearsay --data a export | hearsay --data b import -',
   ])
 }
 
@@ -175,24 +175,26 @@ async function importTo(
   await client.ready()
   let run: Import | undefined
   let progress: Progress | undefined
-  const forget = whenInterrupted(() => say(`interrupted; ${run?.soFar ?? 'nothing was imported'}`))
+  const removeHandler = whenInterrupted(() =>
+    say(`interrupted; ${run?.soFar ?? 'nothing was imported'}`),
+  )
   try {
     // Releases before 0.3.0 do not say their format.
     const { format } = (await client.status()) as Partial<Status>
     await open(source, format?.active !== 2)
     run = new Import(client, source.name, { lines: source.hasLines, onClockDoubt: warnOfClock })
     progress = new Progress('importing', source.progress.total)
-    return await run.run(waitingOnce(source.keys(), awaitWholeMap), (keys) =>
+    return await run.run(waitBeforeTypedKeys(source.keys(), awaitWholeMap), (keys) =>
       progress?.at(source.progress.done, keys),
     )
   } finally {
     progress?.stop()
-    forget()
+    removeHandler()
   }
 }
 
-/** Waits before the first key that is no string. A string need not: it is shown in the place of an older one that arrives later. */
-async function* waitingOnce(
+/** Calls `wait` before the first counter or collection. A string need not wait: it wins over an older value that arrives later. */
+async function* waitBeforeTypedKeys(
   keys: AsyncIterable<FileKey>,
   wait: () => Promise<void>,
 ): AsyncGenerator<FileKey> {

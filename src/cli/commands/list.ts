@@ -83,7 +83,7 @@ async function list(prefix: string, options: Options): Promise<void> {
   })
 }
 
-/** The prefix of its keys. */
+/** The prefix of the keys in a Redis database. */
 function databaseOf(text = '0'): Uint8Array {
   if (!/^\d+$/.test(text) || Number(text) >= DATABASE_COUNT) {
     const message = `--database: expected a number from 0 to ${DATABASE_COUNT - 1}, got ${JSON.stringify(text)}`
@@ -92,7 +92,7 @@ function databaseOf(text = '0'): Uint8Array {
   return fromBinary(prefixOf(Number(text)))
 }
 
-/** As the daemon says it. */
+/** A listed key in the JSON of the HTTP API. */
 function jsonOf(listed: ListedKey): string {
   const { key, value, ...rest } = listed
   const fields = [bytesField('key', key), JSON.stringify(rest).slice(1, -1)]

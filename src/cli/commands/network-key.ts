@@ -128,11 +128,11 @@ async function status(options: GlobalOptions): Promise<void> {
       `not checked, because too old to report it through other daemons: ${names}. Run this command there`,
     )
   }
-  const behind = unlike(view)
+  const behind = peersWithOtherSecrets(view)
   if (behind.length === 0) return
   throw new HearsayError(
     'BAD_KEY_FILE',
-    `${count(behind.length, 'peer')} of ${checked(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
+    `${count(behind.length, 'peer')} of ${reportingPeers(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
       'copy the key file there and reload it before you take the next step',
   )
 }
@@ -157,18 +157,18 @@ async function reload(options: GlobalOptions): Promise<void> {
 }
 
 /** Connected peers, and those further away that report their secrets. */
-function checked({ peers, others = [] }: NetworkKeyView): NetworkKeyView['peers'] {
+function reportingPeers({ peers, others = [] }: NetworkKeyView): NetworkKeyView['peers'] {
   return [...peers, ...others.filter(({ labels }) => labels !== undefined)]
 }
 
 /** Peers whose secrets are not the same as this daemon's, in the same order. */
-function unlike(view: NetworkKeyView): NetworkKeyView['peers'] {
-  return checked(view).filter((peer) => peer.labels?.join() !== view.labels.join())
+function peersWithOtherSecrets(view: NetworkKeyView): NetworkKeyView['peers'] {
+  return reportingPeers(view).filter((peer) => peer.labels?.join() !== view.labels.join())
 }
 
 async function printView(view: NetworkKeyView, nameOf: NameOfPeer): Promise<void> {
   await printLine(`this daemon: ${secrets(view.labels)}`)
-  for (const { peer, labels: theirs } of checked(view)) {
+  for (const { peer, labels: theirs } of reportingPeers(view)) {
     await printLine(`${nameOf(peer)}: ${theirs === undefined ? 'not known yet' : secrets(theirs)}`)
   }
 }

@@ -11,8 +11,9 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
-import { namingFlag, parseToken } from '../options/tokens.ts'
+import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
+import { readAtMost } from '../input.ts'
 
 interface Options extends GlobalOptions, FormOptions, WaitOptions {
   ttl?: string
@@ -20,7 +21,7 @@ interface Options extends GlobalOptions, FormOptions, WaitOptions {
   versionToken?: string
 }
 
-/** Until the last moment that a value can expire, some 8,900 years from now. */
+/** The longest TTL is some 8,900 years. */
 const TTL = { like: '90s or 24h', least: 1, most: EXPIRY_MS_MAX }
 
 export function putCommand(): Command {
@@ -50,6 +51,7 @@ export function putCommand(): Command {
   ])
 }
 
+/** Sends one value to the daemon, and reports the result. */
 async function put(key: string, value: string, options: Options): Promise<void> {
   const form = formOf(options)
   const keyBytes = parseKey(key, form, 'KEY')
@@ -65,7 +67,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
   const written = await withClient(
     options,
     (client) =>
-      namingFlag(
+      withFlagInTokenError(
         '--version-token',
         client.put(keyBytes, valueBytes, {
           ...(ttl === undefined ? {} : { ttlMs: ttl, fixed }),
@@ -86,6 +88,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
   sayOnTerminal(parts.join('; '))
 }
 
+/** The bytes of the value argument; for "-", those of standard input. */
 async function valueOf(text: string, form: Form): Promise<Uint8Array> {
   if (text !== '-') return parseBytes(text, form, 'VALUE')
   if (process.stdin.isTTY) say('type the value, and end it with Ctrl-D')
@@ -99,17 +102,8 @@ async function valueOf(text: string, form: Form): Promise<Uint8Array> {
 const INPUT_BYTES_MAX = 2 * VALUE_BYTES_MAX + 2
 
 async function readInput(): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of process.stdin) {
-    chunks.push(chunk as Buffer)
-    length += (chunk as Buffer).length
-    if (length > INPUT_BYTES_MAX) {
-      throw new HearsayError(
-        'VALUE_TOO_LARGE',
-        `standard input has more bytes than a value may have (${VALUE_BYTES_MAX} bytes)`,
-      )
-    }
-  }
-  return Buffer.concat(chunks)
+  const input = await readAtMost(process.stdin, INPUT_BYTES_MAX)
+  if (input !== undefined) return input
+  const message = `standard input has more bytes than a value may have (${VALUE_BYTES_MAX} bytes)`
+  throw new HearsayError('VALUE_TOO_LARGE', message)
 }

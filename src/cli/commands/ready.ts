@@ -43,7 +43,7 @@ async function ready(options: Options): Promise<void> {
   if (!answer.ready) throw notReady()
 }
 
-/** The daemon that starts may be this user's or the machine's, and each has its own socket. Returns the time that is left. */
+/** Waits until a socket exists, if the daemon may be either this user's or the machine's. Returns the time that is left. */
 async function awaitSocket(options: GlobalOptions, withinMs: number): Promise<number> {
   let leftMs = withinMs
   for (const until = performance.now() + withinMs; leftMs > 0; leftMs = until - performance.now()) {

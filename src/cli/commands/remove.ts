@@ -114,11 +114,12 @@ async function forgetOne(text: string, options: Options): Promise<void> {
     // A daemon of version 0.1.0 does not list its members.
     const members = await (isId ? client.members().catch(() => []) : client.members())
     // A listed daemon may have the name of a silent one.
-    const silent = members.some(({ name }) => name === text) || isId ? [] : await silentOf(client)
+    const silent =
+      members.some(({ name }) => name === text) || isId ? [] : await silentMembers(client)
     const found = isId ? text : findPeer([...members, ...silent], text)
     const member = members.find((one) => one.peer === found)
     await forget(client, found, options)
-    if (member !== undefined) sayWhatIsDialled(member)
+    if (member !== undefined) warnIfInBootstrap(member)
     return found
   })
   if (options.json === true) await printJson({ peer })
@@ -128,7 +129,7 @@ async function forgetOne(text: string, options: Options): Promise<void> {
 async function forgetAway(options: Options): Promise<void> {
   const awayMs = parseDurationFlag('--away', options.away ?? '', { like: '7d or 12h' })
   const [members, gone] = await withClient(options, async (client) => {
-    const all = [...(await client.members()), ...(await silentOf(client))]
+    const all = [...(await client.members()), ...(await silentMembers(client))]
     const dead = all.filter((member) => isAway(member, awayMs))
     for (const { peer } of dead) await forget(client, peer, options)
     return [all, dead]
@@ -137,15 +138,15 @@ async function forgetAway(options: Options): Promise<void> {
   if (gone.length === 0) say(`no daemon has been away for ${options.away}`)
   for (const member of gone) {
     await printLine(`forgot ${memberNames(members)(member)}`)
-    sayWhatIsDialled(member)
+    warnIfInBootstrap(member)
   }
 }
 
-async function silentOf(client: ControlClient): Promise<Member[]> {
+async function silentMembers(client: ControlClient): Promise<Member[]> {
   return (await client.status()).members?.silent ?? []
 }
 
-function sayWhatIsDialled({ configuredAt = [] }: Member): void {
+function warnIfInBootstrap({ configuredAt = [] }: Member): void {
   for (const address of configuredAt) {
     say(
       `${address} is in the setting bootstrap, so hearsayd continues to connect to it. If the daemon will not return, remove the address there and restart hearsayd`,

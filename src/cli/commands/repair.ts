@@ -53,13 +53,13 @@ async function repair(
 function outcome(receipt: RepairReceipt): string {
   if (receipt.outcome === 'busy') return 'busy with others'
   if (receipt.outcome === 'failed') {
-    return `failed: ${receipt.reason ?? 'no reason given'} (${done(receipt)})`
+    return `failed: ${receipt.reason ?? 'no reason given'} (${statisticsText(receipt)})`
   }
-  if (receipt.outcome === 'repaired') return `repaired ${done(receipt)}`
+  if (receipt.outcome === 'repaired') return `repaired ${statisticsText(receipt)}`
   return `equal, nothing to do (${bytesInWords(receipt.messageBytes)}, ${span(receipt.durationMs)})`
 }
 
-function done(receipt: RepairReceipt): string {
+function statisticsText(receipt: RepairReceipt): string {
   const parts = [
     `${count(receipt.keysChanged, 'key')} changed`,
     `${count(receipt.itemsReceived, 'item')} received`,

@@ -9,8 +9,8 @@ import { daemonSocket, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
-import { withWholeMapOptions } from '../whole-map.ts'
-import type { WholeMapOptions } from '../whole-map.ts'
+import { withWholeMapOptions } from '../options/whole-map.ts'
+import type { WholeMapOptions } from '../options/whole-map.ts'
 import type { Forecast } from '../restore/forecast.ts'
 
 interface Options extends GlobalOptions, FormOptions, WholeMapOptions {
@@ -96,7 +96,7 @@ async function restore(dir: string, options: Options): Promise<void> {
       warnIfIncomplete((await client.ready()).completeness)
       return forecast(client, dir)
     })
-    return options.json === true ? printJson(found) : printLine(inWords(found))
+    return options.json === true ? printJson(found) : printLine(forecastText(found))
   }
   const data = dataDirectory(options)
   const { rejoin } = await import('../restore/rejoin.ts')
@@ -117,7 +117,7 @@ function dryRunDaemon(options: Options): GlobalOptions {
   return options.data && existsSync(daemonSocket(options).path) ? options : withoutData
 }
 
-/** The usual data directory must be named, too: a forgotten flag must not replace its store. */
+/** The directory to restore into. It has no default: a forgotten flag must not replace the store of the usual one. */
 function dataDirectory({ data }: Options): string {
   const named = data ?? process.env['HEARSAY_DATA']
   if (named !== undefined && named !== '') return path.resolve(named)
@@ -130,7 +130,7 @@ function dataDirectory({ data }: Options): string {
 /** How many keys are listed. */
 const KEYS_SHOWN = 20
 
-function inWords(found: Forecast): string {
+function forecastText(found: Forecast): string {
   const { items, held, replaced, deleted, unknown, newer } = found
   const more = deleted.length - KEYS_SHOWN
   return [

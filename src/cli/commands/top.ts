@@ -9,7 +9,7 @@ import type { GlobalOptions } from '../command.ts'
 import { refusalText } from '../exit.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printLine, say, styleFor } from '../output/output.ts'
-import { withSlowNotices } from '../output/slow-notice.ts'
+import { notifyIfSlow } from '../output/slow-notice.ts'
 import { frame } from '../top/frame.ts'
 import type { Sample } from '../top/frame.ts'
 import { Screen } from '../top/screen.ts'
@@ -65,7 +65,7 @@ async function sample(client: ControlClient): Promise<Sample> {
   return { status: await client.status(), at: Date.now() }
 }
 
-/** Two statuses, because rates need two. */
+/** Prints one frame. It reads two statuses, because rates need two. */
 async function once(client: ControlClient, intervalMs: number): Promise<void> {
   const before = await sample(client)
   await pause(intervalMs)
@@ -81,7 +81,7 @@ async function once(client: ControlClient, intervalMs: number): Promise<void> {
   for (const line of lines.slice(0, -1)) await printLine(line)
 }
 
-/** Each call has its own promise. A race against one that lasts would keep every answer in memory. */
+/** Resolves with undefined when `signal` aborts. A race against one lasting promise would keep every answer in memory. */
 function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const abort = (): void => resolve(undefined)
@@ -92,18 +92,18 @@ function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | 
 
 async function live(client: ControlClient, intervalMs: number): Promise<void> {
   // Before the screen is switched: if there is no daemon, the usual error is printed.
-  let now = await withSlowNotices(sample(client), () => say(`waiting: ${NO_ANSWER}`))
+  let now = await notifyIfSlow(sample(client), () => say(`waiting: ${NO_ANSWER}`))
   let before: Sample | undefined
-  let trouble: string | undefined
+  let problem: string | undefined
   let awake = new AbortController()
   const quit = new AbortController()
   const draw = (): void => {
-    const footer = trouble ?? `every ${formatDuration(intervalMs)}; q quits, space updates now`
+    const footer = problem ?? `every ${formatDuration(intervalMs)}; q quits, space updates now`
     const style = styleFor(process.stdout)
     screen.draw(frame(now, before, { ...screen.size, style, footer }))
   }
-  const isSilent = (): void => {
-    trouble = NO_ANSWER
+  const showNoAnswer = (): void => {
+    problem = NO_ANSWER
     draw()
   }
   const screen = new Screen({
@@ -122,15 +122,15 @@ async function live(client: ControlClient, intervalMs: number): Promise<void> {
       if (quit.signal.aborted) return
       awake = new AbortController()
       try {
-        const next = await unlessAborted(withSlowNotices(sample(client), isSilent), quit.signal)
+        const next = await unlessAborted(notifyIfSlow(sample(client), showNoAnswer), quit.signal)
         if (next === undefined) return
         before = now
         now = next
-        trouble = undefined
+        problem = undefined
       } catch (error) {
         if (!(error instanceof HearsayError)) throw error
         // The old frame stays; its time shows how old it is.
-        trouble = `${refusalText(error)}; retrying`
+        problem = `${refusalText(error)}; retrying`
       }
     }
   } finally {

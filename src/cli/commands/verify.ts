@@ -29,14 +29,14 @@ async function verify(options: GlobalOptions): Promise<void> {
     async (client) => {
       const check = await client.verify()
       if (options.json === true) await printJson(check)
-      else await printLine(inWords(check))
+      else await printLine(checkText(check))
       if (check.damage.length > 0) throw damaged(check)
     },
     'the daemon to read its whole store',
   )
 }
 
-function inWords({ records, bytes, durationMs, damage }: StoreCheck): string {
+function checkText({ records, bytes, durationMs, damage }: StoreCheck): string {
   const read = `${count(records, 'record')}, ${bytesInWords(bytes)}, read in ${span(durationMs)}`
   return damage.length === 0
     ? `OK: ${read}`

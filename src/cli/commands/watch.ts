@@ -113,9 +113,9 @@ async function watch(prefix: string, options: Options): Promise<void> {
       ...(after === undefined ? {} : { after }),
     })
     warnIfIncomplete(changes.completeness)
-    const progress = new Progress(what, timeout)
+    const reporter = new WatchReporter(what, timeout)
     for await (const change of changes) {
-      if (change.notice !== undefined) progress.note(change.notice)
+      if (change.notice !== undefined) reporter.note(change.notice)
       if (options.json === true) {
         // A script that gives no cursor expects a change on each line.
         if (change.notice !== undefined && after === undefined) continue
@@ -127,7 +127,7 @@ async function watch(prefix: string, options: Options): Promise<void> {
 }
 
 /** Reports the state of the watch itself. */
-class Progress {
+class WatchReporter {
   readonly #what: string
   readonly #timeout: string
   /** What to say when everything has been printed. */

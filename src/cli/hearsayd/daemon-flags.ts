@@ -47,7 +47,7 @@ export function daemonCommand(): Command {
     )
     .option('--network-key <file>', 'key file of the fleet ("hearsay network-key" makes one)')
     .option('--join <ticket>', 'join a fleet with a ticket of "hearsay fleet invite"')
-    .option('--join-file <file>', 'the same, with the ticket in a file')
+    .option('--join-file <file>', 'join a fleet with the ticket in this file')
     .option('--adopt', 'take a map that was created without a key file into this fleet')
     .option('--name <name>', 'name of this daemon in status and logs; by default the host name')
     .option('--first', 'first daemon of a new fleet: it has no other daemon to copy the map from')

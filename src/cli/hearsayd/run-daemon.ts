@@ -62,7 +62,7 @@ function makeSocketDirectory(socket: string, config: DaemonConfig): void {
   }
 }
 
-/** A variable that was exported for `hearsay` also sets the socket of every daemon that starts in that shell. */
+/** Adds to an error of the socket where its path came from. A variable that was exported for `hearsay` also affects `hearsayd`. */
 function withSocketOrigin(
   error: unknown,
   config: DaemonConfig,

@@ -41,7 +41,7 @@ export class ServiceManager {
   readonly #watchdogMs: number | undefined
   readonly #notifier: Writable
   /** Messages that are not answered yet, in order. */
-  readonly #pending: ((isTaken: boolean) => void)[] = []
+  readonly #pending: ((isDelivered: boolean) => void)[] = []
   #gone = false
   #timer: NodeJS.Timeout | undefined
   #warned = false
@@ -78,7 +78,7 @@ export class ServiceManager {
     await this.#notify(condition().summary, 'READY=1')
     const every =
       this.#watchdogMs === undefined ? STATUS_INTERVAL_MS : this.#watchdogMs / PINGS_PER_DEADLINE
-    this.#timer = setInterval(() => void this.#sign(condition()), every)
+    this.#timer = setInterval(() => void this.#ping(condition()), every)
   }
 
   /** The last message. */
@@ -88,7 +88,8 @@ export class ServiceManager {
     this.#notifier.end()
   }
 
-  async #sign({ summary, ailment }: Condition): Promise<void> {
+  /** Sends the status, and a ping for the watchdog if the daemon is healthy. */
+  async #ping({ summary, ailment }: Condition): Promise<void> {
     // The last message is not answered yet. Another one would only wait behind it.
     if (this.#pending.length > 0) return
     if (ailment !== undefined && !this.#isUnhealthy && this.#watchdogMs !== undefined) {
@@ -107,16 +108,16 @@ export class ServiceManager {
     status: string,
     state: '' | 'READY=1' | 'STOPPING=1' | 'WATCHDOG=1',
   ): Promise<void> {
-    const isTaken = await new Promise<boolean>((resolve) => {
+    const isDelivered = await new Promise<boolean>((resolve) => {
       if (this.#gone) return resolve(false)
       this.#pending.push(resolve)
       this.#notifier.write(`${status.replaceAll(/[\r\n]+/g, ' ')}\n${state}\n`)
     })
-    if (!isTaken && !this.#warned) {
+    if (!isDelivered && !this.#warned) {
       const message = 'systemd-notify failed: systemd does not learn the state of this daemon'
       this.#log.error({ code: 'NOTIFY_FAILED' }, message)
     }
-    this.#warned = !isTaken
+    this.#warned = !isDelivered
   }
 }
 

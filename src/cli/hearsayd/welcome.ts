@@ -6,10 +6,10 @@ import { surroundings } from '../../config/config.ts'
 import type { Status } from '../../api/daemon.ts'
 import { isLoopback } from '../../net/address/addresses.ts'
 import { styleFor, table } from '../output/output.ts'
-import { quote, typed } from '../output/shell-words.ts'
+import { quote, invocationOf } from '../output/shell-words.ts'
 import { findSocket } from '../../config/find-socket.ts'
 
-/** Every address of the machine; the system chooses the port. */
+/** Listens on every address of the machine. */
 const LISTEN_ON_ALL = '--listen /ip4/0.0.0.0/tcp/4001'
 
 /** @param typedArguments the arguments with which this daemon was started */
@@ -52,11 +52,11 @@ export function welcome(
   ].join('\n')
 }
 
-/** Without --socket if `hearsay` finds this daemon by itself in a new terminal, where the variables of this one are not set. */
+/** The command that reaches this daemon from a new terminal, where the variables of this one are not set. */
 function hearsay(config: DaemonConfig): string {
   const { HEARSAY_SOCKET: _socket, HEARSAY_DATA: _data, ...env } = process.env
   const found = findSocket({ ...surroundings(), env }, undefined).path === config.socket.path
-  const command = typed('hearsay')
+  const command = invocationOf('hearsay')
   return found ? command : `${command} --socket ${quote(config.socket.path)}`
 }
 
@@ -68,7 +68,7 @@ function invitation(config: DaemonConfig, isAdmin: boolean): string[] {
 function second(config: DaemonConfig, address: string | undefined): string {
   const key = config.networkKey === undefined ? '' : ` --network-key ${quote(config.networkKey)}`
   const data = quote(`${config.data}-2`)
-  return `${typed('hearsayd')} --data ${data}${key} --bootstrap ${address ?? 'MULTIADDR'}`
+  return `${invocationOf('hearsayd')} --data ${data}${key} --bootstrap ${address ?? 'MULTIADDR'}`
 }
 
 /**
@@ -80,12 +80,12 @@ function otherMachine(
   { addresses }: Status,
   typedArguments: readonly string[],
 ): string[] {
-  const again = [typed('hearsayd'), ...withoutListen(typedArguments).map(quote)].join(' ')
+  const again = [invocationOf('hearsayd'), ...withoutListen(typedArguments).map(quote)].join(' ')
   if (networkKey === undefined) {
     return [
       'For other machines this daemon needs a network key and an address that they can reach. Stop it, then type:',
       '',
-      `  ${typed('hearsay')} network-key > fleet.key`,
+      `  ${invocationOf('hearsay')} network-key > fleet.key`,
       `  ${again} --network-key fleet.key --adopt ${LISTEN_ON_ALL}`,
     ]
   }
@@ -105,7 +105,7 @@ function otherMachine(
   ]
 }
 
-/** An address that was chosen earlier may have the port of the new one. */
+/** Removes `--listen`, because an address that was chosen earlier may have the port of the new one. */
 function withoutListen(typedArguments: readonly string[]): string[] {
   return typedArguments.filter(
     (argument, i) => !/^--listen(=|$)/.test(argument) && typedArguments[i - 1] !== '--listen',

@@ -1,7 +1,7 @@
 /**
  * Keys and values on the command line. They are bytes; they are typed and shown as text unless --hex or --base64 is given.
  *
- * What is shown stays on one line and cannot control the terminal (`escapes.ts`). A key can be typed as it is shown.
+ * What is shown stays on one line and cannot control the terminal (`text/escapes.ts`). A key can be typed as it is shown.
  */
 import { isUtf8 } from 'node:buffer'
 import { Option } from 'commander'
@@ -10,6 +10,7 @@ import type { Command } from 'commander'
 import { HearsayError } from '../../errors.ts'
 import { escaped, isPrintable, quoted, unquoted } from '../../text/escapes.ts'
 
+/** How keys and values are encoded on the command line and in the output. */
 export type Form = 'text' | 'hex' | 'base64'
 
 export interface FormOptions {
@@ -33,7 +34,7 @@ export function parseKey(text: string, form: Form, what: string): Uint8Array {
   return (form === 'text' ? unquoted(text) : undefined) ?? parseBytes(text, form, what)
 }
 
-/** `what` is the name of the argument. Throws BAD_ARGUMENT. */
+/** A value as it was typed. `what` is the name of the argument. Throws BAD_ARGUMENT. */
 export function parseBytes(text: string, form: Form, what: string): Uint8Array {
   const bytes = Buffer.from(text, form === 'text' ? 'utf8' : form)
   const problem = problemOf(text, form, bytes)
@@ -63,7 +64,7 @@ function sameBase64(text: string, bytes: Buffer): boolean {
   return bytes.toString('base64').replace(/=+$/, '') === text.replace(/=+$/, '')
 }
 
-/** On one line, and different for different keys. */
+/** A key on one line. Different keys give different texts. */
 export function formatKey(key: Uint8Array, form: Form): string {
   const bytes = bufferOf(key)
   return form === 'text' ? quoted(bytes) : bytes.toString(form)
@@ -74,7 +75,7 @@ export const PIPED_VALUES = `In a pipe, a line feed in a value is printed as \\n
 --json has the exact value.`
 
 /**
- * On one line. People see the exact value. Programs that read text have always been given a line feed as \\n, without quotes, and
+ * A value on one line. People see the exact value. Programs that read text have always been given a line feed as \\n, without quotes, and
  * rely on it; those that need the exact value use --json.
  */
 export function formatValue(value: Uint8Array, form: Form): string {

@@ -6,7 +6,7 @@ import { HearsayError } from '../../errors.ts'
 import { span } from '../../text/quantities.ts'
 
 interface Expected {
-  /** Such as `90s or 24h`. */
+  /** Examples for the error message, such as `90s or 24h`. */
   like: string
   least?: number
   most?: number
@@ -14,7 +14,7 @@ interface Expected {
   plain?: { name: string; ms: number }
 }
 
-/** Milliseconds. Throws BAD_ARGUMENT. */
+/** The duration in milliseconds. Throws BAD_ARGUMENT. */
 export function parseDurationFlag(flag: string, text: string, expected: Expected): number {
   const { like, least = 0, most = Number.MAX_SAFE_INTEGER, plain } = expected
   const isPlain = /^\d+$/.test(text)

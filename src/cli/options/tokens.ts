@@ -1,15 +1,15 @@
 /** Flags that take a version token. */
 import { HearsayError } from '../../errors.ts'
 
-/** Throws BAD_TOKEN. Only the daemon can check whether the token belongs to this key. */
+/** Checks the form of a token; only the daemon can check that it belongs to the key. Throws BAD_TOKEN. */
 export function parseToken(flag: string, text: string): string {
   if (/^[\w-]+$/.test(text)) return text
   const message = `${flag}: expected a token, as "put --json" and "get --all" print it, found ${JSON.stringify(text)}`
   throw new HearsayError('BAD_TOKEN', message)
 }
 
-/** If the daemon refuses the token, the message names its flag. */
-export async function namingFlag<T>(flag: string, answer: Promise<T>): Promise<T> {
+/** Awaits a request. If the daemon refuses its token, the error names the flag that gave it. */
+export async function withFlagInTokenError<T>(flag: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer
   } catch (error) {

@@ -64,7 +64,7 @@ export function convergedFleetLines(answer: ConvergedFleet, nameOf: NameOf): str
       // A daemon that is not known here gives its own name in the answer.
       const who =
         nameOf(peer) === peer && name !== '' ? `${printable(name)} (${peer})` : nameOf(peer)
-      lines.push(`  ${who}: ${inWords({ standing: why, ...lag })}`)
+      lines.push(`  ${who}: ${lagText({ standing: why, ...lag })}`)
     }
   }
   if (unreached.length > 0) {
@@ -76,17 +76,17 @@ export function convergedFleetLines(answer: ConvergedFleet, nameOf: NameOf): str
 function peerLines({ peer, here, there }: ConvergedPeer, nameOf: NameOf): string[] {
   const who = nameOf(peer)
   if (here.standing === there.standing && here.standing !== 'behind') {
-    return [`${who}: ${here.standing === 'has-all' ? 'has all' : inWords(here)}`]
+    return [`${who}: ${here.standing === 'has-all' ? 'has all' : lagText(here)}`]
   }
   const lines: string[] = []
-  if (here.standing !== 'has-all') lines.push(`${who}: missing here: ${inWords(here)}`)
+  if (here.standing !== 'has-all') lines.push(`${who}: missing here: ${lagText(here)}`)
   if (there.standing !== 'has-all' && there.standing !== 'not-asked') {
-    lines.push(`${who}: missing there: ${inWords(there)}`)
+    lines.push(`${who}: missing there: ${lagText(there)}`)
   }
   return lines.length > 0 ? lines : [`${who}: has all`]
 }
 
-function inWords({ standing, lacking = 0, missingMs }: ConvergedSide): string {
+function lagText({ standing, lacking = 0, missingMs }: ConvergedSide): string {
   const why = STANDINGS[standing] ?? standing
   if (lacking === 0) return why
   const age = missingMs === undefined ? '' : `, the first one missing for ${span(missingMs)}`

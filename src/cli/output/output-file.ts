@@ -42,7 +42,7 @@ export async function writeOutputFile<T>(
         `${file}: only a regular file can be checked before it is replaced`,
       )
     }
-    return await (regular ? writeWhole(target, fill, options) : writeInto(target, fill))
+    return await (regular ? replaceAtomically(target, fill, options) : writeInto(target, fill))
   } catch (error) {
     if (error instanceof HearsayError) throw error
     throw new HearsayError('BAD_REQUEST', `${file}: ${reasonOf(error)}`, { cause: error })
@@ -65,7 +65,7 @@ async function find(file: string): Promise<{ target: string; regular: boolean }>
   }
 }
 
-async function writeWhole<T>(
+async function replaceAtomically<T>(
   target: string,
   fill: (write: Write) => Promise<T>,
   { forOthers = false, check }: OutputOptions,
@@ -77,7 +77,7 @@ async function writeWhole<T>(
   // A leftover would keep its own mode, and may be a link.
   await rm(part, { force: true })
   const handle = await open(part, 'wx', forOthers && old === undefined ? 0o666 : 0o600)
-  const forget = whenInterrupted(() => rmSync(part, { force: true }))
+  const removeHandler = whenInterrupted(() => rmSync(part, { force: true }))
   try {
     if (old !== undefined) await inherit(handle, old)
     const result = await fill((bytes) => handle.appendFile(bytes))
@@ -91,7 +91,7 @@ async function writeWhole<T>(
     await rm(part, { force: true })
     throw error
   } finally {
-    forget()
+    removeHandler()
     await handle.close()
   }
 }

@@ -6,10 +6,10 @@ import { once } from 'node:events'
 import type { WriteStream } from 'node:tty'
 import { styleText } from 'node:util'
 
-import { clockDoubtWords } from '../../control/format/clock-doubt.ts'
+import { clockDoubtMessage } from '../../control/format/clock-doubt.ts'
 import type { Completeness } from '../../api/daemon.ts'
 
-/** Waits while the reader is behind, so that output does not pile up in memory. */
+/** Writes to standard output. It waits while the reader is behind, so that output does not pile up in memory. */
 export async function print(text: string | Uint8Array): Promise<void> {
   if (!process.stdout.write(text)) await once(process.stdout, 'drain')
 }
@@ -35,16 +35,17 @@ export class LineWriter {
   }
 }
 
-/** One line for programs, indented for a terminal. */
+/** Prints JSON on one line for programs, and indented for a terminal. */
 export async function printJson(value: unknown): Promise<void> {
   await printLine(JSON.stringify(value, undefined, process.stdout.isTTY ? 2 : undefined))
 }
 
+/** Writes a message for people to standard error. */
 export function say(text: string): void {
   process.stderr.write(`hearsay: ${text}\n`)
 }
 
-/** Only on a terminal: programs do not see it, nor does anybody who redirects the output. */
+/** Writes a message only on a terminal: programs do not see it, nor does anybody who redirects the output. */
 export function sayOnTerminal(text: string): void {
   if (process.stdout.isTTY && process.stderr.isTTY) say(text)
 }
@@ -79,9 +80,9 @@ export function warnIfIncomplete(completeness: Completeness): void {
   }
 }
 
-/** @param reason as `Written.clockDoubt` */
+/** Warns that the clock may be wrong, if a write has a `clockDoubt`. */
 export function warnOfClock(reason: string | undefined): void {
-  if (reason !== undefined) say(`warning: ${clockDoubtWords(reason)}`)
+  if (reason !== undefined) say(`warning: ${clockDoubtMessage(reason)}`)
 }
 
 /** Columns aligned to their widest cell; the last one is not padded. Widths are measured before colours are added. */

@@ -20,7 +20,7 @@ export async function printValue(value: Uint8Array, form: Form): Promise<void> {
   await printLine(formatValue(value, form))
 }
 
-/** On one line. For a collection, it shows the size. */
+/** A value on one line. For a collection it is the type and the size. */
 export function valueText(
   { kind, size = 0, value }: Pick<SiblingView, 'kind' | 'size' | 'value'>,
   form: Form,

@@ -6,7 +6,7 @@ import { number } from '../../text/quantities.ts'
 
 export class Progress {
   readonly #bar: SingleBar | undefined
-  #forget: (() => void) | undefined
+  #removeHandler: (() => void) | undefined
 
   /** Without a `total`, it shows only how much is done. */
   constructor(what: string, total: number | undefined) {
@@ -22,7 +22,7 @@ export class Progress {
     })
     // Set before the bar hides the cursor. The option "gracefulExit" of the library would remove only the bar, and the
     // command would continue unseen.
-    this.#forget = whenInterrupted(() => this.#bar?.stop())
+    this.#removeHandler = whenInterrupted(() => this.#bar?.stop())
     this.#bar.start(measured ? total : 0, 0, { keys: '0' })
   }
 
@@ -31,7 +31,7 @@ export class Progress {
   }
 
   stop(): void {
-    this.#forget?.()
+    this.#removeHandler?.()
     this.#bar?.stop()
   }
 }

@@ -2,7 +2,7 @@
 import path from 'node:path'
 
 /** How to type the name of a program of this package: its name if it is installed, its path in a clone. */
-export function typed(program: string): string {
+export function invocationOf(program: string): string {
   const dir = path.dirname(process.argv[1] ?? '')
   if (dir.endsWith(path.join('node_modules', '.bin'))) return `npx ${program}`
   if ((process.env['PATH'] ?? '').split(path.delimiter).includes(dir)) return program

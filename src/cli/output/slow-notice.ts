@@ -3,7 +3,8 @@ import type { ControlClient } from '../../control/client/client.ts'
 
 const SILENCE_MS = 1000
 
-export async function withSlowNotices<T>(answer: Promise<T>, whenSlow: () => void): Promise<T> {
+/** Calls `whenSlow` if the answer takes more than a second. */
+export async function notifyIfSlow<T>(answer: Promise<T>, whenSlow: () => void): Promise<T> {
   const timer = setTimeout(whenSlow, SILENCE_MS)
   try {
     return await answer
@@ -12,7 +13,7 @@ export async function withSlowNotices<T>(answer: Promise<T>, whenSlow: () => voi
   }
 }
 
-/** The same client, but every wait for an answer is reported like this, once. For a stream this is the wait for its beginning. */
+/** Wraps a client, so that its first slow request calls `whenSlow`. For a stream, only the wait for its beginning counts. */
 export function withSlowNotice(client: ControlClient, whenSlow: () => void): ControlClient {
   let isNotified = false
   const sayOnce = (): void => {
@@ -27,7 +28,7 @@ export function withSlowNotice(client: ControlClient, whenSlow: () => void): Con
         if (typeof member !== 'function') return member
         return (...args: unknown[]): unknown => {
           const answer: unknown = member.apply(target, args)
-          return answer instanceof Promise ? withSlowNotices(answer, sayOnce) : answer
+          return answer instanceof Promise ? notifyIfSlow(answer, sayOnce) : answer
         }
       },
     })

@@ -34,12 +34,12 @@ export interface Forecast {
 export function forecast(client: ControlClient, directory: string): Promise<Forecast> {
   return withBackup(directory, async (backup) => {
     const { cluster } = await client.id()
-    refuseOther(backup, cluster.id)
+    refuseOtherFleet(backup, cluster.id)
     return compare(client, backup)
   })
 }
 
-/** `backup` is of the daemon's fleet. */
+/** Compares a backup of the daemon's own fleet with a new snapshot. */
 export async function compare(client: ControlClient, backup: Backup): Promise<Forecast> {
   const ours = new Contents(backup.records())
   const theirs = new Contents(snapshotRecords(client))
@@ -116,7 +116,7 @@ class Contents {
   }
 }
 
-function refuseOther({ directory, manifest }: Backup, cluster: string): void {
+function refuseOtherFleet({ directory, manifest }: Backup, cluster: string): void {
   if (manifest.cluster === cluster) return
   throw new HearsayError(
     'STORE_OF_OTHER_CLUSTER',

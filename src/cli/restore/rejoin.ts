@@ -29,13 +29,15 @@ export function rejoin(
     // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
     for await (const _checked of backup.records()) continue
     const opened = await openDataDirectory(data, identity)
-    const forget = whenInterrupted(() => say('interrupted; to restore, run the command again'))
+    const removeHandler = whenInterrupted(() =>
+      say('interrupted; to restore, run the command again'),
+    )
     try {
       await writeRestoredAt(opened.path, Date.now())
       const replace = (): Promise<unknown> => opened.replaceStore(batches(backup), 'store.replaced')
       await opened.inFormat(backup.manifest.format, replace)
     } finally {
-      forget()
+      removeHandler()
       await opened.close()
     }
     return backup.manifest

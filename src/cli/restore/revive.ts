@@ -3,7 +3,7 @@ import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { restorable, restoreOperations } from '../../control/format/restore-operations.ts'
-import { pagesOf, restoringParts } from '../../control/format/parts.ts'
+import { partPages, restoringParts } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { isOfKinds, keyOfCell } from '../../core/data-types/cells/cells.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/renewing.ts'
@@ -24,8 +24,8 @@ import { whenInterrupted } from '../interrupt.ts'
 import { say, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { count } from '../../text/quantities.ts'
-import { wholeMapWait } from '../whole-map.ts'
-import type { WholeMapOptions } from '../whole-map.ts'
+import { wholeMapWait } from '../options/whole-map.ts'
+import type { WholeMapOptions } from '../options/whole-map.ts'
 import { compare } from './forecast.ts'
 import { withBackup } from './with-backup.ts'
 
@@ -56,7 +56,7 @@ export function revive(
       }
     }
     const run = new Import(client, directory, { lines: false, onClockDoubt: warnOfClock })
-    const forget = whenInterrupted(() => say(`interrupted; ${run.soFar}`))
+    const removeHandler = whenInterrupted(() => say(`interrupted; ${run.soFar}`))
     const progress = new Progress('reviving', undefined)
     try {
       const done = await run.run(imported(replica, keys), (written) =>
@@ -65,7 +65,7 @@ export function revive(
       return { keys: done, present: before - keys.size, expired }
     } finally {
       progress.stop()
-      forget()
+      removeHandler()
     }
   })
 }
@@ -82,7 +82,7 @@ async function refuseIfBehind(client: ControlClient, backup: Backup): Promise<vo
   )
 }
 
-/** The whole backup is read and checked before the first value is written. */
+/** Loads the keys under a prefix into a replica. The whole backup is read and checked before the first value is written. */
 async function readMap(
   backup: Backup,
   prefix: string,
@@ -140,7 +140,7 @@ function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey>
 
 function partsOf(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
   const type = COLLECTIONS[kind]
-  const pages = pagesOf(new KindsView(new Views(), () => replica), key, type)
+  const pages = partPages(new KindsView(new Views(), () => replica), key, type)
   return [...pages].flat().flatMap((part) => restoringParts(type, part))
 }
 

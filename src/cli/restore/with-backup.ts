@@ -8,11 +8,13 @@ export async function withBackup<T>(
   task: (backup: Backup) => Promise<T>,
 ): Promise<T> {
   const backup = await Backup.open(directory)
-  const forget = whenInterrupted(() => rmSync(backup.scratch, { recursive: true, force: true }))
+  const removeHandler = whenInterrupted(() =>
+    rmSync(backup.scratch, { recursive: true, force: true }),
+  )
   try {
     return await task(backup)
   } finally {
-    forget()
+    removeHandler()
     await backup.close()
   }
 }

@@ -109,7 +109,7 @@ function rates(sample: Sample, before: Sample | undefined) {
   }
 }
 
-/** Short: `hearsay doctor` has the rest. */
+/** The first few problems. `hearsay doctor` has the rest. */
 function problems(status: Status, now: number): string[] {
   const { problems: wrong, notes } = evaluateChecks(status, now)
   const all = [...wrong, ...notes]

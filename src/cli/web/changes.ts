@@ -17,9 +17,9 @@ export async function* changesOf(
   const ended = new AbortController()
   const either = AbortSignal.any([signal, ended.signal])
   const events = await client.follow(prefix, { signal: either })
-  const heap = new Heap()
+  const pending = new PendingChanges()
   const reading = (async () => {
-    for await (const event of events) heap.add(event)
+    for await (const event of events) pending.add(event)
   })().finally(() => ended.abort())
   // It is thrown below, after the last changes.
   reading.catch(() => undefined)
@@ -27,9 +27,9 @@ export async function* changesOf(
   let sentAt = -Infinity
   try {
     while (!either.aborted) {
-      if (!heap.isEmpty || performance.now() - sentAt > HEARTBEAT_MS) {
+      if (!pending.isEmpty || performance.now() - sentAt > HEARTBEAT_MS) {
         sentAt = performance.now()
-        yield `${JSON.stringify(heap.take())}\n`
+        yield `${JSON.stringify(pending.take())}\n`
       }
       await pause(EVERY_MS, undefined, { signal: either }).catch(() => undefined)
     }
@@ -40,7 +40,7 @@ export async function* changesOf(
 }
 
 /** What has changed since the last report. */
-class Heap {
+class PendingChanges {
   #keys = new Set<string>()
   #more = false
   #notice: Changes['notice']

@@ -34,7 +34,7 @@ export class Guard {
     return given.length === own.length && timingSafeEqual(given, own)
   }
 
-  /** Other users of this machine can read the arguments of a browser, so the link there works only once. */
+  /** A token that works only once, for the arguments of a browser: other users of this machine can read those. */
   singleToken(): string {
     const token = newToken()
     this.#single.add(token)

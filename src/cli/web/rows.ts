@@ -91,7 +91,7 @@ function startsWith(key: Uint8Array, start: Uint8Array): boolean {
   return Buffer.compare(key.subarray(0, start.length), start) === 0
 }
 
-/** No key of the folder comes after this one. */
+/** The greatest key that a folder can have. */
 function lastOf(folder: Uint8Array): Uint8Array {
   const last = new Uint8Array(KEY_BYTES_MAX).fill(0xff)
   last.set(folder)

@@ -23,9 +23,10 @@ import type { Access, Rows, Session } from '../../api/web-ui.ts'
 import { changesOf } from './changes.ts'
 import { Guard } from './guard.ts'
 import { matchingRows, rowsOf } from './rows.ts'
+import { readAtMost } from '../input.ts'
 
 const HOST = '127.0.0.1'
-/** To read the paths of requests. */
+/** The base against which the paths of requests are parsed. */
 const ORIGIN = `http://${HOST}`
 const PAGE = path.join(PACKAGE_ROOT, 'dist/page')
 
@@ -37,7 +38,7 @@ const FILES: Record<string, [file: string, type: string]> = {
 }
 
 /** What the web UI may read from the daemon directly. */
-const PASSED = new Set([
+const PROXIED = new Set([
   'GET /v1/status',
   'GET /v1/members',
   'GET /v1/last-hour',
@@ -61,9 +62,9 @@ const HEADERS = {
 }
 
 export interface Web {
-  /** With the token. */
+  /** The URL with the token. */
   link: string
-  /** For the arguments of another program. */
+  /** A URL that works only once, for the arguments of another program. */
   singleLink(): string
   close(): Promise<void>
 }
@@ -133,16 +134,16 @@ async function answer(
   if (name === WRITE && context.readOnly) {
     throw new HearsayError('READ_ONLY', 'the web UI is read-only: it was started with --read-only')
   }
-  if (PASSED.has(name) || name === WRITE) return pass(context, request, response, url)
+  if (PROXIED.has(name) || name === WRITE) return proxy(context, request, response, url)
   if (name === 'GET /access') return sendJson(response, await access(context))
-  if (name === 'GET /key') return pass(context, request, response, keyPath(url))
+  if (name === 'GET /key') return proxy(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await rows(context, url, response))
   if (name === 'GET /doctor') return sendJson(response, await examine(context.client))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
 }
 
-/** An empty batch changes nothing. A read-only socket refuses it with a code of its own. */
+/** Finds out whether the socket is read-only, with an empty batch: that changes nothing. */
 async function access({ client, readOnly }: Context): Promise<Access> {
   if (readOnly) return { readOnly }
   const refusal: unknown = await client.batch([]).catch((error: unknown) => error)
@@ -172,14 +173,14 @@ function rows({ client }: Context, url: string, response: ServerResponse): Promi
   return matchingRows(client, prefix, after, { text, signal: ended.signal })
 }
 
-/** In the query, because browsers change a path with dots in it, which a key may have. */
+/** The daemon's path for a key. The page sends the key in the query, because browsers change a path with dots in it. */
 function keyPath(url: string): string {
   const parts = new URL(url, ORIGIN).searchParams.get('parts')
   const key = percentEncode(queryBytes(url, 'key') ?? new Uint8Array())
   return `/v1/keys/${key}?all=true${parts === null ? '' : `&parts=${encodeURIComponent(parts)}`}`
 }
 
-async function pass(
+async function proxy(
   { socketPath }: Context,
   request: IncomingMessage,
   response: ServerResponse,
@@ -201,14 +202,9 @@ async function pass(
 }
 
 async function bodyOf(request: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    length += chunk.length
-    if (length > LINE_BYTES_MAX) throw new HearsayError('VALUE_TOO_LARGE', 'the value is too large')
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks)
+  const body = await readAtMost(request, LINE_BYTES_MAX)
+  if (body === undefined) throw new HearsayError('VALUE_TOO_LARGE', 'the value is too large')
+  return body
 }
 
 async function sendChanges(

@@ -22,12 +22,12 @@ import type {
   Written,
 } from '../../api/daemon.ts'
 import { DaemonClient } from './daemon-client.ts'
-import { answerText } from './http.ts'
+import { readBody } from './http.ts'
 import type { Answer } from './http.ts'
 import { KindsClient } from './data-types-client.ts'
 import { completenessOf, parseAnswer, Requests } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
-import { clientWrites } from './streaming-writes.ts'
+import { streamWrites } from './streaming-writes.ts'
 import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
 import { entryOfJson, listedOfJson } from '../format/entry-json.ts'
 import type { ListedKey } from '../format/entry-json.ts'
@@ -102,7 +102,7 @@ export class ControlClient extends DaemonClient {
 
   async #get(call: Call): Promise<Found> {
     const answer = await this.#requests.open({ ...call, accept: [404] })
-    const body = await answerText(answer)
+    const body = await readBody(answer)
     const completeness = completenessOf(answer)
     if (answer.status === 404) {
       const message = call.method === 'HEAD' ? 'the key is not there' : messageOf(body)
@@ -133,13 +133,14 @@ export class ControlClient extends DaemonClient {
       ...this.#keyCall(key, options, true),
       accept: [404],
     })
-    const body = await answerText(answer)
+    const body = await readBody(answer)
     const completeness = completenessOf(answer)
     if (answer.status === 404) return { completeness, message: messageOf(body) }
     const { entry } = entryOfJson(parseObject(body.toString('utf8')))
     return entry === undefined ? { completeness } : { completeness, entry }
   }
 
+  /** Writes a value, and resolves when it is on the disk of the daemon. */
   async put(key: Uint8Array, value: Uint8Array, options: PutOptions = {}): Promise<Written> {
     const { wait, timeoutMs: timeout } = options
     const expiry = { ttl: options.ttlMs, 'expires-at': options.expiresAt, fixed: options.fixed }
@@ -147,22 +148,22 @@ export class ControlClient extends DaemonClient {
     const timeoutMs = this.#requests.waitMs(options)
     const headers = { 'content-type': header.BYTES, ...ifMatch(options.token) }
     const call: Call = { method: 'PUT', path, headers, body: value, timeoutMs }
-    return (await this.#requests.json(call)) as unknown as Written
+    return this.#requests.json(call)
   }
 
-  /** The answer has no `dot` if there was nothing to remove. */
+  /** Deletes a key. The answer has no `dot` if there was nothing to remove. */
   async delete(
     key: Uint8Array,
     options: { token?: string } & ConfirmOptions = {},
   ): Promise<Written> {
     const headers = ifMatch(options.token)
     const { wait, timeoutMs: timeout } = options
-    return (await this.#requests.json({
+    return this.#requests.json({
       method: 'DELETE',
       path: keyPath(key) + queryOf({ wait, timeout }),
       headers,
       timeoutMs: this.#requests.waitMs(options),
-    })) as unknown as Written
+    })
   }
 
   /** Several writes, applied atomically. */
@@ -195,7 +196,7 @@ export class ControlClient extends DaemonClient {
     return this.#requests.stream({ method: 'GET', path: '/v1/export' }, (text) => text)
   }
 
-  /** The same as the bytes of the file: also keys whose line is longer than a string can be. */
+  /** The export as the bytes of its file. Unlike `export`, it also has keys whose line is longer than a string can be. */
   async exportBytes(): Promise<Stream<Uint8Array>> {
     const answer = await this.#requests.open({ method: 'GET', path: '/v1/export', stream: true })
     return {
@@ -243,7 +244,7 @@ export class ControlClient extends DaemonClient {
   ): AsyncIterable<WriteAnswer> {
     const timeoutMs =
       options.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(options)
-    return clientWrites(this.#requests.socketPath, timeoutMs, mutations, options)
+    return streamWrites(this.#requests.socketPath, timeoutMs, mutations, options)
   }
 
   #keyCall(key: Uint8Array, options: GetOptions, all = false): Call {

@@ -44,27 +44,20 @@ export class DaemonClient {
   }
 
   async ready(): Promise<Readiness> {
-    return (await this.#requests.json({
-      method: 'GET',
-      path: '/v1/ready',
-      accept: [503],
-    })) as unknown as Readiness
+    return this.#requests.json({ method: 'GET', path: '/v1/ready', accept: [503] })
   }
 
   async status(): Promise<Status> {
-    return (await this.#requests.json({ method: 'GET', path: '/v1/status' })) as unknown as Status
+    return this.#requests.json({ method: 'GET', path: '/v1/status' })
   }
 
   /** Daemons of version 0.2.0 and older do not have it. */
   async lastHour(): Promise<LastHour> {
-    return (await this.#requests.json({
-      method: 'GET',
-      path: '/v1/last-hour',
-    })) as unknown as LastHour
+    return this.#requests.json({ method: 'GET', path: '/v1/last-hour' })
   }
 
   async id(): Promise<Identity> {
-    return (await this.#requests.json({ method: 'GET', path: '/v1/id' })) as unknown as Identity
+    return this.#requests.json({ method: 'GET', path: '/v1/id' })
   }
 
   async peers(): Promise<PeerStatus[]> {
@@ -99,34 +92,29 @@ export class DaemonClient {
   /** The daemon drains, tells the fleet that it leaves, answers, and stops. */
   async leave(): Promise<Drained> {
     const timeoutMs = this.#requests.timeoutMs + DRAIN_MS_MAX
-    const answer = await this.#requests.json({ method: 'POST', path: '/v1/leave', timeoutMs })
-    return answer as unknown as Drained
+    return this.#requests.json({ method: 'POST', path: '/v1/leave', timeoutMs })
   }
 
   /** The members, with what needs attention in the roster if there is one. */
   async membersAndRoster(): Promise<{ members: Member[]; roster?: RosterSummary }> {
-    const answer = await this.#requests.json({ method: 'GET', path: '/v1/members' })
-    return answer as unknown as { members: Member[] }
+    return this.#requests.json({ method: 'GET', path: '/v1/members' })
   }
 
   /** Throws NO_ROSTER. */
   async roster(): Promise<RosterView> {
-    return (await this.#requests.json({
-      method: 'GET',
-      path: '/v1/roster',
-    })) as unknown as RosterView
+    return this.#requests.json({ method: 'GET', path: '/v1/roster' })
   }
 
   /** Throws ROSTER_EXISTS. */
   async initRoster(options: { newKey?: boolean } = {}): Promise<Initialised> {
     const call: Call = { method: 'POST', path: '/v1/roster', body: JSON.stringify(options) }
-    return (await this.#requests.json(call)) as unknown as Initialised
+    return this.#requests.json(call)
   }
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT. */
   async invite(request: InviteRequest): Promise<Invited> {
     const call: Call = { method: 'POST', path: '/v1/roster/tickets', body: JSON.stringify(request) }
-    return (await this.#requests.json(call)) as unknown as Invited
+    return this.#requests.json(call)
   }
 
   /** Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT. */
@@ -134,11 +122,11 @@ export class DaemonClient {
     const timeoutMs = this.#requests.timeoutMs + (request.timeoutMs ?? CONFIRM_MS.usual)
     const body = JSON.stringify(request)
     const call: Call = { method: 'POST', path: '/v1/roster/removals', body, timeoutMs }
-    return (await this.#requests.json(call)) as unknown as Removed
+    return this.#requests.json(call)
   }
 
   async allowList(): Promise<AllowView> {
-    return (await this.#requests.json({ method: 'GET', path: '/v1/allow' })) as unknown as AllowView
+    return this.#requests.json({ method: 'GET', path: '/v1/allow' })
   }
 
   /** Throws BAD_ARGUMENT, ALLOW_LIST_NOT_IN_FORCE. */
@@ -147,18 +135,16 @@ export class DaemonClient {
       'off' in change
         ? { method: 'DELETE', path: '/v1/allow' }
         : { method: 'POST', path: '/v1/allow', body: JSON.stringify(change) }
-    return (await this.#requests.json(call)) as unknown as AllowView & HungUp
+    return this.#requests.json(call)
   }
 
   async networkKey(): Promise<NetworkKeyView> {
-    const answer = await this.#requests.json({ method: 'GET', path: '/v1/network-key' })
-    return answer as unknown as NetworkKeyView
+    return this.#requests.json({ method: 'GET', path: '/v1/network-key' })
   }
 
   /** The daemon reads its key file again. Throws BAD_KEY_FILE. */
   async reloadNetworkKey(): Promise<NetworkKeyView & HungUp> {
-    const answer = await this.#requests.json({ method: 'POST', path: '/v1/network-key/reload' })
-    return answer as unknown as NetworkKeyView & HungUp
+    return this.#requests.json({ method: 'POST', path: '/v1/network-key/reload' })
   }
 
   /** Runs one repair now, with one peer or with every connected peer. Throws UNKNOWN_PEER. */
@@ -178,14 +164,14 @@ export class DaemonClient {
   async converged({ timeoutMs }: { timeoutMs: number }): Promise<Converged> {
     const path = `/v1/converged${queryOf({ timeout: timeoutMs })}`
     const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
-    return (await this.#requests.json(call)) as unknown as Converged
+    return this.#requests.json(call)
   }
 
-  /** The same for every daemon that can be reached, directly or through others. */
+  /** Whether every daemon that can be reached, directly or through others, has all that was written before this call. */
   async convergedFleet({ timeoutMs }: { timeoutMs: number }): Promise<ConvergedFleet> {
     const path = `/v1/converged/fleet${queryOf({ timeout: timeoutMs })}`
     const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
-    return (await this.#requests.json(call)) as unknown as ConvergedFleet
+    return this.#requests.json(call)
   }
 
   async removals(): Promise<HeldRemovals> {
@@ -200,7 +186,7 @@ export class DaemonClient {
     }
   }
 
-  /** The number of keys that were held back. */
+  /** Approves or refuses the removals that are held back. Returns the number of their keys. */
   async decideRemovals(decision: RemovalDecision): Promise<number> {
     const body = JSON.stringify({ decision })
     const answer = await this.#requests.json({ method: 'POST', path: '/v1/removals', body })
@@ -210,11 +196,7 @@ export class DaemonClient {
   /** Reads the whole store and checks it. A damaged store is written again from memory. */
   async verify(): Promise<StoreCheck> {
     const timeoutMs = CLIENT_NETWORK_TIMEOUT_MS
-    return (await this.#requests.json({
-      method: 'POST',
-      path: '/v1/verify',
-      timeoutMs,
-    })) as unknown as StoreCheck
+    return this.#requests.json({ method: 'POST', path: '/v1/verify', timeoutMs })
   }
 
   /** A consistent copy of the store; the manifest comes last. If the store is damaged, it throws STORE_DAMAGED instead. */

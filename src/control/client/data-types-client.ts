@@ -10,13 +10,13 @@ import type { JsonObject } from '../format/json.ts'
 
 type Query = Record<string, Uint8Array | boolean | number | string | undefined>
 
-/** What it needs of `ControlClient`. */
+/** The requests that `ControlClient` provides. */
 export interface KeyReader {
   get(key: Uint8Array, query: Query, method?: 'GET' | 'HEAD'): Promise<Found>
   stream<T>(key: Uint8Array, query: Query, decode: (object: JsonObject) => T): Promise<Stream<T>>
 }
 
-/** What a key is, without its value. */
+/** The type, size and expiry of a key, without its value. */
 export type About =
   | { found: false; completeness: Completeness; message: string }
   | {
@@ -32,7 +32,7 @@ export type Scored =
   | Extract<Found, { found: false }>
   | { found: true; completeness: Completeness; score: number; rank: number }
 
-/** Streams throw NOT_FOUND where the key is absent, and everything WRONG_KIND where it is of another type. */
+/** Reads collections. Streams throw NOT_FOUND if the key is absent, and all methods WRONG_KIND if it has another type. */
 export class KindsClient {
   readonly #keys: KeyReader
 
@@ -79,7 +79,7 @@ export class KindsClient {
     return this.#parts(key, 'members', memberOfJson)
   }
 
-  /** The same, also where a value of another type is shown. */
+  /** Every member of a set, also where a value of another type is shown. */
   membersOfAny(key: Uint8Array): Promise<Stream<Uint8Array>> {
     return this.#keys.stream(key, { parts: 'members', all: true }, memberOfJson)
   }
@@ -93,7 +93,7 @@ export class KindsClient {
     return { isMember: found, completeness }
   }
 
-  /** Of a member of a sorted set. Rank 0 has the least score. */
+  /** The score and the rank of a member of a sorted set. Rank 0 has the least score. */
   async score(key: Uint8Array, member: Uint8Array): Promise<Scored> {
     const found = await this.#keys.get(key, { member, parts: 'scores' })
     if (!found.found) return found

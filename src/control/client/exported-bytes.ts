@@ -2,13 +2,13 @@
  * An export as the daemon sends it. A key with all its concurrent values can be longer than the longest string, so its line is
  * never held; only the last line is looked at, because it may say why the export could not continue.
  */
-import { errorOfJson, failure } from './http.ts'
+import { errorOfJson, connectionError } from './http.ts'
 import { parseObject } from '../format/json.ts'
 
 /** Every other line begins with a key, and none has a line feed inside. */
 const FAILURE = Buffer.from('\n{"error":')
 
-/** Throws what the daemon says in the place of the rest. */
+/** Passes the chunks on. If the last line is an error, it throws that instead. */
 export async function* exportedBytes(chunks: AsyncIterable<unknown>): AsyncGenerator<Buffer> {
   // Its first byte was given already: a line feed where a line has just ended.
   let rest = Buffer.from('\n')
@@ -20,12 +20,12 @@ export async function* exportedBytes(chunks: AsyncIterable<unknown>): AsyncGener
       rest = rest.subarray(ready - 1)
     }
   } catch (error) {
-    throw failure('', error as Error)
+    throw connectionError('', error as Error)
   }
   if (rest.indexOf(FAILURE) === 0) throw errorOfJson(parseObject(rest.toString().trim()).error)
 }
 
-/** Where the bytes end that cannot be of a failure. */
+/** The end of the bytes that are certainly no part of an error line. */
 function endOfKeys(rest: Buffer): number {
   const found = rest.indexOf(FAILURE)
   if (found !== -1) return found + 1

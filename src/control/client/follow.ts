@@ -31,7 +31,7 @@ export interface FollowOptions {
    * the end.
    */
   retryTimeoutMs?: number
-  /** The same as `retryTimeoutMs`, which wins if both are given. */
+  /** The older name of `retryTimeoutMs`, which wins if both are given. */
   patienceMs?: number
   signal?: AbortSignal
 }
@@ -48,7 +48,7 @@ export async function follow(watch: Watch, options: FollowOptions): Promise<Stre
   const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs ?? Infinity
   const ended = new AbortController()
   const signal = outer === undefined ? ended.signal : AbortSignal.any([outer, ended.signal])
-  const first = await begin(watch, after, signal)
+  const first = await openWatch(watch, after, signal)
   return {
     completeness: first.completeness,
     async *[Symbol.asyncIterator]() {
@@ -71,7 +71,7 @@ export async function follow(watch: Watch, options: FollowOptions): Promise<Stre
           loss ??= new HearsayError('DAEMON_FAILED', 'the daemon ended the watch without a reason')
           if (!isOutage(loss) || retryTimeoutMs === 0) throw loss
           yield { key: new Uint8Array(0), notice: 'waiting' }
-          changes = await again(watch, cursor, signal, { loss, retryTimeoutMs })
+          changes = await reopenWatch(watch, cursor, signal, { loss, retryTimeoutMs })
         }
       } catch (error) {
         // A caller that ended it need not learn that the wait was interrupted.
@@ -83,7 +83,8 @@ export async function follow(watch: Watch, options: FollowOptions): Promise<Stre
   }
 }
 
-async function begin(
+/** Opens the first watch. A daemon of 0.1.0 refuses `after`, so its notice is made here. */
+async function openWatch(
   watch: Watch,
   after: string,
   signal: AbortSignal,
@@ -103,8 +104,8 @@ async function begin(
   }
 }
 
-/** Throws the reason of the end if no daemon is back in time, or if the new one has no cursors. */
-async function again(
+/** Reopens the watch after an outage. Throws `loss` if no daemon is back in time, or if the new one has no cursors. */
+async function reopenWatch(
   watch: Watch,
   after: string,
   signal: AbortSignal,
@@ -123,6 +124,7 @@ async function again(
   throw loss
 }
 
+/** Whether the error is one of a daemon that is being restarted. */
 export function isOutage(error: unknown): boolean {
   return error instanceof HearsayError && OUTAGES.has(error.code)
 }

@@ -38,18 +38,21 @@ interface Sent {
   answered: Promise<Answer>
 }
 
-/** Uses a connection that `kept` has, and gives it back. If absent, the request has its own connection. */
+/**
+ * Sends a request, and resolves when the headers of the response have arrived. It reuses a connection of `kept`, if that is
+ * given.
+ */
 export async function openAnswer(socketPath: string, call: Call, kept?: Agent): Promise<Answer> {
-  const first = sendWhole(socketPath, call, kept)
+  const first = sendWithBody(socketPath, call, kept)
   try {
     return await first.answered
   } catch (error) {
-    if (!cameTooLate(first.sent, call, error)) throw error
+    if (!isSafeToResend(first.sent, call, error)) throw error
   }
-  return sendWhole(socketPath, call).answered
+  return sendWithBody(socketPath, call).answered
 }
 
-function sendWhole(socketPath: string, call: Call, kept?: Agent): Sent {
+function sendWithBody(socketPath: string, call: Call, kept?: Agent): Sent {
   const all = send(socketPath, call, kept)
   all.sent.end(call.body)
   return all
@@ -60,7 +63,11 @@ function sendWhole(socketPath: string, call: Call, kept?: Agent): Sent {
  * not sent completely, because then nobody has read it, and if it only reads. Nobody knows what became of a write that was
  * sent.
  */
-function cameTooLate({ reusedSocket }: ClientRequest, { method }: Call, error: unknown): boolean {
+function isSafeToResend(
+  { reusedSocket }: ClientRequest,
+  { method }: Call,
+  error: unknown,
+): boolean {
   const code = ((error as Error).cause as { code?: string } | undefined)?.code
   return reusedSocket && (code === 'EPIPE' || (code === 'ECONNRESET' && method === 'GET'))
 }
@@ -86,12 +93,13 @@ export function send(socketPath: string, call: Call, kept?: Agent): Sent {
   if (call.stream === true) sent.once('response', () => sent.setTimeout(0))
   const answered = new Promise<Answer>((resolve, reject) => {
     // Stays until the request ends: a request body may fail after the answer has begun.
-    sent.on('error', (error) => reject(failure(socketPath, error)))
+    sent.on('error', (error) => reject(connectionError(socketPath, error)))
     sent.once('response', (message) => resolve(answerOf(socketPath, message, call)))
   })
   return { sent, answered }
 }
 
+/** Checks that a response comes from hearsay, and turns an error status into a `HearsayError`. */
 async function answerOf(
   socketPath: string,
   message: IncomingMessage,
@@ -115,8 +123,8 @@ async function answerOf(
   }
   const answer = { status, header, message }
   if (status < 400 || accept.includes(status)) return answer
-  const error = errorOfBody(await answerText(answer), status)
-  throw otherVersion(error, header(VERSION_HEADER)) ?? error
+  const error = errorOfBody(await readBody(answer), status)
+  throw versionMismatch(error, header(VERSION_HEADER)) ?? error
 }
 
 export function notReady(): HearsayError {
@@ -124,8 +132,8 @@ export function notReady(): HearsayError {
   return new HearsayError('NOT_READY', message)
 }
 
-/** This client asks only what a daemon of its own version understands. */
-function otherVersion(error: HearsayError, running = ''): HearsayError | undefined {
+/** Explains a BAD_REQUEST from a daemon of another version. Undefined for any other error. */
+function versionMismatch(error: HearsayError, running = ''): HearsayError | undefined {
   if (error.code !== 'BAD_REQUEST' || running === VERSION) return undefined
   return new HearsayError(
     error.code,
@@ -135,8 +143,8 @@ function otherVersion(error: HearsayError, running = ''): HearsayError | undefin
   )
 }
 
-/** The whole body. */
-export async function answerText(answer: Answer): Promise<Buffer> {
+/** Reads the whole body of a response. */
+export async function readBody(answer: Answer): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
   for await (const chunk of body(answer)) {
@@ -150,7 +158,7 @@ export async function answerText(answer: Answer): Promise<Buffer> {
 }
 
 /** The lines of the body without heartbeats. Throws the error that a failure line contains. */
-export async function* lines(answer: Answer): AsyncGenerator<string> {
+export async function* bodyLines(answer: Answer): AsyncGenerator<string> {
   const splitter = new LineSplitter(ANSWER_BYTES_MAX)
   for await (const chunk of body(answer)) {
     for (const line of splitter.push(chunk)) {
@@ -177,13 +185,13 @@ async function* body(answer: Answer): AsyncGenerator<Buffer> {
     for await (const chunk of answer.message) yield chunk as Buffer
   } catch (error) {
     if (error instanceof HearsayError) throw error
-    throw brokenOff(error)
+    throw connectionBroke(error)
   } finally {
     answer.message.destroy()
   }
 }
 
-function brokenOff(cause: unknown): HearsayError {
+function connectionBroke(cause: unknown): HearsayError {
   return new HearsayError(
     'DAEMON_FAILED',
     'the daemon closed the connection before the answer was complete; see its log. A write that was not answered may be done or not',
@@ -219,7 +227,11 @@ function timedOut(socketPath: string, timeoutMs: number): HearsayError {
   )
 }
 
-export function failure(socketPath: string, error: Error & { code?: string }): HearsayError {
+/** Turns an error of the connection into a `HearsayError`. */
+export function connectionError(
+  socketPath: string,
+  error: Error & { code?: string },
+): HearsayError {
   if (error instanceof HearsayError) return error
   const options = { cause: error }
   switch (error.code) {
@@ -243,7 +255,7 @@ export function failure(socketPath: string, error: Error & { code?: string }): H
             `what answers at ${socketPath} does not speak HTTP`,
             options,
           )
-        : brokenOff(error)
+        : connectionBroke(error)
   }
 }
 

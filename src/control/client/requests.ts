@@ -2,7 +2,7 @@
 import { Agent } from 'node:http'
 import type { Completeness, DotView, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { answerText, lines, openAnswer } from './http.ts'
+import { readBody, bodyLines, openAnswer } from './http.ts'
 import type { Answer, Call as HttpCall } from './http.ts'
 import * as header from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
@@ -40,27 +40,31 @@ export class Requests {
     this.timeoutMs = timeoutMs
   }
 
-  /** How long the daemon may wait, and some time for its answer. */
+  /** The timeout of a request that waits for other daemons: their time, and that of the answer. */
   waitMs({ timeoutMs = WAIT_TIMEOUT_MS }: { timeoutMs?: number }): number {
     return this.timeoutMs + timeoutMs
   }
 
+  /** Sends a request, and resolves with the headers of its response. */
   open(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
     const refusesSyncing = this.#refusesSyncing && readsKeys(call)
     return openAnswer(this.socketPath, { timeoutMs: this.timeoutMs, refusesSyncing, ...call }, kept)
   }
 
+  /** Sends a request, and reads its whole response. */
   async text(call: Call): Promise<Buffer> {
-    return answerText(await this.open(call))
+    return readBody(await this.open(call))
   }
 
-  async json(call: Call): Promise<JsonObject> {
+  /** Sends a request, and parses its response. The type is trusted: a test compares the responses with their schemas. */
+  async json<T = JsonObject>(call: Call): Promise<T> {
     const json = typeof call.body === 'string' ? { 'content-type': 'application/json' } : {}
     const text = await this.text({ ...call, headers: { ...json, ...call.headers } })
-    return parseAnswer(text)
+    return parseAnswer(text) as T
   }
 
+  /** Sends a request whose response is lines, which are read as fast as the caller takes them. */
   async stream<T>(call: Call, decode: (line: string) => T): Promise<Stream<T>> {
     const answer = await this.open({ ...call, stream: true }).catch((error: unknown) => {
       call.signal?.throwIfAborted()
@@ -70,7 +74,7 @@ export class Requests {
       completeness: completenessOf(answer),
       async *[Symbol.asyncIterator]() {
         try {
-          for await (const line of lines(answer)) yield decode(line)
+          for await (const line of bodyLines(answer)) yield decode(line)
         } catch (error) {
           // The caller ended it, so this is no error.
           if (call.signal?.aborted !== true) throw error
@@ -116,7 +120,7 @@ export type Found =
       /** For a collection, `value` has its fields or members as lines of JSON. `kinds` reads them. */
       kind: SiblingView['kind']
       size?: number
-      /** Of a member of a sorted set. */
+      /** The rank of a member of a sorted set. */
       rank?: number
       dot: DotView
       time: { ms: number; tick: number }

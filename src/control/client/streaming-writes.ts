@@ -2,7 +2,7 @@
 import type { ClientRequest } from 'node:http'
 import type { Operation, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { errorOfJson, failure, lines, send } from './http.ts'
+import { errorOfJson, connectionError, bodyLines, send } from './http.ts'
 import { NDJSON } from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
@@ -21,7 +21,7 @@ export interface WritesOptions {
   timeoutMs?: number
 }
 
-export async function* clientWrites(
+export async function* streamWrites(
   socketPath: string,
   timeoutMs: number,
   mutations: AsyncIterable<Operation> | Iterable<Operation>,
@@ -37,19 +37,22 @@ export async function* clientWrites(
   })
   // Wait for the headers first: if the whole request is refused, no mutation has been taken yet.
   sent.flushHeaders()
-  let ours: unknown
+  let sourceError: unknown
   try {
     const answer = await answered
     // If the caller's iterable fails, the request ends. Mutations that were sent may be written or not.
     const sending = sendAll(sent, mutations).catch((error: unknown) => {
-      ours = error
+      sourceError = error
       sent.destroy()
     })
-    for await (const text of lines(answer)) yield answerOfLine(text)
+    for await (const text of bodyLines(answer)) yield answerOfLine(text)
     await sending
-    if (ours !== undefined) throw ours
+    if (sourceError !== undefined) throw sourceError
   } catch (error) {
-    throw ours ?? (error instanceof HearsayError ? error : failure(socketPath, error as Error))
+    throw (
+      sourceError ??
+      (error instanceof HearsayError ? error : connectionError(socketPath, error as Error))
+    )
   } finally {
     sent.destroy()
   }

@@ -17,7 +17,7 @@ import {
   expiryOf,
   fixedOf,
   parseObject,
-  required,
+  requiredBytes,
   tokenOf,
 } from './json.ts'
 import type { JsonObject } from './json.ts'
@@ -34,7 +34,7 @@ export interface ListedKey {
   fixed?: true
   /** Absent for a plain string. */
   kind?: SiblingView['kind']
-  /** Fields of a hash, members of a set. */
+  /** The number of parts of a collection. */
   size?: number
   value?: Uint8Array
 }
@@ -55,11 +55,11 @@ function stampFields(
 }
 
 export function siblingJson(sibling: SiblingView): string {
-  return `{${bytesField('value', sibling.value)},${aboutFields(sibling)}}`
+  return `{${bytesField('value', sibling.value)},${metadataFields(sibling)}}`
 }
 
-/** Everything except the value. */
-export function aboutFields(sibling: SiblingView): string {
+/** The JSON fields of a sibling, except its value. */
+export function metadataFields(sibling: SiblingView): string {
   return `${kindFields(sibling)},${stampFields(sibling)}`
 }
 
@@ -103,16 +103,16 @@ export function listedJson(entry: EntryView, options: { values: boolean }): stri
   )
 }
 
-/** The other fields are not checked: a test compares the daemon's answers with its description. */
+/** Parses a sibling in a response. Only its bytes are checked: a test compares the responses with their schemas. */
 export function siblingOf(object: JsonObject): SiblingView {
   const { kind, size, dot, time, writer } = object as unknown as SiblingView
-  const value = required(object, 'value')
+  const value = requiredBytes(object, 'value')
   const sized = size === undefined ? {} : { size }
   return { dot, kind, ...sized, value, time, writer, ...expiryOf(object), ...fixedOf(object) }
 }
 
 export function entryOfJson(object: JsonObject): WatchEvent {
-  const key = required(object, 'key')
+  const key = requiredBytes(object, 'key')
   const siblings = (object.siblings as JsonObject[]).map(siblingOf)
   const { cursor, notice } = object as Pick<WatchEvent, 'cursor' | 'notice'>
   return {
@@ -130,7 +130,7 @@ export function listedOfJson(text: string): ListedKey {
   const { siblingCount, token, dot, time, writer, kind, size } = object as unknown as ListedKey
   const value = bytesOf(object, 'value')
   return {
-    key: required(object, 'key'),
+    key: requiredBytes(object, 'key'),
     siblingCount,
     token,
     dot,

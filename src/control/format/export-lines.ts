@@ -12,20 +12,20 @@
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { CollectionType } from '../../api/data-types.ts'
 import type { Daemon, EntryView } from '../../api/daemon.ts'
-import { aboutFields, entryJsonPieces } from './entry-json.ts'
+import { metadataFields, entryJsonPieces } from './entry-json.ts'
 import { bytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
-import { pagesOf, partJson, restoringParts } from './parts.ts'
+import { partPages, partJson, restoringParts } from './parts.ts'
 import { restorable } from './restore-operations.ts'
 
-/** Without the token: it names what this daemon has seen, which means nothing to the reader of the export. */
+/** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
 export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<string> {
   const [shown] = entry.siblings
   if (!isCollection(shown?.kind)) {
     return yield* entryJsonPieces({ key: entry.key, siblings: restorable(entry.siblings) })
   }
   const type = COLLECTIONS[shown.kind]
-  const key = `${bytesField('key', entry.key)},"siblings":[{${aboutFields(shown)}}]`
+  const key = `${bytesField('key', entry.key)},"siblings":[{${metadataFields(shown)}}]`
   let continued = ''
   for (const parts of chunks(daemon, entry.key, type)) {
     if (continued !== '') yield '\n'
@@ -35,7 +35,7 @@ export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<stri
   return undefined
 }
 
-/** Each of this many fields may have a value of the largest size. */
+/** A collection of more parts is streamed by itself, because each part may have a value of the largest size. */
 const SHORT_SIZE_MAX = 8
 
 export function isLong({ siblings }: EntryView): boolean {
@@ -44,7 +44,7 @@ export function isLong({ siblings }: EntryView): boolean {
 
 function* chunks(daemon: Daemon, key: Uint8Array, type: CollectionType): Generator<string> {
   let text = ''
-  for (const page of pagesOf(daemon.kinds, key, type)) {
+  for (const page of partPages(daemon.kinds, key, type)) {
     for (const part of page) {
       for (const one of restoringParts(type, part)) {
         text += `${text === '' ? '' : ','}${partJson(type, one)}`

@@ -18,7 +18,7 @@ export const TIME_HEADER = 'hearsay-time'
 /** The winner's dot: actor, a colon, counter. */
 export const DOT_HEADER = 'hearsay-dot'
 export const KIND_HEADER = 'hearsay-kind'
-/** Of a member of a sorted set. */
+/** The rank of a member of a sorted set. */
 export const RANK_HEADER = 'hearsay-rank'
 /** How many parts a collection has. */
 export const SIZE_HEADER = 'hearsay-size'
@@ -37,7 +37,7 @@ export function completenessHeader(completeness: Completeness): string {
   return completeness.state === 'complete-as-of' ? AS_OF + completeness.asOf : completeness.state
 }
 
-/** What every answer about the map says of it. */
+/** The headers of every answer about the map: its completeness, and the order of writes. */
 export function mapHeaders(daemon: Pick<Daemon, 'completeness' | 'order'>): Record<string, string> {
   return {
     [COMPLETENESS_HEADER]: completenessHeader(daemon.completeness()),
@@ -60,7 +60,7 @@ export function etag(token: string): string {
 /** HTTP headers that make a write depend on the current value. */
 const CONDITIONS = ['if-none-match', 'if-unmodified-since'] as const
 
-/** If such a condition was ignored, the write would replace the value that it should protect. Throws BAD_REQUEST. */
+/** Refuses conditional writes: one that ignored its condition would replace the value that it should protect. Throws BAD_REQUEST. */
 export function refuseConditions(headers: IncomingHttpHeaders): void {
   const name = CONDITIONS.find((condition) => headers[condition] !== undefined)
   if (name === undefined) return

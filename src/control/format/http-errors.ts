@@ -84,7 +84,7 @@ export function failureLine(error: unknown): string {
   return `${JSON.stringify({ error: errorBody(error) })}\n`
 }
 
-/** An error of a route, or one that the framework found before a route received the request. */
+/** The status and the body for an error of a route, or of the framework. */
 export function httpError(error: unknown): { status: number; body: ErrorBody } {
   if (error instanceof HearsayError) {
     return { status: STATUS_BY_CODE[error.code], body: errorBody(error) }

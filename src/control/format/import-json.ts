@@ -5,7 +5,14 @@
 import { COLLECTION_TYPES, COLLECTIONS, isCollection, VALUE_KINDS } from '../../api/data-types.ts'
 import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
-import { askedExpiryOf, fixedOf, bad, objectOf, refuseUnknownFields, required } from './json.ts'
+import {
+  requestedExpiryOf,
+  fixedOf,
+  badRequest,
+  objectOf,
+  refuseUnknownFields,
+  requiredBytes,
+} from './json.ts'
 import type { JsonObject } from './json.ts'
 import { partOfJson } from './parts.ts'
 import { restoreOperations } from './restore-operations.ts'
@@ -55,17 +62,18 @@ export function isImportable(object: JsonObject): boolean {
 export function importedOfObject(object: JsonObject): ImportedKey & { missing: number } {
   if (!('siblings' in object)) {
     refuseUnknownFields(object, VALUE_FIELDS)
-    if ((object.op ?? 'put') !== 'put') throw bad('"op" must be "put": import deletes nothing')
-    const key = required(object, 'key')
+    if ((object.op ?? 'put') !== 'put')
+      throw badRequest('"op" must be "put": import deletes nothing')
+    const key = requiredBytes(object, 'key')
     const missing = Math.max(0, Number(object.siblingCount ?? 1) - 1)
     const siblings = [importedValue(object)]
     return { key, siblings, missing, ...restorableOf(key, object, object) }
   }
   refuseUnknownFields(object, ENTRY_FIELDS)
-  const key = required(object, 'key')
+  const key = requiredBytes(object, 'key')
   const { siblings } = object
   if (!Array.isArray(siblings) || siblings.length === 0) {
-    throw bad('"siblings" must be a list of at least one value')
+    throw badRequest('"siblings" must be a list of at least one value')
   }
   const values = siblings.map((sibling) => {
     const one = objectOf(sibling, 'a sibling')
@@ -86,7 +94,7 @@ function restorableOf(
   const continued = entry.continued === true
   const value = valueOf(shown)
   const parts = isCollection(kind) ? partsOf(entry, COLLECTIONS[kind]) : undefined
-  const whole = { kind, value, ...askedExpiryOf(shown), ...(parts && { parts }), continued }
+  const whole = { kind, value, ...requestedExpiryOf(shown), ...(parts && { parts }), continued }
   // Only an export has the contents of a collection.
   const operations = restoreOperations(key, whole) ?? (parts && [])
   if (operations === undefined) return {}
@@ -95,7 +103,7 @@ function restorableOf(
 
 function partsOf(object: JsonObject, type: CollectionType): Part[] {
   const list = object[type.parts] ?? []
-  if (!Array.isArray(list)) throw bad(`"${type.parts}" must be a list`)
+  if (!Array.isArray(list)) throw badRequest(`"${type.parts}" must be a list`)
   return list.map((one) => partOfJson(type, objectOf(one, `one of "${type.parts}"`)))
 }
 
@@ -103,12 +111,12 @@ const KNOWN_KINDS = new Set<unknown>(VALUE_KINDS.filter((kind) => kind !== 'unkn
 
 /** An export gives no value to a collection. */
 function valueOf(object: JsonObject): Uint8Array {
-  return isCollection(object.kind) ? new Uint8Array(0) : required(object, 'value')
+  return isCollection(object.kind) ? new Uint8Array(0) : requiredBytes(object, 'value')
 }
 
 function importedValue(object: JsonObject): ImportedValue {
   const value = valueOf(object)
   const isKnown = object.kind === undefined || KNOWN_KINDS.has(object.kind)
   const unknown = isKnown ? {} : { unknownKind: true as const }
-  return { value, ...askedExpiryOf(object), ...fixedOf(object), ...unknown }
+  return { value, ...requestedExpiryOf(object), ...fixedOf(object), ...unknown }
 }

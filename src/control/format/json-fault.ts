@@ -55,7 +55,7 @@ function nameOf(text: string, at: number): string {
 function faultOf(text: string): number | undefined {
   const open: string[] = []
   /** What may come next: a value, a name, or a separator. */
-  let wants = 'value'
+  let expected = 'value'
   let at = 0
   for (;;) {
     BLANK.lastIndex = at
@@ -72,30 +72,30 @@ function faultOf(text: string): number | undefined {
       if (typeof closed === 'object') return closed.fault
       end = closed
     }
-    const next = after(mark ?? (quote === undefined ? 'scalar' : 'string'), wants, open)
+    const next = expectedAfter(mark ?? (quote === undefined ? 'scalar' : 'string'), expected, open)
     if (next === undefined) return at
-    wants = next
+    expected = next
     at = end
   }
 }
 
 /** What may follow `token`, if `wants` was expected; undefined if `token` is wrong there. */
-function after(token: string, wants: string, open: string[]): string | undefined {
+function expectedAfter(token: string, expected: string, open: string[]): string | undefined {
   const inside = open.at(-1)
   const ends = (): string => {
     open.pop()
     return 'separator'
   }
-  if (token === '}' && inside === '{' && (wants === 'first name' || wants === 'separator'))
+  if (token === '}' && inside === '{' && (expected === 'first name' || expected === 'separator'))
     return ends()
-  if (token === ']' && inside === '[' && (wants === 'first value' || wants === 'separator'))
+  if (token === ']' && inside === '[' && (expected === 'first value' || expected === 'separator'))
     return ends()
-  if (wants === 'separator') {
+  if (expected === 'separator') {
     if (token !== ',' || inside === undefined) return undefined
     return inside === '{' ? 'name' : 'value'
   }
-  if (wants === 'colon') return token === ':' ? 'value' : undefined
-  if (wants.endsWith('name')) return token === 'string' ? 'colon' : undefined
+  if (expected === 'colon') return token === ':' ? 'value' : undefined
+  if (expected.endsWith('name')) return token === 'string' ? 'colon' : undefined
   if (token === '{' || token === '[') {
     open.push(token)
     return token === '{' ? 'first name' : 'first value'

@@ -37,7 +37,7 @@ export function expiryField({ expiresAt, fixed }: { expiresAt?: number; fixed?: 
   return fixed === true ? `${expiry},"fixed":true` : expiry
 }
 
-export function bad(message: string): HearsayError {
+export function badRequest(message: string): HearsayError {
   return new HearsayError('BAD_REQUEST', message)
 }
 
@@ -58,7 +58,7 @@ export function parseObject(text: string): JsonObject {
 
 export function objectOf(value: unknown, what: string): JsonObject {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw bad(`${what} is not a JSON object`)
+    throw badRequest(`${what} is not a JSON object`)
   }
   return value as JsonObject
 }
@@ -68,32 +68,32 @@ export function bytesOf(object: JsonObject, name: BytesName): Uint8Array | undef
   const text = object[name]
   const base64 = object[`${name}Base64`]
   if (base64 === undefined) return text === undefined ? undefined : bytesOfText(text, name)
-  if (text !== undefined) throw bad(`both "${name}" and "${name}Base64" are given; give one`)
+  if (text !== undefined) throw badRequest(`both "${name}" and "${name}Base64" are given; give one`)
   return bytesOfBase64(base64, `${name}Base64`)
 }
 
 export function bytesOfText(text: unknown, name: string): Uint8Array {
-  if (typeof text !== 'string') throw bad(`"${name}" must be a string`)
+  if (typeof text !== 'string') throw badRequest(`"${name}" must be a string`)
   // UTF-8 cannot represent half a surrogate pair: encoding it would write other bytes than intended.
   if (LONE_SURROGATE.test(text))
-    throw bad(`"${name}" holds half a surrogate pair; use "${name}Base64"`)
+    throw badRequest(`"${name}" holds half a surrogate pair; use "${name}Base64"`)
   return Buffer.from(text, 'utf8')
 }
 
 export function bytesOfBase64(text: unknown, name: string): Uint8Array {
-  if (typeof text !== 'string') throw bad(`"${name}" must be a string`)
+  if (typeof text !== 'string') throw badRequest(`"${name}" must be a string`)
   const unpadded = text.length - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0)
   const bytes = Buffer.from(text, 'base64')
   // Buffer.from skips characters that are not base64. The length shows whether it skipped any.
   if (unpadded % 4 === 1 || bytes.length !== Math.floor((unpadded * 3) / 4)) {
-    throw bad(`"${name}" is not base64`)
+    throw badRequest(`"${name}" is not base64`)
   }
   return bytes
 }
 
-export function required(object: JsonObject, name: BytesName): Uint8Array {
+export function requiredBytes(object: JsonObject, name: BytesName): Uint8Array {
   const bytes = bytesOf(object, name)
-  if (bytes === undefined) throw bad(`"${name}" or "${name}Base64" is missing`)
+  if (bytes === undefined) throw badRequest(`"${name}" or "${name}Base64" is missing`)
   return bytes
 }
 
@@ -101,13 +101,13 @@ export function expiryOf(object: JsonObject): { expiresAt?: number } {
   const { expiresAt } = object
   if (expiresAt === undefined) return {}
   if (!Number.isSafeInteger(expiresAt) || (expiresAt as number) < 0) {
-    throw bad('"expiresAt" must be an integer of milliseconds since 1970')
+    throw badRequest('"expiresAt" must be an integer of milliseconds since 1970')
   }
   return { expiresAt: expiresAt as number }
 }
 
-/** For requests of a caller. An answer of the daemon is not checked. */
-export function askedExpiryOf(object: JsonObject): { expiresAt?: number } {
+/** The expiry in a request. Unlike `expiryOf`, it refuses a time in the wrong unit. */
+export function requestedExpiryOf(object: JsonObject): { expiresAt?: number } {
   const { expiresAt } = expiryOf(object)
   // Zero has always meant that there is none.
   if (expiresAt === undefined || expiresAt === 0) return {}
@@ -116,18 +116,21 @@ export function askedExpiryOf(object: JsonObject): { expiresAt?: number } {
 
 export function fixedOf({ fixed }: JsonObject): { fixed?: true } {
   if (fixed === undefined || fixed === false) return {}
-  if (fixed !== true) throw bad('"fixed" must be true or false')
+  if (fixed !== true) throw badRequest('"fixed" must be true or false')
   return { fixed }
 }
 
 export function tokenOf(object: JsonObject): { token?: string } {
   const { token } = object
   if (token === undefined) return {}
-  if (typeof token !== 'string') throw bad('"token" must be a string')
+  if (typeof token !== 'string') throw badRequest('"token" must be a string')
   return { token }
 }
 
-/** Otherwise a misspelt field would be ignored, and a value that should expire would be kept forever. */
+/**
+ * Throws BAD_REQUEST for a field that is not known. If a misspelt one were ignored, a value that should expire would be kept
+ * forever.
+ */
 export function refuseUnknownFields(object: JsonObject, known: Set<string>): void {
   for (const name in object) {
     if (known.has(name)) continue
@@ -137,16 +140,16 @@ export function refuseUnknownFields(object: JsonObject, known: Set<string>): voi
       meant === undefined
         ? `; known are ${[...known].join(', ')}`
         : `; did you mean "${meant}"${meant === 'expiresAt' ? ', milliseconds since 1970' : ''}?`
-    throw bad(`unknown field ${JSON.stringify(name)}${proposal}`)
+    throw badRequest(`unknown field ${JSON.stringify(name)}${proposal}`)
   }
 }
 
-/** No data is older. Not checked while the clock itself is earlier, as on a machine that was just switched on. */
+/** An earlier expiry is in the wrong unit, unless the clock itself is earlier, as on a machine that was just switched on. */
 const EARLIEST_MS = Date.UTC(2020, 0)
 
 /**
- * A time in the past is allowed. A time before the first hearsay is a wrong unit. `name` is the field or parameter as the caller
- * wrote it. Throws BAD_REQUEST.
+ * Refuses an expiry before `EARLIEST_MS`; any other time in the past is allowed. `name` is the field or parameter as the
+ * caller wrote it. Throws BAD_REQUEST.
  */
 export function checkExpiry(expiresAt: number, name: string): number {
   if (expiresAt >= EARLIEST_MS || Date.now() < EARLIEST_MS) return expiresAt

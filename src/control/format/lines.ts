@@ -117,7 +117,7 @@ export class LineSplitter {
   }
 }
 
-/** Blank ones too. */
+/** The number of lines, blank ones included. */
 export function lineCount(bytes: Buffer): number {
   let count = 1
   for (let at = 0; at < bytes.length; at++) if (bytes[at] === LINE_FEED) count++

@@ -13,14 +13,14 @@ import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'
 import {
-  askedExpiryOf,
-  bad,
+  requestedExpiryOf,
+  badRequest,
   bytesField,
   expiryField,
   fixedOf,
   parseObject,
   refuseUnknownFields,
-  required,
+  requiredBytes,
   tokenOf,
 } from './json.ts'
 import type { BytesName, JsonObject } from './json.ts'
@@ -39,7 +39,7 @@ interface Codec {
 
 const CODECS: Record<ArgumentType, Codec> = {
   bytes: {
-    read: (object, name) => required(object, name as BytesName),
+    read: (object, name) => requiredBytes(object, name as BytesName),
     write: (name, bytes: Uint8Array) => bytesField(name as BytesName, bytes),
   },
   integer: { read: bigintOf, write: (name, integer: bigint) => `"${name}":"${integer}"` },
@@ -52,7 +52,7 @@ const CODECS: Record<ArgumentType, Codec> = {
         : `"${name}":"${Number.isNaN(score) ? score : scoreText(score)}"`,
   },
   index: { read: indexOf, write: plainField },
-  moment: { read: (object) => askedExpiryOf(object).expiresAt, write: plainField },
+  moment: { read: (object) => requestedExpiryOf(object).expiresAt, write: plainField },
   flag: { read: flagOf, write: plainField },
 }
 
@@ -85,7 +85,7 @@ export function argumentsOf(op: OperationName, object: JsonObject): object {
   for (const { name, type, isOptional } of OPERATIONS[op]) {
     const value = CODECS[type].read(object, name)
     if (value !== undefined) all[name] = value
-    else if (!isOptional) throw bad(`"${name}" is missing`)
+    else if (!isOptional) throw badRequest(`"${name}" is missing`)
   }
   return all
 }
@@ -105,11 +105,11 @@ export function mutationJson(mutation: Operation): string {
 
 export function mutationOfJson(text: string): Operation {
   if (text.length > PARTS_MAX && hasManyParts(text))
-    throw bad('the line has too many fields or elements for one write')
+    throw badRequest('the line has too many fields or elements for one write')
   return mutationOfObject(parseObject(text))
 }
 
-/** Far more than a write has. Each takes about twenty times its length when it is parsed. */
+/** Far more JSON tokens than a write has. Each takes about twenty times its length when it is parsed. */
 const PARTS_MAX = 10_000
 
 function hasManyParts(json: string): boolean {
@@ -138,15 +138,16 @@ export function mutationsOfLines(text: Uint8Array): Operation[] {
   const found: Operation[] = []
   for (const { number, text: line, fault } of [...splitter.push(bytes), ...splitter.end()]) {
     try {
-      if (fault === 'too-long') throw bad(`longer than ${LINE_BYTES_MAX} bytes`)
-      if (fault !== undefined) throw bad('not UTF-8; for bytes that are not text, use keyBase64')
+      if (fault === 'too-long') throw badRequest(`longer than ${LINE_BYTES_MAX} bytes`)
+      if (fault !== undefined)
+        throw badRequest('not UTF-8; for bytes that are not text, use keyBase64')
       if (line.trim() !== '') found.push(mutationOfJson(line))
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error
       throw new HearsayError(error.code, `line ${number}: ${error.message}`, { cause: error })
     }
   }
-  if (found.length === 0) throw bad('there is no write in it')
+  if (found.length === 0) throw badRequest('there is no write in it')
   return found
 }
 
@@ -159,11 +160,11 @@ export function mutationOfObject(object: JsonObject): Operation {
   const { op } = object
   if (!isOp(op)) throw unknownOp(op)
   refuseUnknownFields(object, FIELDS[op]!)
-  const key = required(object, 'key')
+  const key = requiredBytes(object, 'key')
   if (op === 'delete') return { op, key, ...tokenOf(object) }
   if (op !== 'put') return { op, key, ...argumentsOf(op, object) } as Operation
-  const value = required(object, 'value')
-  return { op, key, value, ...askedExpiryOf(object), ...fixedOf(object), ...tokenOf(object) }
+  const value = requiredBytes(object, 'value')
+  return { op, key, value, ...requestedExpiryOf(object), ...fixedOf(object), ...tokenOf(object) }
 }
 
 /** Names that other programs have. */
@@ -174,7 +175,7 @@ function unknownOp(op: unknown): Error {
   const text = typeof op === 'string' ? op.toLowerCase() : ''
   const meant = Object.hasOwn(OTHER_NAMES, text) ? OTHER_NAMES[text] : nearest(text, known)
   const proposal = meant === undefined ? '' : `; did you mean "${meant}"?`
-  return bad(`"op" must be one of ${known.join(', ')}${proposal}`)
+  return badRequest(`"op" must be one of ${known.join(', ')}${proposal}`)
 }
 
 function bigintOf(object: JsonObject, name: string): bigint | undefined {
@@ -182,13 +183,13 @@ function bigintOf(object: JsonObject, name: string): bigint | undefined {
   if (value === undefined) return undefined
   const isDigits = typeof value === 'string' && /^-?\d{1,19}$/.test(value)
   if (isDigits || Number.isSafeInteger(value)) return BigInt(value as number | string)
-  throw bad(`"${name}" must be an integer; one of more than 15 digits as text`)
+  throw badRequest(`"${name}" must be an integer; one of more than 15 digits as text`)
 }
 
 function flagOf(object: JsonObject, name: string): true | undefined {
   const value = object[name]
   if (value === undefined || typeof value === 'boolean') return value || undefined
-  throw bad(`"${name}" must be true or false`)
+  throw badRequest(`"${name}" must be true or false`)
 }
 
 function decimalOf(object: JsonObject, name: string): string | undefined {
@@ -196,7 +197,7 @@ function decimalOf(object: JsonObject, name: string): string | undefined {
   if (value === undefined) return undefined
   const text = typeof value === 'number' || typeof value === 'string' ? String(value) : ''
   if (Number.isFinite(scoreOfText(text))) return text
-  throw bad(`"${name}" must be a finite number; as text it keeps all its digits`)
+  throw badRequest(`"${name}" must be a finite number; as text it keeps all its digits`)
 }
 
 function scoreOf(object: JsonObject, name: string): number | undefined {
@@ -204,11 +205,11 @@ function scoreOf(object: JsonObject, name: string): number | undefined {
   if (value === undefined) return undefined
   const score = typeof value === 'string' ? scoreOfText(value) : value
   if (typeof score === 'number') return score
-  throw bad(`"${name}" must be a number, "inf" or "-inf"`)
+  throw badRequest(`"${name}" must be a number, "inf" or "-inf"`)
 }
 
 function indexOf(object: JsonObject, name: string): number | undefined {
   const value = object[name]
   if (value === undefined || Number.isSafeInteger(value)) return value as number | undefined
-  throw bad(`"${name}" must be an integer`)
+  throw badRequest(`"${name}" must be an integer`)
 }

@@ -14,7 +14,7 @@ import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { Daemon, PartView, SiblingView } from '../../api/daemon.ts'
 import { failureLine } from './http-errors.ts'
 import { siblingJson, siblingOf } from './entry-json.ts'
-import { bytesField, required } from './json.ts'
+import { bytesField, requiredBytes } from './json.ts'
 import type { JsonObject } from './json.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from './limits.ts'
 import { argumentFields, argumentsOf } from './mutation-json.ts'
@@ -44,7 +44,7 @@ export function partOf(
   return { ...(type.name && { [type.name]: name }), ...(type.value && { [type.value]: held }) }
 }
 
-/** What restores a part: one write for each of its concurrent values. The one that is shown comes last. */
+/** The writes that restore a part: one for each of its concurrent values, the winner last. */
 export function restoringParts(type: CollectionType, { name, siblings, value }: PartView): Part[] {
   const [shown, ...others] = siblings
   if (shown === undefined) return [partOf(type, name, value)]
@@ -69,7 +69,7 @@ export function fieldJson({ field, value, kind, siblingCount }: Field): string {
 }
 
 /** All parts in the byte order of their names, some at a time. */
-export function* pagesOf(
+export function* partPages(
   kinds: Pick<Daemon['kinds'], 'parts'>,
   key: Uint8Array,
   { kind }: CollectionType,
@@ -107,15 +107,20 @@ export async function* partLines(
 
 export function fieldOfJson(object: JsonObject): Field {
   const { kind, siblingCount } = object as unknown as Field
-  return { field: required(object, 'field'), value: required(object, 'value'), kind, siblingCount }
+  return {
+    field: requiredBytes(object, 'field'),
+    value: requiredBytes(object, 'value'),
+    kind,
+    siblingCount,
+  }
 }
 
 /** A field with all its values. */
 export function fieldPartOfJson(object: JsonObject): PartView {
   const siblings = (object.siblings as JsonObject[]).map(siblingOf)
-  return { name: required(object, 'field'), siblings }
+  return { name: requiredBytes(object, 'field'), siblings }
 }
 
 export function memberOfJson(object: JsonObject): Uint8Array {
-  return required(object, 'member')
+  return requiredBytes(object, 'member')
 }

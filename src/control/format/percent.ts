@@ -65,7 +65,7 @@ function formDecode(text: string, what: string): Uint8Array {
   return percentDecode(text.replaceAll('+', ' '), what)
 }
 
-/** With the question mark; empty if nothing is in it. */
+/** A query string with its question mark; empty without parameters. `undefined` and `false` are left out. */
 export function queryOf(
   parameters: Record<string, Uint8Array | number | boolean | string | undefined>,
 ): string {

@@ -13,12 +13,15 @@ export interface Restorable {
   continued: boolean
 }
 
-/** The shown value, and the strings beside it. Hidden values of other types would come back as concurrent strings. */
+/**
+ * The siblings that can be restored: the winner, and the strings beside it. Hidden values of other types would come back as
+ * strings.
+ */
 export function restorable<T extends Pick<SiblingView, 'kind'>>(siblings: readonly T[]): T[] {
   return siblings.filter(({ kind }, at) => at === 0 || kind === 'register' || kind === 'unknown')
 }
 
-/** Replaces what the key has. Undefined for types that are created by writing their values. */
+/** The writes that replace a key with this counter or collection. Undefined for a string, which a put restores. */
 export function restoreOperations(key: Uint8Array, whole: Restorable): Operation[] | undefined {
   const { kind, value, expiresAt, parts = [], continued } = whole
   const expiry = expiresAt === undefined ? {} : { expiresAt }

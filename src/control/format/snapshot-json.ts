@@ -1,6 +1,6 @@
 /** The lines of a backup: {"keyBase64":K,"valueBase64":V}, a record of the store, or {"manifest":{…}}, the last line. */
 import type { SnapshotPart } from '../../api/daemon.ts'
-import { parseObject, required } from './json.ts'
+import { parseObject, requiredBytes } from './json.ts'
 
 const base64 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')
@@ -18,5 +18,5 @@ export function* snapshotLines(part: SnapshotPart): Generator<string> {
 export function snapshotOfJson(text: string): SnapshotPart {
   const object = parseObject(text)
   if ('manifest' in object) return object as unknown as SnapshotPart
-  return { records: [{ key: required(object, 'key'), value: required(object, 'value') }] }
+  return { records: [{ key: requiredBytes(object, 'key'), value: requiredBytes(object, 'value') }] }
 }

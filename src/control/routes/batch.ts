@@ -10,7 +10,7 @@ import { mutationsOfLines } from '../format/mutation-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
-import { confirm } from '../server/confirm.ts'
+import { awaitConfirmations } from '../server/confirm.ts'
 import { noMemory } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
 import { reserveBody } from '../server/request-body.ts'
@@ -64,7 +64,7 @@ export function batchRoute(app: App, context: ControlContext): void {
         done.findLastIndex(({ dot }) => dot !== undefined),
       )
       const { key } = mutations[last]!
-      const durableOn = await confirm(daemon, key, done[last]!, request.query)
+      const durableOn = await awaitConfirmations(daemon, key, done[last]!, request.query)
       const confirmed = durableOn === undefined ? {} : { durableOn }
       const answers = done.map((one, i) => {
         const answer = { line: i + 1, written: { ...one, ...confirmed } }

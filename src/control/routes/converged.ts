@@ -33,7 +33,8 @@ export function convergedRoutes(app: App, { daemon }: ControlContext): void {
     '/v1/converged/fleet',
     {
       schema: {
-        summary: 'The same for every daemon that can be reached, also through others',
+        summary:
+          'Whether everything that was written before this question is on every daemon that can be reached, also through others',
         querystring,
         response: answer('yes, or no with the daemons that are behind', named('ConvergedFleet')),
       },

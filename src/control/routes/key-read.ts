@@ -25,7 +25,7 @@ import { HearsayError } from '../../errors.ts'
 import { entryJsonPieces } from '../format/entry-json.ts'
 import * as header from '../format/headers.ts'
 import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
-import { pagesOf, partLines } from '../format/parts.ts'
+import { partPages, partLines } from '../format/parts.ts'
 import { queryBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
 import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
@@ -123,7 +123,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const entry = daemon.get(name)
       // These headers were made before the wait, so they are made again.
       void reply.headers(header.mapHeaders(daemon))
-      if (entry === undefined) throw absent(daemon.completeness())
+      if (entry === undefined) throw notFoundError(daemon.completeness())
       const field = queryBytes(request.originalUrl, 'field')
       const member = queryBytes(request.originalUrl, 'member')
       if (field !== undefined) return sendField(reply, daemon, entry, field)
@@ -133,7 +133,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       }
       sendEntryHeaders(reply, entry, entry.siblings)
       const { parts } = request.query
-      if (parts !== undefined && all !== true) needKind(entry, BY_PARTS[parts].kind)
+      if (parts !== undefined && all !== true) requireKind(entry, BY_PARTS[parts].kind)
       const { kind } = entry.siblings[0]!
       const shown = all !== true && isCollection(kind) ? COLLECTIONS[kind] : undefined
       const type = parts === undefined ? shown : BY_PARTS[parts]
@@ -145,7 +145,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       if (type !== undefined) {
         const pages =
           type.order === undefined
-            ? pagesOf(daemon.kinds, name, type)
+            ? partPages(daemon.kinds, name, type)
             : daemon.kinds.range(name, type.kind, request.query)
         const signal = context.streamSignal(reply)
         sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
@@ -164,7 +164,7 @@ function sendField(
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
-  needKind(entry, 'hash')
+  requireKind(entry, 'hash')
   const field = daemon.kinds.field(entry.key, name)
   if (field === undefined) throw new HearsayError('NOT_FOUND', 'the hash does not have this field')
   sendEntryHeaders(reply, entry, field.siblings)
@@ -177,7 +177,7 @@ function sendMember(
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
-  needKind(entry, 'set')
+  requireKind(entry, 'set')
   if (!daemon.kinds.has(entry.key, name)) {
     throw new HearsayError('NOT_FOUND', 'the set does not have this member')
   }
@@ -191,7 +191,7 @@ function sendScore(
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
-  needKind(entry, 'zset')
+  requireKind(entry, 'zset')
   const found = daemon.kinds.score(entry.key, name)
   if (found === undefined)
     throw new HearsayError('NOT_FOUND', 'the sorted set does not have this member')
@@ -202,7 +202,8 @@ function sendScore(
     .send(Buffer.from(scoreText(found.score)))
 }
 
-function needKind({ siblings }: EntryView, wanted: Collection): void {
+/** Throws WRONG_KIND unless the key shows this type. */
+function requireKind({ siblings }: EntryView, wanted: Collection): void {
   const { kind } = siblings[0]!
   if (kind === wanted) return
   throw new HearsayError(
@@ -236,7 +237,8 @@ function sendValue(reply: FastifyReply, [winner]: readonly SiblingView[]): Fasti
   return reply.type(header.BYTES).send(Buffer.from(buffer, byteOffset, byteLength))
 }
 
-function absent(completeness: Completeness): HearsayError {
+/** The NOT_FOUND error, which says whether the key may still arrive. */
+function notFoundError(completeness: Completeness): HearsayError {
   if (completeness.state === 'complete') {
     return new HearsayError('NOT_FOUND', 'the key is not in the map')
   }

@@ -19,7 +19,7 @@ import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { App } from '../schemas/openapi.ts'
 import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
 import { answer, binary, COMPLETENESS_HEADERS, ETAG, named } from '../schemas/responses.ts'
-import { confirm } from '../server/confirm.ts'
+import { awaitConfirmations } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
 import { reserveBody } from '../server/request-body.ts'
@@ -45,6 +45,7 @@ const WRITTEN = answer('written, and on disk', named('Written'), {
   ...ETAG,
 })
 
+/** Waits for the peers that `wait` asks for, and sends the result of a write with its token as the ETag. */
 async function sendWritten(
   { daemon }: ControlContext,
   request: FastifyRequest<{ Querystring: WaitQuery }>,
@@ -55,7 +56,7 @@ async function sendWritten(
   void reply.header('etag', header.etag(written.token))
   const { clockDoubt } = written
   if (clockDoubt !== undefined) void reply.header(header.CLOCK_DOUBT_HEADER, clockDoubt)
-  const durableOn = await confirm(daemon, keyOf(request), written, request.query)
+  const durableOn = await awaitConfirmations(daemon, keyOf(request), written, request.query)
   return reply.send(durableOn === undefined ? written : { ...written, durableOn })
 }
 
@@ -115,11 +116,13 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
   )
 }
 
+/** The version token in If-Match. Throws BAD_TOKEN, or BAD_REQUEST for any other condition. */
 function tokenOf(request: FastifyRequest): { token?: string } {
   header.refuseConditions(request.headers)
   return header.tokenOfIfMatch(request.headers['if-match'])
 }
 
+/** The absolute expiry that `ttl` or `expires-at` gives. Throws BAD_REQUEST. */
 function expiryOf(query: z.infer<typeof PutQuery>): WriteOptions {
   const { ttl, 'expires-at': expiresAt } = query
   if (ttl === undefined) {

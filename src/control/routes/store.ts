@@ -6,7 +6,7 @@ import { answer, lines, named, orFailure } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { sendNdjson } from './streams.ts'
 
-/** Calls `giveUp` when the reader has stopped reading. */
+/** The lines of a snapshot. Calls `giveUp` if the reader stops reading. */
 async function* snapshot(
   { daemon, snapshotReadTimeoutMs }: ControlContext,
   signal: AbortSignal,

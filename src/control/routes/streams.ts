@@ -15,7 +15,7 @@ import type { App } from '../schemas/openapi.ts'
 import { COMPLETENESS_HEADERS, lines, orFailure } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
-import { scanned, watched } from '../server/streams.ts'
+import { listingBody, watchBody } from '../server/streams.ts'
 
 const prefixBytes = text.describe('percent-encoded bytes').exactOptional()
 
@@ -68,7 +68,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         ...(after === undefined ? {} : { after: inDatabase(after) }),
         ...(limit === undefined ? {} : { limit }),
       }
-      sendNdjson(reply, scanned(daemon, pages))
+      sendNdjson(reply, listingBody(daemon, pages))
     },
   )
 
@@ -85,7 +85,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const line = (entry: EntryView): Iterable<string> => exportedLines(daemon, entry)
       const pages = { signal: context.streamSignal(reply), line, isLong }
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
-      sendNdjson(reply, scanned(daemon, pages, { ...pages, prefix: fromBinary(DATABASES) }))
+      sendNdjson(reply, listingBody(daemon, pages, { ...pages, prefix: fromBinary(DATABASES) }))
     },
   )
 
@@ -115,7 +115,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const prefix = queryBytes(request.originalUrl, 'prefix') ?? new Uint8Array()
       const signal = context.streamSignal(reply)
       const heartbeatMs = context.watchHeartbeatMs
-      const body = watched(daemon, { ...request.query, prefix, signal, heartbeatMs })
+      const body = watchBody(daemon, { ...request.query, prefix, signal, heartbeatMs })
       void reply.type(NDJSON).send(body)
     },
   )

@@ -73,7 +73,7 @@ const ARGUMENTS: Record<Exclude<ArgumentType, 'bytes'>, z.ZodType> = {
   flag,
 }
 
-/** An object with the arguments of a write, and these. */
+/** An object with the arguments of a write, and also the byte fields `names` and the other `fields`. */
 function withArguments(
   op: OperationName,
   names: BytesName[] = [],

@@ -38,7 +38,7 @@ export type App = FastifyInstance<
   ZodTypes
 >
 
-/** Those of `components` become references, except the one that is being `defined`. */
+/** Converts a schema. Parts that are in `components` become references, except the one that is being `defined`. */
 function jsonSchema(schema: z.ZodType, components: object = {}, defined?: string): object {
   const names = new Map(Object.entries(components).map(([name, one]) => [one as unknown, name]))
   const { $schema: _dialect, ...converted } = z.toJSONSchema(schema, {

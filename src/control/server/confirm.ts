@@ -2,12 +2,15 @@
 import type { Daemon, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../api/membership.ts'
-import { clockDoubtWords } from '../format/clock-doubt.ts'
+import { clockDoubtMessage } from '../format/clock-doubt.ts'
 import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 import type { WaitQuery } from '../schemas/parameters.ts'
 
-/** Undefined if nobody asked for it, or nothing was written. Throws TOO_FEW_PEERS. */
-export async function confirm(
+/**
+ * Resolves with the peers that have the write on disk. Undefined without `wait`, or if nothing was written. Throws
+ * TOO_FEW_PEERS.
+ */
+export async function awaitConfirmations(
   daemon: Daemon,
   key: Uint8Array,
   written: Written,
@@ -18,6 +21,6 @@ export async function confirm(
   if (durableOn.length >= peers) return durableOn
   const { clockDoubt } = written
   const who = durableOn.length === 0 ? '' : ` (${durableOn.join(', ')})`
-  const message = `saved here, but only ${durableOn.length} of ${peers} peers${who} confirmed it within ${timeoutMs} ms; it will still reach the others by itself${clockDoubt === undefined ? '' : `. ${clockDoubtWords(clockDoubt)}`}`
+  const message = `saved here, but only ${durableOn.length} of ${peers} peers${who} confirmed it within ${timeoutMs} ms; it will still reach the others by itself${clockDoubt === undefined ? '' : `. ${clockDoubtMessage(clockDoubt)}`}`
   throw new HearsayError('TOO_FEW_PEERS', message)
 }

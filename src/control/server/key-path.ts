@@ -26,7 +26,7 @@ export function rewriteKeyPath(request: IncomingMessage): string {
   return query === -1 ? KEY_ROUTE : KEY_ROUTE + target.slice(query)
 }
 
-/** Including its query. */
+/** The path of a request target, with its query. */
 export function pathOf(url: string): string {
   if (url.startsWith('/')) return url
   const path = url.replace(ORIGIN, '')
@@ -44,7 +44,7 @@ function keyIn(target: string): string | undefined {
   return plain === KEYS ? key : undefined
 }
 
-/** Throws EMPTY_KEY, KEY_TOO_LARGE, BAD_REQUEST. */
+/** The key that the path of a request names. Throws EMPTY_KEY, KEY_TOO_LARGE, BAD_REQUEST. */
 export function keyOf(request: FastifyRequest): Uint8Array {
   const [path = ''] = pathOf(request.originalUrl).split('?', 1)
   const key = percentDecode(keyIn(path) ?? '', 'key')

@@ -52,8 +52,8 @@ export function refuseMalformed(
     return
   }
   // A response that is being sent cannot be interrupted by another one.
-  const underWay = (socket as Socket & { _httpMessage?: ServerResponse })._httpMessage
-  if (underWay?.headersSent === true) {
+  const currentResponse = (socket as Socket & { _httpMessage?: ServerResponse })._httpMessage
+  if (currentResponse?.headersSent === true) {
     socket.destroy()
     return
   }

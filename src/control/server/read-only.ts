@@ -26,7 +26,7 @@ const READS = new Set([
   '/v1/openapi.json',
 ])
 
-/** For a request that has a route. */
+/** The READ_ONLY error, unless the route of the request only reads. */
 export function readOnlyRefusal(request: FastifyRequest): HearsayError | undefined {
   const { method, routeOptions, originalUrl } = request
   if ((method === 'GET' || method === 'HEAD') && READS.has(routeOptions.url ?? '')) return undefined

@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net'
 import type { FastifyReply } from 'fastify'
 
-const underWay = new WeakMap<Socket, Set<() => void>>()
+const pendingBySocket = new WeakMap<Socket, Set<() => void>>()
 
 /** Calls `done` once; at once if the connection was closed while the request waited for something. */
 export function onRequestEnd(reply: FastifyReply, done: () => void): void {
@@ -22,10 +22,10 @@ export function onRequestEnd(reply: FastifyReply, done: () => void): void {
 }
 
 function pendingOf(socket: Socket): Set<() => void> {
-  const known = underWay.get(socket)
+  const known = pendingBySocket.get(socket)
   if (known !== undefined) return known
   const pending = new Set<() => void>()
-  underWay.set(socket, pending)
+  pendingBySocket.set(socket, pending)
   socket.once('close', () => {
     for (const finish of pending) finish()
   })

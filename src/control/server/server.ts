@@ -183,8 +183,15 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     scope.get('/v1/openapi.json', { schema: { hide: true } }, openapi)
     done()
   })
-  const ofMap = [keyReadRoute, keyWriteRoutes, streamRoutes, storeRoutes, writeRoute, batchRoute]
-  for (const routes of ofMap) {
+  const mapRoutes = [
+    keyReadRoute,
+    keyWriteRoutes,
+    streamRoutes,
+    storeRoutes,
+    writeRoute,
+    batchRoute,
+  ]
+  for (const routes of mapRoutes) {
     app.register((scope, _options, done) => {
       // The first hook, so that errors have the header as well.
       scope.addHook('onRequest', (_request, reply, next) => {
@@ -199,18 +206,18 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
 
 /** Counts the requests in progress, and closes idle connections while the server closes. */
 function admission(app: FastifyInstance, context: ControlContext) {
-  let underWay = 0
+  let inFlight = 0
   return (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void => {
     void reply.header(VERSION_HEADER, context.version)
     // Every body is accepted, whatever its content type; the framework would refuse types that it does not know.
     if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = BYTES
-    underWay += 1
+    inFlight += 1
     onRequestEnd(reply, () => {
-      underWay -= 1
+      inFlight -= 1
       if (context.closing) setImmediate(() => app.server.closeIdleConnections())
     })
     if (context.closing) done(stopping())
-    else if (underWay > REQUESTS_MAX) done(overloaded(`${REQUESTS_MAX} requests are in flight`))
+    else if (inFlight > REQUESTS_MAX) done(overloaded(`${REQUESTS_MAX} requests are in flight`))
     else done()
   }
 }

@@ -3,7 +3,7 @@ import type { Convergence, FleetConvergence } from '../../core/answers.ts'
 import type { Converged, ConvergedFleet } from '../../api/daemon.ts'
 import type { KnownPeer } from '../../api/membership.ts'
 
-/** How many peers that the answer does not cover are listed. */
+/** An answer lists at most this many of the peers that it does not cover. */
 const UNLINKED_NAMED_MAX = 100
 
 /**
@@ -13,15 +13,15 @@ const UNLINKED_NAMED_MAX = 100
 export function convergedView(
   result: Convergence,
   known: readonly Pick<KnownPeer, 'peer' | 'linked'>[],
-  expected: boolean,
+  expectsPeers: boolean,
 ): Converged {
   const unlinked = known.filter(({ linked }) => !linked).map(({ peer }) => peer)
   const alone = result.peers.length === 0
-  const isMissed = alone && (expected || known.length > 0)
-  const reason = isMissed ? 'alone' : result.reason
+  const isCutOff = alone && (expectsPeers || known.length > 0)
+  const reason = isCutOff ? 'alone' : result.reason
   const { asOf, durationMs, peers } = result
   return {
-    converged: result.converged && !isMissed,
+    converged: result.converged && !isCutOff,
     asOf: Math.floor(asOf),
     durationMs,
     peers,
@@ -34,14 +34,14 @@ export function convergedView(
 export function convergedFleetView(
   result: FleetConvergence,
   known: readonly Pick<KnownPeer, 'peer' | 'linked'>[],
-  expected: boolean,
+  expectsPeers: boolean,
 ): ConvergedFleet {
   const { converged, asOf, durationMs, count, members, laggards } = result
   const named = new Set([...members, ...laggards.map(({ peer }) => peer)])
   const unreached = known.map(({ peer }) => peer).filter((peer) => !named.has(peer))
-  const isMissed = count === 1 && (expected || known.length > 0)
+  const isCutOff = count === 1 && (expectsPeers || known.length > 0)
   return {
-    converged: converged && !isMissed,
+    converged: converged && !isCutOff,
     asOf: Math.floor(asOf),
     durationMs,
     count,
@@ -49,6 +49,6 @@ export function convergedFleetView(
     laggards,
     // One answer lists only so many peers, so the others that were reached are not known by name.
     unreached: members.length < count ? [] : unreached.slice(0, UNLINKED_NAMED_MAX),
-    ...(isMissed ? { reason: 'alone' as const } : {}),
+    ...(isCutOff ? { reason: 'alone' as const } : {}),
   }
 }

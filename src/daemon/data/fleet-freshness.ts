@@ -51,7 +51,7 @@ export class FleetFreshness {
   }
 }
 
-/** By both clocks: the monotonic one stops while the machine sleeps. */
+/** The age of an echo. It uses both clocks, because the monotonic one stops while the machine sleeps. */
 export function ageOf({ began }: FleetEcho, asked: Now): number {
   if (began.mono >= asked.mono) return 0
   return Math.max(asked.mono - began.mono, Math.abs(asked.wall - began.wall))

@@ -16,22 +16,25 @@ const TOKEN_WAIT_MS = 2_000
 export class TokenWaits {
   readonly #driver: () => Pick<CoreDriver, 'map' | 'ask'>
   /** By key or stream: resolves when its latest waiting write has started. */
-  readonly #latest = new Map<string | object, Promise<void>>()
+  readonly #lastWaiting = new Map<string | object, Promise<void>>()
 
   constructor(driver: () => Pick<CoreDriver, 'map' | 'ask'>) {
     this.#driver = driver
   }
 
-  /** Calls `start` at once if there is nothing to wait for. */
+  /**
+   * Calls `start` when the values that the tokens name have arrived, and earlier writes of the same keys or stream have
+   * started. If there is nothing to wait for, it calls it synchronously.
+   */
   inTurn<T>(
     operations: readonly LocalOperation[],
     stream: object | undefined,
     start: () => Promise<T>,
   ): Promise<T> {
-    const dots = this.#missing(operations)
-    if (dots.length === 0 && this.#latest.size === 0) return start()
+    const dots = this.#missingDots(operations)
+    if (dots.length === 0 && this.#lastWaiting.size === 0) return start()
     const lanes = [...operations.map(({ key }) => key), ...(stream ? [stream] : [])]
-    const awaited: Promise<unknown>[] = lanes.flatMap((lane) => this.#latest.get(lane) ?? [])
+    const awaited: Promise<unknown>[] = lanes.flatMap((lane) => this.#lastWaiting.get(lane) ?? [])
     if (dots.length > 0) {
       const target = { dots, gone: [] }
       awaited.push(this.#driver().ask({ type: 'await', target, withinMs: TOKEN_WAIT_MS }))
@@ -41,13 +44,15 @@ export class TokenWaits {
     const turn = Promise.allSettled(awaited)
     const written = turn.then(start)
     const started: Promise<void> = turn.then(() => {
-      for (const lane of lanes) if (this.#latest.get(lane) === started) this.#latest.delete(lane)
+      for (const lane of lanes)
+        if (this.#lastWaiting.get(lane) === started) this.#lastWaiting.delete(lane)
     })
-    for (const lane of lanes) this.#latest.set(lane, started)
+    for (const lane of lanes) this.#lastWaiting.set(lane, started)
     return written
   }
 
-  #missing(operations: readonly LocalOperation[]): Dot[] {
+  /** The dots that the tokens name and this daemon has not seen. */
+  #missingDots(operations: readonly LocalOperation[]): Dot[] {
     const missing: Dot[] = []
     for (const operation of operations) {
       if (operation.op === 'typed' || operation.observed === undefined) continue

@@ -29,10 +29,11 @@ const COUNTER_BYTES_MAX = 8
 export const DOTS_MAX = 256
 
 export interface TokenParts {
+  /** The dots that the reader had seen. */
   observed: Dot[]
   /** The dot of the delete that made the token, if it was a delete. */
   made: Dot[]
-  /** What that delete removed. */
+  /** The dots that the delete removed. */
   gone: Dot[]
 }
 
@@ -48,7 +49,10 @@ export function encodeToken(
   return seal(FORMAT_OF_DELETE, key, head + encodeDots([...gone, ...dots]))
 }
 
-/** Of the parts of a key and of their TTL. They are sorted, so that daemons that know the same changes give the same token. */
+/**
+ * Each actor's latest dot in the parts of a key, and the dots of its TTL. They are sorted, so that daemons with the same
+ * changes give the same token.
+ */
 export function latestChanges(replica: Replica, key: string): Dot[] {
   const ofParts: Dot[] = replica.cellCounts.of(key)?.latest ?? []
   const records = [...replica.generations.withCells(key)].flatMap((generation) =>
@@ -57,12 +61,12 @@ export function latestChanges(replica: Replica, key: string): Dot[] {
   return ofParts.concat(records).sort(compareDots)
 }
 
-/** What the reader had seen. Throws BAD_TOKEN. */
+/** The dots that the reader had seen. Throws BAD_TOKEN. */
 export function decodeToken(key: string, token: string): Dot[] {
   return readToken(key, token).observed
 }
 
-/** Throws BAD_TOKEN. */
+/** All parts of a token. Throws BAD_TOKEN. */
 export function readToken(key: string, token: string): TokenParts {
   const bytes = Buffer.from(token, 'base64url')
   const payload = bytes.subarray(1 + CHECKSUM_BYTES)
@@ -78,7 +82,10 @@ export function readToken(key: string, token: string): TokenParts {
   return parts
 }
 
-/** The parts are binary strings: every write and every read makes a token, and a small array costs more than its hash. */
+/**
+ * Adds the format and the checksum. It works on binary strings: every write and read makes a token, and a small array costs
+ * more than its hash.
+ */
 function seal(format: number, key: string, payload: string): string {
   const sealed = String.fromCharCode(format) + checksum(key, payload) + payload
   return Buffer.from(sealed, 'latin1').toString('base64url')

@@ -33,7 +33,7 @@ export interface WaitsHost {
 export class Waits {
   readonly tokens = new TokenWaits(() => this.#host.driver())
   readonly #host: WaitsHost
-  /** What writes changed that may have more to wait for than their tokens name. */
+  /** The dots that a write added and removed, if its token does not name all of them. */
   readonly #changes = new WeakMap<Written, Target>()
   readonly #fleet: FleetFreshness
 
@@ -44,6 +44,7 @@ export class Waits {
     )
   }
 
+  /** Remembers the dots of a commit, so that `confirm` can wait for all of them. */
   remember(written: Written, target: Target): void {
     // Nearly all have no more than their tokens name, and each entry costs the garbage collector as much as a write.
     if (target.dots.length > 1 || target.gone.length > DOTS_MAX) this.#changes.set(written, target)
@@ -68,7 +69,9 @@ export class Waits {
     { peers, timeoutMs }: WaitOptions & { peers: number },
   ): Promise<PeerId[]> {
     if (written.dot === undefined) return []
-    const parts = partsOf(this.#changes.get(written) ?? targetOf(key, written.dot, written.token))
+    const parts = splitTarget(
+      this.#changes.get(written) ?? targetOf(key, written.dot, written.token),
+    )
     const until = performance.now() + timeoutMs
     for (let wanted = peers; ; wanted++) {
       const withinMs = Math.max(0, Math.ceil(until - performance.now()))
@@ -107,8 +110,8 @@ export class Waits {
     const others = this.#others()
     const names = new Map(others.map(({ peer, name }) => [peer, name]))
     const refuse = (reasons: [PeerId, string][], hint = ''): never => {
-      const texts = reasons.map(([peer, why]) => `${called(peer, names.get(peer))} ${why}`)
-      throw new HearsayError('TOO_STALE', tooStale(staleMs, texts) + hint)
+      const texts = reasons.map(([peer, why]) => `${peerLabel(peer, names.get(peer))} ${why}`)
+      throw new HearsayError('TOO_STALE', tooStaleMessage(staleMs, texts) + hint)
     }
     const stale = peers.flatMap(({ peer, ageMs }): [PeerId, string][] => {
       if (ageMs === undefined) return [[peer, 'has not been compared yet']]
@@ -120,7 +123,7 @@ export class Waits {
     if (away.length > 0) refuse([...stale, ...away], FORGET_HINT)
     if (stale.length > 0) refuse(stale)
     if (peers.length === 0 && this.#host.expectsPeers())
-      throw new HearsayError('TOO_STALE', cutOff(staleMs, this.#host.silent()))
+      throw new HearsayError('TOO_STALE', cutOffMessage(staleMs, this.#host.silent()))
     const ageMs = Math.max(0, ...peers.map((one) => one.ageMs ?? 0))
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
@@ -155,7 +158,7 @@ export class Waits {
   }
 }
 
-/** Why an echo does not show that the writes of these members are here. */
+/** The members whose writes an echo does not prove to be here, each with the reason. */
 function unproven(members: readonly PeerId[], result: FleetConvergence): [PeerId, string][] {
   // Everything behind a laggard is unproven too, but it is the one to look at.
   if (!result.converged)
@@ -166,13 +169,14 @@ function unproven(members: readonly PeerId[], result: FleetConvergence): [PeerId
   return members.filter((peer) => !reached.has(peer)).map((peer) => [peer, 'is not connected'])
 }
 
+/** The dots that a write added and removed, as its token names them. */
 function targetOf(key: Uint8Array, { actor, counter }: DotView, token: string): Target {
   const { gone } = readToken(toBinary(key), token)
   return { dots: [{ actor: toBinary(Buffer.from(actor, 'hex')), counter }], gone }
 }
 
-/** None has more dots than one question takes. */
-function partsOf({ dots, gone }: Target): Target[] {
+/** Splits a target, so that no part has more dots than one request to the core takes. */
+function splitTarget({ dots, gone }: Target): Target[] {
   const parts: Target[] = []
   const step = AWAITED_DOTS_MAX / 2
   for (let at = 0; at < Math.max(dots.length, gone.length); at += step) {
@@ -181,25 +185,25 @@ function partsOf({ dots, gone }: Target): Target[] {
   return parts
 }
 
-function called(peer: PeerId, name: string | undefined): string {
+function peerLabel(peer: PeerId, name: string | undefined): string {
   return name === undefined ? peer : `${name} (${peer})`
 }
 
-function tooStale(staleMs: number, reasons: readonly string[]): string {
+function tooStaleMessage(staleMs: number, reasons: readonly string[]): string {
   const why = reasons.slice(0, REASONS_MAX)
   if (why.length === 0) why.push('no peer is connected, although some are configured or known')
   if (reasons.length > REASONS_MAX) why.push(`and ${reasons.length - REASONS_MAX} more`)
   return `the data here may be older than ${staleMs} ms: ${why.join('; ')}`
 }
 
-function cutOff(staleMs: number, silent: readonly Member[]): string {
+function cutOffMessage(staleMs: number, silent: readonly Member[]): string {
   const texts = silent.flatMap(({ peer, name }) =>
-    peer === undefined ? [] : [`${called(peer, name)} fell silent`],
+    peer === undefined ? [] : [`${peerLabel(peer, name)} fell silent`],
   )
-  return tooStale(staleMs, texts) + (texts.length === 0 ? '' : LAST_HINT)
+  return tooStaleMessage(staleMs, texts) + (texts.length === 0 ? '' : LAST_MEMBER_HINT)
 }
 
-const LAST_HINT = '; if this daemon is the whole fleet now: "hearsay remove --away 0s"'
+const LAST_MEMBER_HINT = '; if this daemon is the whole fleet now: "hearsay remove --away 0s"'
 const FORGET_HINT = '; if one of them will not return: "hearsay remove NAME"'
 
 /** How many peers one error message names. */

@@ -16,7 +16,7 @@ export function encodeCursor({ state, expiredBefore }: WatchPosition): string {
   return bytes.toString('base64url')
 }
 
-/** Undefined for what is no cursor. `now`: the current position of watchers. */
+/** Undefined if the text is no cursor. `now`: the current position of watchers. */
 export function decodeCursor(cursor: string, now: WatchPosition): WatchPosition | undefined {
   const bytes = Buffer.from(cursor, 'base64url')
   if (bytes.length !== STATE_BYTES + MS_BYTES) return undefined

@@ -10,30 +10,36 @@ import { REDIS_METRICS } from './redis-metrics.ts'
 import type { Sample } from './redis-metrics.ts'
 
 /** snake_case of a counter's name: `sessions.equal` becomes `sessions_equal`. */
-function snake(name: string): string {
+function snakeCase(name: string): string {
   return name
     .replaceAll(/([a-z0-9])([A-Z])/g, '$1_$2')
     .replaceAll(/[^a-zA-Z0-9]+/g, '_')
     .toLowerCase()
 }
 
-type Set = (status: Status) => void
+/** Updates one metric from a status. */
+type Setter = (status: Status) => void
 
 export class Metrics {
   readonly #registry = new Registry()
-  readonly #setters: Set[]
+  readonly #setters: Setter[]
   readonly #described = describedSources()
-  /** For counters that are not in the list. */
-  readonly #others = new Map<string, Counter>()
+  /** The counters of the status that `counter-list.ts` does not describe. */
+  readonly #undescribed = new Map<string, Counter>()
 
   constructor() {
     collectDefaultMetrics({ register: this.#registry })
-    this.#setters = [this.#buildInfo(), ...this.#gauges(), ...this.#counters(), ...this.#ofRedis()]
+    this.#setters = [
+      this.#buildInfo(),
+      ...this.#gauges(),
+      ...this.#counters(),
+      ...this.#redisMetrics(),
+    ]
   }
 
   async render(status: Status): Promise<string> {
     for (const set of this.#setters) set(status)
-    this.#setOthers(status)
+    this.#setUndescribed(status)
     return this.#registry.metrics()
   }
 
@@ -45,19 +51,19 @@ export class Metrics {
     return new Counter({ name, help, labelNames, registers: [this.#registry] })
   }
 
-  #buildInfo(): Set {
+  #buildInfo(): Setter {
     const info = this.#gauge('hearsay_build_info', 'Always 1; the label has the version.', [
       'version',
     ])
     return ({ version }) => info.set({ version }, 1)
   }
 
-  #gauges(): Set[] {
-    const ofDaemon = [...GAUGES, ...FLEET_GAUGES].map(({ name, help, read }): Set => {
+  #gauges(): Setter[] {
+    const ofDaemon = [...GAUGES, ...FLEET_GAUGES].map(({ name, help, read }): Setter => {
       const gauge = this.#gauge(name, help)
       return (status) => gauge.set(read(status) ?? 0)
     })
-    const ofPeers = PEER_GAUGES.map(({ name, help, read }): Set => {
+    const ofPeers = PEER_GAUGES.map(({ name, help, read }): Setter => {
       const gauge = this.#gauge(name, help, ['peer'])
       return ({ peers }) => {
         gauge.reset()
@@ -67,7 +73,7 @@ export class Metrics {
         }
       }
     })
-    const ofMembers = MEMBER_GAUGES.map(({ name, help, read }): Set => {
+    const ofMembers = MEMBER_GAUGES.map(({ name, help, read }): Setter => {
       const gauge = this.#gauge(name, help, ['peer', 'name'])
       return ({ members }) => {
         gauge.reset()
@@ -81,8 +87,8 @@ export class Metrics {
     return [...ofDaemon, ...ofPeers, ...ofMembers]
   }
 
-  #counters(): Set[] {
-    return COUNTERS.map(({ name, help, from }): Set => {
+  #counters(): Setter[] {
+    return COUNTERS.map(({ name, help, from }): Setter => {
       if (typeof from === 'string') {
         const counter = this.#counter(name, help)
         return (status) => {
@@ -102,8 +108,8 @@ export class Metrics {
   }
 
   /** The histogram of prom-client takes only single observations. Its registry takes whatever has `get`. */
-  #ofRedis(): Set[] {
-    return REDIS_METRICS.map(({ name, help, type, read }): Set => {
+  #redisMetrics(): Setter[] {
+    return REDIS_METRICS.map(({ name, help, type, read }): Setter => {
       let values: Sample[] = []
       const metric = { name, type, get: () => ({ name, help, type, values }) }
       this.#registry.registerMetric(metric as unknown as Metric)
@@ -111,15 +117,15 @@ export class Metrics {
     })
   }
 
-  #setOthers(status: Status): void {
+  #setUndescribed(status: Status): void {
     const counts = sourcesOf(status).filter((source) => !this.#described.has(source))
     for (const source of counts) {
       if (source === 'counters.watchers') continue
-      let counter = this.#others.get(source)
+      let counter = this.#undescribed.get(source)
       if (counter === undefined) {
         const name = source.replace(/^counters\./, '')
-        counter = this.#counter(`hearsay_${snake(name)}_total`, `${name} since start.`)
-        this.#others.set(source, counter)
+        counter = this.#counter(`hearsay_${snakeCase(name)}_total`, `${name} since start.`)
+        this.#undescribed.set(source, counter)
       }
       counter.reset()
       counter.inc(countOf(status, source))

@@ -22,7 +22,7 @@ interface Command {
   words: readonly Uint8Array[]
 }
 
-/** What a file that ends early has begun. Redis drops it when it loads the file. */
+/** The command or transaction inside which a file ends. Redis drops it when it loads the file. */
 export interface Unfinished {
   what: 'command' | 'transaction'
   line: number
@@ -131,7 +131,7 @@ async function readProtocol(
   return parser.isAtEnd ? undefined : { what: 'command', line }
 }
 
-/** With a length before the command and before each word. */
+/** The lines that a command takes in RESP: it has a length before itself and before each word. */
 function linesOf(words: readonly Uint8Array[]): number {
   let lines = 1 + 2 * words.length
   for (const word of words) {

@@ -100,7 +100,7 @@ export async function loadFiles(
   return { form, keys: keys(), positions: size + replay.size }
 }
 
-/** After `check`, so without the checksum. */
+/** Reads a snapshot that has passed `check`, so the checksum is skipped. */
 function keysOfSnapshot(file: OpenFile): Generator<RedisKey> {
   return new RdbParser(file, { checksum: false }).keys()
 }
@@ -201,7 +201,7 @@ function bytesAt({ fd, size }: OpenFile, from: number, count: number): Buffer {
   return bytes.subarray(0, readSync(fd, bytes, 0, bytes.length, from))
 }
 
-/** Not a stream of Node, which would close the file when its reader stops early. */
+/** Reads a file in chunks. A stream of Node would close the file when its reader stops early. */
 async function* chunksOf({ fd, size }: OpenFile, from: number): Chunks {
   for (let at = from; at < size;) {
     const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at))

@@ -21,10 +21,10 @@ import type { Call, Condition, Step } from './steps.ts'
 
 interface Slot {
   readonly alias: string
-  /** Of the last command that wrote the key. */
+  /** The line of the last command that wrote the key. */
   line: number
   skipped: Skipped | undefined
-  /** Only of a collection. The map would write all its cells again for each new TTL, which takes quadratic time. */
+  /** The expiry of a collection. In the map, each new TTL would rewrite all its cells, which takes quadratic time. */
   expiresAt: number | undefined
 }
 
@@ -42,7 +42,7 @@ const RESTORE_WORDS_MAX = 1000
 
 const TTL_COMMANDS = new Set(['expire', 'pexpire', 'expireat', 'pexpireat', 'persist'])
 
-/** No alias is so short. */
+/** The key of a string that stands in for a collection in TTL commands. No alias is so short. */
 const STAND_IN = 'ttl'
 
 export class Replay {
@@ -116,7 +116,7 @@ export class Replay {
     return this.#isFlushed || this.#databases.has(origin) ? undefined : origin
   }
 
-  /** Not less than the number of `keys`. */
+  /** An upper bound for the number of `keys`. */
   get size(): number {
     return [...this.#databases.values()].reduce((sum, { slots }) => sum + slots.size, 0)
   }

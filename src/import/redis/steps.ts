@@ -106,7 +106,7 @@ const HARMLESS = new Set(
    hearsay.status hearsay.converged`.split(/\s+/),
 )
 const HARMLESS_CLUSTER = /^(?:INFO|NODES|SLOTS|SHARDS|MYID|KEYSLOT)$/
-/** These change or read an index of the search module, which is no key. */
+/** The commands that change or read an index of the search module, which is no key. */
 const HARMLESS_SEARCH =
   /^ft\._?(?:create|alter|alias|config|dict|syn|dropindex|dropifx|internal|search|aggregate|explain|info|list)/
 
@@ -273,7 +273,10 @@ function skipping(names: string, value?: Skipped, at = 1): [string, Rule][] {
 
 const SCRIPT_COMMANDS = ['eval', 'evalsha', 'fcall', 'function', 'script']
 
-/** They come before the commands of the daemon. */
+/**
+ * The commands that import handles itself, before those of the daemon. The list is closed: for a newer command, users start
+ * a server on the file.
+ */
 const RULES = new Map<string, Rule>([
   ...rules('select', 2, (args) => ({ is: 'select', database: databaseAt(args, 1) })),
   ...rules('swapdb', 3, (args) => ({

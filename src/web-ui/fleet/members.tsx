@@ -68,7 +68,7 @@ export function Members({ members, ...context }: Context & { members: readonly M
   )
 }
 
-/** What is in flight is no lag. */
+/** The replication lag of a member. Changes in flight do not count. */
 function behindOf({ state, behind = 0 }: Member, keepsUp: boolean): number {
   return keepsUp && state === 'linked' ? 0 : behind
 }

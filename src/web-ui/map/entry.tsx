@@ -42,7 +42,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
       })
     return () => ended.abort()
   }, [name, version, reads])
-  const again = (): void => setReads((n) => n + 1)
+  const reload = (): void => setReads((n) => n + 1)
   const isThere = entry !== undefined && entry !== 'absent'
   return (
     <section class="panel entry" aria-label="Selected key">
@@ -60,7 +60,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
       <Failure error={failure} />
       {entry === undefined && failure === undefined && <p class="empty">Loading…</p>}
       {entry === 'absent' && <p class="empty">This key is not in the map.</p>}
-      {isThere && <Content name={name} entry={entry} nameOf={nameOf} again={again} />}
+      {isThere && <Content name={name} entry={entry} nameOf={nameOf} reload={reload} />}
       {isDeleting && (
         <Confirm
           question={`Delete ${textOf(name)}?`}
@@ -69,7 +69,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
           close={() => setDeleting(false)}
           action={async () => {
             await write({ op: 'delete', key: name })
-            again()
+            reload()
           }}
         />
       )}
@@ -81,10 +81,10 @@ interface ContentProps {
   name: string
   entry: Values
   nameOf: NameOf
-  again: () => void
+  reload: () => void
 }
 
-function Content({ name, entry, nameOf, again }: ContentProps) {
+function Content({ name, entry, nameOf, reload }: ContentProps) {
   const now = useNow()
   const [shown] = entry.siblings
   if (shown === undefined) return null
@@ -92,18 +92,18 @@ function Content({ name, entry, nameOf, again }: ContentProps) {
   const isOne = entry.siblings.length === 1
   return (
     <>
-      <Siblings name={name} entry={entry} nameOf={nameOf} again={again} />
+      <Siblings name={name} entry={entry} nameOf={nameOf} reload={reload} />
       {isOne && kind === 'register' && (
-        <TextValue name={name} sibling={shown} token={entry.token} again={again} />
+        <TextValue name={name} sibling={shown} token={entry.token} reload={reload} />
       )}
-      {isOne && kind === 'counter' && <Counter name={name} sibling={shown} again={again} />}
+      {isOne && kind === 'counter' && <Counter name={name} sibling={shown} reload={reload} />}
       {isOne && kind === 'unknown' && (
         <p class="empty">
           A newer version of hearsay wrote this value. This one keeps it unchanged.
         </p>
       )}
       {isCollection(kind) && (
-        <Parts name={name} type={COLLECTIONS[kind]} entry={entry} nameOf={nameOf} again={again} />
+        <Parts name={name} type={COLLECTIONS[kind]} entry={entry} nameOf={nameOf} reload={reload} />
       )}
       <dl class="facts">
         {isOne && (
@@ -122,7 +122,7 @@ function Content({ name, entry, nameOf, again }: ContentProps) {
               at={shown.expiresAt}
               isFixed={shown.fixed === true}
               now={now}
-              again={again}
+              reload={reload}
             />
           </dd>
         </div>
@@ -131,14 +131,22 @@ function Content({ name, entry, nameOf, again }: ContentProps) {
   )
 }
 
-function Counter({ name, sibling, again }: { name: string; sibling: Sibling; again: () => void }) {
+function Counter({
+  name,
+  sibling,
+  reload,
+}: {
+  name: string
+  sibling: Sibling
+  reload: () => void
+}) {
   const [by, setBy] = useState('1')
   const { run, failure, isRunning } = useAction()
   const isFloat = `${sibling.value}${by}`.includes('.')
   const add = (sign: '' | '-'): void => {
     void run(async () => {
       await write({ op: isFloat ? 'incrfloat' : 'incr', key: name, by: `${sign}${by}` })
-      again()
+      reload()
     })
   }
   const isNumber = /^\d{1,18}(?:\.\d+)?$/.test(by)

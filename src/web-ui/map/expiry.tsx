@@ -11,10 +11,10 @@ interface Props {
   at: number | undefined
   isFixed: boolean
   now: number
-  again: () => void
+  reload: () => void
 }
 
-export function Expiry({ name, at, isFixed, now, again }: Props) {
+export function Expiry({ name, at, isFixed, now, reload }: Props) {
   const [text, setText] = useState('')
   const { run, failure, isRunning } = useAction()
   const ms = parseDuration(text.trim())
@@ -24,13 +24,13 @@ export function Expiry({ name, at, isFixed, now, again }: Props) {
     void run(async () => {
       await write({ op: 'expire', key: name, expiresAt: Date.now() + ms })
       setText('')
-      again()
+      reload()
     })
   }
   const end = (): void => {
     void run(async () => {
       await write({ op: 'persist', key: name })
-      again()
+      reload()
     })
   }
   const when =

@@ -24,10 +24,10 @@ interface Props {
   type: CollectionType
   entry: Values
   nameOf: NameOf
-  again: () => void
+  reload: () => void
 }
 
-export function Parts({ name, type, entry, nameOf, again }: Props) {
+export function Parts({ name, type, entry, nameOf, reload }: Props) {
   const [limit, setLimit] = useState(STEP)
   const [parts, setParts] = useState<Part[]>([])
   const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
@@ -51,7 +51,7 @@ export function Parts({ name, type, entry, nameOf, again }: Props) {
   const act = (change: Change): void => {
     void run(async () => {
       await write(change)
-      again()
+      reload()
     })
   }
   const add = (event: Event): void => {
@@ -152,7 +152,7 @@ export function addition(
   return { op: type.add, key, ...Object.fromEntries(all) } as Change
 }
 
-/** The exact bytes, in the form in which they came. */
+/** The write that removes a part. It has the exact bytes, in the form in which they came. */
 function removal({ remove, name }: CollectionType, key: string, part: Part): Change {
   const form = part[name!] === undefined ? (`${name!}Base64` as const) : name!
   return { op: remove!, key, [form]: part[form] }

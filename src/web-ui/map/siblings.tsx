@@ -14,10 +14,10 @@ interface Props {
   name: string
   entry: Values
   nameOf: NameOf
-  again: () => void
+  reload: () => void
 }
 
-export function Siblings({ name, entry, nameOf, again }: Props) {
+export function Siblings({ name, entry, nameOf, reload }: Props) {
   const now = useNow()
   const [isMerging, setMerging] = useState(false)
   const [undo, setUndo] = useState<Change[]>()
@@ -27,15 +27,15 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
     void run(async () => {
       await write(...changes)
       setUndo(back)
-      again()
+      reload()
     })
   }
   const keep = (kept: Sibling): void => {
     // A write with the old token replaces nothing that came after it, so the others then stand beside the kept one again.
     const others = siblings.filter((one) => one !== kept)
     act(
-      [putting(name, kept, token)],
-      others.map((one) => putting(name, one, token)),
+      [putOf(name, kept, token)],
+      others.map((one) => putOf(name, one, token)),
     )
   }
   if (siblings.length === 1) {
@@ -57,7 +57,7 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
   if (isMerging) {
     const close = (isWritten: boolean): void => {
       setMerging(false)
-      if (isWritten) again()
+      if (isWritten) reload()
     }
     const text = siblings.map(({ value = '' }) => value).join('\n')
     const replaced = isText ? token : undefined
@@ -104,7 +104,7 @@ export function Siblings({ name, entry, nameOf, again }: Props) {
   )
 }
 
-function putting(key: string, sibling: Sibling, token: string): Change {
+function putOf(key: string, sibling: Sibling, token: string): Change {
   const { value, valueBase64, expiresAt, fixed } = sibling
   const content = valueBase64 === undefined ? { value: value ?? '' } : { valueBase64 }
   const expiry = expiresAt === undefined ? {} : { expiresAt, ...(fixed && { fixed }) }

@@ -13,10 +13,10 @@ interface Props {
   name: string
   sibling: Sibling
   token: string
-  again: () => void
+  reload: () => void
 }
 
-export function TextValue({ name, sibling, token, again }: Props) {
+export function TextValue({ name, sibling, token, reload }: Props) {
   const [isEdited, setEdited] = useState(false)
   const { value, expiresAt, fixed } = sibling
   const [isRaw, setRaw] = useState(false)
@@ -27,7 +27,7 @@ export function TextValue({ name, sibling, token, again }: Props) {
   if (isEdited) {
     const close = (isWritten: boolean): void => {
       setEdited(false)
-      if (isWritten) again()
+      if (isWritten) reload()
     }
     return <ValueEditor {...{ name, token, expiresAt, fixed, close }} text={value ?? ''} />
   }

@@ -1,7 +1,7 @@
 /** What the commands that write do to the map of a real daemon, and what they tell people. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { clockDoubtWords } from '../../../src/control/format/clock-doubt.ts'
+import { clockDoubtMessage } from '../../../src/control/format/clock-doubt.ts'
 import { LINE_BYTES_MAX } from '../../../src/control/format/limits.ts'
 import { VALUE_BYTES_MAX } from '../../../src/api/limits.ts'
 import type { Written } from '../../../src/api/daemon.ts'
@@ -221,7 +221,7 @@ describe('commands that write', () => {
 
   describe('with a clock that may be wrong', () => {
     const clockDoubt = 'peers are 1h ahead'
-    const warning = { err: said(`warning: ${clockDoubtWords(clockDoubt)}`) }
+    const warning = { err: said(`warning: ${clockDoubtMessage(clockDoubt)}`) }
 
     beforeEach(async () => {
       const written = { ...(await put('k')), clockDoubt }

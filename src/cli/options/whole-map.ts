@@ -3,9 +3,9 @@
  * add to the one that arrives later, and a collection would merge with it.
  */
 import type { Command } from 'commander'
-import type { ControlClient } from '../control/client/client.ts'
-import { CompleteReader } from './act/complete-reader.ts'
-import { parseDurationFlag } from './options/durations.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import { CompleteReader } from '../act/complete-reader.ts'
+import { parseDurationFlag } from './durations.ts'
 
 const TIMEOUT_MS = 60_000
 
