@@ -118,9 +118,9 @@ async function assemble(
   const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
   // A join that has failed leaves a data directory without a store.
   const isFirstJoin = inviter !== undefined && book.size === 0
-  if (inviter !== undefined) book.saw(inviter.peer, [], inviter.addresses)
+  if (inviter !== undefined) book.markSeen(inviter.peer, [], inviter.addresses)
   const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)
-  if (isPortOpen) book.hasPort(ROSTER_LISTEN, book.lastPort(ROSTER_LISTEN) ?? USUAL_PORT)
+  if (isPortOpen) book.rememberPort(ROSTER_LISTEN, book.lastPort(ROSTER_LISTEN) ?? USUAL_PORT)
   const knowsPeers = config.bootstrap.length > 0 || book.size > 0 || config.discovery.mdns
   await book.close()
   const peerId = peerIdFromPrivateKey(data.identity).toString()

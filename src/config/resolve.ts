@@ -17,15 +17,15 @@ import { knobPaths, settingsSchema } from './schema.ts'
 import type { Settings } from './schema.ts'
 import { withoutSecrets } from './secrets.ts'
 import { formatSize } from './units.ts'
-import { statementsOf } from './variables.ts'
-import type { Statement } from './variables.ts'
+import { assignmentsOf } from './variables.ts'
+import type { Assignment } from './variables.ts'
 import { readYamlFile } from './yaml-file.ts'
 
 export { variableOf } from './variables.ts'
-export type { Statement } from './variables.ts'
+export type { Assignment } from './variables.ts'
 
 export interface Sources {
-  flags?: readonly Statement[]
+  flags?: readonly Assignment[]
   file?: string
   /** Directory that relative paths of flags and environment start from. */
   cwd?: string
@@ -43,8 +43,8 @@ function resolve(sources: Sources): DaemonConfig {
   const file = sources.file ?? pathOfVariable(at.env, 'HEARSAY_CONFIG')
   const layers = [
     file === undefined || file === '' ? {} : fromFile(path.resolve(cwd, file), file, at.home),
-    fromStatements(statementsOf(at.env), 'BAD_CONFIG', cwd, at.home),
-    fromStatements(sources.flags ?? [], 'BAD_ARGUMENT', cwd, at.home),
+    fromAssignments(assignmentsOf(at.env), 'BAD_CONFIG', cwd, at.home),
+    fromAssignments(sources.flags ?? [], 'BAD_ARGUMENT', cwd, at.home),
   ]
   const combined = layers.reduce<Settings>((below, above) => overlay(below, above), {})
   const config = overlay<DaemonConfig>(
@@ -56,24 +56,24 @@ function resolve(sources: Sources): DaemonConfig {
   return config
 }
 
-function fromStatements(
-  statements: readonly Statement[],
+function fromAssignments(
+  assignments: readonly Assignment[],
   code: ErrorCode,
   dir: string,
   home: string,
 ): Settings {
   const raw: Record<string, unknown> = {}
-  for (const { path: knob, value } of statements) {
+  for (const { path: keys, value } of assignments) {
     let section = raw
-    for (const key of knob.slice(0, -1)) {
+    for (const key of keys.slice(0, -1)) {
       section = (section[key] ??= {}) as Record<string, unknown>
     }
-    section[knob.at(-1) ?? ''] = value
+    section[keys.at(-1) ?? ''] = value
   }
   const result = settingsSchema({ dir, home }).safeParse(raw)
   if (result.success) return result.data ?? {}
   throw refuse(code, result.error.issues, (issue) => {
-    const by = statements.find(({ path: knob }) => knob.every((key, i) => key === issue.path[i]))
+    const by = assignments.find(({ path: keys }) => keys.every((key, i) => key === issue.path[i]))
     const last = issue.path.slice(by?.path.length).at(-1)
     const field = typeof last === 'string' ? `${last}: ` : ''
     return `${by?.by ?? 'settings'}: ${field}${issue.message}`
@@ -127,14 +127,14 @@ const plain = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
  */
 function suggest(at: readonly string[], key: string): string {
   if (at[0] === 'extraSockets') return '; known here: path, protocol, access, mode, group'
-  const knobs = knobPaths()
+  const settings = knobPaths()
   const siblings = new Set(
-    knobs
-      .filter((knob) => at.every((part, i) => knob[i] === part))
-      .map((knob) => knob[at.length] ?? ''),
+    settings
+      .filter((keys) => at.every((part, i) => keys[i] === part))
+      .map((keys) => keys[at.length] ?? ''),
   )
   const near = nearest(key, siblings)
-  const elsewhere = knobs.find((knob) => plain(knob.at(-1) ?? '') === plain(key))
+  const elsewhere = settings.find((keys) => plain(keys.at(-1) ?? '') === plain(key))
   const meant = near === undefined ? elsewhere?.join('.') : [...at, near].join('.')
   return meant === undefined
     ? `; known here: ${[...siblings].join(', ')}`

@@ -36,7 +36,7 @@ export interface PathBase {
  * A setting. `parse` turns its text or value into the setting, or into `undefined` if it is not what is `expected`. `hint`
  * says what is wrong with it, or what was probably meant.
  */
-function knob<T>(
+function setting<T>(
   expected: string,
   parse: (found: unknown) => T | undefined,
   hint: (found: string) => string | undefined = () => undefined,
@@ -81,13 +81,13 @@ const within = (value: number | undefined, min: number, max: number) =>
   value !== undefined && value >= min && value <= max ? value : undefined
 
 const duration = (example: string, min: number, max: number) =>
-  knob(
+  setting(
     `a duration such as ${example}, from ${formatDuration(min)} to ${formatDuration(max)}`,
     (found) => (typeof found === 'string' ? within(parseDuration(found), min, max) : undefined),
   )
 
 const size = (example: string, min: number, max: number) =>
-  knob(`a size such as ${example}, from ${formatSize(min)} to ${formatSize(max)}`, (found) =>
+  setting(`a size such as ${example}, from ${formatSize(min)} to ${formatSize(max)}`, (found) =>
     typeof found === 'string' ? within(parseSize(found), min, max) : undefined,
   )
 
@@ -97,13 +97,13 @@ function toNumber(found: unknown): number | undefined {
 }
 
 const count = (min: number, max: number) =>
-  knob(`an integer from ${min} to ${max}`, (found) => {
+  setting(`an integer from ${min} to ${max}`, (found) => {
     const value = within(toNumber(found), min, max)
     return Number.isInteger(value) ? value : undefined
   })
 
 const fraction = (max: number) =>
-  knob(`a number from 0 to ${max}`, (found) => within(toNumber(found), 0, max))
+  setting(`a number from 0 to ${max}`, (found) => within(toNumber(found), 0, max))
 
 const TRUTH = new Map([
   ['true', true],
@@ -118,11 +118,11 @@ const truthOf = (found: unknown): boolean | undefined =>
     ? TRUTH.get(String(found).toLowerCase())
     : undefined
 
-const flag = () => knob('true or false', truthOf)
+const flag = () => setting('true or false', truthOf)
 
 /** `made`: the daemon creates the file at each start, so it does not matter whether it exists. */
 const file = (base: PathBase, { made = false } = {}) =>
-  knob(
+  setting(
     'a path',
     (found) => {
       if (typeof found !== 'string' || found === '' || found.includes('\0')) return undefined
@@ -134,11 +134,11 @@ const file = (base: PathBase, { made = false } = {}) =>
   )
 
 const fileOrOff = (base: PathBase) =>
-  knob('a path, or off', (found) =>
+  setting('a path, or off', (found) =>
     found === 'off' || found === false ? 'off' : file(base, { made: true }).safeParse(found).data,
   )
 
-function list(what: string, one: ReturnType<typeof knob<string>>) {
+function list(what: string, one: ReturnType<typeof setting<string>>) {
   return z
     .preprocess(
       (found) =>
@@ -167,7 +167,7 @@ function toMultiaddr(found: unknown): string | undefined {
 /** Without a port, an address would get the one for peers. */
 function addressWithPort(example: string) {
   const hasPort = (text: string): boolean => /:\d+\s*$|\/tcp\//.test(text)
-  return knob(
+  return setting(
     `an address such as ${example}`,
     (found) => (hasPort(String(found)) ? toMultiaddr(found) : undefined),
     (found) => (toMultiaddr(found) === undefined ? undefined : 'it has no port'),
@@ -177,7 +177,7 @@ function addressWithPort(example: string) {
 const addresses = (example: string) =>
   list(
     'addresses',
-    knob(`an address such as ${example}`, toMultiaddr, (found) => {
+    setting(`an address such as ${example}`, toMultiaddr, (found) => {
       if (ZONE.test(found)) return 'zones are not supported: use an address that is not link-local'
       const meant = suggestedAddress(found)
       return meant === undefined ? undefined : `did you mean ${meant}?`
@@ -187,7 +187,7 @@ const addresses = (example: string) =>
 const peerIds = () =>
   list(
     'peer ids',
-    knob('a peer id such as "hearsay id" prints', (found) =>
+    setting('a peer id such as "hearsay id" prints', (found) =>
       typeof found === 'string' && isPeerId(found) ? found : undefined,
     ),
   )
@@ -195,7 +195,7 @@ const peerIds = () =>
 const OWNER_MODE = 0o600
 
 const permissions = () =>
-  knob(
+  setting(
     'permission bits such as 0600 or 0660, with which the owner can read and write',
     (found) => {
       const text = typeof found === 'number' ? String(found) : found
@@ -216,10 +216,12 @@ function suggestedMode(found: string): string | undefined {
 }
 
 const word = (expected: string, pattern: RegExp) =>
-  knob(expected, (found) => (typeof found === 'string' && pattern.test(found) ? found : undefined))
+  setting(expected, (found) =>
+    typeof found === 'string' && pattern.test(found) ? found : undefined,
+  )
 
 const group = () =>
-  knob('the name or number of a group', (found) => {
+  setting('the name or number of a group', (found) => {
     if (typeof found === 'number') return /^\d+$/.exec(String(found))?.[0]
     return typeof found === 'string' && /^[\w.-]{1,64}$/.test(found) ? found : undefined
   })
@@ -235,7 +237,7 @@ const section = <S extends z.core.$ZodLooseShape>(shape: S) =>
     .optional()
 
 const oneOf = <W extends string>(...words: W[]) =>
-  knob(words.join(' or '), (found) => words.find((one) => one === found))
+  setting(words.join(' or '), (found) => words.find((one) => one === found))
 
 const EXTRA_SOCKETS_MAX = 16
 
@@ -277,7 +279,7 @@ export function settingsSchema(base: PathBase) {
     extraSockets: extraSockets(base),
     redis: section({
       socket: fileOrOff(base),
-      listen: knob('an address such as 127.0.0.1:6379', toMultiaddr),
+      listen: setting('an address such as 127.0.0.1:6379', toMultiaddr),
       allowRemote: flag(),
       passwordFile: file(base),
       tlsCertFile: file(base),
@@ -307,15 +309,17 @@ export function settingsSchema(base: PathBase) {
       forgetAfter: duration('14d', 10 * SECOND, 3650 * DAY),
     }),
     upgrade: section({
-      format: knob('auto or 1', (found) =>
+      format: setting('auto or 1', (found) =>
         found === 'auto' ? 'auto' : String(found) === '1' ? 1 : undefined,
       ),
     }),
     log: section({
-      level: knob(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
+      level: setting(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
         LOG_LEVELS.find((level) => level === String(found).toLowerCase()),
       ),
-      pretty: knob('true, false or auto', (found) => (found === 'auto' ? 'auto' : truthOf(found))),
+      pretty: setting('true, false or auto', (found) =>
+        found === 'auto' ? 'auto' : truthOf(found),
+      ),
     }),
     repair: section({
       interval: duration('5s', 100 * MS, HOUR),
@@ -370,16 +374,16 @@ export function settingsSchema(base: PathBase) {
 
 export type Settings = NonNullable<z.output<ReturnType<typeof settingsSchema>>>
 
-interface AggregateReply {
-  unwrap(): { shape?: Record<string, AggregateReply> }
+interface SchemaNode {
+  unwrap(): { shape?: Record<string, SchemaNode> }
 }
 
 /** Every setting, as the path of its keys. */
 export function knobPaths(): string[][] {
-  const walk = (node: AggregateReply, at: string[]): string[][] => {
+  const walk = (node: SchemaNode, at: string[]): string[][] => {
     const shape = node.unwrap().shape
     if (shape === undefined) return [at]
     return Object.entries(shape).flatMap(([key, child]) => walk(child, [...at, key]))
   }
-  return walk(settingsSchema({ dir: '/', home: '/' }) as unknown as AggregateReply, [])
+  return walk(settingsSchema({ dir: '/', home: '/' }) as unknown as SchemaNode, [])
 }

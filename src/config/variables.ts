@@ -12,7 +12,7 @@ import { knobPaths } from './schema.ts'
 import { masked } from './secrets.ts'
 
 /** A setting from a flag or variable: its path in the settings, its value, and the name of the flag or variable. */
-export interface Statement {
+export interface Assignment {
   path: readonly string[]
   value: unknown
   by: string
@@ -22,18 +22,18 @@ const CONFIG = 'HEARSAY_CONFIG'
 const SOCKET = 'HEARSAY_SOCKET'
 const PATHS = ['HEARSAY_DATA', SOCKET, 'HEARSAY_NETWORK_KEY', 'HEARSAY_JOIN_FILE', CONFIG]
 
-/** The variable for the setting `knob`. */
-export function variableOf(knob: readonly string[]): string {
-  if (knob.join('.') === 'socket.path') return SOCKET
-  return `HEARSAY_${knob.map((key) => key.replace(/[A-Z]/g, '_$&')).join('_')}`.toUpperCase()
+/** The variable for the setting `keys`. */
+export function variableOf(keys: readonly string[]): string {
+  if (keys.join('.') === 'socket.path') return SOCKET
+  return `HEARSAY_${keys.map((key) => key.replace(/[A-Z]/g, '_$&')).join('_')}`.toUpperCase()
 }
 
-export function statementsOf(env: Environment): Statement[] {
-  return knobPaths().flatMap((knob) => {
-    const by = variableOf(knob)
+export function assignmentsOf(env: Environment): Assignment[] {
+  return knobPaths().flatMap((keys) => {
+    const by = variableOf(keys)
     const value = valueOf(env, by)
     // Empty means unset, as everywhere in shells and unit files.
-    return value === undefined || value === '' ? [] : [{ path: knob, value, by }]
+    return value === undefined || value === '' ? [] : [{ path: keys, value, by }]
   })
 }
 

@@ -90,7 +90,7 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     learned: (peers) => dialler.learned(peers),
     leaving: (peer) => {
       dialler.pause(peer, PRUNE_BACKOFF_MS)
-      dialFailures.parted(peer)
+      dialFailures.pruned(peer)
     },
   })
   const exchangeSchedule = new ExchangeSchedule({
@@ -101,7 +101,7 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
   const silent = (forMs: number): Connection[] => links.silent(node.getConnections(), forMs)
   const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (ms) => links.checkLiveness(ms))
   const overLinks = { links, exchange, exchangeSchedule, keepAlive }
-  const lan = searched(host, node, dialler)
+  const lan = lanDiscoveryOf(host, node, dialler)
   return {
     node,
     book,
@@ -133,7 +133,7 @@ function fallbackOf(host: TransportHost, node: Node, book: AddressBook): Dialler
 }
 
 /** The search of the local network, if there is one. */
-function searched(host: TransportHost, node: Node, dialler: Dialler): Discovery | undefined {
+function lanDiscoveryOf(host: TransportHost, node: Node, dialler: Dialler): Discovery | undefined {
   const { self, options, tuning, gate, log } = host
   if (options.discovery === undefined) return undefined
   const found = (peer: PeerId, addresses: string[]): void => {

@@ -1,11 +1,11 @@
 /** The settings of a transport over libp2p, and what it offers in addition to the port that the core needs. */
-import type { PrivateKey } from '@libp2p/interface'
+import type { NoiseComponents } from '@chainsafe/libp2p-noise'
+import type { ConnectionEncrypter, Libp2p, MessageStream, PrivateKey } from '@libp2p/interface'
 import type { AdmissionSecret } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import type { Log } from '../log.ts'
-import type { RosterPort } from './roster-port.ts'
 import type { PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
 
@@ -29,6 +29,23 @@ export interface MemberView {
   isReachable(peer: PeerId): boolean
   /** It has left or was replaced, so it is not dialled. */
   isGone(peer: PeerId): boolean
+}
+
+/** What the transport needs of the roster (`roster/network.ts`). Until it is in force, nothing changes on the wire. */
+export interface RosterPort {
+  readonly isInForce: boolean
+  admits(peer: PeerId): boolean
+  isRemoved(peer: PeerId): boolean
+  /** Of the tickets that this daemon was given, without a peer id. */
+  ticketAddresses(): readonly string[]
+  /** By the latest receipt of each member. They are not checked. */
+  memberAddresses(): { peer: PeerId; addresses: readonly string[] }[]
+  /** Exchanges rosters on a connection that has no muxer yet. Throws if the peer refuses this daemon. */
+  exchangeInHandshake(stream: MessageStream, peer: PeerId, signal?: AbortSignal): Promise<void>
+  /** Answers daemons that have a ticket instead of a secret. */
+  joinEncrypter(components: NoiseComponents): ConnectionEncrypter
+  /** Called before the node starts. */
+  attach(node: Libp2p): Promise<void>
 }
 
 export interface Libp2pTransportOptions {
@@ -80,7 +97,7 @@ export interface FleetTransport extends Transport {
   /** Why peers and configured addresses are not linked: the last failure of each. */
   failures(): Failure[]
   /** What the configured addresses stand for now, and who has answered there. */
-  bootstrapped(): Endpoint[]
+  bootstrapEndpoints(): Endpoint[]
   /** Whether the address, or the peer that it names, was dialled since the start, with any result, or connected by itself. */
   wasTried(address: string): boolean
 }

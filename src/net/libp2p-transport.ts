@@ -65,13 +65,13 @@ class Libp2pTransport implements FleetTransport {
       own: new OwnHandshakes({
         nonce: nonce.toString('hex'),
         log,
-        duplicate: (address, startedLater) => this.#duplicate(address, startedLater),
+        duplicate: (address, startedLater) => this.#onDuplicateIdentity(address, startedLater),
       }),
       gate: new FleetGate(options, {
         self: this.self,
         nonce,
         connections: () => this.#running?.node.getConnections() ?? [],
-        handshake: (handshake) => this.#handshake(handshake),
+        handshake: (handshake) => this.#onHandshake(handshake),
         detectStall: (peer, step) => this.#detectStall(peer, step),
         counters,
         log,
@@ -195,7 +195,7 @@ class Libp2pTransport implements FleetTransport {
     return this.#running?.exchange.legacy.reports() ?? { running: new Map(), lost: new Set() }
   }
 
-  bootstrapped(): Endpoint[] {
+  bootstrapEndpoints(): Endpoint[] {
     return this.#running?.bootstrap.endpoints() ?? []
   }
 
@@ -261,16 +261,16 @@ class Libp2pTransport implements FleetTransport {
     return dialFailures.detectStall(peer, step, tuning.addressDialTimeoutMs / 2)
   }
 
-  #duplicate(address: string, startedLater: boolean): void {
+  #onDuplicateIdentity(address: string, startedLater: boolean): void {
     const handlers = this.#running?.handlers
     this.#guard('duplicateIdentity', () => handlers?.duplicateIdentity?.(address, startedLater))
   }
 
-  #handshake(handshake: Parameters<HandshakeListener>[0]): void {
+  #onHandshake(handshake: Parameters<HandshakeListener>[0]): void {
     const { peer, address, nonce } = handshake
     if (handshake.direction === 'inbound') this.#host.counters.handshakesInbound++
     if (nonce === undefined) return
-    if (peer === this.self) this.#host.own.shook(handshake, nonce)
+    if (peer === this.self) this.#host.own.onHandshake(handshake, nonce)
     else this.#running?.links.onHandshakeDone(peer, address, nonce)
   }
 

@@ -23,7 +23,7 @@ export class LinkChanges implements LinksEvents {
   identified(answer: IdentifyResult): void {
     const running = this.#host.running()
     const { met, reported } = addressesOf(answer)
-    running?.book.saw(answer.peerId.toString(), met, reported)
+    running?.book.markSeen(answer.peerId.toString(), met, reported)
     // Only now can its address be advertised.
     running?.exchangeSchedule.sendToAllSoon()
   }
@@ -31,7 +31,7 @@ export class LinkChanges implements LinksEvents {
   up(peer: PeerId, connection: Connection): void {
     const running = this.#host.running()
     if (running === undefined) return
-    running.book.saw(peer, [])
+    running.book.markSeen(peer, [])
     this.#host.dialFailures.reached([], peer)
     running.exchange.linkUp(peer)
     const address = String(connection.remoteAddr)

@@ -35,9 +35,9 @@ export class Upkeep {
         .filter(([, { upAt }]) => upAt <= settled)
         .map(([peer]) => [peer, node.getConnections(peerIdFromString(peer))]),
     )
-    const { reopened, hopeless } = gossip.watch(linked)
+    const { reopened, peersToReconnect } = gossip.watch(linked)
     counters.gossipStreamsReopened += reopened
-    for (const peer of hopeless) {
+    for (const peer of peersToReconnect) {
       counters.gossipStreamsReopened++
       log.warn({ peer }, 'gossip stream stays closed; connecting again')
       links.hangUp(peer, 'its gossip stream stayed closed')
@@ -47,7 +47,10 @@ export class Upkeep {
   async #sweep(): Promise<void> {
     const { node, book, links } = this.#running
     const { members } = this.#host.options
-    book.age(performance.now(), (peer) => links.isUp(peer) || members?.isReachable(peer) === true)
+    book.expire(
+      performance.now(),
+      (peer) => links.isUp(peer) || members?.isReachable(peer) === true,
+    )
     try {
       await sweepPeerStore(node)
     } catch (error) {

@@ -69,7 +69,7 @@ export class FleetRoster implements RosterAdmin {
     this.#keeper = new Keeper(files, host.data.identity, state, host.log)
     this.network = new RosterNetwork({
       self: this.#keeper.self,
-      roster: () => this.#inForce(),
+      roster: () => this.#rosterInForce(),
       ticketAddresses: () => this.#keeper.state?.ticketAddresses ?? [],
       inviter: {
         secretOf: (ticket) => this.#keeper.state?.secrets.get(ticket),
@@ -85,7 +85,7 @@ export class FleetRoster implements RosterAdmin {
     const { state, files } = this.#keeper
     if (state?.adopts === true) {
       state.adopts = false
-      await this.#keeper.inTurn(() => files.write(state))
+      await this.#keeper.exclusive(() => files.write(state))
     }
     await this.#keeper.start({
       enforce: () => this.#enforce(),
@@ -122,11 +122,11 @@ export class FleetRoster implements RosterAdmin {
   }
 
   listed(): NamedPeer[] {
-    return this.#inForce()?.members() ?? []
+    return this.#rosterInForce()?.members() ?? []
   }
 
   lists(peer: PeerId): boolean {
-    return this.#inForce()?.standingOf(peer) === 'member'
+    return this.#rosterInForce()?.standingOf(peer) === 'member'
   }
 
   summary(): RosterSummary | undefined {
@@ -140,13 +140,13 @@ export class FleetRoster implements RosterAdmin {
       let keptAdminKey = false
       if (before === undefined || newKey) {
         const kept = newKey ? undefined : await files.findAdminKey()
-        await this.#found(before, kept)
+        await this.#createRoster(before, kept)
         keptAdminKey = kept !== undefined
       } else if (
         before.roster.standingOf(self) === 'unlisted' &&
         files.hasAdminKey(before.roster)
       ) {
-        await this.#enrol(before)
+        await this.#addSelf(before)
         keptAdminKey = true
       } else if (!this.#isKeyless) {
         const message = 'this fleet has a roster already; "hearsay fleet status" shows it'
@@ -164,7 +164,7 @@ export class FleetRoster implements RosterAdmin {
 
   invite(request: InviteRequest): Promise<Invited> {
     return this.#change(async () => {
-      const state = this.#required()
+      const state = this.#requireState()
       const { roster } = state
       const key = await this.#keeper.files.readAdminKey(roster)
       const addresses = this.#ticketAddresses(request.addresses ?? [])
@@ -186,7 +186,7 @@ export class FleetRoster implements RosterAdmin {
   async remove(request: RemoveRequest): Promise<Removed> {
     const { timeoutMs = CONFIRM_MS.usual } = request
     const result = await this.#change(() => this.#remove(request))
-    const { roster } = this.#required()
+    const { roster } = this.#requireState()
     // Its upkeep takes removed members out of the member list.
     this.#fleet.members.all()
     const peer = result.removed?.peer ?? ''
@@ -198,7 +198,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async #remove(request: RemoveRequest): Promise<Omit<Removed, 'unconfirmed'>> {
-    const { roster } = this.#required()
+    const { roster } = this.#requireState()
     const key = await this.#keeper.files.readAdminKey(roster)
     const removals = this.#confirmations(roster).removed
     const { member, earlier, tickets } = targetOf(roster, removals, request, Date.now())
@@ -229,7 +229,7 @@ export class FleetRoster implements RosterAdmin {
   #redeem(ticket: string, peer: PeerId): Promise<Welcome> {
     const { log } = this.#host
     return this.#change(async () => {
-      const { roster } = this.#required()
+      const { roster } = this.#requireState()
       const keyFile = formatNetworkKey(readKeyFile(this.#config.networkKey!))
       const adminKey = () => this.#keeper.files.readAdminKey(roster)
       await redeem(roster, adminKey, { ticket, peer }, Date.now())
@@ -243,7 +243,10 @@ export class FleetRoster implements RosterAdmin {
   }
 
   /** The roster is written after its keys, so an interrupted `init` can be repeated. Without `kept`, it makes an admin key. */
-  async #found(before: RosterState | undefined, kept: PrivateKey | undefined): Promise<void> {
+  async #createRoster(
+    before: RosterState | undefined,
+    kept: PrivateKey | undefined,
+  ): Promise<void> {
     const { files, self } = this.#keeper
     const key = kept ?? (await generateKeyPair('Ed25519'))
     const roster = new Roster(key.publicKey)
@@ -267,12 +270,12 @@ export class FleetRoster implements RosterAdmin {
     await files.write(state)
     await this.#keeper.replace(state)
     await writeRosterFormat(this.#host.data)
-    await this.network.handle()
+    await this.network.registerProtocol()
     this.#host.log.info({ admin: roster.label, members: roster.size }, 'roster made')
   }
 
   /** The roster is a copy from another machine, and this daemon takes the place of that one. */
-  async #enrol({ roster }: RosterState): Promise<void> {
+  async #addSelf({ roster }: RosterState): Promise<void> {
     const key = await this.#keeper.files.readAdminKey(roster)
     await roster.append(key, { type: 'member', ...this.#self() })
     await this.#keeper.commit()
@@ -291,14 +294,14 @@ export class FleetRoster implements RosterAdmin {
   }
 
   #enforce(): void {
-    if (this.#inForce() === undefined) return
+    if (this.#rosterInForce() === undefined) return
     const hungUp = this.#fleet.transport.recheckAllowed()
     if (hungUp.length > 0)
       this.#host.log.info({ hungUp }, 'peers are not on the roster; disconnected')
   }
 
   #change<T>(task: () => Promise<T>): Promise<T> {
-    return this.#keeper.inTurn(() => {
+    return this.#keeper.exclusive(() => {
       if (this.#isStopped) throw new HearsayError('STOPPING', 'the daemon is stopping')
       return task()
     })
@@ -309,11 +312,11 @@ export class FleetRoster implements RosterAdmin {
     return this.#config.networkKey === undefined
   }
 
-  #inForce(): Roster | undefined {
+  #rosterInForce(): Roster | undefined {
     return this.#isKeyless ? undefined : this.#keeper.state?.roster
   }
 
-  #required(): RosterState {
+  #requireState(): RosterState {
     const { state } = this.#keeper
     if (state !== undefined && !this.#isKeyless) return state
     throw new HearsayError(

@@ -16,9 +16,9 @@ import { createLibp2p } from 'libp2p'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
 import { failureOf, messagesOf } from '../net/dial/connect-errors.ts'
-import { reach } from '../net/dial/happy-eyeballs.ts'
+import { dialAny } from '../net/dial/happy-eyeballs.ts'
 import type { PeerId } from '../net/transport.ts'
-import { wires } from '../net/libp2p/wires.ts'
+import { rawTransport } from '../net/libp2p/raw-transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
 import { MESSAGE_MS } from './limits.ts'
@@ -63,7 +63,7 @@ const noiseWith = (secret: string, components: NoiseComponents): ConnectionEncry
   noise({ prologueBytes: Buffer.from(secret, 'hex') })(components)
 
 function encrypterOf(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
-  const ending = (side: Side | undefined) => {
+  const withoutConnection = (side: Side | undefined) => {
     return async (connection: MessageStream, options: SecureOptions): Promise<never> => {
       // A dialler offers this last, to a peer that has none of its secrets.
       if (side === undefined) throw new Error('could not negotiate /noise')
@@ -73,8 +73,8 @@ function encrypterOf(sides: { inbound?: Side; outbound?: Side }): ConnectionEncr
   }
   return {
     protocol: JOIN_PROTOCOL,
-    secureInbound: ending(sides.inbound),
-    secureOutbound: ending(sides.outbound),
+    secureInbound: withoutConnection(sides.inbound),
+    secureOutbound: withoutConnection(sides.outbound),
   }
 }
 
@@ -151,12 +151,12 @@ export async function askToJoin(ticket: Ticket, privateKey: PrivateKey): Promise
     privateKey,
     transports: [tcp({ dialOpts, outboundSocketInactivityTimeout: MESSAGE_MS })],
     connectionEncrypters: [asking],
-    services: { wires },
+    services: { rawTransport },
   })
   const ended = new AbortController()
   const addresses = ticket.addresses.map((address) => `${address}/p2p/${ticket.peer}`)
-  const dialled = reach(node.services.wires.dial, addresses, ended.signal).catch((error: unknown) =>
-    answered.reject(notJoined(ticket, error)),
+  const dialled = dialAny(node.services.rawTransport.dial, addresses, ended.signal).catch(
+    (error: unknown) => answered.reject(notJoined(ticket, error)),
   )
   try {
     return await answer

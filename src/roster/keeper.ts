@@ -32,14 +32,14 @@ export class Keeper {
   #enforcedSize = -1
   #saved = { size: -1, revision: -1 }
   /** The addresses of the latest receipt of this run. */
-  #announced: string | undefined
+  #announcedAddresses: string | undefined
 
   constructor(files: RosterFiles, identity: PrivateKey, state: RosterState | undefined, log: Log) {
     this.files = files
     this.#identity = identity
     this.self = peerIdFromPrivateKey(identity).toString()
     this.#log = log
-    if (state !== undefined) this.#take(state)
+    if (state !== undefined) this.#setState(state)
   }
 
   get state(): RosterState | undefined {
@@ -58,7 +58,7 @@ export class Keeper {
   }
 
   /** Serialises changes. */
-  inTurn<T>(task: () => Promise<T>): Promise<T> {
+  exclusive<T>(task: () => Promise<T>): Promise<T> {
     const done = this.#queue.then(task)
     this.#queue = done.catch(() => undefined)
     return done
@@ -66,7 +66,7 @@ export class Keeper {
 
   /** Call it in turn, with a state that is on disk. */
   async replace(state: RosterState): Promise<void> {
-    this.#take(state)
+    this.#setState(state)
     await this.commit()
   }
 
@@ -75,27 +75,27 @@ export class Keeper {
     const state = this.#state
     if (state === undefined) return
     this.#enforce()
-    this.#wait()
+    this.#scheduleUpkeep()
     const { roster } = state
     const { size, revision } = roster
     // A receipt promises that a removal survives a crash, so it names only what this write has.
     const saved = { removals: roster.removals.size, latest: roster.latestRemovals() }
     if (revision !== this.#saved.revision) await this.files.write(state)
     this.#saved = { size, revision }
-    await this.#confirm(state, saved)
+    await this.#signReceipt(state, saved)
   }
 
-  #take(state: RosterState): void {
+  #setState(state: RosterState): void {
     const { size, revision } = state.roster
     this.#state = state
     this.#saved = { size, revision }
     this.#enforcedSize = -1
-    this.#announced = undefined
-    state.roster.onChange = () => this.#changed()
+    this.#announcedAddresses = undefined
+    state.roster.onChange = () => this.#onRosterChange()
   }
 
   /** Once for all records of a message. */
-  #changed(): void {
+  #onRosterChange(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
     setImmediate(() => {
@@ -114,7 +114,7 @@ export class Keeper {
     this.#host.enforce()
   }
 
-  #wait(): void {
+  #scheduleUpkeep(): void {
     clearTimeout(this.#timer)
     if (this.#host === undefined) return
     this.#timer = setTimeout(() => {
@@ -124,7 +124,7 @@ export class Keeper {
   }
 
   #upkeep(): Promise<void> {
-    return this.inTurn(() => this.commit()).catch((err: unknown) =>
+    return this.exclusive(() => this.commit()).catch((err: unknown) =>
       this.#log.error(
         { err },
         'the roster was not saved; it is in force, and saved when the disk works',
@@ -132,14 +132,14 @@ export class Keeper {
     )
   }
 
-  async #confirm({ roster }: RosterState, saved: Pick<ReceiptBody, 'removals' | 'latest'>) {
+  async #signReceipt({ roster }: RosterState, saved: Pick<ReceiptBody, 'removals' | 'latest'>) {
     const addresses = this.#host?.addresses()
     if (addresses === undefined) return
     const before = roster.receiptOf(this.self)
     // Only a change here counts: two copies of one daemon must not outbid each other forever.
-    const isMoved = addresses.join() !== (this.#announced ?? before?.addresses.join())
+    const isMoved = addresses.join() !== (this.#announcedAddresses ?? before?.addresses.join())
     if (before !== undefined && before.removals >= saved.removals && !isMoved) return
-    this.#announced = addresses.join()
+    this.#announcedAddresses = addresses.join()
     const version = (before?.version ?? 0) + 1
     const body: ReceiptBody = { peer: this.self, ...saved, addresses, version }
     await roster.mergeReceipt(await sign(this.#identity, 'receipt', body))

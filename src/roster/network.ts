@@ -5,7 +5,7 @@
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { Connection, ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
 import type { Log } from '../log.ts'
-import type { RosterPort } from '../net/roster-port.ts'
+import type { RosterPort } from '../net/fleet-transport.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
@@ -33,9 +33,9 @@ export class RosterNetwork implements RosterPort {
   /** Up to which revision each connected member was updated. */
   readonly #sentRevision = new Map<PeerId, number>()
   readonly #sending = new Set<PeerId>()
-  #reportedPeers: Roster | undefined
+  #sentRoster: Roster | undefined
   #node: Libp2p | undefined
-  #isHandling = false
+  #isRegistered = false
   #hasLoggedRemoval = false
   #wasRemoved = false
   #timer: NodeJS.Timeout | undefined
@@ -73,11 +73,15 @@ export class RosterNetwork implements RosterPort {
       .map(({ peer }) => ({ peer, addresses: roster.receiptOf(peer)?.addresses ?? [] }))
   }
 
-  joins(components: NoiseComponents): ConnectionEncrypter {
+  joinEncrypter(components: NoiseComponents): ConnectionEncrypter {
     return answerJoins(this.#host.inviter, components)
   }
 
-  async meet(stream: MessageStream, peer: PeerId, signal?: AbortSignal): Promise<void> {
+  async exchangeInHandshake(
+    stream: MessageStream,
+    peer: PeerId,
+    signal?: AbortSignal,
+  ): Promise<void> {
     const roster = this.#host.roster()
     if (roster === undefined || peer === this.#host.self) return
     const channel = new StreamChannel(stream, signal)
@@ -86,7 +90,7 @@ export class RosterNetwork implements RosterPort {
     if (standing === 'removed') this.#noteRemoval(peer)
     if (!this.admits(peer)) await channel.linger()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
-    else this.#note(roster, peer, revision)
+    else this.#markSent(roster, peer, revision)
     channel.release()
   }
 
@@ -108,13 +112,13 @@ export class RosterNetwork implements RosterPort {
     node.addEventListener('peer:disconnect', ({ detail }) =>
       this.#sentRevision.delete(detail.toString()),
     )
-    await this.handle()
+    await this.registerProtocol()
   }
 
   /** A daemon without a roster does not show the protocol. */
-  async handle(): Promise<void> {
-    if (this.#node === undefined || this.#isHandling || !this.isInForce) return
-    this.#isHandling = true
+  async registerProtocol(): Promise<void> {
+    if (this.#node === undefined || this.#isRegistered || !this.isInForce) return
+    this.#isRegistered = true
     await this.#node.handle(
       ROSTER_PROTOCOL,
       (stream, { remotePeer }) => this.#exchangeOn(stream, remotePeer.toString()),
@@ -141,14 +145,14 @@ export class RosterNetwork implements RosterPort {
     const peer = connection.remotePeer.toString()
     if (roster === undefined || connection.status !== 'open' || this.#sending.has(peer)) return
     const { revision } = roster
-    if (this.#since(roster, peer) === revision) return
+    if (this.#sentUpTo(roster, peer) === revision) return
     this.#sending.add(peer)
     try {
       await this.#exchangeOn(await connection.newStream(ROSTER_PROTOCOL), peer)
       this.spread()
     } catch (err) {
       // It has no roster yet. When it joins, it connects again.
-      if ((err as Error).name === 'UnsupportedProtocolError') this.#note(roster, peer, revision)
+      if ((err as Error).name === 'UnsupportedProtocolError') this.#markSent(roster, peer, revision)
       else this.#host.log.debug({ peer, err }, 'roster not exchanged')
     } finally {
       this.#sending.delete(peer)
@@ -159,8 +163,8 @@ export class RosterNetwork implements RosterPort {
     const roster = this.#host.roster()!
     try {
       const channel = new StreamChannel(stream)
-      const { revision } = await exchange(roster, peer, channel, this.#since(roster, peer))
-      this.#note(roster, peer, revision)
+      const { revision } = await exchange(roster, peer, channel, this.#sentUpTo(roster, peer))
+      this.#markSent(roster, peer, revision)
       await stream.close({ signal: AbortSignal.timeout(MESSAGE_MS) })
     } catch (error) {
       stream.abort(error as Error)
@@ -168,14 +172,14 @@ export class RosterNetwork implements RosterPort {
     }
   }
 
-  #since(roster: Roster, peer: PeerId): number {
-    return roster === this.#reportedPeers ? (this.#sentRevision.get(peer) ?? 0) : 0
+  #sentUpTo(roster: Roster, peer: PeerId): number {
+    return roster === this.#sentRoster ? (this.#sentRevision.get(peer) ?? 0) : 0
   }
 
-  #note(roster: Roster, peer: PeerId, revision: number): void {
+  #markSent(roster: Roster, peer: PeerId, revision: number): void {
     // Revisions of a roster that was replaced mean nothing.
-    if (roster !== this.#reportedPeers) this.#sentRevision.clear()
-    this.#reportedPeers = roster
+    if (roster !== this.#sentRoster) this.#sentRevision.clear()
+    this.#sentRoster = roster
     this.#sentRevision.set(peer, revision)
   }
 }

@@ -57,7 +57,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
   const isOwn = isListed && ticket?.admin === stored.roster.label
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
-  const joins = joining !== undefined && !isOwn && !(isListed && knows(stored, joining.ticket))
+  const joins =
+    joining !== undefined && !isOwn && !(isListed && hasUsedTicket(stored, joining.ticket))
   let state = stored ?? undefined
   if (joins) state = await join(joining, state)
   else if (isOwn && joining !== undefined) state = await repair(joining, stored)
@@ -99,7 +100,8 @@ async function ticketOf(config: DaemonConfig, isListed: boolean): Promise<Ticket
   return parseTicket(content.replace(/^\s*hearsayd --join /, ''))
 }
 
-const knows = ({ joinedWith }: RosterState, { id }: Ticket): boolean => joinedWith.includes(id)
+const hasUsedTicket = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>
+  joinedWith.includes(id)
 
 /** What a daemon keeps of its tickets, with this one. */
 function withTicket(
@@ -119,9 +121,9 @@ function withTicket(
  */
 async function repair(joining: Joining, before: RosterState): Promise<RosterState> {
   const { ticket, files, networkKey, log } = joining
-  const own = keyIn(networkKey ?? files.networkKey)
+  const own = tryReadKey(networkKey ?? files.networkKey)
   const state = { ...before, ...withTicket(before, ticket) }
-  if (!knows(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
+  if (!hasUsedTicket(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
     // The store belongs to the key, and reading it takes long.
     const fits = own !== undefined && hex(own.clusterId) === ticket.cluster
     try {
@@ -190,7 +192,7 @@ async function updateNamedKeyFile(
 }
 
 /** Undefined if the file is missing or damaged. */
-function keyIn(file: string): NetworkKey | undefined {
+function tryReadKey(file: string): NetworkKey | undefined {
   try {
     return readKeyFile(file)
   } catch {

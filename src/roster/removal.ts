@@ -30,8 +30,8 @@ export function targetOf(
   const member = findNamed(roster.members(), text)
   const earlier = removals.filter((one) => isCalled(one, text))
   const awaited = earlier.find(({ unconfirmed }) => unconfirmed > 0)
-  if (text !== (member ?? awaited)?.peer) assertOneMeaning(text, member, tickets, awaited)
-  if (member !== undefined) return { member, tickets: heldBy(member, roster, open) }
+  if (text !== (member ?? awaited)?.peer) assertUnambiguous(text, member, tickets, awaited)
+  if (member !== undefined) return { member, tickets: ticketsHeldBy(member, roster, open) }
   if (awaited !== undefined) return { earlier: awaited, tickets: [] }
   if (tickets.length > 0) return { tickets }
   if (earlier[0] === undefined) throw unknown('no member and no ticket', text)
@@ -39,14 +39,18 @@ export function targetOf(
 }
 
 /** The tickets that the machine may have, and with which it could return. */
-function heldBy(member: NamedPeer, roster: Roster, open: readonly OpenTicket[]): OpenTicket[] {
+function ticketsHeldBy(
+  member: NamedPeer,
+  roster: Roster,
+  open: readonly OpenTicket[],
+): OpenTicket[] {
   return open.filter(
     ({ ticket, name, uses }) =>
       (uses === 1 && name === member.name) || roster.tickets.get(ticket)!.usedBy.has(member.peer),
   )
 }
 
-function assertOneMeaning(
+function assertUnambiguous(
   text: string,
   member: NamedPeer | undefined,
   tickets: readonly OpenTicket[],

@@ -56,7 +56,7 @@ export class Roster {
     this.admin = admin
     this.label = labelOf(admin)
     for (const signed of stored?.records ?? []) this.#add(readRecord(signed))
-    for (const signed of stored?.receipts ?? []) this.#keep(readReceipt(signed))
+    for (const signed of stored?.receipts ?? []) this.#storeReceipt(readReceipt(signed))
   }
 
   /** A removal is permanent (F1), and only listed peers are members (F3). */
@@ -131,11 +131,11 @@ export class Roster {
   /** Takes a receipt that a member has signed for itself. Throws PROTOCOL_VIOLATION. */
   async mergeReceipt(signed: Signed): Promise<void> {
     const receipt = readReceipt(signed)
-    if (!this.#isNews(receipt)) return
+    if (!this.#isNewReceipt(receipt)) return
     const { publicKey } = peerIdFromString(receipt.peer)
     if (publicKey === undefined) throw violation('a receipt without a key')
     await verify(publicKey, 'receipt', signed)
-    this.#keep(receipt)
+    this.#storeReceipt(receipt)
   }
 
   digests(): Digests {
@@ -246,14 +246,14 @@ export class Roster {
     return state
   }
 
-  #isNews(receipt: Receipt): boolean {
+  #isNewReceipt(receipt: Receipt): boolean {
     const known = this.#receipts.get(receipt.peer)
     const isMember = this.standingOf(receipt.peer) === 'member'
     return isMember && (known === undefined || isNewer(receipt, known))
   }
 
-  #keep(receipt: Receipt): void {
-    if (!this.#isNews(receipt)) return
+  #storeReceipt(receipt: Receipt): void {
+    if (!this.#isNewReceipt(receipt)) return
     this.#receipts.set(receipt.peer, { ...receipt, revision: ++this.revision })
     this.onChange()
   }

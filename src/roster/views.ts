@@ -23,7 +23,7 @@ export function confirmationsOf(roster: Roster): Confirmations {
     const receipt = roster.receiptOf(peer)
     const latest = receipt?.latest ?? []
     const key = latest.toSorted().join()
-    const group = groups.get(key) ?? { lacks: lacking(roster, latest), members: [] }
+    const group = groups.get(key) ?? { lacks: unconfirmedRemovals(roster, latest), members: [] }
     groups.set(key, group)
     const member = { peer, name, joined: receipt !== undefined, unconfirmed: group.lacks.size }
     group.members.push(member)
@@ -48,7 +48,7 @@ export function confirmationsOf(roster: Roster): Confirmations {
 const byName = (a: NamedPeer, b: NamedPeer): number => a.name.localeCompare(b.name)
 
 /** The removed peers of which a member with these latest removals does not know. */
-function lacking(roster: Roster, latest: readonly string[]): Set<PeerId> {
+function unconfirmedRemovals(roster: Roster, latest: readonly string[]): Set<PeerId> {
   const history = roster.historyOf(latest)
   const peers = new Set([...roster.removals.values()].map(({ peer }) => peer))
   for (const [hash, { peer }] of roster.removals) if (history.has(hash)) peers.delete(peer)

@@ -8,7 +8,7 @@ import { parse } from 'yaml'
 import { defaultConfig, defaultDataDir, defaultSocket } from '../../src/config/config.ts'
 import type { Surroundings } from '../../src/config/config.ts'
 import { resolveConfig, variableOf } from '../../src/config/resolve.ts'
-import type { Statement } from '../../src/config/resolve.ts'
+import type { Assignment } from '../../src/config/resolve.ts'
 import { knobPaths } from '../../src/config/schema.ts'
 import { formatDuration, formatSize, parseDuration, parseSize } from '../../src/config/units.ts'
 import { HearsayError } from '../../src/errors.ts'
@@ -37,7 +37,7 @@ function messageOf(attempt: () => unknown, code = 'BAD_CONFIG'): string {
 
 const refusalOf = (file: string) => messageOf(() => resolveConfig({ file, at: user }))
 
-const flag = (knob: string, value: unknown): Statement => ({
+const flag = (knob: string, value: unknown): Assignment => ({
   path: knob.split('.'),
   value,
   by: `--${knob}`,
@@ -63,7 +63,7 @@ describe('config', () => {
     return file
   }
 
-  const resolve = (lines: string[], env: Record<string, string> = {}, flags: Statement[] = []) =>
+  const resolve = (lines: string[], env: Record<string, string> = {}, flags: Assignment[] = []) =>
     resolveConfig({ file: fileOf(...lines), flags, at: withEnv(env), cwd: '/here' })
 
   const refusal = (lines: string[], env?: Record<string, string>) =>

@@ -106,7 +106,7 @@ describe('the membership of a daemon with one link', () => {
       labelsOf: () => ['old'],
       legacyReports: () => ({ running: new Map(), lost: new Set() }),
       failures: () => [],
-      bootstrapped: () => [],
+      bootstrapEndpoints: () => [],
     }
     membership = new FleetAdmin({
       transport: transport as FleetTransport,

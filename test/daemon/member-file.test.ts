@@ -4,10 +4,10 @@ import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { memberFile } from '../../src/daemon/members/member-file.ts'
-import type { Remembered } from '../../src/daemon/members/member-file.ts'
+import type { SavedMember } from '../../src/daemon/members/member-file.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 
-const MEMBERS: Remembered[] = [
+const MEMBERS: SavedMember[] = [
   {
     peer: 'a',
     name: 'edge-1',

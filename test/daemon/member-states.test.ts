@@ -4,7 +4,7 @@ import type { MemberEntry } from '../../src/core/members/member-list.ts'
 import { blankFields, makeRecord } from '../../src/core/members/record.ts'
 import type { MemberFields } from '../../src/core/members/record.ts'
 import { membersOf, summaryOf } from '../../src/daemon/members/member-states.ts'
-import type { Knowledge, LinkedMember } from '../../src/daemon/members/member-states.ts'
+import type { MemberSources, LinkedMember } from '../../src/daemon/members/member-states.ts'
 import type { Member } from '../../src/api/membership.ts'
 import type { BookEntry } from '../../src/net/address/address-book.ts'
 import type { Failure } from '../../src/net/dial/dial-failures.ts'
@@ -54,7 +54,7 @@ const inBook = (peer: string, address = ADDRESS): [string, BookEntry] => [
   { peer, addresses: [address], lastSeen: 7 },
 ]
 
-function look(entries: MemberEntry[], changes: Partial<Knowledge> = {}): Member[] {
+function look(entries: MemberEntry[], changes: Partial<MemberSources> = {}): Member[] {
   return membersOf({
     self: id('self'),
     addresses: [],
@@ -71,8 +71,10 @@ function look(entries: MemberEntry[], changes: Partial<Knowledge> = {}): Member[
   })
 }
 
-const stateOfX = (entries: MemberEntry[], changes: Partial<Knowledge> = {}): string | undefined =>
-  look(entries, changes).find(({ peer }) => peer === X)?.state
+const stateOfX = (
+  entries: MemberEntry[],
+  changes: Partial<MemberSources> = {},
+): string | undefined => look(entries, changes).find(({ peer }) => peer === X)?.state
 
 describe('members of a fleet', () => {
   it('are named with all that is known of them, the missing ones first', () => {
@@ -142,7 +144,7 @@ describe('members of a fleet', () => {
     const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
     assert.equal(stateOfX([old]), 'away')
     assert.equal(stateOfX(both), 'known')
-    assert.equal(stateOfX(both, { failures: [failure(51, { kind: 'parted' })] }), 'known')
+    assert.equal(stateOfX(both, { failures: [failure(51, { kind: 'pruned' })] }), 'known')
     assert.equal(stateOfX(both, { failures: [failure(51)] }), 'away')
     assert.equal(stateOfX(both, { lost: new Set([X]) }), 'away')
   })
@@ -220,7 +222,7 @@ describe('members of a fleet', () => {
     const [nobody] = look([], none)
     assert.deepEqual(nobody, { addresses: [address], state: 'unreached', ...why })
     assert.deepEqual(summaryOf(look([], none), false), { known: 2, missing: 1, named: [nobody] })
-    assert.deepEqual(look([], { failures: [{ ...unknown, kind: 'parted' }] })[0], nobody)
+    assert.deepEqual(look([], { failures: [{ ...unknown, kind: 'pruned' }] })[0], nobody)
     const [other] = look([], { failures: [{ ...unknown, kind: 'network-key' }] })
     assert.deepEqual([other?.state, other?.cause], ['refused', 'network-key'])
     const metThere = { ...none, notes: new Map([[X, { configuredAt: [address] }]]) }

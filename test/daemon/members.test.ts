@@ -63,7 +63,7 @@ describe('what a daemon remembers of the members', () => {
       failures: () => [],
       known: () => [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),
       forget: (peer) => world.book.delete(peer),
-      bootstrapped: () =>
+      bootstrapEndpoints: () =>
         world.atAddress === undefined
           ? []
           : [{ configured: ADDRESS, address: ADDRESS, isOwn: false, peer: world.atAddress }],
@@ -84,8 +84,8 @@ describe('what a daemon remembers of the members', () => {
   /** As the engine does, and the daemon every second. All neighbours are of an old release. */
   function look(members: Members): string[] {
     members.all()
-    const released = new Map(world.linked.map((one) => [one.peer, one]))
-    members.list.settle({ synced: [], released }, nowOfProcess())
+    const legacy = new Map(world.linked.map((one) => [one.peer, one]))
+    members.list.settle({ synced: [], legacy }, nowOfProcess())
     return members.all().map(({ peer, state }) => `${peer} ${state}`)
   }
 

@@ -51,7 +51,7 @@ describe('the parts of a running daemon', () => {
       known: () => [],
       failures: () => [],
       legacyReports: () => ({ running: new Map(), lost: new Set() }),
-      bootstrapped: () => [],
+      bootstrapEndpoints: () => [],
       labels: () => [],
       wasTried: () => false,
     }

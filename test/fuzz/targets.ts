@@ -108,7 +108,7 @@ function memberTarget(): Target {
       if (record === undefined) return false
       const list = new MemberList(listOptions('b'), [], now)
       list.merge(record, { knownMs: 0, silentMs: 0 }, now)
-      list.settle({ synced: [record.peer], released: new Map() }, now)
+      list.settle({ synced: [record.peer], legacy: new Map() }, now)
       return true
     },
   }

@@ -39,22 +39,22 @@ describe('address book', () => {
 
   it('lists addresses that have worked first, the latest before the others, then the latest reported ones', async () => {
     const book = await AddressBook.open(undefined, log)
-    book.saw('p', [at(1)], [at(7), at(8)])
-    book.saw('p', [at(2)])
-    assert.equal(book.reported('p', [at(8), at(1)]), false, 'no news')
-    assert.equal(book.reported('p', [at(9), at(1)]), true)
+    book.markSeen('p', [at(1)], [at(7), at(8)])
+    book.markSeen('p', [at(2)])
+    assert.equal(book.addReported('p', [at(8), at(1)]), false, 'no news')
+    assert.equal(book.addReported('p', [at(9), at(1)]), true)
     assert.deepEqual(book.get('p')!.addresses, [at(2), at(1), at(9), at(7), at(8)])
-    book.saw('p', [at(9)])
+    book.markSeen('p', [at(9)])
     assert.equal(book.get('p')!.addresses[0], at(9))
   })
 
   it('never replaces an address that has worked by one that has not', async () => {
     const book = await AddressBook.open(undefined, log)
     const worked = Array.from({ length: MET_ADDRESSES_MAX }, (_, i) => at(i + 1))
-    for (const address of worked) book.saw('p', [address])
+    for (const address of worked) book.markSeen('p', [address])
     const others = Array.from({ length: 2 * BOOK_ADDRESSES_PER_PEER_MAX }, (_, i) => at(100 + i))
-    book.reported('p', others)
-    book.saw('p', [], others)
+    book.addReported('p', others)
+    book.markSeen('p', [], others)
     const { addresses } = book.get('p')!
     assert.deepEqual(addresses.slice(0, worked.length), worked.reverse())
     assert.equal(addresses.length, BOOK_ADDRESSES_PER_PEER_MAX)
@@ -62,11 +62,11 @@ describe('address book', () => {
 
   it('is limited: a peer that is met replaces the one met longest ago, a peer that is only reported replaces none', async () => {
     const book = await AddressBook.open(undefined, log)
-    for (let i = 0; i < BOOK_PEERS_MAX; i++) book.saw(`p${i}`, [at(1)])
-    assert.equal(book.reported('rumour', [at(1)]), false)
-    assert.equal(book.reported('p5', [at(2)]), true, 'a full book takes no news of its peers')
-    book.saw('p0', [])
-    book.saw('met', [at(1)])
+    for (let i = 0; i < BOOK_PEERS_MAX; i++) book.markSeen(`p${i}`, [at(1)])
+    assert.equal(book.addReported('rumour', [at(1)]), false)
+    assert.equal(book.addReported('p5', [at(2)]), true, 'a full book takes no news of its peers')
+    book.markSeen('p0', [])
+    book.markSeen('met', [at(1)])
     assert.equal(book.size, BOOK_PEERS_MAX)
     assert.equal(book.get('p1'), undefined)
     assert.ok(book.get('p0') !== undefined && book.get('met') !== undefined)
@@ -75,21 +75,21 @@ describe('address book', () => {
   it('forgets a peer that is neither met nor linked, and one that was only reported after half the time', async () => {
     const book = await AddressBook.open(undefined, log)
     const now = performance.now()
-    for (const peer of ['linked', 'met']) book.saw(peer, [at(1)])
-    book.reported('heard', [at(1)])
+    for (const peer of ['linked', 'met']) book.markSeen(peer, [at(1)])
+    book.addReported('heard', [at(1)])
     const linked = (peer: string): boolean => peer === 'linked'
-    book.age(now + FORGET_AFTER_MS / 2 + 60_000, linked)
+    book.expire(now + FORGET_AFTER_MS / 2 + 60_000, linked)
     assert.deepEqual(names(book).sort(), ['linked', 'met'])
-    book.age(now + FORGET_AFTER_MS + 60_000, linked)
+    book.expire(now + FORGET_AFTER_MS + 60_000, linked)
     assert.deepEqual(names(book), ['linked'])
     // A connection that continues counts as a meeting, also after it has ended.
-    book.age(now + FORGET_AFTER_MS * 1.5, () => false)
+    book.expire(now + FORGET_AFTER_MS * 1.5, () => false)
     assert.deepEqual(names(book), ['linked'])
   })
 
   it('survives a restart; forgotten peers stay forgotten, and old entries, too', async () => {
     const book = await AddressBook.open(file, log)
-    for (const peer of ['a', 'b', 'c']) book.saw(peer, [at(1)])
+    for (const peer of ['a', 'b', 'c']) book.markSeen(peer, [at(1)])
     assert.equal(book.forget('b'), true)
     assert.equal(book.forget('b'), false)
     await book.close()
@@ -104,13 +104,13 @@ describe('address book', () => {
   it('keeps all addresses in a form that version 0.1.0 reads, and reads what that has written', async () => {
     const book = await AddressBook.open(file, log)
     const others = Array.from({ length: 2 * ADVERTISED_ADDRESSES_MAX }, (_, i) => at(100 + i))
-    book.saw('p', [at(1)], others)
-    book.hasPort('/ip4/127.0.0.1/tcp/0', 4321)
+    book.markSeen('p', [at(1)], others)
+    book.rememberPort('/ip4/127.0.0.1/tcp/0', 4321)
     await book.close()
     const again = await AddressBook.open(file, log)
     assert.deepEqual(again.get('p')?.addresses, [at(1), ...others])
     assert.equal(again.lastPort('/ip4/127.0.0.1/tcp/0'), 4321)
-    again.reported('p', [at(99)])
+    again.addReported('p', [at(99)])
     assert.equal(again.get('p')?.addresses[0], at(1), 'it is no longer known to have worked')
     await again.close()
 
@@ -131,7 +131,7 @@ describe('address book', () => {
     const book = await AddressBook.open(file, log)
     const text = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '')
     for (const peer of ['first', 'second']) {
-      book.saw(peer, [at(1)])
+      book.markSeen(peer, [at(1)])
       await until(`the ${peer} peer in the file`, () => text().includes(peer))
     }
     await book.close()
@@ -142,7 +142,7 @@ describe('address book', () => {
     const lines: LogLine[] = []
     const book = await AddressBook.open(file, notingLog(lines))
     assert.deepEqual(await readdir(directory), ['peers.json.unreadable'])
-    book.saw('p', [at(1)])
+    book.markSeen('p', [at(1)])
     // Nothing can take the place of a directory that is not empty.
     await mkdir(path.join(file, 'other'), { recursive: true })
     await book.close()
@@ -163,13 +163,13 @@ describe('address book', () => {
 
   it('remembers the ports of a limited number of addresses, the latest', async () => {
     const book = await AddressBook.open(undefined, log)
-    for (let port = 1; port <= 100; port++) book.hasPort(`address ${port}`, port)
-    book.hasPort('address 100', 7)
+    for (let port = 1; port <= 100; port++) book.rememberPort(`address ${port}`, port)
+    book.rememberPort('address 100', 7)
     assert.equal(book.lastPort('address 100'), 7)
     assert.equal(book.lastPort('address 99'), 99)
     assert.equal(book.lastPort('address 1'), undefined)
-    book.hasPort('address 85', 8)
-    book.hasPort('address 101', 101)
+    book.rememberPort('address 85', 8)
+    book.rememberPort('address 101', 101)
     assert.deepEqual(
       [85, 86, 87].map((port) => book.lastPort(`address ${port}`)),
       [8, undefined, 87],
@@ -178,14 +178,14 @@ describe('address book', () => {
 
   it('forgets no peer because this machine was off, or its clock was set', async () => {
     const book = await AddressBook.open(file, log)
-    book.saw('p', [at(1)])
+    book.markSeen('p', [at(1)])
     await book.close()
     const stored = JSON.parse(await readFile(file, 'utf8')) as { peers: Stored[] }
     for (const by of [-2 * FORGET_AFTER_MS, 2 * FORGET_AFTER_MS]) {
       const peers = stored.peers.map((one) => ({ ...one, lastSeen: one.lastSeen + by }))
       await writeFile(file, JSON.stringify({ ...stored, peers }))
       const again = await AddressBook.open(file, log)
-      again.age(performance.now(), () => false)
+      again.expire(performance.now(), () => false)
       assert.deepEqual(names(again), ['p'])
       // People see the true time.
       if (by < 0) assert.ok(again.get('p')!.lastSeen < Date.now() - FORGET_AFTER_MS)
@@ -223,46 +223,46 @@ describe('address book', () => {
       }))
       await writeFile(file, JSON.stringify({ version: 1, peers: peers.reverse() }))
       const book = await AddressBook.open(file, log)
-      book.reported('old', [at(1)])
-      book.age(performance.now(), () => false)
+      book.addReported('old', [at(1)])
+      book.expire(performance.now(), () => false)
       assert.deepEqual(ages(book), expected)
     })
 
     it('notes a lasting link once in an hour', async () => {
       const book = await AddressBook.open(undefined, log)
-      book.saw('p', [at(1)])
+      book.markSeen('p', [at(1)])
       for (const [ms, age] of [
         [HOUR_MS, HOUR_MS],
         [1, 0],
       ] as const) {
         await time.pass(ms)
-        book.age(performance.now(), () => true)
+        book.expire(performance.now(), () => true)
         assert.deepEqual(ages(book), [['p', age]])
       }
     })
 
     it('keeps a reported peer for a week', async () => {
       const book = await AddressBook.open(undefined, log)
-      book.reported('p', [at(1)])
-      book.age(performance.now() + 7 * 24 * HOUR_MS, () => false)
+      book.addReported('p', [at(1)])
+      book.expire(performance.now() + 7 * 24 * HOUR_MS, () => false)
       assert.deepEqual(names(book), ['p'])
     })
 
     const changes: [what: string, isWritten: boolean, change: (book: AddressBook) => unknown][] = [
-      ['a meeting', true, (book) => book.saw('p', [])],
-      ['a new address', true, (book) => book.reported('p', [at(2)])],
-      ['a known address', false, (book) => book.reported('p', [at(1)])],
-      ['a new port', true, (book) => book.hasPort('any', 2)],
-      ['the same port', false, (book) => book.hasPort('any', 1)],
+      ['a meeting', true, (book) => book.markSeen('p', [])],
+      ['a new address', true, (book) => book.addReported('p', [at(2)])],
+      ['a known address', false, (book) => book.addReported('p', [at(1)])],
+      ['a new port', true, (book) => book.rememberPort('any', 2)],
+      ['the same port', false, (book) => book.rememberPort('any', 1)],
       ['forgetting a peer', true, (book) => book.forget('p')],
       ['forgetting a stranger', false, (book) => book.forget('q')],
-      ['a lasting link', true, (book) => book.age(performance.now() + 2 * HOUR_MS, () => true)],
+      ['a lasting link', true, (book) => book.expire(performance.now() + 2 * HOUR_MS, () => true)],
     ]
     for (const [what, isWritten, change] of changes) {
       it(`is ${isWritten ? '' : 'not '}written two seconds after ${what}`, async () => {
         const book = await AddressBook.open(file, log)
-        book.saw('p', [at(1)])
-        book.hasPort('any', 1)
+        book.markSeen('p', [at(1)])
+        book.rememberPort('any', 1)
         await book.close()
         time.assertNoTimers()
         await rm(file)
@@ -277,7 +277,7 @@ describe('address book', () => {
     it('is not written again at its end if nothing has changed since', async () => {
       const lines: LogLine[] = []
       const book = await AddressBook.open(path.join(file, 'no such directory'), notingLog(lines))
-      book.saw('p', [])
+      book.markSeen('p', [])
       await time.pass(2_000)
       await book.close()
       assert.deepEqual(

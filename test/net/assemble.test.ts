@@ -325,7 +325,7 @@ describe('the parts of a transport', () => {
 
   describe('in a dial', () => {
     function dial(address: string): ReturnType<typeof follow> {
-      running.node.services.wires.dial = () => Promise.resolve(connect(B).connection)
+      running.node.services.rawTransport.dial = () => Promise.resolve(connect(B).connection)
       const parts = { ...running, detectStall: (_peer: string, step: Promise<void>) => step }
       return follow(dialLink(parts, [address], 1_000, new AbortController().signal))
     }

@@ -48,7 +48,7 @@ describe('contacts', () => {
   it('keep 2048 failures, and count a repeated one as new', () => {
     const dialFailures = new DialFailures([], () => true)
     for (let count = 0; count < 2048; count++) dialFailures.refused(`p${count}`, 'no')
-    for (const peer of ['p0', 'new']) dialFailures.parted(peer)
+    for (const peer of ['p0', 'new']) dialFailures.pruned(peer)
     assert.deepEqual(
       ['p0', 'p1', 'p2', 'new'].filter((peer) => dialFailures.hasFailure(peer)),
       ['p0', 'p2', 'new'],

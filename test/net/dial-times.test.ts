@@ -75,7 +75,7 @@ describe('the dial loop', () => {
   }
 
   function know(...all: string[]): void {
-    for (const peer of all) book.saw(peer, [at(1)])
+    for (const peer of all) book.markSeen(peer, [at(1)])
   }
 
   /** The dials since the last look and within the next `ms`. Their times count from now. */
@@ -151,7 +151,7 @@ describe('the dial loop', () => {
 
     for (const bootstrap of [at(1), `${at(1)}/p2p/${P}`]) {
       it(`tries the other addresses of its peer, too, when ${bootstrap} has failed`, async () => {
-        book.saw(P, [at(1)], [at(2)])
+        book.markSeen(P, [at(1)], [at(2)])
         start([bootstrap]).discovered(P, [at(3)])
         const tried = (await dialsWithin(300)).map(({ addresses }) => addresses)
         assert.deepEqual(tried, [
@@ -246,8 +246,8 @@ describe('the dial loop', () => {
 
   describe('with the address book', () => {
     it('dials allowed peers that have an address, after a pause, and warns of no failure', async () => {
-      book.saw(P, [at(1)], [at(2)])
-      book.saw('without an address', [])
+      book.markSeen(P, [at(1)], [at(2)])
+      book.markSeen('without an address', [])
       know('excluded')
       excluded.add('excluded')
       start()
@@ -358,7 +358,7 @@ describe('the dial loop', () => {
 
   describe('with peers that were announced on the network', () => {
     it('tries the announced addresses before those of the book', async () => {
-      book.saw(P, [at(1), at(2)])
+      book.markSeen(P, [at(1), at(2)])
       start().discovered(P, [at(2), at(3)])
       const addresses = [2, 3, 1].map((port) => `${at(port)}/p2p/${P}`)
       assert.deepEqual(await dialsWithin(300), [{ ms: 300, peer: P, addresses }])

@@ -69,7 +69,7 @@ describe('dial loop', () => {
   }
 
   const know = (peer: string): boolean =>
-    book.reported(peer, [`/ip4/10.0.0.1/tcp/${dials.size + 1}`])
+    book.addReported(peer, [`/ip4/10.0.0.1/tcp/${dials.size + 1}`])
   const peers = (count: number, from = 0): string[] =>
     Array.from({ length: count }, (_, i) => `peer${i + from}`)
   const times = (peer: string): number[] => dials.get(peer) ?? []
@@ -196,7 +196,7 @@ describe('dial loop', () => {
     const before = times('moved').length
     // The next attempt would be in half a second at the earliest.
     alive = () => true
-    assert.ok(book.reported('moved', ['/ip4/10.0.0.77/tcp/7']))
+    assert.ok(book.addReported('moved', ['/ip4/10.0.0.77/tcp/7']))
     dialler.learned(['moved'])
     await until('the link', () => linked.has('moved'))
     assert.equal(times('moved').length, before + 1)

@@ -159,7 +159,7 @@ describe('a handshake with the identity of this process', () => {
         log: notingLog(log),
         duplicate: (address, startedLater) => reported.push({ address, startedLater }),
       })
-      own.shook({ peer: 'self', address, nonce, direction }, nonce)
+      own.onHandshake({ peer: 'self', address, nonce, direction }, nonce)
       await turns()
       assert.deepEqual([own.isOwn(address), reported], [isOwn, expected])
       assert.deepEqual(

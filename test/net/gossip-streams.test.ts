@@ -55,7 +55,7 @@ describe('the watchdog of the gossip streams', () => {
     it(title, () => {
       harm()
       assert.ok(!streams.isOpen('b'))
-      assert.deepEqual([watch(), opened], [{ reopened, hopeless: [] }, reopened])
+      assert.deepEqual([watch(), opened], [{ reopened, peersToReconnect: [] }, reopened])
       const names = line.streams.map(({ protocol, direction }) =>
         protocol === GOSSIP ? direction : protocol,
       )
@@ -67,9 +67,9 @@ describe('the watchdog of the gossip streams', () => {
     const { streamsOutbound } = gossipsub
     for (let round = 0; round < 5; round++) {
       streamsOutbound.clear()
-      assert.deepEqual(watch(), { reopened: 1, hopeless: [] })
+      assert.deepEqual(watch(), { reopened: 1, peersToReconnect: [] })
       streamsOutbound.set('b', { rawStream: outbound })
-      assert.deepEqual(watch(), { reopened: 0, hopeless: [] })
+      assert.deepEqual(watch(), { reopened: 0, peersToReconnect: [] })
     }
   })
 })

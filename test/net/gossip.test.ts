@@ -73,12 +73,15 @@ describe('gossip', () => {
     const linked = new Map([['b', []]])
     const looks = Array.from({ length: 5 }, () => gossip.watch(linked))
     assert.deepEqual(
-      looks.map(({ reopened, hopeless }) => [reopened, ...hopeless]),
+      looks.map(({ reopened, peersToReconnect }) => [reopened, ...peersToReconnect]),
       [[1], [1], [1], [0, 'b'], [1]],
     )
     gossip.watch(new Map())
     assert.deepEqual([...service.directPayloads.authors], [])
-    assert.deepEqual(gossip.watch(linked), { reopened: 1, hopeless: [] })
-    assert.equal(gossip.watch(linked).hopeless.length + gossip.watch(linked).hopeless.length, 0)
+    assert.deepEqual(gossip.watch(linked), { reopened: 1, peersToReconnect: [] })
+    assert.equal(
+      gossip.watch(linked).peersToReconnect.length + gossip.watch(linked).peersToReconnect.length,
+      0,
+    )
   })
 })

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import type { Connection } from '@libp2p/interface'
-import { happyEyeballs, hostsOf, reach } from '../../src/net/dial/happy-eyeballs.ts'
+import { happyEyeballs, hostsOf, dialAny } from '../../src/net/dial/happy-eyeballs.ts'
 import type { Attempt } from '../../src/net/dial/happy-eyeballs.ts'
 import type { Resolve } from '../../src/net/dial/lookup.ts'
-import type { DialOptions, Wires } from '../../src/net/libp2p/wires.ts'
+import type { DialOptions, RawTransport } from '../../src/net/libp2p/raw-transport.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { follow, stateOf } from '../support/turns.ts'
 
@@ -78,11 +78,11 @@ describe('reaching a peer', () => {
       return bothFamilies('a.example')
     }
     const dialled: string[] = []
-    const dials: Wires['dial'] = (_address, { host, signal }) => {
+    const dials: RawTransport['dial'] = (_address, { host, signal }) => {
       dialled.push(host)
       return silence(signal)
     }
-    await assert.rejects(reach(dials, ['/dns/a.example/tcp/1'], dial.signal, found))
+    await assert.rejects(dialAny(dials, ['/dns/a.example/tcp/1'], dial.signal, found))
     await new Promise((resolve) => setTimeout(resolve, 20))
     assert.deepEqual(dialled, [])
   })
@@ -103,14 +103,14 @@ describe('reaching a peer', () => {
 
   it('reaches a name whose addresses all take longer than a quarter of a second', async () => {
     const connection = {} as Connection
-    const slowly: Wires['dial'] = async (_address, { signal, host }) => {
+    const slowly: RawTransport['dial'] = async (_address, { signal, host }) => {
       if (host === '3fff::1') return silence(signal)
       await new Promise((resolve) => setTimeout(resolve, 600))
       signal.throwIfAborted()
       return connection
     }
     const address = '/dns/a.example/tcp/1'
-    const reached = await reach(slowly, [address], never, bothFamilies)
+    const reached = await dialAny(slowly, [address], never, bothFamilies)
     assert.deepEqual(reached, { address, connection })
   })
 })
@@ -129,7 +129,7 @@ describe('the attempts to reach a peer at three addresses', () => {
     const begun = performance.now()
     attempts = []
     stop = new AbortController()
-    const dial: Wires['dial'] = (_address, options) =>
+    const dial: RawTransport['dial'] = (_address, options) =>
       new Promise((resolve, reject) => {
         const fail = (): void => reject(new Error('no'))
         options.signal.addEventListener('abort', fail)
@@ -141,7 +141,7 @@ describe('the attempts to reach a peer at three addresses', () => {
         })
       })
     const noNames: Resolve = () => assert.fail('an IP address is looked up')
-    state = follow(reach(dial, ADDRESSES, stop.signal, noNames))
+    state = follow(dialAny(dial, ADDRESSES, stop.signal, noNames))
   })
 
   it('begin at once after a refusal, else 250 ms apart, and fail when the last has failed', async () => {

@@ -5,7 +5,7 @@ import { linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
 import { until } from '../contract/libp2p-world.ts'
 import { isUp } from '../contract/transport.ts'
-import type { RosterPort } from '../../src/net/roster-port.ts'
+import type { RosterPort } from '../../src/net/fleet-transport.ts'
 import { StreamChannel } from '../../src/roster/channel.ts'
 import { answerJoins } from '../../src/roster/join-protocol.ts'
 
@@ -16,13 +16,13 @@ const LARGE_ROSTER: RosterPort = {
   isRemoved: () => false,
   ticketAddresses: () => [],
   memberAddresses: () => [],
-  meet: async (stream, _peer, signal) => {
+  exchangeInHandshake: async (stream, _peer, signal) => {
     const channel = new StreamChannel(stream, signal)
     channel.send({ records: 'x'.repeat(4_000) })
     await channel.receive()
     channel.release()
   },
-  joins: (components) =>
+  joinEncrypter: (components) =>
     answerJoins({ secretOf: () => undefined, redeem: () => assert.fail() }, components),
   attach: () => Promise.resolve(),
 }

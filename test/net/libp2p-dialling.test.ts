@@ -371,8 +371,8 @@ describe('libp2p transport', () => {
       const a = await net.fleetPeer('a', { bootstrap: [b.address] })
       await linked(a, b)
       await a.transport.connect(c.address)
-      await until('its answer', () => a.transport.bootstrapped()[0]?.peer === b.self)
-      assert.equal(a.transport.bootstrapped().length, 1)
+      await until('its answer', () => a.transport.bootstrapEndpoints()[0]?.peer === b.self)
+      assert.equal(a.transport.bootstrapEndpoints().length, 1)
     })
 
     it('forgets a peer with its addresses, and ends the link with it', async () => {

@@ -186,7 +186,7 @@ describe('a transport on loopback', () => {
     await linked(a, moved)
     await moved.transport.close()
     const c = await net.fleetPeer('c', { listen: [old] })
-    await until('the new peer', () => a.transport.bootstrapped()[0]?.peer === c.self)
+    await until('the new peer', () => a.transport.bootstrapEndpoints()[0]?.peer === c.self)
   })
 
   it('ends a dial that is under way when it closes', async () => {

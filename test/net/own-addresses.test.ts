@@ -4,7 +4,7 @@ import type { Transport } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { onLastPorts } from '../../src/net/libp2p/patches/last-ports.ts'
-import { advertisedAddresses } from '../../src/net/libp2p/wires.ts'
+import { advertisedAddresses } from '../../src/net/libp2p/raw-transport.ts'
 import { turns } from '../support/turns.ts'
 import { peerId } from './peer-ids.ts'
 
@@ -32,7 +32,7 @@ describe('a daemon that listens', () => {
       const noted: unknown[] = []
       const make = onLastPorts(() => sockets, {
         lastPort: () => last,
-        hasPort: (...port) => noted.push(...port),
+        rememberPort: (...port) => noted.push(...port),
       })
       await make({} as never)
         .createListener({} as never)
@@ -45,7 +45,7 @@ describe('a daemon that listens', () => {
     const ordered = ['/ip6/3fff::1/tcp/1', '/ip4/10.0.0.1/tcp/1', at(1)]
     const listening = (): Multiaddr[][] =>
       ordered.toReversed().map((address) => [multiaddr(address)])
-    const node = { peerId: peerId(1), services: { wires: { listening } } }
+    const node = { peerId: peerId(1), services: { rawTransport: { listening } } }
     const told = advertisedAddresses(node as unknown as Parameters<typeof advertisedAddresses>[0])
     assert.deepEqual(
       told.map(String),

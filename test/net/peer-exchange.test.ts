@@ -73,7 +73,7 @@ describe('what a peer tells of others', () => {
     const [a, b] = (await peerIds(2)) as [string, string]
     neighbours = ['local', 'remote', a, b]
     excluded = b
-    for (const peer of [a, b]) book.saw(peer, [NEAR, FAR])
+    for (const peer of [a, b]) book.markSeen(peer, [NEAR, FAR])
     for (const to of ['local', 'remote']) await exchange.sendTo(to)
     const [near, far] = reported.map(({ peers }) => peers.find(({ peer }) => peer === a)!.addresses)
     assert.deepEqual(near!.sort(), [FAR, NEAR])
@@ -88,10 +88,10 @@ describe('what a peer tells of others', () => {
   it('is short enough for every receiver, whatever the fleet', async () => {
     neighbours = await peerIds(100)
     const addresses = Array.from({ length: 30 }, (_, at) => `/ip4/10.0.0.${at}/tcp/4001`)
-    for (const peer of neighbours) book.saw(peer, [], addresses)
+    for (const peer of neighbours) book.markSeen(peer, [], addresses)
     const lost = await peerIds(100)
     for (const peer of lost) {
-      book.saw(peer, [FAR])
+      book.markSeen(peer, [FAR])
       exchange.linkDown(peer, true)
     }
     await exchange.sendTo('remote', true)
@@ -106,14 +106,14 @@ describe('what a peer tells of others', () => {
   it('leaves out an address for which a receiver would refuse everything', async () => {
     const [longest, tooLong] = [200, 201].map((length) => `/dns/${'a'.repeat(length - 11)}/tcp/1`)
     neighbours = ['p']
-    book.saw('p', [tooLong!, longest!])
+    book.markSeen('p', [tooLong!, longest!])
     await exchange.sendTo('remote')
     assert.deepEqual(reported[0]?.peers[0]?.addresses, [longest])
   })
 
   it('names the lost, unless they are back, were given up, or were forgotten', async () => {
     const [lost, back, parted, forgotten] = (await peerIds(4)) as [string, string, string, string]
-    for (const peer of [lost, back, parted, forgotten]) book.saw(peer, [FAR])
+    for (const peer of [lost, back, parted, forgotten]) book.markSeen(peer, [FAR])
     for (const peer of [lost, back, forgotten]) exchange.linkDown(peer, true)
     exchange.linkDown(parted, false)
     exchange.linkUp(back)
@@ -236,7 +236,7 @@ describe('what a peer hears of others', () => {
   })
 
   it('of a farewell counts, also if the link has ended before it is read', async () => {
-    book.saw(X, [FAR])
+    book.markSeen(X, [FAR])
     exchange.linkDown(X, true)
     await hear(X, { leaving: true })
     assert.deepEqual(
@@ -264,7 +264,7 @@ describe('what a peer hears of others', () => {
     line.newStream = () => Promise.resolve(stream)
     const members = { about: () => ({}), isReachable: () => true, isGone: () => false }
     exchange = new PeerExchange({ ...deps, neighbours: () => [A, B, X], members })
-    for (const peer of [A, B, X]) book.saw(peer, [FAR])
+    for (const peer of [A, B, X]) book.markSeen(peer, [FAR])
     await hear(A, { memberList: true })
     await hear(B, {})
     const sendTo = async (peer: string): Promise<string[][]> => {
@@ -273,7 +273,7 @@ describe('what a peer hears of others', () => {
     }
     assert.deepEqual(await sendTo(A), [[B, X].sort()])
     assert.deepEqual(await sendTo(A), [])
-    book.saw(X, ['/ip4/10.0.0.6/tcp/4001'])
+    book.markSeen(X, ['/ip4/10.0.0.6/tcp/4001'])
     assert.deepEqual(await sendTo(A), [[X]])
     for (let i = 0; i < 2; i++)
       assert.deepEqual(await sendTo(B), [[A, X].sort()], 'an older release')

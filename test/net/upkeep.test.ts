@@ -28,7 +28,7 @@ describe('the upkeep of a transport', () => {
     const book = await AddressBook.open(undefined, lines)
     const now = performance.now.bind(performance)
     performance.now = () => now() - FORGET_AFTER_MS - 60_000
-    for (const peer of [here, gone]) book.saw(String(peer), ['/ip4/10.0.0.1/tcp/1'])
+    for (const peer of [here, gone]) book.markSeen(String(peer), ['/ip4/10.0.0.1/tcp/1'])
     performance.now = now
 
     const stored = new Set([here, gone])
@@ -52,7 +52,7 @@ describe('the upkeep of a transport', () => {
       gossip: {
         watch: (peers: Map<string, object[]>) => {
           assert.deepEqual([...peers], [[String(here), [{}]]], 'it watches the linked peers')
-          return { reopened: 2, hopeless: done.hungUp.length === 0 ? [String(here)] : [] }
+          return { reopened: 2, peersToReconnect: done.hungUp.length === 0 ? [String(here)] : [] }
         },
       },
       exchangeSchedule: { sendToAll: () => done.reported++ },

@@ -5,7 +5,7 @@ import type { Status } from '../../api/daemon.ts'
 import { formatKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import type { Finding, Surroundings } from '../health/doctor.ts'
+import type { Finding, Probes } from '../health/doctor.ts'
 import { lag } from '../health/lag-checks.ts'
 import { EXIT } from '../exit.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
@@ -56,14 +56,11 @@ export async function examine(client: ControlClient): Promise<Finding[]> {
 /** A key with more than this share of the allowed siblings is near the limit. */
 const NEAR_BOUND = 0.9
 
-async function crowdedKeys(
-  client: ControlClient,
-  status: Status,
-): Promise<Surroundings['crowded']> {
+async function crowdedKeys(client: ControlClient, status: Status): Promise<Probes['crowded']> {
   const near = Math.max(2, Math.floor(status.siblingsMax * NEAR_BOUND))
   // With so few siblings in total, no key can have that many: the map need not be listed.
   if (status.digest.items - status.keys < near - 1) return []
-  const crowded: Surroundings['crowded'] = []
+  const crowded: Probes['crowded'] = []
   for await (const { key, siblingCount } of await client.list({})) {
     if (siblingCount >= near) crowded.push({ key: formatKey(key, 'text'), siblings: siblingCount })
   }

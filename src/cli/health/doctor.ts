@@ -18,14 +18,14 @@ export interface Finding {
 }
 
 /** What the doctor examines besides the status. */
-export interface Surroundings {
+export interface Probes {
   /** Bootstrap addresses that were tried. `failure` says why one cannot be reached; it is undefined if it can. */
   reach: { address: string; failure: string | undefined }[]
   /** Keys with the largest number of concurrent values that is allowed, or nearly so many. */
   crowded: { key: string; siblings: number }[]
 }
 
-export function diagnose(status: Status, around: Surroundings, now: number): Finding[] {
+export function diagnose(status: Status, probes: Probes, now: number): Finding[] {
   const checked = checksFor(status).map((check): Finding => {
     const problem = check.problem(status, now)
     if (problem !== undefined) return { check: check.name, level: 'problem', text: problem }
@@ -35,8 +35,8 @@ export function diagnose(status: Status, around: Surroundings, now: number): Fin
   })
   return [
     ...checked,
-    bootstrapFinding(status, around),
-    siblingsFinding(status, around),
+    bootstrapFinding(status, probes),
+    siblingsFinding(status, probes),
     clonesFinding(status),
     droppedFinding(status),
     ...redisFindings(status),
@@ -52,7 +52,7 @@ function redisFindings({ redis }: Status): Finding[] {
   ]
 }
 
-function bootstrapFinding(status: Status, { reach }: Surroundings): Finding {
+function bootstrapFinding(status: Status, { reach }: Probes): Finding {
   const check = 'bootstrap'
   const failed = reach.filter(({ failure }) => failure !== undefined)
   const configured = status.bootstrap.length
@@ -72,7 +72,7 @@ function bootstrapFinding(status: Status, { reach }: Surroundings): Finding {
   return { check, level: none && status.peers.length === 0 ? 'problem' : 'note', text }
 }
 
-function siblingsFinding({ siblingsMax }: Status, { crowded }: Surroundings): Finding {
+function siblingsFinding({ siblingsMax }: Status, { crowded }: Probes): Finding {
   const check = 'siblings'
   if (crowded.length === 0) {
     return { check, level: 'ok', text: 'no key is near the limit of concurrent values' }
@@ -156,7 +156,7 @@ const REACH_MAX = 16
  * Tries the bootstrap addresses of peers that are not connected. Connected peers are not tried, because they would count a
  * connection without a handshake as an unauthenticated one.
  */
-export function reachAll({ bootstrap, peers }: Status): Promise<Surroundings['reach']> {
+export function reachAll({ bootstrap, peers }: Status): Promise<Probes['reach']> {
   return Promise.all(
     bootstrap
       .filter((address) => !peers.some((peer) => isAt(peer, address)))

@@ -4,7 +4,7 @@ import { Command, Option } from 'commander'
 import { LOG_LEVELS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { resolveConfig } from '../../config/resolve.ts'
-import type { Statement } from '../../config/resolve.ts'
+import type { Assignment } from '../../config/resolve.ts'
 import { withoutTickets } from '../../config/secrets.ts'
 import { VERSION } from '../../version.ts'
 
@@ -103,7 +103,7 @@ const SETTINGS: Record<Exclude<keyof Flags, 'config'>, readonly string[]> = {
 
 /** Throws BAD_ARGUMENT for a flag, and BAD_CONFIG for the environment and the file. */
 export function configOf(flags: Flags): DaemonConfig {
-  const statements = Object.entries(SETTINGS).flatMap(([flag, setting]): Statement[] => {
+  const statements = Object.entries(SETTINGS).flatMap(([flag, setting]): Assignment[] => {
     const value = flags[flag as keyof typeof SETTINGS]
     const by = `--${flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
     return value === undefined ? [] : [{ path: [...setting], value, by }]

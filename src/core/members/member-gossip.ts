@@ -140,11 +140,11 @@ export class MemberGossip {
 
   #settle(now: Now): void {
     const synced = [...this.#exchanges].flatMap(([{ id }, { isSynced }]) => (isSynced ? [id] : []))
-    const released = new Map<string, About>()
+    const legacy = new Map<string, About>()
     for (const { id, hello, hasMemberList } of this.#host.peers.values()) {
-      if (hello !== undefined && !hasMemberList) released.set(id, hello)
+      if (hello !== undefined && !hasMemberList) legacy.set(id, hello)
     }
-    this.#list.settle({ synced, released }, now)
+    this.#list.settle({ synced, legacy }, now)
   }
 
   #collectChanges(): void {

@@ -67,7 +67,7 @@ export interface Neighbours {
   /** Linked daemons whose lists have arrived. */
   synced: readonly string[]
   /** Linked daemons of releases without a member list. */
-  released: ReadonlyMap<string, About>
+  legacy: ReadonlyMap<string, About>
 }
 
 export interface MemberListOptions {
@@ -97,7 +97,7 @@ export class MemberList {
   /** Members with a record that peers have not been sent yet. */
   readonly #changed = new Set<string>()
   /** Members with which released neighbours say that they are linked. */
-  #reported: ReadonlyMap<string, About> = new Map()
+  #legacyReported: ReadonlyMap<string, About> = new Map()
   /** Whether `settle` has something to do. */
   isUnsettled = true
   /** Counts the changes that are worth storing. */
@@ -148,20 +148,20 @@ export class MemberList {
 
   /** Whether some other member is neither gone nor overdue. */
   get hasOthers(): boolean {
-    return this.#recent().some((entry) => entry !== this.#self && !entry.record.isGone)
+    return this.#notOverdue().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
   /** With this daemon, and with members that are gone. Overdue members do not count. */
   get size(): number {
-    return this.#recent().length
+    return this.#notOverdue().length
   }
 
   /** The other members that are running, or may return soon. */
   expected(): Readonly<MemberEntry>[] {
-    return this.#recent().filter((entry) => entry !== this.#self && !isDismissed(entry))
+    return this.#notOverdue().filter((entry) => entry !== this.#self && !isDismissed(entry))
   }
 
-  #recent(): Entry[] {
+  #notOverdue(): Entry[] {
     return [...this.#entries.values()].filter(({ isOverdue }) => !isOverdue)
   }
 
@@ -211,7 +211,7 @@ export class MemberList {
     if (entry === undefined && (this.#silent.has(peer) || this.#keeps(peer, true))) {
       entry = this.#addUnlisted(peer, now)
       // Peers must not take it for a member that was just seen.
-      if (entry !== undefined) this.#seen(entry, this.#options.forgetAfterMs + 1, now)
+      if (entry !== undefined) this.#setLastSeen(entry, this.#options.forgetAfterMs + 1, now)
     }
     if (entry === undefined) return
     entry.isForgotten = true
@@ -228,18 +228,18 @@ export class MemberList {
       if ((isOverdue && !this.#keeps(record.peer, record.isGone)) || !this.#makeRoom()) return
       const added = this.#add(record, now)
       added.firstSeen = now.wall - knownMs
-      this.#seen(added, silentMs, now)
+      this.#setLastSeen(added, silentMs, now)
     } else if (!isNewer(record, entry.record)) return
     else if (entry === this.#self) this.#rewrite(entry, {}, record.version)
     else {
-      this.#set(entry, record)
+      this.#setRecord(entry, record)
       // Members that are online in turn never reach each other, and still are not silent.
       const isLater = !entry.isReachable && !record.isGone && now.mono - silentMs > entry.seenAt
-      if (isLater) this.#seen(entry, silentMs, now)
+      if (isLater) this.#setLastSeen(entry, silentMs, now)
     }
   }
 
-  #seen(entry: Entry, silentMs: number, { wall, mono }: Now): void {
+  #setLastSeen(entry: Entry, silentMs: number, { wall, mono }: Now): void {
     entry.lastSeen = wall - silentMs
     entry.seenAt = mono - silentMs
     entry.isOverdue = silentMs > this.#options.forgetAfterMs
@@ -262,9 +262,9 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  report(members: ReadonlyMap<string, About>): void {
-    const before = this.#reported
-    this.#reported = members
+  reportLegacy(members: ReadonlyMap<string, About>): void {
+    const before = this.#legacyReported
+    this.#legacyReported = members
     const isSame =
       before.size === members.size && [...members.keys()].every((peer) => before.has(peer))
     const isNamed = ([peer, { name }]: [string, About]): boolean => name === before.get(peer)?.name
@@ -278,7 +278,7 @@ export class MemberList {
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
-    const old = this.#recent().filter(
+    const old = this.#notOverdue().filter(
       ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
     )
     for (const entry of old) entry.isOverdue = true
@@ -295,8 +295,8 @@ export class MemberList {
   }
 
   /** Brings the links of its own record up to date, and finds out who is reachable. */
-  settle({ synced, released }: Neighbours, now: Now): void {
-    this.#writeProxies(released, now)
+  settle({ synced, legacy }: Neighbours, now: Now): void {
+    this.#writeProxies(legacy, now)
     const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
     const idsOf = (peers: Iterable<string>): Set<string> =>
       new Set([...peers].flatMap((peer) => this.#entries.get(peer)?.shortId ?? []))
@@ -313,29 +313,30 @@ export class MemberList {
       }
     }
     const own = this.#self.record
-    const links = named(own.links, idsOf(synced), walk, (id) => reached.has(id))
+    const links = neighboursToName(own.links, idsOf(synced), walk, (id) => reached.has(id))
     const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
-    const heard = idsOf([...released.keys(), ...this.#reported.keys()])
-    const leaves = named(own.leaves, heard, (id) => seen.add(id), isPresent)
+    const heard = idsOf([...legacy.keys(), ...this.#legacyReported.keys()])
+    const leaves = neighboursToName(own.leaves, heard, (id) => seen.add(id), isPresent)
     this.#rewrite(this.#self, { links, leaves })
-    for (const entry of this.#entries.values()) this.#reach(entry, isPresent(entry.shortId), now)
+    for (const entry of this.#entries.values())
+      this.#setReachable(entry, isPresent(entry.shortId), now)
     this.isUnsettled = false
   }
 
   /** A neighbour knows name and release first-hand. A report only fills in what is missing. */
-  #writeProxies(released: Neighbours['released'], now: Now): void {
-    for (const [peer, { name = '', release }] of released) {
+  #writeProxies(legacy: Neighbours['legacy'], now: Now): void {
+    for (const [peer, { name = '', release }] of legacy) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
       if (entry !== undefined) this.#rewrite(entry, { ...blankFields(peer), name, release })
     }
-    for (const [peer, { name, release }] of this.#reported) {
+    for (const [peer, { name, release }] of this.#legacyReported) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
       if (entry?.record.isProxy !== true || entry.record.name !== '' || name === undefined) continue
       this.#rewrite(entry, { name, release })
     }
   }
 
-  #reach(entry: Entry, isReachable: boolean, now: Now): void {
+  #setReachable(entry: Entry, isReachable: boolean, now: Now): void {
     if (entry.isReachable === isReachable) return
     entry.isReachable = isReachable
     this.revision++
@@ -358,10 +359,10 @@ export class MemberList {
     const { hash } = this.#options
     const isSame = makeRecord(next, hash).hash === makeRecord(record, hash).hash
     if (isSame && refuted === undefined) return
-    this.#set(entry, makeRecord({ ...next, version: (refuted ?? record.version) + 1 }, hash))
+    this.#setRecord(entry, makeRecord({ ...next, version: (refuted ?? record.version) + 1 }, hash))
   }
 
-  #set(entry: Entry, record: MemberRecord): void {
+  #setRecord(entry: Entry, record: MemberRecord): void {
     const stored = [
       'name',
       'release',
@@ -403,7 +404,7 @@ export class MemberList {
     }
     this.#entries.set(record.peer, entry)
     this.#silent.delete(record.peer)
-    this.#set(entry, record)
+    this.#setRecord(entry, record)
     this.revision++
     return entry
   }
@@ -439,7 +440,7 @@ export function isDismissed({ record, isReachable, isForgotten }: MemberEntry): 
 }
 
 /** What a record must name: what it named and still has, and of the rest each one to which nothing leads yet. */
-function named(
+function neighboursToName(
   before: readonly string[],
   real: ReadonlySet<string>,
   follow: (id: string) => void,

@@ -13,7 +13,7 @@ const STALLED_MS = 20_000
 /** A stall counts for the next connection if that comes within this time. It covers the backoff of a metered device. */
 const STALL_KEPT_MS = 20 * 60_000
 
-interface Seen {
+interface PeerHistory {
   /** At the latest reading. Its connection is the one to which these times belong. */
   peer: PeerStatus
   /** When the connection was first seen. */
@@ -37,7 +37,7 @@ export type PeerTimes = Pick<
 >
 
 export class PeerMonitor {
-  readonly #seen = new Map<string, Seen>()
+  readonly #histories = new Map<string, PeerHistory>()
   /** Of peers whose last connection has ended stalled. */
   readonly #stalls = new Map<string, { links: number; endedAt: number }>()
   readonly #arrivals = new Arrivals()
@@ -51,64 +51,66 @@ export class PeerMonitor {
   observe(peers: readonly PeerStatus[], dots: number, mono: number): void {
     this.#arrivals.note(dots, mono)
     const linked = new Map(peers.map(({ peer, connectedAt }) => [peer, connectedAt]))
-    for (const [id, { peer, isStalled, stalledBefore }] of this.#seen) {
+    for (const [id, { peer, isStalled, stalledBefore }] of this.#histories) {
       if (linked.get(id) === peer.connectedAt) continue
-      this.#seen.delete(id)
+      this.#histories.delete(id)
       if (isStalled) this.#stalls.set(id, { links: stalledBefore + 1, endedAt: mono })
     }
     for (const [id, { endedAt }] of this.#stalls) {
       if (mono - endedAt > STALL_KEPT_MS) this.#stalls.delete(id)
     }
-    for (const peer of peers) this.#note(peer, mono)
+    for (const peer of peers) this.#update(peer, mono)
   }
 
   times({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerTimes {
-    const seen = this.#seen.get(peer)
-    if (seen === undefined) return {}
-    const { since, behindSince, progressAt, differsSince } = seen
-    const stalledLinks = seen.stalledBefore + Number(seen.isStalled)
+    const history = this.#histories.get(peer)
+    if (history === undefined) return {}
+    const { since, behindSince, progressAt, differsSince } = history
+    const stalledLinks = history.stalledBefore + Number(history.isStalled)
     return {
       linkedMs: Math.round(mono - since),
       ...(behindSince === undefined
         ? {}
         : { behindMs: Math.round(mono - behindSince), stuckMs: Math.round(mono - progressAt) }),
       ...(differsSince === undefined ? {} : { differsMs: Math.round(mono - differsSince) }),
-      ...seen.ahead,
+      ...history.ahead,
       ...(stalledLinks === 0 ? {} : { stalledLinks }),
     }
   }
 
-  #note(peer: PeerStatus, mono: number): void {
-    const known = this.#seen.get(peer.peer)
-    const seen = known ?? this.#begin(peer, mono)
-    const before = seen.peer
-    seen.peer = peer
+  #update(peer: PeerStatus, mono: number): void {
+    const known = this.#histories.get(peer.peer)
+    const history = known ?? this.#begin(peer, mono)
+    const before = history.peer
+    history.peer = peer
     const { dotsBehind = 0, dotsAhead = 0, dotsSeen = 0, unansweredMs = 0, lastDigest } = peer
     const hasReceived = dotsBehind < (before.dotsBehind ?? 0)
-    if (hasReceived || seen.behindSince === undefined) seen.progressAt = mono
-    seen.behindSince = dotsBehind === 0 ? undefined : (seen.behindSince ?? mono)
-    seen.differsSince = lastDigest?.agreed === false ? (seen.differsSince ?? mono) : undefined
+    if (hasReceived || history.behindSince === undefined) history.progressAt = mono
+    history.behindSince = dotsBehind === 0 ? undefined : (history.behindSince ?? mono)
+    history.differsSince = lastDigest?.agreed === false ? (history.differsSince ?? mono) : undefined
 
-    if (dotsAhead === 0 || dotsSeen > (before.dotsSeen ?? 0)) seen.peerProgressAt = mono
+    if (dotsAhead === 0 || dotsSeen > (before.dotsSeen ?? 0)) history.peerProgressAt = mono
     // Between comparisons nothing is known of the peer, so these times do not run on.
-    if (dotsAhead === 0) seen.ahead = {}
+    if (dotsAhead === 0) history.ahead = {}
     else if (known === undefined || lastDigest?.at !== before.lastDigest?.at) {
-      seen.ahead = {
+      history.ahead = {
         aheadMs: Math.round(this.#arrivals.lagMs(dotsSeen, mono)),
-        aheadStuckMs: Math.round(mono - seen.peerProgressAt),
+        aheadStuckMs: Math.round(mono - history.peerProgressAt),
       }
     }
 
     if (hasReceived || dotsAhead < (before.dotsAhead ?? 0) || lastDigest?.agreed === true) {
-      seen.isStalled = false
-      seen.stalledBefore = 0
-    } else if (Math.max(mono - seen.progressAt, dotsAhead > 0 ? unansweredMs : 0) >= STALLED_MS) {
-      seen.isStalled = true
+      history.isStalled = false
+      history.stalledBefore = 0
+    } else if (
+      Math.max(mono - history.progressAt, dotsAhead > 0 ? unansweredMs : 0) >= STALLED_MS
+    ) {
+      history.isStalled = true
     }
   }
 
-  #begin(peer: PeerStatus, mono: number): Seen {
-    const seen: Seen = {
+  #begin(peer: PeerStatus, mono: number): PeerHistory {
+    const history: PeerHistory = {
       peer,
       since: mono,
       behindSince: undefined,
@@ -120,7 +122,7 @@ export class PeerMonitor {
       stalledBefore: this.#stalls.get(peer.peer)?.links ?? 0,
     }
     this.#stalls.delete(peer.peer)
-    this.#seen.set(peer.peer, seen)
-    return seen
+    this.#histories.set(peer.peer, history)
+    return history
   }
 }

@@ -79,10 +79,10 @@ export class AllowList {
   }
 
   allows(peer: PeerId): boolean {
-    return !this.inForce || this.#names(peer)
+    return !this.inForce || this.#lists(peer)
   }
 
-  #names(peer: PeerId): boolean {
+  #lists(peer: PeerId): boolean {
     const { added, removed } = this.#changes
     if (removed.has(peer)) return false
     return added.has(peer) || this.#configured?.has(peer) === true
@@ -91,7 +91,7 @@ export class AllowList {
   view(): AllowView {
     const { added, removed } = this.#changes
     const configured = [...(this.#configured ?? [])]
-    const named = [...new Set([...configured, ...added])].filter((peer) => this.#names(peer))
+    const named = [...new Set([...configured, ...added])].filter((peer) => this.#lists(peer))
     return {
       inForce: this.inForce,
       peers: named.map((peer) => ({
@@ -107,13 +107,13 @@ export class AllowList {
    * ALLOW_LIST_NOT_IN_FORCE.
    */
   change(change: AllowChange, linked: () => readonly PeerId[]): Promise<void> {
-    const done = this.#writing.then(() => this.#change(change, linked()))
+    const done = this.#writing.then(() => this.#apply(change, linked()))
     this.#writing = done.catch(() => undefined)
     return done
   }
 
-  async #change(change: AllowChange, linked: readonly PeerId[]): Promise<void> {
-    const changes = 'off' in change ? this.#off() : this.#with(change, linked)
+  async #apply(change: AllowChange, linked: readonly PeerId[]): Promise<void> {
+    const changes = 'off' in change ? this.#turnedOff() : this.#changedBy(change, linked)
     if (changes.added.size + changes.removed.size > PEERS_MAX) {
       throw new HearsayError('BAD_ARGUMENT', `an allow list has at most ${PEERS_MAX} peers`)
     }
@@ -126,7 +126,7 @@ export class AllowList {
     this.#changes = changes
   }
 
-  #with(change: Exclude<AllowChange, { off: true }>, linked: readonly PeerId[]): Changes {
+  #changedBy(change: Exclude<AllowChange, { off: true }>, linked: readonly PeerId[]): Changes {
     const add = [...(change.add ?? []), ...(change.addLinked === true ? linked : [])]
     const remove = change.remove ?? []
     for (const peer of [...add, ...remove]) {
@@ -142,12 +142,12 @@ export class AllowList {
       // Also if the configuration does not name it now: a later one may.
       removed.add(peer)
     }
-    if (!this.inForce) this.#mayBegin(added, linked, change)
+    if (!this.inForce) this.#assertMayBegin(added, linked, change)
     return { inForce: true, added, removed }
   }
 
   /** The first entry of a list shuts out all other peers. A person who adds one peer does not want that. */
-  #mayBegin(
+  #assertMayBegin(
     added: ReadonlySet<PeerId>,
     linked: readonly PeerId[],
     change: { add?: PeerId[]; addLinked?: true; force?: true },
@@ -167,7 +167,7 @@ export class AllowList {
     )
   }
 
-  #off(): Changes {
+  #turnedOff(): Changes {
     if (this.#configured !== undefined) {
       throw new HearsayError(
         'BAD_ARGUMENT',

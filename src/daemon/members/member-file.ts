@@ -14,7 +14,7 @@ import { CacheFile } from '../../store/state-file.ts'
 
 const LISTED_MAX = 1024
 
-const Remembered = z.object({
+const SavedMember = z.object({
   peer: z.string(),
   name: z.string().optional(),
   release: z.string().optional(),
@@ -31,26 +31,26 @@ const Remembered = z.object({
 })
 const Content = z.object({
   version: z.literal(1),
-  members: z.array(Remembered).max(LISTED_MAX),
-  others: z.array(Remembered).max(MEMBERS_MAX).optional(),
-  silent: z.array(Remembered).max(SILENT_MAX).optional(),
+  members: z.array(SavedMember).max(LISTED_MAX),
+  others: z.array(SavedMember).max(MEMBERS_MAX).optional(),
+  silent: z.array(SavedMember).max(SILENT_MAX).optional(),
 })
 
 /** What only this daemon knows of a member. */
-export interface Notes {
+export interface LocalNotes {
   /** How many changes it had seen at the last comparison. */
   dots?: number | undefined
   /** The configured addresses at which it answered. */
   configuredAt?: string[] | undefined
 }
 
-export type Remembered = StoredMember & Notes
+export type SavedMember = StoredMember & LocalNotes
 
 export interface MemberLists {
   /** The members that version 0.2.0 should list after a downgrade. */
-  listed: readonly Remembered[]
-  hidden: readonly Remembered[]
-  silent: readonly Remembered[]
+  listed: readonly SavedMember[]
+  hidden: readonly SavedMember[]
+  silent: readonly SavedMember[]
 }
 
 export function memberFile(path: string, log: Log): CacheFile<MemberLists> {
@@ -71,6 +71,6 @@ function encode({ listed, hidden, silent }: MemberLists): string {
   })
 }
 
-function toJson({ record, ...rest }: Remembered): object {
+function toJson({ record, ...rest }: SavedMember): object {
   return { ...rest, record: record && Buffer.from(record).toString('base64') }
 }

@@ -13,7 +13,7 @@ import { endpointOf, hostOf, isLoopback } from '../../net/address/addresses.ts'
 import type { Failure } from '../../net/dial/dial-failures.ts'
 import type { About } from '../../net/fleet-transport.ts'
 import type { Neighbour, PeerId } from '../../net/transport.ts'
-import type { Notes } from './member-file.ts'
+import type { LocalNotes } from './member-file.ts'
 
 /** A linked daemon that has said hello. */
 export interface LinkedMember extends Neighbour, About {
@@ -22,7 +22,7 @@ export interface LinkedMember extends Neighbour, About {
   lag?: Pick<Member, 'behind' | 'behindMs' | 'ahead' | 'aheadMs'>
 }
 
-export interface Knowledge {
+export interface MemberSources {
   self: PeerId
   addresses: string[]
   now: Now
@@ -30,7 +30,7 @@ export interface Knowledge {
   dots: number
   /** The member list, with this daemon. */
   entries: readonly MemberEntry[]
-  notes: ReadonlyMap<PeerId, Notes>
+  notes: ReadonlyMap<PeerId, LocalNotes>
   linked: ReadonlyMap<PeerId, LinkedMember>
   /** Daemons that are lost according to those that are linked here. */
   lost: ReadonlySet<PeerId>
@@ -43,29 +43,29 @@ export interface Knowledge {
 const REROUTE_MS = 2_000
 
 /** Missing ones first, then by name. */
-export function membersOf(knowledge: Knowledge): Member[] {
-  const { self, linked, book, addresses } = knowledge
-  const entries = new Map(knowledge.entries.map((entry) => [entry.record.peer, entry]))
-  const failures = failuresByPeer(knowledge)
-  const hasBlindSpot = knowledge.entries.some(
+export function membersOf(sources: MemberSources): Member[] {
+  const { self, linked, book, addresses } = sources
+  const entries = new Map(sources.entries.map((entry) => [entry.record.peer, entry]))
+  const failures = failuresByPeer(sources)
+  const hasBlindSpot = sources.entries.some(
     ({ record, isReachable }) => isReachable && record.isProxy,
   )
   const ids = new Set([...linked.keys(), ...entries.keys(), ...book.keys()])
   const shown = [...ids].filter((peer) => {
     const entry = entries.get(peer)
     const isThere = linked.has(peer) || entry === undefined || !isHidden(entry)
-    return peer !== self && isThere && knowledge.allows(peer)
+    return peer !== self && isThere && sources.allows(peer)
   })
   const members: Member[] = [
     { peer: self, ...aboutOf(entries.get(self)), addresses, state: 'self', behind: 0 },
     ...shown.map((peer) =>
-      memberOf(peer, knowledge, {
+      memberOf(peer, sources, {
         entry: entries.get(peer),
         failure: failures.get(peer),
         hasBlindSpot,
       }),
     ),
-    ...neverMet(knowledge, new Set([...shown, ...goneOf(knowledge)])),
+    ...neverMet(sources, new Set([...shown, ...goneOf(sources)])),
   ]
   return withReplaced(members, entries).sort(
     (a, b) => +isMissing(b) - +isMissing(a) || nameOf(a).localeCompare(nameOf(b)),
@@ -78,7 +78,7 @@ export function isHidden({ record, isReachable, isForgotten, isOverdue }: Member
   return !isReachable && (isForgotten || (record.isGone && !showsReplaced))
 }
 
-function goneOf({ entries }: Knowledge): PeerId[] {
+function goneOf({ entries }: MemberSources): PeerId[] {
   return entries.flatMap(({ record }) => (record.isGone ? [record.peer] : []))
 }
 
@@ -119,16 +119,16 @@ function isOfFirstRelease({ name, release }: Member): boolean {
 
 const nameOf = ({ name, peer, addresses }: Member): string => name ?? peer ?? addresses[0] ?? ''
 
-interface Signs {
+interface Evidence {
   /** Absent for a peer of which only the address is known. */
   entry: MemberEntry | undefined
   failure: Failure | undefined
   hasBlindSpot: boolean
 }
 
-function memberOf(peer: PeerId, knowledge: Knowledge, signs: Signs): Member {
-  const { notes, linked, book, dots } = knowledge
-  const { entry } = signs
+function memberOf(peer: PeerId, sources: MemberSources, evidence: Evidence): Member {
+  const { notes, linked, book, dots } = sources
+  const { entry } = evidence
   const link = linked.get(peer)
   const { configuredAt, dots: theirDots } = notes.get(peer) ?? {}
   const member = {
@@ -144,26 +144,25 @@ function memberOf(peer: PeerId, knowledge: Knowledge, signs: Signs): Member {
     return { ...member, addresses, state: 'linked', ...link.lag }
   }
   // It gets the changes through others, so the last comparison says nothing.
-  if (entry?.isReachable === true)
-    return { ...member, state: 'known', lastSeen: knowledge.now.wall }
+  if (entry?.isReachable === true) return { ...member, state: 'known', lastSeen: sources.now.wall }
   const lastSeen = entry?.lastSeen ?? book.get(peer)?.lastSeen
   return {
     ...member,
     ...(lastSeen === undefined ? {} : { lastSeen }),
     ...(theirDots === undefined ? {} : { behind: Math.max(0, dots - theirDots) }),
-    ...absenceOf(signs, knowledge.lost.has(peer), knowledge.now.mono),
+    ...absenceOf(evidence, sources.lost.has(peer), sources.now.mono),
   }
 }
 
 function absenceOf(
-  { entry, failure, hasBlindSpot }: Signs,
+  { entry, failure, hasBlindSpot }: Evidence,
   isLost: boolean,
   mono: number,
 ): Pick<Member, 'state' | 'reason' | 'cause' | 'stalled' | 'replacedBy'> {
   const replacedBy = entry?.record.replacedBy
   if (replacedBy !== undefined) return { state: 'replaced', replacedBy }
   const isRerouted = entry === undefined || mono - entry.unreachableAt >= REROUTE_MS
-  if (failure !== undefined && failure.kind !== 'parted' && failure.mono >= (entry?.seenAt ?? 0)) {
+  if (failure !== undefined && failure.kind !== 'pruned' && failure.mono >= (entry?.seenAt ?? 0)) {
     const why = {
       reason: failure.reason,
       cause: failure.kind,
@@ -177,7 +176,7 @@ function absenceOf(
 }
 
 /** The latest failure of each. A failure at a configured address belongs to the daemon that answered there before. */
-function failuresByPeer({ failures, notes }: Knowledge): Map<PeerId, Failure> {
+function failuresByPeer({ failures, notes }: MemberSources): Map<PeerId, Failure> {
   const answered = new Map<string, PeerId>()
   for (const [peer, { configuredAt = [] }] of notes) {
     for (const address of configuredAt) answered.set(address, peer)
@@ -193,7 +192,7 @@ function failuresByPeer({ failures, notes }: Knowledge): Map<PeerId, Failure> {
 
 /** Configured addresses where no daemon was met yet, or only one that was forgotten. */
 function neverMet(
-  { failures, notes, book, linked }: Knowledge,
+  { failures, notes, book, linked }: MemberSources,
   members: ReadonlySet<PeerId>,
 ): Member[] {
   const met = new Set([
@@ -211,7 +210,7 @@ function neverMet(
     .flatMap(({ address, ...failure }) => (address === undefined ? [] : [{ address, ...failure }]))
     .filter(({ address }) => !met.has(endpointOf(address)) && !hosts.has(hostOf(address)))
     .map(({ address, reason, kind, isStalled }) => {
-      const cause = kind === 'parted' ? 'unreachable' : kind
+      const cause = kind === 'pruned' ? 'unreachable' : kind
       const state = cause === 'unreachable' ? 'unreached' : 'refused'
       return { addresses: [address], state, reason, cause, ...(isStalled && { stalled: true }) }
     })

@@ -11,7 +11,7 @@ import type { Log } from '../../log.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { CacheFile } from '../../store/state-file.ts'
 import { memberFile } from './member-file.ts'
-import type { MemberLists, Notes, Remembered } from './member-file.ts'
+import type { MemberLists, LocalNotes, SavedMember } from './member-file.ts'
 import { aboutOf, isHidden, membersOf, summaryOf } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import { nowOfProcess } from '../now.ts'
@@ -51,7 +51,7 @@ export class Members implements MemberView {
   readonly list: MemberList
   readonly #file: CacheFile<MemberLists>
   readonly #roster: RosterListing | undefined
-  readonly #notes = new Map<PeerId, Notes>()
+  readonly #notes = new Map<PeerId, LocalNotes>()
   #host: MembersHost | undefined
   /** A fleet that leaves together needs its addresses to meet again. */
   #isStopping = false
@@ -65,7 +65,7 @@ export class Members implements MemberView {
   private constructor(
     file: CacheFile<MemberLists>,
     options: MembersOptions,
-    stored: readonly Remembered[],
+    stored: readonly SavedMember[],
   ) {
     const { roster, keepsRoster = false } = options
     this.#file = file
@@ -168,7 +168,7 @@ export class Members implements MemberView {
     const transport = this.#host?.transport
     if (transport === undefined || this.#hasOthers || transport.neighbours().length > 0)
       return false
-    const endpoints = transport.bootstrapped()
+    const endpoints = transport.bootstrapEndpoints()
     return this.#isSurvivor || (endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn))
   }
 
@@ -179,10 +179,10 @@ export class Members implements MemberView {
     const { transport } = host
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
     const legacy = transport.legacyReports()
-    this.list.report(legacy.running)
-    this.#note(host, linked)
+    this.list.reportLegacy(legacy.running)
+    this.#updateNotes(host, linked)
     this.#retireRemoved(host)
-    this.#noteLast(host)
+    this.#reportIfLast(host)
     this.#purge(transport, linked)
     // After the purge: a member that was forgotten only here makes no survivor when its record expires.
     this.#hadOthers = this.#hasOthers
@@ -227,11 +227,14 @@ export class Members implements MemberView {
     this.#host?.changed()
   }
 
-  #note({ transport, bootstrap }: MembersHost, linked: ReadonlyMap<PeerId, LinkedMember>): void {
+  #updateNotes(
+    { transport, bootstrap }: MembersHost,
+    linked: ReadonlyMap<PeerId, LinkedMember>,
+  ): void {
     for (const [peer, { dots }] of linked) {
       if (dots !== undefined) this.#notes.set(peer, { ...this.#notes.get(peer), dots })
     }
-    for (const { configured, peer } of transport.bootstrapped()) {
+    for (const { configured, peer } of transport.bootstrapEndpoints()) {
       if (peer === undefined || !linked.has(peer) || !bootstrap.includes(configured)) continue
       const { configuredAt = [], ...notes } = this.#notes.get(peer) ?? {}
       if (configuredAt.includes(configured)) continue
@@ -252,7 +255,7 @@ export class Members implements MemberView {
     }
   }
 
-  #noteLast(host: MembersHost): void {
+  #reportIfLast(host: MembersHost): void {
     this.#isSurvivor = !this.#hasOthers && (this.#isSurvivor || this.#hadOthers)
     const isLast = this.isLast()
     // Repeated, because a store that is opened again brings a new engine.
@@ -277,10 +280,10 @@ export class Members implements MemberView {
   #save(): void {
     this.#hasNewNotes = false
     this.#saved = { revision: this.list.revision, at: performance.now() }
-    const lists = { listed: [] as Remembered[], hidden: [] as Remembered[] }
+    const lists = { listed: [] as SavedMember[], hidden: [] as SavedMember[] }
     for (const entry of this.list.entries()) {
       const isListed = entry !== this.list.self && !isHidden(entry) && !entry.record.isGone
-      lists[isListed ? 'listed' : 'hidden'].push(this.#remembered(entry))
+      lists[isListed ? 'listed' : 'hidden'].push(this.#toSaved(entry))
     }
     const silent = this.list
       .silent()
@@ -288,7 +291,7 @@ export class Members implements MemberView {
     this.#file.save({ ...lists, silent })
   }
 
-  #remembered(entry: MemberEntry): Remembered {
+  #toSaved(entry: MemberEntry): SavedMember {
     const { record, isReachable, isForgotten, isOverdue, firstSeen, lastSeen } = entry
     return {
       peer: record.peer,

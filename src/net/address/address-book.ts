@@ -128,7 +128,7 @@ export class AddressBook {
   }
 
   /** Notes that a peer was met, the addresses that worked, and others that it reports. All without peer id. */
-  saw(peer: PeerId, met: readonly string[], reported: readonly string[] = []): void {
+  markSeen(peer: PeerId, met: readonly string[], reported: readonly string[] = []): void {
     this.#put({ peer, ...this.#merged(peer, met, reported), seenAt: performance.now(), offMs: 0 })
     this.#saveSoon()
   }
@@ -137,7 +137,7 @@ export class AddressBook {
    * Notes what others report about a peer. Returns whether something was new. It removes no other peer, and no address that
    * has worked.
    */
-  reported(peer: PeerId, addresses: readonly string[]): boolean {
+  addReported(peer: PeerId, addresses: readonly string[]): boolean {
     const known = this.#entries.get(peer)
     if (known === undefined && this.#entries.size >= BOOK_PEERS_MAX) return false
     const old = new Set(known === undefined ? [] : [...known.met, ...known.reported])
@@ -177,7 +177,7 @@ export class AddressBook {
     return this.#ports.get(address)
   }
 
-  hasPort(address: string, port: number): void {
+  rememberPort(address: string, port: number): void {
     if (this.#ports.get(address) === port) return
     this.#ports.delete(address)
     this.#ports.set(address, port)
@@ -194,10 +194,10 @@ export class AddressBook {
   }
 
   /** Forgets peers that were not seen for long, at the monotonic time `now`. Peers that are there are kept. */
-  age(now: number, isThere: (peer: PeerId) => boolean): void {
+  expire(now: number, isPresent: (peer: PeerId) => boolean): void {
     // A copy, because a peer that is seen again moves to the end.
     for (const known of Array.from(this.#entries.values())) {
-      if (!isThere(known.peer)) {
+      if (!isPresent(known.peer)) {
         if (known.seenAt < now - this.#forgetAfterMs) this.forget(known.peer)
       } else if (known.seenAt < now - SEEN_EVERY_MS) {
         this.#put({ ...known, seenAt: now, offMs: 0 })

@@ -50,7 +50,7 @@ import type { NoiseComponents, NoiseExtensions } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
 import { HearsayError } from '../../errors.ts'
 import { coalesceWrites } from '../libp2p/patches/write-coalescing.ts'
-import type { RosterPort } from '../roster-port.ts'
+import type { RosterPort } from '../fleet-transport.ts'
 
 /** 32 random bytes. */
 export type AdmissionSecret = Uint8Array
@@ -73,7 +73,10 @@ export type HandshakeListener = (handshake: {
   direction: 'inbound' | 'outbound'
 }) => void
 
-export type HandshakeRoster = Pick<RosterPort, 'isInForce' | 'meet' | 'joins'>
+export type HandshakeRoster = Pick<
+  RosterPort,
+  'isInForce' | 'exchangeInHandshake' | 'joinEncrypter'
+>
 
 interface Handshake {
   protocol: string
@@ -118,7 +121,7 @@ export function admissionEncrypters(
     { ...plain, protocol: plain.protocol + ROSTER_SUFFIX, roster },
     plain,
   ])
-  return [...both.map(encrypter), (components) => roster.joins(components)]
+  return [...both.map(encrypter), (components) => roster.joinEncrypter(components)]
 }
 
 /** The secrets that a running node accepts. */
@@ -213,7 +216,7 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     connection: MessageStream,
     options?: SecureOptions,
   ): Promise<SecuredConnection<NoiseExtensions>> {
-    return this.#reported(
+    return this.#finishHandshake(
       'outbound',
       connection,
       await this.#noise.secureOutbound(coalesceWrites(connection), options),
@@ -225,7 +228,7 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     connection: MessageStream,
     options?: SecureOptions,
   ): Promise<SecuredConnection<NoiseExtensions>> {
-    return this.#reported(
+    return this.#finishHandshake(
       'inbound',
       connection,
       await this.#noise.secureInbound(coalesceWrites(connection), options),
@@ -233,13 +236,17 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     )
   }
 
-  async #reported(
+  async #finishHandshake(
     direction: 'inbound' | 'outbound',
     connection: MessageStream,
     secured: SecuredConnection<NoiseExtensions>,
     options: SecureOptions,
   ): Promise<SecuredConnection<NoiseExtensions>> {
-    await this.#roster?.meet(secured.connection, secured.remotePeer.toString(), options?.signal)
+    await this.#roster?.exchangeInHandshake(
+      secured.connection,
+      secured.remotePeer.toString(),
+      options?.signal,
+    )
     const nonce = secured.remoteExtensions?.webtransportCerthashes[0]
     this.#onHandshake({
       peer: secured.remotePeer.toString(),

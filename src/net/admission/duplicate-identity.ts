@@ -47,7 +47,7 @@ export class DuplicateIdentity {
   readonly #host: DuplicateIdentityHost
   readonly #processes = new Processes()
   /** Connections that are quarantined, with the function that takes the stream of the peer. */
-  readonly #aside = new WeakMap<Connection, (stream: Stream) => void>()
+  readonly #quarantined = new WeakMap<Connection, (stream: Stream) => void>()
 
   constructor(host: DuplicateIdentityHost) {
     this.#host = host
@@ -66,12 +66,12 @@ export class DuplicateIdentity {
   }
 
   isQuarantined(connection: Connection): boolean {
-    return this.#aside.has(connection)
+    return this.#quarantined.has(connection)
   }
 
   /** Keeps a stream until its connection is taken or dismissed. False if the connection is not quarantined. */
   holds(stream: Stream, connection: Connection): boolean {
-    const hold = this.#aside.get(connection)
+    const hold = this.#quarantined.get(connection)
     hold?.(stream)
     return hold !== undefined
   }
@@ -88,10 +88,10 @@ export class DuplicateIdentity {
     for (;;) {
       const linked = this.#othersOf(peer, connection)
       if (linked.length === 0) break
-      this.#aside.set(connection, hold)
-      const areTwo = await answers(linked)
+      this.#quarantined.set(connection, hold)
+      const isCopy = await answersPing(linked)
       if (this.#host.isClosed()) return
-      if (areTwo) {
+      if (isCopy) {
         const address = String(connection.remoteAddr)
         this.#host.log.warn({ peer, address }, 'two processes run with the identity of this peer')
         if (this.#processes.isLater(connection, linked[0]!)) {
@@ -99,8 +99,8 @@ export class DuplicateIdentity {
         }
         this.#host.send(peer, refusalOfCopy(peer))
       }
-      this.#aside.delete(connection)
-      this.#host.leave(peer, linked, areTwo ? 'it is a copy of the peer' : 'the peer was restarted')
+      this.#quarantined.delete(connection)
+      this.#host.leave(peer, linked, isCopy ? 'it is a copy of the peer' : 'the peer was restarted')
     }
     if (connection.status !== 'open') return
     this.#host.take(peer, connection)
@@ -133,7 +133,7 @@ class Processes {
   readonly #nonces = new WeakMap<Connection, string>()
 
   onHandshakeDone(peer: PeerId, address: string, nonce: string): void {
-    const name = nameOf(peer, address)
+    const name = handshakeKey(peer, address)
     this.#handshakes.delete(name)
     this.#handshakes.set(name, nonce)
     const oldest = this.#handshakes.keys().next()
@@ -141,7 +141,7 @@ class Processes {
   }
 
   opened(connection: Connection): void {
-    const name = nameOf(connection.remotePeer.toString(), String(connection.remoteAddr))
+    const name = handshakeKey(connection.remotePeer.toString(), String(connection.remoteAddr))
     const nonce = this.#handshakes.get(name)
     this.#handshakes.delete(name)
     if (nonce !== undefined) this.#nonces.set(connection, nonce)
@@ -160,12 +160,12 @@ class Processes {
   }
 }
 
-function nameOf(peer: PeerId, address: string): string {
+function handshakeKey(peer: PeerId, address: string): string {
   return `${peer} ${endpointOf(address)}`
 }
 
 /** Whether the process at the other end of these connections still runs. */
-function answers(connections: readonly Connection[]): Promise<boolean> {
+function answersPing(connections: readonly Connection[]): Promise<boolean> {
   return Promise.any(connections.map((connection) => ping(connection, ANSWER_MS))).then(
     () => true,
     () => false,

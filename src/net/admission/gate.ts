@@ -62,11 +62,11 @@ export class FleetGate {
     return this.#admission.accepts(encryption) && this.allows(remotePeer.toString())
   }
 
-  knocked(): void {
+  onInboundConnection(): void {
     this.#host.counters.connectionsInbound++
   }
 
-  turnedAway(peer: PeerId): void {
+  onRefused(peer: PeerId): void {
     this.#host.counters.peersTurnedAway++
     this.#host.log.debug({ peer }, `refused: ${this.#whyNot(peer)}`)
   }
@@ -110,7 +110,8 @@ function withStallDetection(roster: HandshakeRoster, host: GateHost): HandshakeR
     get isInForce() {
       return roster.isInForce
     },
-    meet: (stream, peer, signal) => host.detectStall(peer, roster.meet(stream, peer, signal)),
-    joins: (components) => roster.joins(components),
+    exchangeInHandshake: (stream, peer, signal) =>
+      host.detectStall(peer, roster.exchangeInHandshake(stream, peer, signal)),
+    joinEncrypter: (components) => roster.joinEncrypter(components),
   }
 }

@@ -23,7 +23,7 @@ export class OwnHandshakes {
     return this.#addresses.has(endpointOf(address))
   }
 
-  shook({ address, direction }: Parameters<HandshakeListener>[0], nonce: string): void {
+  onHandshake({ address, direction }: Parameters<HandshakeListener>[0], nonce: string): void {
     if (nonce === this.#host.nonce) {
       if (direction === 'outbound') this.#addresses.add(endpointOf(address))
       return

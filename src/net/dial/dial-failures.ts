@@ -14,7 +14,7 @@ export interface Failure extends Omit<FailureCause, 'kind'> {
   peer?: PeerId
   /** The address as it was dialled; absent if the peer connected to this daemon. */
   address?: string
-  kind: FailureKind | 'parted'
+  kind: FailureKind | 'pruned'
   /** Wall clock, milliseconds. */
   at: number
   /** The same moment by the monotonic clock. */
@@ -27,7 +27,7 @@ const FAILURES_MAX = 2048
 export class DialFailures {
   readonly #failures = new Map<string, Failure>()
   /** The peer that answered at an address without a peer id. */
-  readonly #peers = new Map<string, PeerId>()
+  readonly #peerByAddress = new Map<string, PeerId>()
   /** Peers, and addresses as they were given, of which a dial has finished. */
   readonly #tried = new Set<string>()
   readonly #configured: ReadonlySet<string>
@@ -43,11 +43,11 @@ export class DialFailures {
   failed(addresses: readonly string[], error: unknown): void {
     const [address] = addresses
     if (address === undefined) return
-    this.#try(addresses)
-    const peer = parseAddress(address).peer ?? this.#peers.get(address)
+    this.#markTried(addresses)
+    const peer = parseAddress(address).peer ?? this.#peerByAddress.get(address)
     const isKnown = peer !== undefined && this.#isKnown(peer)
     if (!isKnown && !this.#configured.has(address)) return
-    this.#note(peer ?? address, {
+    this.#record(peer ?? address, {
       ...(peer === undefined ? {} : { peer }),
       address,
       ...failureOf(error),
@@ -65,30 +65,30 @@ export class DialFailures {
     } catch (cause) {
       if (performance.now() - beganAt < stallMs) throw cause
       const error = new Error(HANDSHAKE_STALLED, { cause })
-      this.#note(peer, { peer, ...failureOf(error) })
+      this.#record(peer, { peer, ...failureOf(error) })
       throw error
     }
   }
 
   /** A link was ended because one side refuses the other. */
   refused(peer: PeerId, reason: string): void {
-    this.#note(peer, { peer, kind: 'refused', reason })
+    this.#record(peer, { peer, kind: 'refused', reason })
   }
 
   /** The link was pruned, or will be. Both daemons are healthy. */
-  parted(peer: PeerId): void {
-    this.#note(peer, { peer, kind: 'parted', reason: 'there are enough links' })
+  pruned(peer: PeerId): void {
+    this.#record(peer, { peer, kind: 'pruned', reason: 'there are enough links' })
   }
 
   /** One of these addresses led to a link. */
   reached(addresses: readonly string[], peer: PeerId): void {
-    this.#try(addresses)
+    this.#markTried(addresses)
     this.#tried.add(peer)
     this.#failures.delete(peer)
     for (const address of addresses) {
       if (parseAddress(address).peer !== undefined) continue
       this.#failures.delete(address)
-      this.#peers.set(address, peer)
+      this.#peerByAddress.set(address, peer)
     }
   }
 
@@ -97,7 +97,7 @@ export class DialFailures {
     return this.#tried.has(address) || this.#tried.has(parseAddress(address).peer ?? '')
   }
 
-  #try(addresses: readonly string[]): void {
+  #markTried(addresses: readonly string[]): void {
     if (this.#tried.size >= FAILURES_MAX) this.#tried.clear()
     for (const address of addresses) {
       const { peer } = parseAddress(address)
@@ -108,7 +108,8 @@ export class DialFailures {
   /** Another peer may use its addresses now. */
   forget(peer: PeerId): void {
     this.#failures.delete(peer)
-    for (const [address, one] of this.#peers) if (one === peer) this.#peers.delete(address)
+    for (const [address, one] of this.#peerByAddress)
+      if (one === peer) this.#peerByAddress.delete(address)
   }
 
   /** Of a peer whose link has just ended: whether one of the two ended it on purpose. */
@@ -120,7 +121,7 @@ export class DialFailures {
     return [...this.#failures.values()]
   }
 
-  #note(key: string, failure: Omit<Failure, 'at' | 'mono'>): void {
+  #record(key: string, failure: Omit<Failure, 'at' | 'mono'>): void {
     this.#failures.delete(key)
     this.#failures.set(key, { ...failure, at: Date.now(), mono: performance.now() })
     if (this.#failures.size <= FAILURES_MAX) return

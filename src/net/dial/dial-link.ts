@@ -6,7 +6,7 @@ import { endpointOf, parseAddress } from '../address/addresses.ts'
 import type { Links } from '../link/links.ts'
 import type { Node } from '../libp2p/node.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import { reach } from './happy-eyeballs.ts'
+import { dialAny } from './happy-eyeballs.ts'
 import type { PeerId } from '../transport.ts'
 
 interface Parts {
@@ -46,9 +46,9 @@ async function connect(
   const open = named === undefined ? undefined : openConnection(node, named)
   if (open !== undefined) return open
   const { signal, clear } = timeoutSignal(timeoutMs, closing)
-  const dial = node.services.wires.dial
-  const { address, connection } = await reach(dial, addresses, signal).finally(clear)
-  book.saw(connection.remotePeer.toString(), [endpointOf(address)])
+  const dial = node.services.rawTransport.dial
+  const { address, connection } = await dialAny(dial, addresses, signal).finally(clear)
+  book.markSeen(connection.remotePeer.toString(), [endpointOf(address)])
   return connection
 }
 

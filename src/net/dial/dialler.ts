@@ -16,7 +16,7 @@ import { endpointOf, parseAddress } from '../address/addresses.ts'
 import { failureOf, unexpectedPeers } from './connect-errors.ts'
 import type { Log } from '../../log.ts'
 import { shuffled, toDial } from '../discovery/neighbourhood.ts'
-import type { RosterPort } from '../roster-port.ts'
+import type { RosterPort } from '../fleet-transport.ts'
 import type { PeerId } from '../transport.ts'
 
 export interface DialTuning {
@@ -124,14 +124,14 @@ export class Dialler {
     for (const address of [...this.#byAddress.keys()].slice(0, Math.max(0, surplus))) {
       this.#byAddress.delete(address)
     }
-    this.#turn()
+    this.#tick()
   }
 
   start(): void {
     this.#running = true
-    this.#exploreLater()
-    this.#fallbackLater()
-    this.#turn()
+    this.#scheduleExploring()
+    this.#scheduleFallback()
+    this.#tick()
   }
 
   stop(): void {
@@ -154,19 +154,19 @@ export class Dialler {
       else target.failures++
       target.dueAt = performance.now() + this.#backoffMs(target.failures)
     }
-    this.#turn()
+    this.#tick()
   }
 
   /** The book has new addresses of these peers. They are tried soon, even if the old ones have failed for long. */
   learned(peers: Iterable<PeerId>): void {
-    for (const peer of peers) this.#soon(peer)
-    this.#turn()
+    for (const peer of peers) this.#retrySoon(peer)
+    this.#tick()
   }
 
   /** A peer was announced on the network. */
   discovered(peer: PeerId, addresses: string[]): void {
     this.#discover(peer, addresses)
-    this.#turn()
+    this.#tick()
   }
 
   #discover(peer: PeerId, addresses: string[]): void {
@@ -181,10 +181,10 @@ export class Dialler {
       target.failures = 0
       target.dueAt = Math.min(target.dueAt, performance.now() + this.#backoffMs(0))
     }
-    this.#turn()
+    this.#tick()
   }
 
-  #soon(peer: PeerId): void {
+  #retrySoon(peer: PeerId): void {
     const target = this.#byPeer.get(peer)
     if (target === undefined || this.#deps.linked().has(peer)) return
     target.failures = 0
@@ -194,12 +194,12 @@ export class Dialler {
   /** Does not dial a peer for a while. */
   pause(peer: PeerId, ms: number): void {
     this.#paused.set(peer, performance.now() + ms)
-    this.#turn()
+    this.#tick()
   }
 
   resume(peer: PeerId): void {
     this.#paused.delete(peer)
-    this.#turn()
+    this.#tick()
   }
 
   *#targetsOf(peer: PeerId): Generator<Target> {
@@ -209,20 +209,20 @@ export class Dialler {
   }
 
   /** Dials everything that is due, and sets a timer for the next time. */
-  #turn(): void {
+  #tick(): void {
     if (!this.#running) return
     clearTimeout(this.#timer)
     const now = performance.now()
     this.#expire(now)
     const exploring = now >= this.#exploreAt
-    if (exploring) this.#exploreLater()
+    if (exploring) this.#scheduleExploring()
     let next = Math.min(this.#exploreAt, this.#dialFallback(now))
     for (const target of this.#targets(exploring)) {
       const dueAt = Math.max(target.dueAt, this.#paused.get(target.peer ?? '') ?? 0)
       if (dueAt > now) next = Math.min(next, dueAt)
       else if (this.#dialling < PARALLEL_DIALS_MAX) this.#dial(target)
     }
-    this.#timer = setTimeout(() => this.#turn(), Math.min(next - now, TURN_MS_MAX))
+    this.#timer = setTimeout(() => this.#tick(), Math.min(next - now, TICK_MS_MAX))
   }
 
   /** Begins a round if one is due. Returns when the next one is. */
@@ -236,17 +236,21 @@ export class Dialler {
     this.#fallback.endedAt = Infinity
     const dials = fallback(isAlone).map((address) =>
       dial([address]).catch((error: unknown) =>
-        this.#failed({ bootstrap: undefined, failures: this.#fallback.rounds }, [address], error),
+        this.#onDialFailed(
+          { bootstrap: undefined, failures: this.#fallback.rounds },
+          [address],
+          error,
+        ),
       ),
     )
     void Promise.allSettled(dials).then(() => {
-      this.#fallbackLater()
-      this.#turn()
+      this.#scheduleFallback()
+      this.#tick()
     })
     return Infinity
   }
 
-  #fallbackLater(): void {
+  #scheduleFallback(): void {
     this.#fallback.pauseMs = this.#backoffMs(++this.#fallback.rounds)
     this.#fallback.endedAt = performance.now()
   }
@@ -271,9 +275,13 @@ export class Dialler {
       if (target.dialling && target.peer !== undefined) busy.add(target.peer)
     }
     const isFull = (): boolean => up.size + this.#dialling >= tuning.linksWanted
-    const needed = new Set(this.#deps.needsAllBootstrap?.() === true ? this.#unanswered() : [])
+    const needed = new Set(
+      this.#deps.needsAllBootstrap?.() === true ? this.#unansweredBootstrap() : [],
+    )
     yield* needed
-    const bootstrap = this.#bootstrap.filter((one) => !needed.has(one) && this.#isOpen(one, busy))
+    const bootstrap = this.#bootstrap.filter(
+      (one) => !needed.has(one) && this.#mayDialBootstrap(one, busy),
+    )
     if (isFull() && exploring) {
       const book = this.#unlinked(busy).map((peer) => this.#bookTarget(peer))
       yield* shuffled([...bootstrap, ...book], Math.random).slice(0, 1)
@@ -295,7 +303,7 @@ export class Dialler {
     }
   }
 
-  #unanswered(): Target[] {
+  #unansweredBootstrap(): Target[] {
     return this.#bootstrap.filter(
       ({ bootstrap = '', hasAnswered, dialling }) =>
         hasAnswered !== true && !dialling && !this.#deps.isOwn(bootstrap),
@@ -303,7 +311,7 @@ export class Dialler {
   }
 
   /** A bootstrap address that may be dialled. */
-  #isOpen(target: Target, busy: ReadonlySet<PeerId>): boolean {
+  #mayDialBootstrap(target: Target, busy: ReadonlySet<PeerId>): boolean {
     if (target.dialling || this.#deps.isOwn(target.bootstrap ?? '')) return false
     const { peer, bootstrap = '' } = target
     if (peer === undefined) return true
@@ -327,7 +335,7 @@ export class Dialler {
     return performance.now() - target.dueAt > UNLIKELY_FOR_MS
   }
 
-  #exploreLater(): void {
+  #scheduleExploring(): void {
     this.#exploreAt =
       performance.now() + this.#deps.tuning.exploreIntervalMs * (0.5 + Math.random())
   }
@@ -357,14 +365,14 @@ export class Dialler {
         (error: unknown) => {
           target.failures++
           target.hasAnswered = false
-          this.#failed(target, addresses, error)
+          this.#onDialFailed(target, addresses, error)
         },
       )
       .finally(() => {
         target.dialling = false
         this.#dialling--
         target.dueAt = performance.now() + this.#backoffMs(target.failures)
-        this.#turn()
+        this.#tick()
       })
       .catch(() => {})
   }
@@ -383,10 +391,10 @@ export class Dialler {
     return [...new Set([...found, ...known])].map((address) => `${address}/p2p/${peer}`)
   }
 
-  #failed(target: Attempts, addresses: string[], error: unknown): void {
+  #onDialFailed(target: Attempts, addresses: string[], error: unknown): void {
     const { self, roster, linked } = this.#deps
     if (!this.#running) return
-    this.#report(target, addresses, failureOf(error).reason)
+    this.#logFailure(target, addresses, failureOf(error).reason)
     if (roster?.isInForce !== true) return
     for (const peer of unexpectedPeers(error)) {
       if (peer !== self && !linked().has(peer)) this.#discover(peer, addresses.map(endpointOf))
@@ -397,7 +405,7 @@ export class Dialler {
    * The first failure of a bootstrap address is logged, and then each one after the longest backoff. A member of a roster
    * may have no such address, so it logs each reason once while it has no link.
    */
-  #report({ bootstrap, failures }: Attempts, addresses: string[], reason: string): void {
+  #logFailure({ bootstrap, failures }: Attempts, addresses: string[], reason: string): void {
     const { isOwn, linked, roster, log } = this.#deps
     if (bootstrap !== undefined && !isOwn(bootstrap) && failures % 8 === 1) {
       return log.warn({ address: bootstrap, reason }, 'bootstrap peer not reached; retrying')
@@ -419,7 +427,7 @@ export class Dialler {
 }
 
 /** Longest wait for the next turn, because a timer cannot be set to infinity. */
-const TURN_MS_MAX = 60_000
+const TICK_MS_MAX = 60_000
 
 /** The one that was seen last: addresses are given out again. */
 function peerAt(book: AddressBook, address: string): PeerId | undefined {

@@ -8,7 +8,7 @@
 import type { LookupAddress } from 'node:dns'
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import type { Wires } from '../libp2p/wires.ts'
+import type { RawTransport } from '../libp2p/raw-transport.ts'
 import { resolveName } from './lookup.ts'
 import type { Resolve } from './lookup.ts'
 
@@ -99,8 +99,8 @@ const CONNECTED = 'upgrader:encrypt-outbound-connection'
  *
  * All addresses must belong to one peer. Rejects with an AggregateError of all reasons.
  */
-export function reach(
-  dial: Wires['dial'],
+export function dialAny(
+  dial: RawTransport['dial'],
   addresses: readonly string[],
   signal: AbortSignal,
   resolve = resolveName,

@@ -26,7 +26,7 @@ export interface Discovery {
   stop(): Promise<void>
 }
 
-const UNSENT =
+const NO_MULTICAST =
   'daemons on the local network are not found: this machine cannot send multicast; retrying'
 
 export function discovery(
@@ -37,21 +37,21 @@ export function discovery(
   log: Log,
 ): Discovery {
   // Outside of libp2p: inside, it would put every announced peer into its store, including any number of untrusted ones.
-  const asked = { getAddresses: () => node.getMultiaddrs() }
-  const components = { addressManager: asked, logger: node.logger } as MulticastDNSComponents
+  const addressManager = { getAddresses: () => node.getMultiaddrs() }
+  const components = { addressManager, logger: node.logger } as MulticastDNSComponents
   const serviceTag = `_${service}._udp.local`
-  const service_ = mdns({ serviceTag, interval: intervalMs })(components)
-  const announcer = service_ as typeof service_ & Startable
+  const created = mdns({ serviceTag, interval: intervalMs })(components)
+  const announcer = created as typeof created & Startable
   const multicast = new Multicast()
-  let isSilent = false
+  let isWarningMuted = false
   const send = (packet: Packet): void => {
     multicast.send(packet).then(
       () => {
-        isSilent = false
+        isWarningMuted = false
       },
       (error: unknown) => {
-        if (!isSilent) log.warn({ err: error }, UNSENT)
-        isSilent = true
+        if (!isWarningMuted) log.warn({ err: error }, NO_MULTICAST)
+        isWarningMuted = true
       },
     )
   }
@@ -75,7 +75,7 @@ export function discovery(
       announcer.removeEventListener('peer', onPeer)
       await announcer.stop()
       // Questions that are being sent fail now. That is normal.
-      isSilent = true
+      isWarningMuted = true
       multicast.close()
     },
   }

@@ -194,7 +194,7 @@ export class PeerExchange {
     for (const { peer, addresses } of message.peers) {
       const usable = addresses.filter(isUsable).map(endpointOf)
       if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
-      if (this.#deps.allows(peer) && this.#deps.book.reported(peer, usable)) news.push(peer)
+      if (this.#deps.allows(peer) && this.#deps.book.addReported(peer, usable)) news.push(peer)
     }
     if (news.length > 0) this.#deps.learned(news)
     if (message.leaving !== true) return

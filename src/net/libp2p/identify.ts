@@ -10,16 +10,16 @@ import type { Connection, IdentifyResult, Libp2p } from '@libp2p/interface'
 import { endpointOf, hostOf, isLoopback, isUsable } from '../address/addresses.ts'
 import { timeoutSignal } from '../deadlines.ts'
 
-type Asking = Libp2p<{ identify: Identify }>
+type IdentifyingNode = Libp2p<{ identify: Identify }>
 
 const ANSWER_MS = 10_000
 /** Time before the next question; doubles each time. */
-const AGAIN_MS_MIN = 500
-const AGAIN_MS_MAX = 30_000
+const RETRY_MS_MIN = 500
+const RETRY_MS_MAX = 30_000
 
-export function identifyPeers(node: Asking): void {
+export function identifyPeers(node: IdentifyingNode): void {
   node.addEventListener('connection:open', ({ detail }) => {
-    ask(node, detail).catch(() => {})
+    identifyWithRetries(node, detail).catch(() => {})
   })
 }
 
@@ -35,8 +35,8 @@ export function addressesOf({ listenAddrs, connection }: IdentifyResult): {
   return { met: reported.filter((address) => hostOf(address) === hostOf(from)), reported }
 }
 
-async function ask(node: Asking, connection: Connection): Promise<void> {
-  let againMs = AGAIN_MS_MIN
+async function identifyWithRetries(node: IdentifyingNode, connection: Connection): Promise<void> {
+  let retryMs = RETRY_MS_MIN
   while (connection.status === 'open') {
     const { signal, clear } = timeoutSignal(ANSWER_MS)
     try {
@@ -47,13 +47,13 @@ async function ask(node: Asking, connection: Connection): Promise<void> {
     } finally {
       clear()
     }
-    await closed(connection, againMs)
-    againMs = Math.min(2 * againMs, AGAIN_MS_MAX)
+    await sleepUnlessClosed(connection, retryMs)
+    retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)
   }
 }
 
 /** Waits until a connection closes, or until this time is over. */
-async function closed(connection: Connection, ms: number): Promise<void> {
+async function sleepUnlessClosed(connection: Connection, ms: number): Promise<void> {
   // It may have closed while the question was asked, and says so only once.
   if (connection.status !== 'open') return
   await new Promise<void>((resolve) => {

@@ -14,10 +14,15 @@ import { identifyPeers } from './identify.ts'
 import { onLastPorts } from './patches/last-ports.ts'
 import type { LastPorts } from './patches/last-ports.ts'
 import { muxer } from './patches/muxer.ts'
-import { advertisedAddresses, wires } from './wires.ts'
-import type { Wires } from './wires.ts'
+import { advertisedAddresses, rawTransport } from './raw-transport.ts'
+import type { RawTransport } from './raw-transport.ts'
 
-export type Node = Libp2p<{ identify: Identify; ping: Ping; pubsub: GossipService; wires: Wires }>
+export type Node = Libp2p<{
+  identify: Identify
+  ping: Ping
+  pubsub: GossipService
+  rawTransport: RawTransport
+}>
 
 export interface NodeTuning extends GossipTuning {
   /** How long an address may take to answer at all. */
@@ -39,23 +44,23 @@ const PARALLEL_DIALS_MAX = 32
 
 export interface Gate {
   /** Something connected, and nothing is known about it yet. */
-  knocked(): void
+  onInboundConnection(): void
   allows(peer: string): boolean
   mayDial(peer: string): boolean
   /** A peer with the secret was refused. */
-  turnedAway(peer: string): void
+  onRefused(peer: string): void
 }
 
 /** Asked when the handshake has proved which peer it is, before a muxer or a stream exists. */
 function gaterOf(gate: Gate): ConnectionGater {
   const denies = (peer: { toString(): string }): boolean => {
     const allowed = gate.allows(peer.toString())
-    if (!allowed) gate.turnedAway(peer.toString())
+    if (!allowed) gate.onRefused(peer.toString())
     return !allowed
   }
   return {
     denyInboundConnection: () => {
-      gate.knocked()
+      gate.onInboundConnection()
       return false
     },
     denyOutboundConnection: (peer) => !gate.mayDial(peer.toString()),
@@ -120,7 +125,7 @@ export async function createNode(options: {
       identify: identify({ runOnConnectionOpen: false }),
       ping: ping(),
       pubsub: gossipService(options.topic, tuning),
-      wires,
+      rawTransport,
     },
   })
   identifyPeers(node)

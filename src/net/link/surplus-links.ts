@@ -35,7 +35,7 @@ export function pruneSurplus(
   for (const peer of pruned) {
     dialler.pause(peer, PRUNE_BACKOFF_MS)
     void exchangeSchedule.sendTo(peer, true).then(() => {
-      dialFailures.parted(peer)
+      dialFailures.pruned(peer)
       links.hangUp(peer, 'there are enough links')
     })
   }

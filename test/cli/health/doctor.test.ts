@@ -3,17 +3,17 @@ import assert from 'node:assert/strict'
 
 import { CHECKS } from '../../../src/cli/health/checks.ts'
 import { diagnose } from '../../../src/cli/health/doctor.ts'
-import type { Finding, Surroundings } from '../../../src/cli/health/doctor.ts'
+import type { Finding, Probes } from '../../../src/cli/health/doctor.ts'
 import type { Member, Status } from '../../../src/api/daemon.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
 import { VERSION } from '../../../src/version.ts'
 import { NOW, peer, status } from '../../support/status-fixture.ts'
 
 const MINUTE_MS = 60_000
-const NOTHING: Surroundings = { reach: [], crowded: [] }
+const NOTHING: Probes = { reach: [], crowded: [] }
 const well: Status = { ...status, version: VERSION }
 
-const examine = (changes: Partial<Status> = {}, around: Partial<Surroundings> = {}): Finding[] =>
+const examine = (changes: Partial<Status> = {}, around: Partial<Probes> = {}): Finding[] =>
   diagnose({ ...well, ...changes }, { ...NOTHING, ...around }, NOW)
 
 /** The only finding that is not ok. Fails if there is another. */
@@ -27,11 +27,7 @@ function only(level: Finding['level'], findings: Finding[]): Finding {
   return found[0]!
 }
 
-const problem = (
-  check: string,
-  changes: Partial<Status>,
-  around?: Partial<Surroundings>,
-): string => {
+const problem = (check: string, changes: Partial<Status>, around?: Partial<Probes>): string => {
   const found = only('problem', examine(changes, around))
   assert.equal(found.check, check)
   return found.text

@@ -17,14 +17,14 @@ const HOUR_MS = 3_600_000
 const chain = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) === 1
 const star = (a: SimNode, b: SimNode): boolean => a.index === 0 || b.index === 0
 
-function begin(options: Partial<FleetOptions> & { nodes: number }, released: number[] = []) {
+function begin(options: Partial<FleetOptions> & { nodes: number }, legacy: number[] = []) {
   const lists = new MemberLists(HOUR_MS)
   const fleet: Fleet = new Fleet({
     seed: 1,
     trace: false,
     ...options,
     engine: (node) =>
-      released.includes(node.index) ? {} : { members: lists.open(node, fleet.now(node)) },
+      legacy.includes(node.index) ? {} : { members: lists.open(node, fleet.now(node)) },
   })
   const sent = { records: 0 }
   fleet.observers.push({
@@ -197,7 +197,7 @@ describe('the member list', () => {
   it('has members of old releases, from their neighbours, and those that they report', () => {
     const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain }, [2, 3])
     const [a, b, c, d] = nodes
-    change(b, (list) => list.report(new Map([[d.id, { name: 'behind c' }]])))
+    change(b, (list) => list.reportLegacy(new Map([[d.id, { name: 'behind c' }]])))
     assert.equal(lists.reachableFrom(a).length, 4)
     const about = ({ id }: SimNode): unknown[] => {
       const { name, isProxy } = lists.of(a).get(id)!.record
@@ -209,7 +209,7 @@ describe('the member list', () => {
     ])
     assert.equal(c.live.counters()['messagesUnknown'], undefined)
     fleet.crash(c)
-    change(b, (list) => list.report(new Map()))
+    change(b, (list) => list.reportLegacy(new Map()))
     assert.deepEqual(lists.reachableFrom(a), [a.id, b.id])
   })
 

@@ -22,7 +22,7 @@ export interface StreamsWatched {
   /** How many of this daemon's streams were opened again. */
   reopened: number
   /** Peers for which only a new connection helps. */
-  hopeless: string[]
+  peersToReconnect: string[]
 }
 
 /** After this many checks in a row without a stream, only a new connection can help. The peer needs two to notice. */
@@ -76,7 +76,7 @@ export class GossipStreams {
    */
   watch(linked: ReadonlyMap<string, readonly Connection[]>): StreamsWatched {
     let reopened = 0
-    const hopeless: string[] = []
+    const peersToReconnect: string[] = []
     for (const peer of this.#strikes.keys()) if (!linked.has(peer)) this.#strikes.delete(peer)
     for (const [peer, connections] of linked) {
       if (this.isOpen(peer)) {
@@ -87,12 +87,12 @@ export class GossipStreams {
       this.#strikes.set(peer, strikes)
       if (strikes > WATCHDOG_STRIKES_MAX) {
         this.#strikes.delete(peer)
-        hopeless.push(peer)
+        peersToReconnect.push(peer)
         continue
       }
       this.#resetLeftovers(peer, connections)
       if (this.reopen(peer)) reopened++
     }
-    return { reopened, hopeless }
+    return { reopened, peersToReconnect }
   }
 }

@@ -10,7 +10,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 /** By the listen address, which has port 0. */
 export interface LastPorts {
   lastPort(address: string): number | undefined
-  hasPort(address: string, port: number): void
+  rememberPort(address: string, port: number): void
 }
 
 const ANY_PORT = /\/tcp\/0$/
@@ -27,7 +27,7 @@ export function onLastPorts(make: ReturnType<typeof tcp>, ports: LastPorts): typ
         if (!ANY_PORT.test(text)) return listen(address)
         await listenAgain(listen, address, ports.lastPort(text))
         const port = portOf(listener.getAddrs()[0])
-        if (port !== undefined) ports.hasPort(text, port)
+        if (port !== undefined) ports.rememberPort(text, port)
       }
       return listener
     }

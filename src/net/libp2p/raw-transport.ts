@@ -10,7 +10,7 @@ export interface DialOptions {
   host: string
 }
 
-export interface Wires {
+export interface RawTransport {
   /** Connects to one address. If the address names a peer, only that peer is accepted. */
   dial: (address: Multiaddr, options: DialOptions) => Promise<Connection>
   /** For each listen address, in their order, the addresses at which others can reach it now. */
@@ -19,12 +19,12 @@ export interface Wires {
 
 interface Components {
   transportManager: {
-    dial: Wires['dial']
+    dial: RawTransport['dial']
     getListeners(): { getAddrs(): Multiaddr[] }[]
   }
 }
 
-export function wires({ transportManager }: Components): Wires {
+export function rawTransport({ transportManager }: Components): RawTransport {
   return {
     dial: (address, options) => transportManager.dial(address, options),
     listening: () => transportManager.getListeners().map((listener) => listener.getAddrs()),
@@ -32,10 +32,13 @@ export function wires({ transportManager }: Components): Wires {
 }
 
 /** All listen addresses with the peer id. Those that can be reached from farthest away come first. */
-export function advertisedAddresses({ peerId, services }: Libp2p<{ wires: Wires }>): Multiaddr[] {
+export function advertisedAddresses({
+  peerId,
+  services,
+}: Libp2p<{ rawTransport: RawTransport }>): Multiaddr[] {
   const nearness = (address: Multiaddr): number =>
     isLoopback(String(address)) ? 2 : isPrivate(String(address)) ? 1 : 0
-  return services.wires
+  return services.rawTransport
     .listening()
     .flat()
     .sort((a, b) => nearness(a) - nearness(b))
