@@ -21,7 +21,7 @@ export function pathOfVariable(env: Environment, name: string): string | undefin
   throw new HearsayError('BAD_CONFIG', `${name}: expected a path, found ${found}; ${fault}`)
 }
 
-/** Characters that are at the ends of a path only by mistake. */
+/** What is wrong with a path that has a newline, quotation marks or spaces at its ends. */
 export function pathFault(value: string): string | undefined {
   if (/[\r\n]$/.test(value)) {
     return 'it ends with a newline: the file that it comes from may have been edited on Windows'

@@ -120,7 +120,7 @@ export function readKeyFile(file: string): NetworkKey {
   return withoutSecrets(() => read(file, (stat) => isPrivate(stat, thisProcess())))
 }
 
-/** The same for the one who manages the file, and need not be in the group of the daemon. */
+/** As `readKeyFile`, for the user who manages the file, and need not be in the group of the daemon. */
 export function readKeyFileToChange(file: string): NetworkKey {
   const isSafe = (stat: Permissions): boolean =>
     isPrivate(stat, { uid: undefined, groups: [stat.gid] })
@@ -152,7 +152,7 @@ function read(file: string, isSafe: IsSafe): NetworkKey {
   }
 }
 
-/** Shown only if it is a spelling mistake: a secret may be where a name should be. */
+/** The message does not show the unknown key: a secret may be where a name should be. */
 function unknownKey(name: string): string {
   const known = Object.keys(keySchema.shape)
   const meant = nearest(name, known)

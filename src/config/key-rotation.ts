@@ -42,7 +42,7 @@ export async function rotateKeyFile(file: string): Promise<RotationStep> {
   return taken
 }
 
-/** Keeps its owner and mode, and a link to it. If it throws BAD_KEY_FILE, the file has not changed. */
+/** Replaces a key file, and keeps its owner, its mode and a symbolic link to it. If it throws BAD_KEY_FILE, the file has not changed. */
 export async function replaceKeyFile(file: string, text: string): Promise<void> {
   try {
     const place = await realpath(file)

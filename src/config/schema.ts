@@ -241,7 +241,7 @@ const oneOf = <W extends string>(...words: W[]) =>
 
 const EXTRA_SOCKETS_MAX = 16
 
-/** In a variable the list is JSON. */
+/** The setting `extraSockets`. In a variable the list is JSON. */
 function extraSockets(base: PathBase) {
   const socket = section({
     path: file(base, { made: true }).unwrap(),

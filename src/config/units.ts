@@ -32,7 +32,7 @@ function parse(text: string, units: Record<string, number>): number | undefined 
   return Number.isSafeInteger(value) ? value : undefined
 }
 
-/** In the largest unit that gives an integer, so that the text can be typed again and means the same. */
+/** Formats a value in the largest unit that gives an integer, so that the text can be typed again and means the same. */
 function format(value: number, units: Record<string, number>): string {
   let best = Object.keys(units)[0] ?? ''
   for (const [unit, factor] of Object.entries(units)) {

@@ -22,7 +22,7 @@ const CONFIG = 'HEARSAY_CONFIG'
 const SOCKET = 'HEARSAY_SOCKET'
 const PATHS = ['HEARSAY_DATA', SOCKET, 'HEARSAY_NETWORK_KEY', 'HEARSAY_JOIN_FILE', CONFIG]
 
-/** The variable for the setting `keys`. */
+/** The variable for a setting, which is given as the path of its keys. */
 export function variableOf(keys: readonly string[]): string {
   if (keys.join('.') === 'socket.path') return SOCKET
   return `HEARSAY_${keys.map((key) => key.replace(/[A-Z]/g, '_$&')).join('_')}`.toUpperCase()

@@ -23,7 +23,7 @@ import { PRUNE_BACKOFF_MS } from './link/surplus-links.ts'
 import { ExchangeSchedule } from './discovery/exchange-schedule.ts'
 import type { PeerId, TransportHandlers } from './transport.ts'
 
-/** The parts do not listen or dial yet. */
+/** Makes the parts of a transport. They do not listen or dial yet. */
 export async function assemble(host: TransportHost, handlers: TransportHandlers): Promise<Running> {
   const { self, options, tuning, counters, gate, own, dialFailures, log } = host
   const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)

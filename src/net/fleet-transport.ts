@@ -25,9 +25,9 @@ export interface LegacyReports {
 /** What the member list says of a peer. */
 export interface MemberView {
   about(peer: PeerId): About
-  /** Whether some path leads to it. */
+  /** Whether some path leads to the peer. */
   isReachable(peer: PeerId): boolean
-  /** It has left or was replaced, so it is not dialled. */
+  /** Whether the peer has left or was replaced. Then it is not dialled. */
   isGone(peer: PeerId): boolean
 }
 
@@ -36,9 +36,9 @@ export interface RosterPort {
   readonly isInForce: boolean
   admits(peer: PeerId): boolean
   isRemoved(peer: PeerId): boolean
-  /** Of the tickets that this daemon was given, without a peer id. */
+  /** The addresses in the tickets that this daemon was given. They name no peer. */
   ticketAddresses(): readonly string[]
-  /** By the latest receipt of each member. They are not checked. */
+  /** The addresses in the latest receipt of each member. They are not validated. */
   memberAddresses(): { peer: PeerId; addresses: readonly string[] }[]
   /** Exchanges rosters on a connection that has no muxer yet. Throws if the peer refuses this daemon. */
   exchangeInHandshake(stream: MessageStream, peer: PeerId, signal?: AbortSignal): Promise<void>
@@ -62,7 +62,7 @@ export interface Libp2pTransportOptions {
   discovery?: string
   /** The gossip topic. */
   topic: string
-  /** The first is offered first when dialling, and all are accepted. Without any: loopback only. */
+  /** The secrets of the fleet. The first is offered first when dialling, and all are accepted. Without any: loopback only. */
   admission: AdmissionSecret[]
   log: Log
   /** Which of the peers with a secret may connect. Asked at every connection and for every gossip payload. */
@@ -70,7 +70,7 @@ export interface Libp2pTransportOptions {
   roster?: RosterPort
   /** Absent if the daemon keeps no member list. */
   members?: MemberView
-  /** Whether it needs an answer from every bootstrap address now, even if there are enough links. */
+  /** Whether the daemon needs an answer from every bootstrap address now, even if there are enough links. */
   needsAllBootstrap?: () => boolean
   /** The file for known peers. Without it they are forgotten at the end. */
   addressBookFile?: string

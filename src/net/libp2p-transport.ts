@@ -1,12 +1,19 @@
 /**
  * The transport over libp2p: TCP, Noise with the fleet's admission secrets, yamux, gossipsub.
  *
- * Each part has its file. `gate.ts` and `admission.ts`: who may connect. `node.ts`: the settings of libp2p. `links.ts`
- * and `link.ts`: the messages between two peers. `frames.ts`: their form on the wire. `gossip.ts`: the topic;
- * `gossip-streams.ts`: its watchdog. `dialler.ts`, `bootstrap.ts`, `neighbourhood.ts`, `address-book.ts`, `peer-exchange.ts` and
- * `discovery/mdns.ts`: whom to dial. `discovery/exchange-schedule.ts`: when peer exchange runs. `surplus-links.ts`: which links are
- * pruned. `assemble.ts`: how the parts are connected. `link-changes.ts`: what they do together when a link changes.
- * `upkeep.ts`: periodic maintenance.
+ * | where                | what                                                   |
+ * |----------------------|--------------------------------------------------------|
+ * | `admission/`         | who may connect                                        |
+ * | `address/`           | addresses, and the address book                        |
+ * | `discovery/`         | how peers are found, and with which ones to keep links |
+ * | `dial/`              | the dial loop, and why a dial failed                   |
+ * | `link/`              | messages between two peers                             |
+ * | `gossip/`            | broadcasts                                             |
+ * | `failure-detection/` | pings, and suspect and dead links                      |
+ * | `libp2p/`            | the settings of libp2p, and its patches                |
+ * | `assemble.ts`        | how these parts are connected                          |
+ * | `link-changes.ts`    | what they do when a link changes                       |
+ * | `upkeep.ts`          | periodic maintenance                                   |
  *
  * A link is up some milliseconds after its connection. Gossip works 50 to 150 ms later; what is published before that does
  * not reach the peer.

@@ -55,7 +55,7 @@ export interface TransportHandlers {
   suspect?(peer: PeerId, isSuspect: boolean): void
   /** `from` is the connected peer that sent it here: the author itself, or another one. */
   gossip(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict
-  /** The same for pub/sub messages, which are no part of the map (`FleetTransport.publishPubsub`). */
+  /** A gossip payload with pub/sub messages, which are no part of the map (`FleetTransport.publishPubsub`). */
   pubsub?(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict
   /**
    * Another process runs with the identity of this peer, on a copied data directory. Called on both sides whenever they

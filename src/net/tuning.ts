@@ -7,7 +7,7 @@ import type { NodeTuning } from './libp2p/node.ts'
 export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuning {
   /** Whether peer exchange is on. */
   exchangePeers: boolean
-  /** How often it repeats after the first time on each link. */
+  /** How often peer exchange repeats on each link. */
   exchangeIntervalMs: number
   /** With more links than this, surplus links are pruned. */
   linksMax: number

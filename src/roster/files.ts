@@ -32,7 +32,7 @@ const Content = z.object({
   adopts: z.boolean(),
   /** The tickets with which this daemon has joined, or which it has ignored as a member. A setting may still name one. */
   joinedWith: z.array(TicketId),
-  /** Version 0.3.0 has neither of these two, and drops them. */
+  /** Version 0.3.0 drops `ticketAddresses` and `pendingTicket`. */
   ticketAddresses: z.array(z.string()).max(TICKET_ADDRESSES_MAX).optional(),
   pendingTicket: TicketId.optional(),
   secrets: z.record(TicketId, z.hex()),
@@ -44,11 +44,11 @@ export interface RosterState {
   roster: Roster
   adopts: boolean
   joinedWith: string[]
-  /** Of these tickets, the latest first. The daemon can always look for its fleet there. */
+  /** The addresses in the tickets of `joinedWith`, the latest first. The daemon can always look for its fleet there. */
   ticketAddresses?: string[] | undefined
-  /** One of these tickets whose inviter did not answer. It is tried again at the next start. */
+  /** A ticket of `joinedWith` whose inviter did not answer. It is tried again at the next start. */
   pendingTicket?: string | undefined
-  /** Of the tickets that this daemon has made, by their ids, the oldest first. */
+  /** The secrets of the tickets that this daemon has made, by ticket id, the oldest first. */
   secrets: Map<string, string>
 }
 
@@ -90,7 +90,7 @@ export class RosterFiles {
     return writeKey(this.networkKey, text)
   }
 
-  /** The file may be left from an earlier roster. A private key ends with its public key. */
+  /** Whether `admin.key` belongs to this roster, and not to an earlier one. A private key ends with its public key. */
   hasAdminKey({ admin }: Roster): boolean {
     try {
       return readFileSync(this.adminKey, 'utf8').includes(Buffer.from(admin.raw).toString('hex'))

@@ -79,7 +79,7 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  /** Call it when the transport runs. */
+  /** Begins to enforce and spread the roster. The transport must be running. */
   async start(fleet: RosterFleet): Promise<void> {
     this.#fleet = fleet
     const { state, files } = this.#keeper
@@ -187,7 +187,7 @@ export class FleetRoster implements RosterAdmin {
     const { timeoutMs = CONFIRM_MS.usual } = request
     const result = await this.#change(() => this.#remove(request))
     const { roster } = this.#requireState()
-    // Its upkeep takes removed members out of the member list.
+    // Listing the members runs their upkeep, which takes the removed one out.
     this.#fleet.members.all()
     const peer = result.removed?.peer ?? ''
     for (const until = performance.now() + timeoutMs; ; await sleep(CONFIRM_POLL_MS)) {
@@ -242,7 +242,7 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  /** The roster is written after its keys, so an interrupted `init` can be repeated. Without `kept`, it makes an admin key. */
+  /** Makes a roster with the admin key `kept`, or with a new one. Keys are written first, so an interrupted `init` can be repeated. */
   async #createRoster(
     before: RosterState | undefined,
     kept: PrivateKey | undefined,
@@ -307,7 +307,7 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  /** A daemon gets another network key only by a restart. */
+  /** Whether the daemon runs without a network key. It gets one only by a restart. */
   get #isKeyless(): boolean {
     return this.#config.networkKey === undefined
   }
@@ -335,7 +335,7 @@ export class FleetRoster implements RosterAdmin {
     return this.#cached.confirmations
   }
 
-  /** Loopback addresses only if there are no others. */
+  /** Where this daemon can be dialled. Loopback addresses count only if there are no others. */
   #addresses(): string[] {
     const all = this.#fleet.transport.addresses().map(endpointOf)
     const useful = all.every(isLoopback) ? all : all.filter((address) => !isLoopback(address))
@@ -364,7 +364,7 @@ export class FleetRoster implements RosterAdmin {
     return addresses
   }
 
-  /** Without an earlier address, which may have the same port, and without a ticket, which is a secret. */
+  /** The command line with an open `--listen`. It drops an earlier address, which may have the same port, and a ticket, which is a secret. */
   #restartArguments(): string[] {
     const typed = this.#host.commandLine ?? []
     const isDropped = (at: number): boolean =>

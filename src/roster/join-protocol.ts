@@ -29,7 +29,7 @@ import type { Ticket } from './ticket.ts'
 
 export const JOIN_PROTOCOL = '/hearsay/join/1'
 
-/** For the two messages before the handshake. */
+/** Size of the two unencrypted messages before the handshake. */
 const PLAIN_BYTES_MAX = 256
 const CONNECT_MS = 10_000
 
@@ -95,7 +95,7 @@ export function answerJoins(inviter: Inviter, components: NoiseComponents): Conn
     })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
-      // It is a member now, and a large roster may take long on its link.
+      // The peer is a member now, and a large roster may take long on its link.
       channel.deadline = undefined
       channel.send({ keyFile, admin: Buffer.from(roster.admin.raw).toString('hex') })
       await exchange(roster, peer, channel)

@@ -57,20 +57,20 @@ export class Keeper {
     await this.#upkeep()
   }
 
-  /** Serialises changes. */
+  /** Runs a task after all earlier ones, and before any later one. Every change of the roster goes through here. */
   exclusive<T>(task: () => Promise<T>): Promise<T> {
     const done = this.#queue.then(task)
     this.#queue = done.catch(() => undefined)
     return done
   }
 
-  /** Call it in turn, with a state that is on disk. */
+  /** Puts another roster in force, which must be on disk already. Call it inside `exclusive`. */
   async replace(state: RosterState): Promise<void> {
     this.#setState(state)
     await this.commit()
   }
 
-  /** Call it in turn. Saves the state and confirms it. Throws STORE_FAILED. */
+  /** Enforces and saves the state, and signs a receipt for it. Call it inside `exclusive`. Throws STORE_FAILED. */
   async commit(): Promise<void> {
     const state = this.#state
     if (state === undefined) return
@@ -94,7 +94,7 @@ export class Keeper {
     state.roster.onChange = () => this.#onRosterChange()
   }
 
-  /** Once for all records of a message. */
+  /** Reacts in the next turn of the event loop, so once for all records of a message. */
   #onRosterChange(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true

@@ -3,11 +3,11 @@
 const KiB = 1024
 const MiB = 1024 * KiB
 
-/** The text of one record or receipt. */
+/** Length of the text of one record or receipt. */
 export const BODY_LENGTH_MAX = 16 * KiB
 /** Predecessors that one record names. Only admin machines that were partitioned from each other leave several. */
 export const PARENTS_MAX = 128
-/** As many as the member list holds. */
+/** A roster has at most as many members as the member list holds. */
 export const MEMBERS_MAX = 4096
 export const ADDRESSES_MAX = 8
 export const ADDRESS_LENGTH_MAX = 200
@@ -20,9 +20,9 @@ export const ROSTER_BYTES_MAX = { invite: 4 * MiB, remove: 6 * MiB, merge: 8 * M
 /** One message of an exchange, and how much of it records and receipts may fill before the last one. */
 export const MESSAGE_BYTES_MAX = 96 * KiB
 export const OFFER_BYTES_MAX = 32 * KiB
-/** Enough for the largest roster with its receipts. */
+/** Rounds of one exchange: enough for the largest roster with its receipts. */
 export const ROUNDS_MAX = 512
-/** For each message of a member, so a slow link may take long. A peer that may be no member has the deadline of the handshake. */
+/** The deadline of each message of a member, so a whole exchange on a slow link may take long. A peer that may be no member has the deadline of the handshake. */
 export const MESSAGE_MS = 60_000
 
 /** Tickets that a daemon remembers. Closed ones are dropped first. */

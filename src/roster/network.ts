@@ -21,7 +21,7 @@ const SPREAD_DELAY_MS = 50
 
 export interface NetworkHost {
   self: PeerId
-  /** Undefined while the daemon has none in force. */
+  /** Undefined while no roster is in force. */
   roster(): Roster | undefined
   ticketAddresses(): readonly string[]
   inviter: Inviter
@@ -33,6 +33,7 @@ export class RosterNetwork implements RosterPort {
   /** Up to which revision each connected member was updated. */
   readonly #sentRevision = new Map<PeerId, number>()
   readonly #sending = new Set<PeerId>()
+  /** The roster to which the revisions in `#sentRevision` belong. */
   #sentRoster: Roster | undefined
   #node: Libp2p | undefined
   #isRegistered = false
@@ -115,7 +116,7 @@ export class RosterNetwork implements RosterPort {
     await this.registerProtocol()
   }
 
-  /** A daemon without a roster does not show the protocol. */
+  /** Registers the stream protocol once a roster is in force. A daemon without one does not advertise it. */
   async registerProtocol(): Promise<void> {
     if (this.#node === undefined || this.#isRegistered || !this.isInForce) return
     this.#isRegistered = true
@@ -151,7 +152,7 @@ export class RosterNetwork implements RosterPort {
       await this.#exchangeOn(await connection.newStream(ROSTER_PROTOCOL), peer)
       this.spread()
     } catch (err) {
-      // It has no roster yet. When it joins, it connects again.
+      // The peer has no roster yet. When it joins, it connects again.
       if ((err as Error).name === 'UnsupportedProtocolError') this.#markSent(roster, peer, revision)
       else this.#host.log.debug({ peer, err }, 'roster not exchanged')
     } finally {

@@ -21,7 +21,7 @@ import type { Ticket } from './ticket.ts'
 export interface OpenedRoster {
   files: RosterFiles
   state: RosterState | undefined
-  /** With the name and the key file that the roster gives. */
+  /** The settings, with the name and the key file that the roster gives. */
   config: DaemonConfig
   /** Present if the daemon has joined just now. */
   inviter?: Pick<Ticket, 'peer' | 'addresses'>
@@ -37,7 +37,7 @@ export interface OpeningHost {
 interface Joining extends Omit<OpeningHost, 'assertStoreFits'> {
   ticket: Ticket
   files: RosterFiles
-  /** The setting. */
+  /** The setting `networkKey`: the path of a key file. */
   networkKey: string | undefined
   assertStoreFits: OpeningHost['assertStoreFits'] | undefined
 }
@@ -79,7 +79,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   return { files, state, config, ...(joins ? { inviter: joining.ticket } : {}) }
 }
 
-/** A member needs no ticket, so its file may have been deleted. */
+/** The ticket that the settings give. A member needs none, so its `joinFile` may have been deleted. */
 async function ticketOf(config: DaemonConfig, isListed: boolean): Promise<Ticket | undefined> {
   const { join: text, joinFile } = config
   if (text !== undefined && joinFile !== undefined) {
@@ -103,7 +103,7 @@ async function ticketOf(config: DaemonConfig, isListed: boolean): Promise<Ticket
 const hasUsedTicket = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>
   joinedWith.includes(id)
 
-/** What a daemon keeps of its tickets, with this one. */
+/** Adds a ticket to those that the daemon remembers. */
 function withTicket(
   before: RosterState | undefined,
   { id, addresses }: Ticket,
@@ -148,7 +148,7 @@ async function repair(joining: Joining, before: RosterState): Promise<RosterStat
   return state
 }
 
-/** What can be refused here is refused before the ticket is used up. */
+/** Redeems the ticket, and saves the key file and the roster. Local checks come first, so that they do not use up the ticket. */
 async function join(joining: Joining, before: RosterState | undefined): Promise<RosterState> {
   const { ticket, networkKey, files, data, assertStoreFits } = joining
   if (networkKey !== undefined && hex(readKeyFile(networkKey).clusterId) !== ticket.cluster) {
@@ -159,7 +159,7 @@ async function join(joining: Joining, before: RosterState | undefined): Promise<
   const { keyFile, roster } = await askToJoin(ticket, data.identity)
   const state = { roster, adopts: false, secrets: new Map<string, string>() }
   if (before?.roster.label === roster.label) {
-    // It may know of a removal that the inviter does not, and have tickets of its own.
+    // The earlier roster may have a removal that the inviter does not, and tickets that were made here.
     for (const { signed } of before.roster.recordsBeyond([])) await roster.mergeRecord(signed)
     for (const signed of before.roster.receiptsSince(0)) await roster.mergeReceipt(signed)
     state.secrets = before.secrets

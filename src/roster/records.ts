@@ -10,7 +10,7 @@ const Count = z.number().int().nonnegative()
 export const TicketId = z.string().regex(/^[0-9a-f]{16}$/)
 
 const Statement = z.discriminatedUnion('type', [
-  /** Without a ticket: listed by `fleet init`. */
+  /** Lists a member. One without a ticket was listed by `fleet init`. */
   z.object({ type: z.literal('member'), peer: Peer, name: Name, ticket: TicketId.optional() }),
   z.object({ type: z.literal('remove'), peer: Peer, name: Name, at: Count }),
   /** Announces a ticket to the fleet. It has no secret. */
@@ -20,7 +20,7 @@ const Statement = z.discriminatedUnion('type', [
     name: Name,
     uses: Count,
     expiresAt: Count,
-    /** Only for a member that has this name already. */
+    /** Whether the ticket is only for the member that has this name already. */
     forListed: z.boolean(),
   }),
   z.object({ type: z.literal('revoke'), ticket: TicketId }),
@@ -47,10 +47,10 @@ export function readRecord(signed: Signed): RosterRecord {
 
 const ReceiptBody = z.object({
   peer: Peer,
-  /** How many removals it has saved, and the latest of them. The others are their predecessors (F5). */
+  /** How many removals the member has saved, and the latest of them. The others are their predecessors (F5). */
   removals: Count,
   latest: z.array(Hash).max(PARENTS_MAX),
-  /** Where it can be dialled. */
+  /** Where the member can be dialled. */
   addresses: z.array(z.string().max(ADDRESS_LENGTH_MAX)).max(ADDRESSES_MAX),
   /** Orders the receipts of one member that have the same number of removals. */
   version: Count,

@@ -9,7 +9,7 @@ import { findNamed, isCalled } from './views.ts'
 
 interface Target {
   member?: NamedPeer
-  /** It was removed before: the command is repeated to wait for the receipts. */
+  /** A peer that was removed before: the command is repeated to wait for the receipts. */
   earlier?: NamedPeer
   tickets: OpenTicket[]
 }

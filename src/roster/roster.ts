@@ -20,14 +20,14 @@ export interface TicketState {
 }
 
 interface Digests {
-  /** Of the records, and of the receipts. */
+  /** The digest of the records, and that of the receipts. */
   both: [string, string]
   /** For each bucket of receipts its name and a digest, so that one new receipt does not send all others again. */
   buckets: string[]
 }
 
 const BUCKET_DIGEST_LENGTH = 11
-/** One of 58. */
+/** The last character of a peer id: one of 58 buckets. */
 const bucketOf = (peer: PeerId): string => peer.slice(-1)
 const digestOf = (texts: string[]): string => hashOf(texts.sort().join())
 
@@ -75,7 +75,7 @@ export class Roster {
     )
   }
 
-  /** By the hash of their records. */
+  /** The removals, by the hash of their records. */
   get removals(): ReadonlyMap<string, StatementOf<'remove'>> {
     return this.#removals
   }
@@ -203,7 +203,7 @@ export class Roster {
 
   #add(record: RosterRecord): void {
     const { hash, parents, statement, signed } = record
-    // Two exchanges may have checked it at the same time.
+    // Two exchanges may have checked this record at the same time.
     if (this.#records.has(hash)) return
     this.#records.set(hash, record)
     this.bytes += sizeOf(signed)
@@ -219,7 +219,7 @@ export class Roster {
     switch (statement.type) {
       case 'member': {
         const { peer, name, ticket } = statement
-        // Two admin machines may have named it at the same time.
+        // Two admin machines may have named the peer at the same time.
         if (name <= (this.#names.get(peer) ?? name)) this.#names.set(peer, name)
         if (ticket !== undefined) this.#ticket(ticket).usedBy.add(peer)
         return

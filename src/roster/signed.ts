@@ -51,7 +51,7 @@ export async function verify(key: PublicKey, purpose: Purpose, signed: Signed): 
   throw violation(`a ${purpose} with a wrong signature`)
 }
 
-/** Throws PROTOCOL_VIOLATION. The message has nothing of the text, which may hold secrets. */
+/** Throws PROTOCOL_VIOLATION. The error quotes nothing of the text, which may hold secrets. */
 export function parseJson<T>(schema: z.ZodType<T>, text: string | Uint8Array, what: string): T {
   try {
     return schema.parse(JSON.parse(typeof text === 'string' ? text : Buffer.from(text).toString()))

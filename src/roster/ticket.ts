@@ -20,7 +20,7 @@ export const TICKET_SECRET_BYTES = 32
 const CLUSTER_BYTES = 16
 const LABEL_BYTES = 8
 
-/** The first four are in hexadecimal digits. */
+/** `id`, `secret`, `cluster` and `admin` are in hexadecimal digits. */
 export interface Ticket {
   id: string
   secret: string

@@ -31,7 +31,7 @@ export function withIdEnd(name: string, peer: PeerId): string {
 
 const badArgument = (message: string): HearsayError => new HearsayError('BAD_ARGUMENT', message)
 
-/** The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL. */
+/** Makes a ticket, and adds its record to the roster. The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL. */
 export async function issue(
   state: RosterState,
   key: PrivateKey,
@@ -101,7 +101,7 @@ export async function redeem(
       'this peer id was removed from the fleet permanently. Join with an empty data directory',
     )
   }
-  // It has not got the answer, or could not save it.
+  // The peer asks again: it has not got the answer, or could not save it.
   if (usedBy.has(peer)) return
   if (usedBy.size >= invite.uses) {
     throw refusal(

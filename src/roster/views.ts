@@ -4,9 +4,9 @@ import type { PeerId } from '../net/transport.ts'
 import type { NamedPeer, Removal, RosterMember, RosterSummary, RosterView } from '../api/roster.ts'
 import type { Roster } from './roster.ts'
 
-/** As many as a status has room for. */
+/** Entries of each list in a status. */
 const LISTED_MAX = 100
-/** A shorter text is always a name. */
+/** A shorter text is never taken for the end of a peer id. */
 const ID_END_MIN = 6
 
 export interface Confirmations {
@@ -72,7 +72,7 @@ export function summaryOf({ members, invited, removed, ...rest }: RosterView): R
   }
 }
 
-/** By name, peer id, or the end of a peer id. Throws BAD_ARGUMENT if several match. */
+/** Finds a peer by its name, its peer id, or the end of that. Throws BAD_ARGUMENT if several match. */
 export function findNamed(peers: readonly NamedPeer[], text: string): NamedPeer | undefined {
   const found = peers.filter((one) => isCalled(one, text))
   if (found.length <= 1) return found[0]

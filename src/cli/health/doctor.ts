@@ -102,7 +102,7 @@ function clonesFinding({ counters }: Status): Finding {
   return { check, level: 'problem', text }
 }
 
-/** Each of these is repaired automatically. A high count shows where to look. */
+/** What a daemon drops or refuses. Each is repaired automatically. A high count shows where to look. */
 const DROPPED: [what: string, read: (status: Status) => number | undefined][] = [
   [
     'writes refused because too many waited for the disk',

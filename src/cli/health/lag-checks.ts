@@ -54,7 +54,7 @@ export const lag: Check = {
   },
 }
 
-/** Those whose time is worth mentioning, the longest first. */
+/** The peers whose lag is worth mentioning, the longest first. */
 function worst(peers: readonly PeerStatus[], time: 'behindMs' | 'aheadMs'): PeerStatus[] {
   return peers.filter((peer) => isLag(peer[time])).sort((a, b) => (b[time] ?? 0) - (a[time] ?? 0))
 }

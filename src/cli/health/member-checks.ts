@@ -109,7 +109,7 @@ const versions: Check = {
   fine: () => 'every known daemon is new enough for what the map has',
 }
 
-/** A reason may be one or more whole sentences. */
+/** Ends a text with a full stop, unless it has one. */
 function sentence(text: string): string {
   return text.endsWith('.') ? text : `${text}.`
 }
@@ -135,7 +135,7 @@ function absences(missing: readonly Member[], status: Status, now: number): stri
   ].join(' ')
 }
 
-/** `all`: among which their names must be clear. */
+/** The names of `some`, unambiguous among `all`. */
 function listed(some: readonly Member[], all: readonly Member[]): string {
   return some.slice(0, NAMED_MAX).map(memberNames(all)).join(', ') + more(some)
 }

@@ -41,7 +41,7 @@ export class MemberGossip {
   readonly #host: MemberGossipHost
   readonly #exchanges = new Map<Peer, Exchange>()
   #delayMs = SEND_AFTER_MS
-  /** Monotonic. */
+  /** When changed records are sent next; monotonic. */
   #dueAt = Infinity
 
   constructor(list: MemberList, host: MemberGossipHost) {
@@ -59,7 +59,7 @@ export class MemberGossip {
     this.#host.send(peer, 'memberDigest', { buckets: this.#digest() })
   }
 
-  /** `silentMs`: for how long nothing had come. */
+  /** The link with a peer has ended, after `silentMs` in which nothing had arrived. */
   linkLost(peer: Peer, silentMs: number): void {
     if (peer.hello === undefined) return
     const now = this.#host.now()
@@ -71,7 +71,7 @@ export class MemberGossip {
     )
   }
 
-  /** False if it is malformed. */
+  /** Answers with the records of the buckets that differ. False if the digest is malformed. */
   onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
     if (buckets.length !== BUCKETS * BUCKET_HASH_BYTES) return false
     const differing = new Set<number>()
@@ -83,7 +83,7 @@ export class MemberGossip {
     return true
   }
 
-  /** A record that cannot be read is skipped (R16). */
+  /** Merges the records of a peer. One that cannot be read is skipped (R16). */
   onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
@@ -110,7 +110,7 @@ export class MemberGossip {
     )
   }
 
-  /** This daemon will end, so nothing waits any more. */
+  /** Sends changes without delay from now on, because this daemon is about to stop. */
   hurry(): void {
     this.#delayMs = 0
     this.#dueAt = -Infinity
@@ -121,7 +121,7 @@ export class MemberGossip {
     return this.#dueAt
   }
 
-  /** After every event. */
+  /** Sends the changed records if they are due. The engine calls it after every event. */
   advance(): void {
     const now = this.#host.now()
     const isNew = this.#host.isNew()

@@ -46,7 +46,7 @@ export interface StoredMember extends About {
   record?: Uint8Array | undefined
   isForgotten?: boolean | undefined
   isOverdue?: boolean | undefined
-  /** It is one of `silent()`, and not in the list. */
+  /** The member is one of `silent()`, and not in the list. */
   isSilent?: boolean | undefined
   firstSeen: number
   lastSeen: number
@@ -75,7 +75,7 @@ export interface MemberListOptions {
   hash: Hash
   /** An unreachable member is no longer expected after this time. */
   forgetAfterMs: number
-  /** Whether it stays in the list after that. `isDismissed`: it is gone, or an operator has forgotten it. */
+  /** Whether a member stays in the list after `forgetAfterMs`. `isDismissed`: it is gone, or an operator has forgotten it. */
   keeps?: (peer: string, isDismissed: boolean) => boolean
 }
 
@@ -96,7 +96,7 @@ export class MemberList {
   readonly #silent = new Map<string, SilentMember>()
   /** Members with a record that peers have not been sent yet. */
   readonly #changed = new Set<string>()
-  /** Members with which released neighbours say that they are linked. */
+  /** Members with which neighbours without a member list say that they are linked. */
   #legacyReported: ReadonlyMap<string, About> = new Map()
   /** Whether `settle` has something to do. */
   isUnsettled = true
@@ -151,7 +151,7 @@ export class MemberList {
     return this.#notOverdue().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
-  /** With this daemon, and with members that are gone. Overdue members do not count. */
+  /** The number of members, with this daemon and with those that are gone. Overdue members do not count. */
   get size(): number {
     return this.#notOverdue().length
   }
@@ -174,7 +174,7 @@ export class MemberList {
     return this.#entries.get(peer)
   }
 
-  /** This daemon too. */
+  /** Every member, with this daemon. */
   entries(): Iterable<Readonly<MemberEntry>> {
     return this.#entries.values()
   }
@@ -191,9 +191,9 @@ export class MemberList {
     return { knownMs: Math.ceil(Math.max(0, now.wall - firstSeen)), silentMs: Math.ceil(silentMs) }
   }
 
-  // What this daemon says.
+  // Changes that this daemon makes.
 
-  /** Changes its own record. `isGone`: it leaves. */
+  /** Changes the record of this daemon. `isGone` says that it leaves the fleet. */
   describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone' | 'format'>>): void {
     this.#rewrite(this.#self, fields)
   }
@@ -219,7 +219,7 @@ export class MemberList {
     this.revision++
   }
 
-  // What it learns.
+  // What this daemon learns from its links and its peers.
 
   merge(record: MemberRecord, { knownMs, silentMs }: Ages, now: Now): void {
     const entry = this.#entries.get(record.peer)
@@ -262,6 +262,7 @@ export class MemberList {
     this.isUnsettled = true
   }
 
+  /** Takes the members that are running according to neighbours without a member list. */
   reportLegacy(members: ReadonlyMap<string, About>): void {
     const before = this.#legacyReported
     this.#legacyReported = members
@@ -274,7 +275,7 @@ export class MemberList {
   /** Stops expecting the members that have been unreachable for too long, and returns them. */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) {
-      // It was running when it was forgotten, so its next absence must show.
+      // The member was running when it was forgotten, so its next absence must show.
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
@@ -323,7 +324,7 @@ export class MemberList {
     this.isUnsettled = false
   }
 
-  /** A neighbour knows name and release first-hand. A report only fills in what is missing. */
+  /** Writes the records of members that keep no list. A neighbour knows name and release first-hand. A report only fills in what is missing. */
   #writeProxies(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
@@ -352,7 +353,7 @@ export class MemberList {
     entry.unreachableAt = now.mono
   }
 
-  /** Nothing happens if the record says that already, unless a higher version must be refuted. */
+  /** Writes a new version of a record. Nothing happens if no field changes, unless a higher version must be refuted. */
   #rewrite(entry: Entry, fields: Partial<MemberFields>, refuted?: number): void {
     const { record } = entry
     const next = { ...record, ...fields, version: record.version }
@@ -383,7 +384,7 @@ export class MemberList {
     return this.#add(makeRecord({ ...blankFields(peer), name, release }, this.#options.hash), now)
   }
 
-  /** With its last record if that is known, so that a change of it has a higher version than those of peers. */
+  /** Adds a member that is not in the list. It gets its last record if that is known, so that a change of it has a higher version than those of peers. */
   #addUnlisted(peer: string, now: Now): Entry | undefined {
     const record = this.#silent.get(peer)?.record
     if (record === undefined) return this.#addProxy(peer, {}, now)
@@ -409,7 +410,7 @@ export class MemberList {
     return entry
   }
 
-  /** In a full list, the member goes that has been silent for longest; first one that is gone. */
+  /** Evicts an unreachable member from a full list: one that is gone, or else the one that has been silent for longest. */
   #makeRoom(): boolean {
     if (this.#entries.size < MEMBERS_MAX) return true
     const [oldest] = [...this.#entries.values()]
@@ -434,12 +435,12 @@ export class MemberList {
   }
 }
 
-/** It has left, was replaced, or was forgotten by an operator, and has not returned. */
+/** Whether the member has left, was replaced, or was forgotten by an operator, and has not returned. */
 export function isDismissed({ record, isReachable, isForgotten }: MemberEntry): boolean {
   return !isReachable && (record.isGone || isForgotten)
 }
 
-/** What a record must name: what it named and still has, and of the rest each one to which nothing leads yet. */
+/** The neighbours that a record must name: those that it named and still has, and each other one to which no named link leads. */
 function neighboursToName(
   before: readonly string[],
   real: ReadonlySet<string>,

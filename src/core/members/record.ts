@@ -16,7 +16,7 @@ export const SHORT_ID_BYTES = 8
 const RECORD_BYTES_MAX = 2 * MEMBERS_MAX * SHORT_ID_BYTES
 const TEXT_MAX = 256
 const SECRETS_MAX = 16
-/** Leaves room to count on. Versions begin at the wall clock in milliseconds. */
+/** A higher version is refused, so that a refutation can always count on. Versions begin at the wall clock in milliseconds. */
 const VERSION_MAX = 2 ** 52
 
 export interface MemberFields {
@@ -47,7 +47,7 @@ export interface MemberFields {
 
 export interface MemberRecord extends Readonly<MemberFields> {
   readonly bytes: Uint8Array
-  /** Of the bytes, as a binary string. */
+  /** The hash of `bytes`, as a binary string. */
   readonly hash: string
 }
 
@@ -90,7 +90,7 @@ export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
   return { ...fields, bytes, hash: toBinary(hash(bytes)) }
 }
 
-/** Undefined if it is malformed or breaks a bound. */
+/** Undefined if the record is malformed or breaks a bound. */
 export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | undefined {
   if (bytes.length > RECORD_BYTES_MAX) return undefined
   let wire: Wire

@@ -13,7 +13,7 @@ import type { Peer } from './peer.ts'
 export const NONCE_BYTES = 8
 /** Links change in bursts. One message reports a whole burst. */
 const ANNOUNCE_DELAY_MS = 200
-/** More links than any daemon has. */
+/** Neighbours in one message: more than any daemon has. */
 const NEIGHBOURS_MAX = 4096
 
 export class NeighbourTracker {
@@ -29,7 +29,7 @@ export class NeighbourTracker {
     this.announceAt = Math.min(this.announceAt, mono + ANNOUNCE_DELAY_MS)
   }
 
-  /** The message that must be sent now. */
+  /** The announcement of the links as they are now. No further one is due until `changed`. */
   take(): { nonces: Uint8Array<ArrayBuffer> } {
     this.announceAt = Infinity
     const nonces = [...this.#peers.values()]
@@ -38,7 +38,7 @@ export class NeighbourTracker {
     return { nonces: fromBinary(nonces) }
   }
 
-  /** False if the message is malformed. */
+  /** Takes the announcement of a peer. False if it is malformed. */
   reported(peer: Peer, nonces: Uint8Array): boolean {
     if (nonces.length % NONCE_BYTES !== 0 || nonces.length > NEIGHBOURS_MAX * NONCE_BYTES) {
       return false

@@ -4,7 +4,7 @@
 const ERROR_MAX = 0.1
 
 export class Arrivals {
-  /** Both numbers ascend. */
+  /** Sorted: both `dots` and `mono` ascend. */
   #samples: { dots: number; mono: number }[] = []
 
   /** Monotonic time of the latest change. */

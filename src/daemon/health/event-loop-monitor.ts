@@ -9,7 +9,7 @@
  */
 import type { Log } from '../../log.ts'
 
-/** Each tick wakes an idle process. */
+/** Ticks are rare, because each one wakes an idle process. */
 const TICK_MS = 400
 /**
  * Ten times as long as a large batch takes. Users notice such a pause, and after twice this time peers report this daemon
@@ -24,10 +24,10 @@ const BUSY_SHARE_MIN = 0.5
 export type StallCause = 'busy' | 'not-scheduled'
 
 export interface Stalls {
-  /** Since the start. */
+  /** Stalls since the start. */
   count: number
   totalMs: number
-  /** The same for the last ten minutes. */
+  /** Stalls of the last ten minutes. */
   recent: { stalls: number; stalledMs: number }
   last?: { at: number; ms: number; cause: StallCause }
 }
@@ -101,7 +101,7 @@ export class EventLoopMonitor {
   }
 }
 
-/** For all threads of this process. */
+/** CPU time of all threads of this process. */
 function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000

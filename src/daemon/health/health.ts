@@ -38,19 +38,19 @@ export class Health {
     this.#loop.stop()
   }
 
-  /** The same peers, with the times since when things have been so. Call this every second or so: shorter problems need not be noticed. */
+  /** Adds to each peer for how long it has been linked, behind or different. It also samples them, so call it every second or so. */
   withTimes(peers: PeerStatus[]): PeerStatus[] {
     const mono = performance.now()
     this.#peers.observe(peers, this.#sources.dots(), mono)
     return peers.map((peer) => ({ ...peer, ...this.#peers.times(peer, mono) }))
   }
 
-  /** As `withTimes` last found them. */
+  /** The times of a peer, by the last sample of `withTimes`. */
   timesOf(peer: string): PeerTimes {
     return this.#peers.times({ peer }, performance.now())
   }
 
-  /** Since the map last changed, as `withTimes` found it. */
+  /** Time since the map last changed, by the samples of `withTimes`. */
   get quietMs(): number {
     return this.#peers.quietMs(performance.now())
   }
@@ -94,7 +94,7 @@ export class Health {
     }
   }
 
-  /** As counters for metrics. */
+  /** The stalls of the event loop, as counters for metrics. */
   counters(): Record<string, number> {
     const { count, totalMs } = this.#loop.stalls()
     return { eventLoopStalls: count, eventLoopStalledSeconds: totalMs / 1_000 }

@@ -18,7 +18,7 @@ export interface Facts extends Pick<Status, 'completeness' | 'quietMs' | 'peers'
 }
 
 export class HourSampler {
-  /** So long after the last change all daemons have it, and have been compared. */
+  /** Within this time after the last change, all daemons have it and have been compared. */
   readonly #comparedMs: number
   readonly #samples: HourSample[] = []
   #totals: Facts['totals'] | undefined

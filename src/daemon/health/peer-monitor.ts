@@ -14,7 +14,7 @@ const STALLED_MS = 20_000
 const STALL_KEPT_MS = 20 * 60_000
 
 interface PeerHistory {
-  /** At the latest reading. Its connection is the one to which these times belong. */
+  /** The peer at the latest sample. All times here belong to that connection. */
   peer: PeerStatus
   /** When the connection was first seen. */
   since: number
@@ -22,7 +22,7 @@ interface PeerHistory {
   /** When the missing changes last became fewer. */
   progressAt: number
   differsSince: number | undefined
-  /** As of the last comparison. */
+  /** How far this daemon was ahead at the last comparison. */
   ahead: Pick<PeerStatus, 'aheadMs' | 'aheadStuckMs'>
   /** The last comparison at which the peer lacked nothing, or had more than before. */
   peerProgressAt: number
@@ -38,7 +38,7 @@ export type PeerTimes = Pick<
 
 export class PeerMonitor {
   readonly #histories = new Map<string, PeerHistory>()
-  /** Of peers whose last connection has ended stalled. */
+  /** For each peer whose last connection has ended stalled: how many did so in a row, and when. */
   readonly #stalls = new Map<string, { links: number; endedAt: number }>()
   readonly #arrivals = new Arrivals()
 

@@ -93,7 +93,7 @@ export function storeState({
   }
 }
 
-/** Also for a loss that an earlier run found, if it has not been repaired yet. */
+/** The data loss that this run found, or that an earlier one found if it has not been repaired yet. */
 function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['store'], 'loss'> {
   const at = loss?.at ?? lossAt
   if (at === 0) return {}
@@ -126,7 +126,7 @@ export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] 
   })
 }
 
-/** What is here and not there is the difference in numbers, and what is there and not here. */
+/** The changes that the peer lacks: the difference of the two totals, plus those that only the peer has. */
 export function dotsAhead({ dots, dotsBehind = 0, lastDigest }: PeerState): number {
   if (dots === undefined || lastDigest?.agreed === true) return 0
   return Math.max(0, dots.behind + dotsBehind)

@@ -24,7 +24,7 @@ import type { PeerId } from '../../net/transport.ts'
 import { accessAdvice, isRefused } from '../../store/durable-files.ts'
 import { StateFile } from '../../store/state-file.ts'
 
-/** More than any fleet has; about 250 KiB on disk. */
+/** Peers in the file: more than any fleet has, and about 250 KiB on disk. */
 const PEERS_MAX = 4096
 const VERSION = 1
 

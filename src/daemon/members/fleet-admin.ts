@@ -32,7 +32,7 @@ export interface FleetAdminParts {
   allow: AllowList
   roster?: FleetRoster
   members: Members
-  /** The key that the daemon was started with, and where it lies. */
+  /** The network key that the daemon was started with, and its file. */
   key: { file: string; key: NetworkKey } | undefined
   log: Log
 }
@@ -57,7 +57,7 @@ export class FleetAdmin implements Membership {
     }))
   }
 
-  /** From now on it is noted who is there; the transport must run until `stop`. */
+  /** Begins to track the members. The transport must run until `stop`. */
   start(
     bootstrap: readonly string[],
     driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>,
@@ -83,7 +83,7 @@ export class FleetAdmin implements Membership {
     })
   }
 
-  /** Call it after `start`. */
+  /** The roster reads the member list, so call this after `start`. */
   async startRoster(): Promise<void> {
     const { transport, members } = this.#parts
     await this.roster?.start({ transport, members })
@@ -202,7 +202,7 @@ export class FleetAdmin implements Membership {
   }
 }
 
-/** One that has said hello; others may be refused yet. */
+/** Empty unless the neighbour has said hello: until then it may still be refused. */
 function linkedMember(
   neighbour: Neighbour,
   peer: PeerState | undefined,

@@ -14,7 +14,7 @@ const CHECK_MS = 200
 /** How many addresses and members a status names. */
 const NAMED_MAX = 100
 
-/** `entries`: the member list, with this daemon. */
+/** What a new fleet still waits for. `entries` is the member list, with this daemon. */
 export function formationOf(
   expected: number,
   entries: readonly MemberEntry[],

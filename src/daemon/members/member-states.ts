@@ -42,7 +42,7 @@ export interface MemberSources {
 /** When a link ends, the list needs a moment to find another path. */
 const REROUTE_MS = 2_000
 
-/** Missing ones first, then by name. */
+/** The state of every member: missing ones first, then by name. */
 export function membersOf(sources: MemberSources): Member[] {
   const { self, linked, book, addresses } = sources
   const entries = new Map(sources.entries.map((entry) => [entry.record.peer, entry]))
@@ -72,7 +72,7 @@ export function membersOf(sources: MemberSources): Member[] {
   )
 }
 
-/** It has left or was forgotten, and has not returned. */
+/** Whether the member is left out of lists: it has left or was forgotten, and has not returned. */
 export function isHidden({ record, isReachable, isForgotten, isOverdue }: MemberEntry): boolean {
   const showsReplaced = record.replacedBy !== undefined && !isOverdue
   return !isReachable && (isForgotten || (record.isGone && !showsReplaced))
@@ -91,7 +91,7 @@ export function isMissing({ state }: Member): boolean {
   return state === 'away' || state === 'refused' || state === 'unreached'
 }
 
-/** As many as a status has room for. */
+/** Entries of each list in a status. */
 const NAMED_MAX = 100
 
 /** `hasKinds`: the map has counters, hashes or sets. */
@@ -112,7 +112,7 @@ export function summaryOf(
   }
 }
 
-/** Every later one reports its release with its name. */
+/** Whether the member runs 0.1.0. Every later release reports its version with its name. */
 function isOfFirstRelease({ name, release }: Member): boolean {
   return name !== undefined && release === undefined
 }
@@ -143,7 +143,7 @@ function memberOf(peer: PeerId, sources: MemberSources, evidence: Evidence): Mem
     const addresses = member.addresses.length > 0 ? member.addresses : [link.address]
     return { ...member, addresses, state: 'linked', ...link.lag }
   }
-  // It gets the changes through others, so the last comparison says nothing.
+  // A reachable member gets the changes through others, so the last comparison says nothing.
   if (entry?.isReachable === true) return { ...member, state: 'known', lastSeen: sources.now.wall }
   const lastSeen = entry?.lastSeen ?? book.get(peer)?.lastSeen
   return {
@@ -175,7 +175,7 @@ function absenceOf(
   return { state: isRerouted && (isLost || !mayBeUnseen) ? 'away' : 'known' }
 }
 
-/** The latest failure of each. A failure at a configured address belongs to the daemon that answered there before. */
+/** The latest failure of each peer. A failure at a configured address belongs to the daemon that answered there before. */
 function failuresByPeer({ failures, notes }: MemberSources): Map<PeerId, Failure> {
   const answered = new Map<string, PeerId>()
   for (const [peer, { configuredAt = [] }] of notes) {
@@ -217,7 +217,7 @@ function neverMet(
 }
 
 /**
- * A missing daemon whose name a later one has: its disk or its pod was replaced. If a third daemon has had that name in its
+ * Marks as replaced each missing daemon whose name a later one has: its disk or its pod was replaced. If a third daemon has had that name in its
  * lifetime or since, as those of one machine do by default, the successor must have its address, too.
  */
 function withReplaced(

@@ -24,7 +24,7 @@ export interface MembersHost {
   /** Configured addresses. */
   bootstrap: readonly string[]
   allows(peer: PeerId): boolean
-  /** It was removed from the roster. */
+  /** Whether the peer was removed from the roster. */
   isRemoved?(peer: PeerId): boolean
   /** Linked daemons that have said hello. */
   linked(): LinkedMember[]
@@ -32,6 +32,7 @@ export interface MembersHost {
   dots(): number
   /** The list has updates for the peers. */
   changed(): void
+  /** Tells the core whether this daemon is the whole fleet. */
   last(isLast: boolean): void
 }
 
@@ -56,7 +57,7 @@ export class Members implements MemberView {
   /** A fleet that leaves together needs its addresses to meet again. */
   #isStopping = false
   #hasNewNotes = false
-  /** It has seen the other members go in this run. */
+  /** Whether this daemon has seen all other members go since its start. */
   #isSurvivor = false
   #hadOthers = false
   #wasLast = false
@@ -99,7 +100,7 @@ export class Members implements MemberView {
     if (leaves) this.list.describe({ isGone: true })
   }
 
-  /** Call this while the transport still runs. Writes what is not written yet. */
+  /** Saves the list a last time. The transport must still be running. */
   async stop(): Promise<void> {
     if (this.#host === undefined) return
     this.all()
@@ -161,7 +162,7 @@ export class Members implements MemberView {
   }
 
   /**
-   * Whether it is the whole fleet, and not partitioned from it. After a restart others may have returned, so then the
+   * Whether this daemon is the whole fleet, and not partitioned from it. After a restart others may have returned, so then the
    * bootstrap addresses must lead only here.
    */
   isLast(): boolean {
@@ -172,7 +173,7 @@ export class Members implements MemberView {
     return this.#isSurvivor || (endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn))
   }
 
-  /** Call this every second or so: it also does the upkeep. */
+  /** The state of every member. It also does the upkeep of the list and saves it, so call it every second or so. */
   all(): Member[] {
     const host = this.#host
     if (host === undefined) return []
@@ -217,7 +218,7 @@ export class Members implements MemberView {
     return summaryOf(members, hasKinds, silent)
   }
 
-  /** Here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */
+  /** Forgets a member here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */
   forget(peer: PeerId, inFleet: boolean): void {
     if (inFleet) this.list.retire(peer, nowOfProcess())
     else {
@@ -263,7 +264,7 @@ export class Members implements MemberView {
     this.#wasLast = isLast
   }
 
-  /** Nobody dials a member that is gone, or has been silent for too long. */
+  /** Drops the addresses of members that are gone or have been silent for too long, so that nobody dials them. */
   #purge(transport: FleetTransport, linked: ReadonlyMap<PeerId, LinkedMember>): void {
     const old = this.list.expire(nowOfProcess())
     for (const peer of this.#notes.keys()) {

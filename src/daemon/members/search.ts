@@ -10,7 +10,7 @@ const POLL_MS = 50
 /** Some addresses neither answer nor fail. A new fleet waits for them no longer than this. */
 const SEARCH_MS_MAX = 30_000
 
-/** Calls `done` once, unless the returned function is called before. */
+/** Calls `done` when every address was tried, or the time is over. The returned function cancels that. */
 export function search(
   transport: Pick<FleetTransport, 'known' | 'wasTried'>,
   bootstrap: readonly string[],

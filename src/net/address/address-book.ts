@@ -11,18 +11,18 @@ import { CacheFile } from '../../store/state-file.ts'
 import type { StateFormat } from '../../store/state-file.ts'
 import type { PeerId } from '../transport.ts'
 
-/** More than most fleets have. The members of a larger fleet are found through any of these. At most about 1 MiB on disk. */
+/** Peers in the book: more than most fleets have. The members of a larger fleet are found through any of these. At most about 1 MiB on disk. */
 export const BOOK_PEERS_MAX = 1024
 /** A machine with many containers has many networks, and perhaps only one of its addresses can be reached. */
 export const BOOK_ADDRESSES_PER_PEER_MAX = 32
-/** How many of these are kept because they have worked. They are never replaced by others. */
+/** How many addresses of a peer are kept because they have worked. They are never replaced by others. */
 export const MET_ADDRESSES_MAX = 4
 /**
  * Version 0.1.0 accepts at most this many addresses of a peer, in its file and from other peers. If there are more, it
  * refuses everything.
  */
 export const ADVERTISED_ADDRESSES_MAX = 8
-/** More than any daemon listens on. */
+/** Remembered ports: more than any daemon listens on. */
 const PORTS_MAX = 16
 /** A peer that was not seen for this long is forgotten, unless another time is configured. */
 export const FORGET_AFTER_MS = 14 * 24 * 3600 * 1000
@@ -186,14 +186,14 @@ export class AddressBook {
     this.#saveSoon()
   }
 
-  /** Whether it was there. */
+  /** Returns whether the peer was in the book. */
   forget(peer: PeerId): boolean {
     const known = this.#entries.delete(peer)
     if (known) this.#saveSoon()
     return known
   }
 
-  /** Forgets peers that were not seen for long, at the monotonic time `now`. Peers that are there are kept. */
+  /** Forgets peers that were not seen for long, at the monotonic time `now`. Peers that are present are kept. */
   expire(now: number, isPresent: (peer: PeerId) => boolean): void {
     // A copy, because a peer that is seen again moves to the end.
     for (const known of Array.from(this.#entries.values())) {

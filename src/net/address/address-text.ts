@@ -5,7 +5,7 @@
 import { isIP, isIPv6 } from 'node:net'
 import { badAddress, parseAddress } from './addresses.ts'
 
-/** For a daemon whose address has no port. All examples use it. */
+/** The port of an address that names none. All examples use it. */
 const PORT = 4001
 
 const HOST_AND_PORT = /^(?:\[([^\]]+)\]|([^\s:/[\]]+))(?::(\d+))?(\/p2p\/\w+)?$/
@@ -44,12 +44,11 @@ function fromHostAndPort(text: string): string | undefined {
   const end = `/tcp/${Number(port)}${peer}`
   if (v6 !== undefined) return isIPv6(v6) ? `/ip6/${v6}${end}` : undefined
   if (isIP(other) === 4) return `/ip4/${other}${end}`
-  // The usual port of a daemon.
   if (other === 'localhost') return `/ip4/127.0.0.1${end}`
   return NAME.test(other) && !DIGITS.test(other) ? `/dns/${other}${end}` : undefined
 }
 
-/** What users of other programs write, or half a multiaddr. */
+/** Guesses the address that was meant by a URL, another notation, or half a multiaddr. */
 export function suggestedAddress(text: string): string | undefined {
   const bare = text
     .trim()

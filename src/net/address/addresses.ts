@@ -8,7 +8,7 @@ import type { PeerId } from '../transport.ts'
 
 export interface Address {
   multiaddr: Multiaddr
-  /** Without its peer id. */
+  /** The multiaddr without its peer id. */
   endpoint: Multiaddr
   peer: PeerId | undefined
 }
@@ -61,7 +61,7 @@ export function endpointOf(address: string): string {
   }
 }
 
-/** Whether this daemon can dial it. */
+/** Whether this daemon can dial the address. */
 export function isUsable(address: string): boolean {
   try {
     parseAddress(address)
@@ -108,7 +108,7 @@ export function hostOf(address: string): string {
   return address.split('/')[2] ?? ''
 }
 
-/** Whether it belongs to a network that exists in many places, such as a private network. */
+/** Whether the address belongs to a network that exists in many places, such as a private network. */
 export function isPrivate(address: string): boolean {
   const host = hostOf(address)
   return isIP(host) !== 0 && PRIVATE.check(host, isIP(host) === 6 ? 'ipv6' : 'ipv4')

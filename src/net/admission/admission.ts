@@ -177,7 +177,7 @@ export class Admission {
     this.#protocols = new Set(offered.keys())
   }
 
-  /** A roster may have come into force. */
+  /** Begins to offer the handshake with a roster, if one has come into force. */
   offerRoster(): void {
     const isOffered = [...this.#protocols].some((protocol) => protocol.endsWith(ROSTER_SUFFIX))
     if (this.#roster?.isInForce === true && !isOffered) this.replace(this.#secrets)

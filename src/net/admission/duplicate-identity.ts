@@ -172,7 +172,7 @@ function answersPing(connections: readonly Connection[]): Promise<boolean> {
   )
 }
 
-/** When its core reads this message, the later process exits. This is also so for version 0.1.0. */
+/** The message that makes the later process exit, in every release. */
 function refusalOfCopy(peer: PeerId): Uint8Array {
   return encodeLink('refused', { ...duplicateIdentity(peer), retryMs: RETRY_MS })
 }

@@ -49,7 +49,7 @@ export class FleetGate {
     return this.mayDial(peer) && (this.#options.roster?.admits(peer) ?? true)
   }
 
-  /** A peer that is not on the roster may be a newer member, and prove that in the handshake. */
+  /** Weaker than `allows`: a peer that is not on the roster may be a newer member, and prove that in the handshake. */
   mayDial(peer: PeerId): boolean {
     const { allows, roster } = this.#options
     return (
@@ -57,7 +57,7 @@ export class FleetGate {
     )
   }
 
-  /** Asked again when a connection is open: the lists may have changed during the handshake. */
+  /** Whether a connection that has just opened may stay: secrets and lists may have changed during the handshake. */
   admits({ encryption, remotePeer }: Connection): boolean {
     return this.#admission.accepts(encryption) && this.allows(remotePeer.toString())
   }
@@ -81,7 +81,7 @@ export class FleetGate {
     )
   }
 
-  /** Returns the peers whose connections were closed. */
+  /** Closes the connections of peers that are no longer allowed, and returns these peers. */
   recheckAllowed(): PeerId[] {
     this.#admission.offerRoster()
     const ending = (reason: string): PeerId[] =>

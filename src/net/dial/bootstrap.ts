@@ -22,11 +22,11 @@ const ADDRESSES_MAX = 1024
 const URGENT_MS = 2_000
 
 export interface Endpoint {
-  /** As in the settings. */
+  /** The address as the settings give it. */
   configured: string
-  /** One of its addresses; the same as `configured` if that is no name, or has none. */
+  /** One address that `configured` stands for; the same text if that is no name, or does not resolve. */
   address: string
-  /** It leads to this process. */
+  /** Whether the address leads to this process. */
   isOwn: boolean
   /** Who answered the last dial; or why nobody did. Both are absent before the first one. */
   peer?: PeerId
@@ -47,7 +47,7 @@ interface Source {
   isName: boolean
   /** Absent until a name was resolved once, with any result. A failure leaves those of before. */
   addresses: string[] | undefined
-  /** Of the last lookup. */
+  /** Why the last lookup failed. */
   failure?: Failure | undefined
   lookups: number
   /** Absent during a lookup. */
@@ -80,12 +80,12 @@ export class Bootstrap {
     for (const { timer } of this.#sources) clearTimeout(timer)
   }
 
-  /** All that should be dialled. */
+  /** All addresses that should be dialled. */
   addresses(): string[] {
     return this.#sources.flatMap(({ addresses = [] }) => addresses)
   }
 
-  /** Undefined unless it is configured, and was resolved once. */
+  /** What a configured address stands for. Undefined for any other, and for a name before its first lookup has ended. */
   addressesOf(configured: string): string[] | undefined {
     return this.#sources.find((source) => source.configured === configured)?.addresses
   }
@@ -126,7 +126,7 @@ export class Bootstrap {
       this.#results.set(address, { failure: failureNow(error) })
   }
 
-  /** Its successor may have another address. */
+  /** Resolves the name of a lost peer again soon, because its successor may have another address. */
   linkDown(peer: PeerId): void {
     for (const source of this.#sources) {
       if (source.timer === undefined) continue
@@ -166,7 +166,7 @@ export class Bootstrap {
   }
 }
 
-/** `/dns4` and `/dns6` take the other family only if the name has none of their own. */
+/** Resolves a name to multiaddrs. `/dns4` and `/dns6` take the other family only if the name has none of their own. */
 async function addressesOfName(configured: string, resolve: Resolve): Promise<string[]> {
   const [, protocol = '', name = '', ...port] = configured.split('/')
   const found = await resolve(name)

@@ -21,7 +21,7 @@ export interface Failure extends Omit<FailureCause, 'kind'> {
   mono: number
 }
 
-/** More than an address book has; the oldest are forgotten first. */
+/** Failures that are kept: more than an address book has peers. The oldest are forgotten first. */
 const FAILURES_MAX = 2048
 
 export class DialFailures {
@@ -105,14 +105,14 @@ export class DialFailures {
     }
   }
 
-  /** Another peer may use its addresses now. */
+  /** Forgets a peer, so that another one may use its addresses. */
   forget(peer: PeerId): void {
     this.#failures.delete(peer)
     for (const [address, one] of this.#peerByAddress)
       if (one === peer) this.#peerByAddress.delete(address)
   }
 
-  /** Of a peer whose link has just ended: whether one of the two ended it on purpose. */
+  /** Right after a link has ended, this says whether one of the two sides ended it on purpose. */
   hasFailure(peer: PeerId): boolean {
     return this.#failures.has(peer)
   }

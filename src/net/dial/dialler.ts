@@ -87,16 +87,16 @@ export interface DiallerDeps {
 export class Dialler {
   readonly #deps: DiallerDeps
   #bootstrap: Target[] = []
-  /** Also those that are no longer listed, the latest last. */
+  /** Bootstrap targets, also those that are no longer listed; the latest last. */
   readonly #byAddress = new Map<string, Target>()
   readonly #byPeer = new Map<PeerId, Target>()
   /** Peers that must not be dialled before a given time. */
   readonly #paused = new Map<PeerId, number>()
   readonly #discovered = new Map<PeerId, { addresses: string[]; until: number }>()
   #exploreAt = Infinity
-  /** Rounds since the last link was lost, and when the latest one ended: never, while it is under way. */
+  /** Rounds of fallback addresses since the last link was lost. `endedAt` is infinite while a round is under way. */
   readonly #fallback = { rounds: 0, endedAt: Infinity, pauseMs: 0 }
-  /** What was logged since the last link was lost. */
+  /** The reasons that were logged since the last link was lost. */
   readonly #cutOffReasons = new Set<string>()
   #timer: NodeJS.Timeout | undefined
   #running = false
@@ -225,7 +225,7 @@ export class Dialler {
     this.#timer = setTimeout(() => this.#tick(), Math.min(next - now, TICK_MS_MAX))
   }
 
-  /** Begins a round if one is due. Returns when the next one is. */
+  /** Begins a round of fallback addresses if one is due. Returns when the next one is. */
   #dialFallback(now: number): number {
     const { fallback, roster, linked, dial } = this.#deps
     if (fallback === undefined || roster?.isInForce !== true) return Infinity
@@ -426,10 +426,10 @@ export class Dialler {
   }
 }
 
-/** Longest wait for the next turn, because a timer cannot be set to infinity. */
+/** Longest wait for the next tick, because a timer cannot be set to infinity. */
 const TICK_MS_MAX = 60_000
 
-/** The one that was seen last: addresses are given out again. */
+/** The peer that was seen last at an address. Addresses are reused, so the book may have several. */
 function peerAt(book: AddressBook, address: string): PeerId | undefined {
   return [...book.entries()].findLast(({ addresses }) => addresses.includes(address))?.peer
 }

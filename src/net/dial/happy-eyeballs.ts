@@ -88,7 +88,7 @@ export interface Reached {
   address: string
 }
 
-/** What the upgrader of libp2p needs when a socket is connected. */
+/** The progress event that the upgrader of libp2p emits when a socket is connected. */
 const CONNECTED = 'upgrader:encrypt-outbound-connection'
 
 /**
@@ -118,7 +118,7 @@ export function dialAny(
   return happyEyeballs(addresses, toAddress, signal)
 }
 
-/** IP addresses. IPv4 first for `/dns4`, and IPv6 first for `/dns6`. But the others, too, because some names have only those. */
+/** The IP addresses of a multiaddr. IPv4 first for `/dns4`, and IPv6 first for `/dns6`. But the others, too, because some names have only those. */
 export async function hostsOf(address: string, resolve: Resolve): Promise<string[]> {
   const [, protocol = '', name = ''] = address.split('/')
   if (!protocol.startsWith('dns')) return [name]

@@ -19,7 +19,7 @@ const LOOPBACK = '127.0.0.1'
 const NETWORKS_MAX = 64
 
 export class Multicast {
-  /** By the address of this machine on the network. */
+  /** One socket for each network, by the address of this machine there. */
   readonly #sockets = new Map<string, Socket>()
 
   /** Rejects with an AggregateError if the packet cannot be sent on any network. */

@@ -22,7 +22,7 @@
 import { createHash } from 'node:crypto'
 import type { PeerId } from '../transport.ts'
 
-/** On the ring, on either side. */
+/** Links with ring neighbours, on either side. */
 const RING_LINKS_PER_SIDE = 2
 /**
  * How many links are pruned at a time. The numbers that others reported may be outdated, and several peers may prune

@@ -30,7 +30,7 @@ import type { PeerId } from '../transport.ts'
 
 export const PEERS_PROTOCOL = '/hearsay/peers/1'
 
-/** More than a peer wants links. */
+/** Peers in one message: more than a daemon wants links. */
 const PEERS_MAX = 32
 /** Size of a message with the most peers and the longest addresses. */
 const EXCHANGE_BYTES_MAX = 64 * 1024
@@ -40,9 +40,9 @@ const LABEL_LENGTH_MAX = 64
 const LABELS_MAX = 16
 /** Longest name and version; longer ones are truncated. */
 const WORD_LENGTH_MAX = 100
-/** For the whole exchange. */
+/** The deadline for sending or reading one message. */
 const DEADLINE_MS = 10_000
-/** Longer than it takes to open a link. */
+/** How long the message of a peer without a link is kept: longer than it takes to open one. */
 const LINK_EXPECTED_MS = 60_000
 
 const Lost = z.array(z.string().max(PEER_ID_LENGTH_MAX)).max(LOST_MAX).optional()
@@ -108,7 +108,7 @@ export class PeerExchange {
     return this.#reports.get(peer)?.links
   }
 
-  /** Absent until the peer has sent a message. */
+  /** The labels of the secrets that a peer accepts. Undefined until it has sent a message. */
   acceptedBy(peer: PeerId): string[] | undefined {
     return this.#reports.get(peer)?.accepts
   }

@@ -13,7 +13,7 @@ import { timeoutSignal } from '../deadlines.ts'
 type IdentifyingNode = Libp2p<{ identify: Identify }>
 
 const ANSWER_MS = 10_000
-/** Time before the next question; doubles each time. */
+/** Backoff before the peer is asked again; doubles each time. */
 const RETRY_MS_MIN = 500
 const RETRY_MS_MAX = 30_000
 
@@ -43,7 +43,7 @@ async function identifyWithRetries(node: IdentifyingNode, connection: Connection
       await node.services.identify.identify(connection, { signal })
       return
     } catch {
-      // The question was repeated.
+      // The peer is asked again below.
     } finally {
       clear()
     }

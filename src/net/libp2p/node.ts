@@ -51,7 +51,7 @@ export interface Gate {
   onRefused(peer: string): void
 }
 
-/** Asked when the handshake has proved which peer it is, before a muxer or a stream exists. */
+/** libp2p asks the gater when the handshake has proved which peer it is, before a muxer or a stream exists. */
 function gaterOf(gate: Gate): ConnectionGater {
   const denies = (peer: { toString(): string }): boolean => {
     const allowed = gate.allows(peer.toString())
@@ -69,7 +69,7 @@ function gaterOf(gate: Gate): ConnectionGater {
   }
 }
 
-/** Given to `net.connect` unchanged. Their type names only some of the options. */
+/** Options that reach `net.connect` unchanged. The type in libp2p names only some of them. */
 function socketOptions({ connectTimeoutMs }: NodeTuning): { noDelay: boolean; timeout: number } {
   return { noDelay: true, timeout: connectTimeoutMs }
 }

@@ -21,7 +21,7 @@ export interface GossipSubStreams {
 export interface StreamsWatched {
   /** How many of this daemon's streams were opened again. */
   reopened: number
-  /** Peers for which only a new connection helps. */
+  /** Peers whose streams stay closed, so that only a new connection helps. */
   peersToReconnect: string[]
 }
 

@@ -116,13 +116,13 @@ export class PatchedGossipsub {
     return this.#internals.fastMsgIdCache.has(fastId)
   }
 
-  /** For a payload that was taken before gossipsub read it. */
+  /** Marks as seen a payload that was taken off the stream before gossipsub read it. */
   markSeen(fastId: string, id: string): void {
     this.#internals.fastMsgIdCache.put(fastId, id)
     this.#internals.seenCache.put(id, undefined)
   }
 
-  /** The option can only be set at the start. */
+  /** Turns IDONTWANT messages on or off. gossipsub takes that option only at its start. */
   sendIdontwant(isOn: boolean): void {
     this.#internals.opts.idontwantMinDataSize = isOn ? IDONTWANT_BYTES_MIN : Infinity
   }

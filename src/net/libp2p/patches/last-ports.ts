@@ -7,7 +7,7 @@ import type { tcp } from '@libp2p/tcp'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
 
-/** By the listen address, which has port 0. */
+/** The ports of the last run, by the listen address with port 0. */
 export interface LastPorts {
   lastPort(address: string): number | undefined
   rememberPort(address: string, port: number): void

@@ -19,7 +19,7 @@ export class SeenCache<T> {
     return this.#entries.size
   }
 
-  /** Whether it was there already; then it expires when it would have. */
+  /** Returns whether the key was there already. Its expiry then stays as it is. */
   put(key: string, value: T): boolean {
     if (this.#entries.has(key)) return true
     this.#entries.set(key, { value, until: this.#mono() + this.#validMs })
