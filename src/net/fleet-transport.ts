@@ -1,11 +1,11 @@
 /** The settings of a transport over libp2p, and what it offers in addition to the port that the core needs. */
-import type { NoiseComponents } from '@chainsafe/libp2p-noise'
-import type { ConnectionEncrypter, Libp2p, MessageStream, PrivateKey } from '@libp2p/interface'
+import type { PrivateKey } from '@libp2p/interface'
 import type { AdmissionSecret } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import type { Log } from '../log.ts'
+import type { RosterPort } from './roster-port.ts'
 import type { PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
 
@@ -29,23 +29,6 @@ export interface MemberView {
   isReachable(peer: PeerId): boolean
   /** Whether the peer has left or was replaced. Then it is not dialled. */
   isGone(peer: PeerId): boolean
-}
-
-/** What the transport needs of the roster (`roster/network.ts`). Until it is in force, nothing changes on the wire. */
-export interface RosterPort {
-  readonly isInForce: boolean
-  admits(peer: PeerId): boolean
-  isRemoved(peer: PeerId): boolean
-  /** The addresses in the tickets that this daemon was given. They name no peer. */
-  ticketAddresses(): readonly string[]
-  /** The addresses in the latest receipt of each member. They are not validated. */
-  memberAddresses(): { peer: PeerId; addresses: readonly string[] }[]
-  /** Exchanges rosters on a connection that has no muxer yet. Throws if the peer refuses this daemon. */
-  exchangeInHandshake(stream: MessageStream, peer: PeerId, signal?: AbortSignal): Promise<void>
-  /** Answers daemons that have a ticket instead of a secret. */
-  joinEncrypter(components: NoiseComponents): ConnectionEncrypter
-  /** Called before the node starts. */
-  attach(node: Libp2p): Promise<void>
 }
 
 export interface Libp2pTransportOptions {

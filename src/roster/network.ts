@@ -5,7 +5,7 @@
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { Connection, ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interface'
 import type { Log } from '../log.ts'
-import type { RosterPort } from '../net/fleet-transport.ts'
+import type { RosterPort } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'

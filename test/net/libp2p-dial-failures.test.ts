@@ -5,7 +5,7 @@ import { linked, useLibp2p } from './libp2p-fixture.ts'
 import type { FleetPeer } from './libp2p-fixture.ts'
 import { until } from '../contract/libp2p-world.ts'
 import { isUp } from '../contract/transport.ts'
-import type { RosterPort } from '../../src/net/fleet-transport.ts'
+import type { RosterPort } from '../../src/net/roster-port.ts'
 import { StreamChannel } from '../../src/roster/channel.ts'
 import { answerJoins } from '../../src/roster/join-protocol.ts'
 

@@ -50,7 +50,7 @@ import type { NoiseComponents, NoiseExtensions } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
 import { HearsayError } from '../../errors.ts'
 import { coalesceWrites } from '../libp2p/patches/write-coalescing.ts'
-import type { RosterPort } from '../fleet-transport.ts'
+import type { RosterPort } from '../roster-port.ts'
 
 /** 32 random bytes. */
 export type AdmissionSecret = Uint8Array

@@ -16,7 +16,7 @@ import { endpointOf, parseAddress } from '../address/addresses.ts'
 import { failureOf, unexpectedPeers } from './connect-errors.ts'
 import type { Log } from '../../log.ts'
 import { shuffled, toDial } from '../discovery/neighbourhood.ts'
-import type { RosterPort } from '../fleet-transport.ts'
+import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
 
 export interface DialTuning {

@@ -5,7 +5,7 @@
 import type { AddressBook } from '../address/address-book.ts'
 import { isLoopback, isUsable } from '../address/addresses.ts'
 import { shuffled } from '../discovery/neighbourhood.ts'
-import type { RosterPort } from '../fleet-transport.ts'
+import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Addresses of members in one round of a daemon without a link. A roster may have thousands. */
