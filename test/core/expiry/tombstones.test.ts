@@ -1,7 +1,7 @@
 /** Tombstones of resets on daemons that are short of memory (K18, K19). */
 import assert from 'node:assert/strict'
 import { isTombstone } from '../../../src/core/data-types/counter/item-counts.ts'
-import { World } from './world.ts'
+import { ROUNDS_MS, World } from './world.ts'
 
 describe('tombstones of resets', () => {
   it('stay below a tenth of the room, also of counters that several daemons have counted', () => {
@@ -44,7 +44,23 @@ describe('tombstones of resets', () => {
     assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
   })
 
-  it('of another daemon go only when a write would be refused', () => {
+  it('of a larger peer do not fill a hub that has no writes of its own', () => {
+    const world = new World(2)
+    const [hub, peer] = world.nodes
+    world.limit(hub, 20_000)
+    for (let i = 0; i < 200; i++) world.do(peer, `INCR n${i}`, `DEL n${i}`)
+    world.do(peer, `SET k ${'v'.repeat(500)}`)
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(world.shows(hub, 'k').length, 500)
+    assert.deepEqual(
+      world.logged('RESETS_FORGOTTEN').map(({ whose }) => whose),
+      ['all'],
+    )
+    world.fleet.agree()
+    for (let i = 0; i < 200; i++) assert.equal(world.shows(hub, `n${i}`), '')
+  })
+
+  it('of another daemon go only when something would be refused', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     for (let i = 0; i < 50; i++) world.do(b, `INCR n${i}`, `DEL n${i}`)

@@ -285,9 +285,10 @@ export class Collector {
     return this.#host.options.members?.expected().some(({ isReachable }) => !isReachable) === true
   }
 
-  /** Writes that wait get no round, or have waited long enough for one. */
+  /** Frees memory without a round: none is due, or writes have waited long enough for one. */
   #relieve(): void {
     if (this.#relief.isWaiting) this.#relief.finish(this.#reach())
+    else if (this.#host.replica.memory.leavesOut) this.#relief.evictForPeers(this.#reach())
   }
 
   #reach(): Reach {
@@ -453,7 +454,8 @@ export class Collector {
     this.#hurryAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
+    // What a round of all members has left, the next one frees.
     if (this.#relief.isWaiting || peers.size > 0)
-      this.#relief.finish(this.#reach(), { deleted, isEveryone })
+      this.#relief.finish(this.#reach(), { deleted, mayEvictGenerations: !isEveryone })
   }
 }

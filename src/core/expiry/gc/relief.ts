@@ -1,5 +1,6 @@
 /**
- * Writes that wait for memory (E11). They wait for a round. If that frees too little, this daemon evicts.
+ * Frees memory on a full daemon (E11). Local writes wait for a round. If that frees too little, this daemon evicts. It also
+ * evicts while it skips values of peers, so that a hub without writes of its own does not stay full.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -40,6 +41,8 @@ export class Relief {
   /** Monotonic times: until when the writes wait, if any do; and before which none is made to wait. */
   #waitsUntil: number | undefined
   #futileUntil = -Infinity
+  /** Monotonic time before which `evictForPeers` does not try again. */
+  #retryForPeersAt = -Infinity
   #isEvicting = false
 
   constructor(host: ReliefHost, mark: Mark) {
@@ -69,14 +72,24 @@ export class Relief {
     return true
   }
 
+  /** Evicts if values of peers are skipped, and no round is due whose end would do so. */
+  evictForPeers(reach: Reach): void {
+    const { mono } = this.#host.now()
+    if (mono < this.#retryForPeersAt || !this.#isStarved()) return
+    this.#retryForPeersAt = mono + this.#futileMs()
+    this.finish(reach, { deleted: 0, mayEvictGenerations: false })
+  }
+
   /** The wait for a round is over. Evicts if that is still needed, and lets the writes go on. */
-  finish(reach: Reach, round = { deleted: 0, isEveryone: false }): void {
+  finish(
+    reach: Reach,
+    { deleted, mayEvictGenerations } = { deleted: 0, mayEvictGenerations: true },
+  ): void {
     if (this.#isEvicting) return
     if (!this.#isStarved()) return this.#release(false)
     this.#isEvicting = true
     const stages = [this.#evictFixed.bind(this)]
-    // What a round of all members has left, the next one frees.
-    if (!round.isEveryone) stages.push(this.#evictGenerations.bind(this))
+    if (mayEvictGenerations) stages.push(this.#evictGenerations.bind(this))
     stages.push(
       (_, done) => this.tombstones.forget(this.#excess(), 'own', done),
       this.#evictResets.bind(this),
@@ -87,7 +100,7 @@ export class Relief {
       this.#isEvicting = false
       this.#release(count === 0)
     }
-    next(round.deleted)
+    next(deleted)
   }
 
   /** Whether the writes that wait would be refused; without any, whether values of peers are skipped. */
@@ -149,7 +162,7 @@ export class Relief {
   /** The last resort, and only if it helps (K18). */
   #evictResets(_reach: Reach, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
-    if (!this.isWaiting || tombstones.bytes < RELIEF_SHARE * memory.capacity) return done(0)
+    if (tombstones.bytes < RELIEF_SHARE * memory.capacity) return done(0)
     this.tombstones.forget(this.#excess(), 'all', done)
   }
 
@@ -167,8 +180,11 @@ export class Relief {
   #release(isFutile: boolean): void {
     if (this.#waitsUntil === undefined) return
     this.#waitsUntil = undefined
-    const { purgeInterval } = this.#host.options.settings.expiry
-    if (isFutile) this.#futileUntil = this.#host.now().mono + Math.max(purgeInterval, FUTILE_MS_MIN)
+    if (isFutile) this.#futileUntil = this.#host.now().mono + this.#futileMs()
     this.#host.release()
+  }
+
+  #futileMs(): number {
+    return Math.max(this.#host.options.settings.expiry.purgeInterval, FUTILE_MS_MIN)
   }
 }
