@@ -76,7 +76,7 @@ export function connectParts(
     commitMs: () => commits.latestMs,
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
   })
-  const wasComplete = (): boolean => completeness.ever
+  const wasComplete = (): boolean => completeness.wasEverComplete
   const trust = new Trust({ ...shared, replica, settings, wasComplete })
   const identity = options.keyless === true ? newIdentity() : undefined
   const writes = new LocalWrites({

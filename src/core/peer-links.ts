@@ -233,7 +233,7 @@ export class PeerLinks {
   gossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
-      if (!isFollowed(dot, deltas[index + 1]?.dot)) this.#host.trust.shown(dot)
+      if (!isFollowed(dot, deltas[index + 1]?.dot)) this.#host.trust.observeHead(dot)
       if (dot.actor === writer?.actor && dot.counter > writer.head) {
         this.#host.retireActor('another process wrote under it')
       }

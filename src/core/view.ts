@@ -76,7 +76,7 @@ export class EngineView {
     return this.#parts.writes.writer?.actor
   }
 
-  /** As of `now`, not of the latest event: a replica that is partitioned may have none for long. */
+  /** The completeness as of `now`, not of the latest event: a replica that is partitioned may have none for long. */
   completeness(now: Now): Completeness {
     const { clock, completeness, links } = this.#parts
     // A hub of metered spokes hears from them only as often as they allow.
@@ -93,7 +93,7 @@ export class EngineView {
     return this.#parts.clock.state(now)
   }
 
-  /** Why the clock may be wrong that has just set an expiry. */
+  /** Why the clock may be wrong, for a client that has just set an expiry. */
   clockObjection(now: Now): string | undefined {
     return this.#parts.clock.objection(now)
   }
@@ -168,7 +168,7 @@ export class EngineView {
     return { state: replica.changes.state, expiredBefore }
   }
 
-  /** Some of the changes since; undefined if they are not known, or not any more. */
+  /** Some of the changes since a position; undefined if they are not known, or not any more. */
   missedSince(position: WatchPosition): Missed | undefined {
     return missedSince(this.#parts.replica, this.#parts.keyDeadlines, position, this.watchPosition)
   }

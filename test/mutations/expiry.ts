@@ -1,4 +1,4 @@
-/** The same for the rules of expiry (docs/internals/expiry.md), which the histories of `simulation/expiry` have to notice. */
+/** Mutations of the rules of expiry (docs/internals/expiry.md), which the histories of `simulation/expiry` have to notice. */
 import type { Mutation } from './rules.ts'
 
 const world = 'expiry'
@@ -283,7 +283,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E11',
     what: 'a write is refused although a round can make room',
     world,
-    file: 'expiry/gc/relief.js',
+    file: 'expiry/gc/eviction.js',
     find: `!this.#lacksRoom(bytes)`,
     replace: `true`,
   },
@@ -291,8 +291,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E11 evict',
     what: 'a full daemon evicts nothing',
     world,
-    file: 'expiry/gc/relief.js',
-    find: `if (reach === 'none')`,
+    file: 'expiry/gc/eviction.js',
+    find: `if (scope === 'none')`,
     replace: `if (true)`,
   },
   {
@@ -388,15 +388,15 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a quorum does not raise the mark',
     world,
     file: 'expiry/gc/collector.js',
-    find: `this.#mark.cover(forced);`,
+    find: `this.#mark.raiseOver(forced);`,
     replace: `;`,
   },
   {
     name: 'E17 evict',
     what: 'an eviction does not raise the mark',
     world,
-    file: 'expiry/gc/relief.js',
-    find: `this.#mark.cover(evicted);`,
+    file: 'expiry/gc/eviction.js',
+    find: `this.#mark.raiseOver(evicted);`,
     replace: `;`,
   },
   {
@@ -412,7 +412,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a member that returns is not told the mark',
     world,
     file: 'expiry/gc/collector.js',
-    find: `this.#mark.tell(peer);`,
+    find: `this.#mark.sendTo(peer);`,
     replace: `;`,
   },
   {

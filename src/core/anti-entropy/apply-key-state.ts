@@ -139,13 +139,13 @@ function removeGone(change: Change, gone: readonly Item[], comparison: KeyCompar
 /** Removes an item, and records that only the answerer's context shows the removal. */
 function dropOnHearsay(change: Change, item: Item): void {
   change.drop(item)
-  change.hear(item.actor, [item.counter, item.counter])
+  change.addHearsay(item.actor, [item.counter, item.counter])
 }
 
 function applyItem(change: Change, item: Item, { held }: KeyState, applied: Applied): void {
   if (!change.covers(item.actor, item.counter)) {
     const replaced = (): Item[] => without(change.siblings(item.key), held)
-    if (!change.takes(item, replaced)) {
+    if (!change.admits(item, replaced)) {
       applied.itemsLeftOut++
       return
     }
@@ -167,7 +167,7 @@ function resolveDroppedConflict(change: Change, item: Item, applied: Applied): v
   const dropped = change.replica.dropped.other(item, hashPrefix(item))
   if (dropped === undefined) return
   const [kept, lost] = outlasts(dropped, hashPrefix(item)) ? [dropped, item] : [item, dropped]
-  change.takeBack(kept)
+  change.readmit(kept)
   applied.conflicts.push({ kept, lost })
   applied.itemsAdded++
 }

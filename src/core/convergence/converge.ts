@@ -35,7 +35,7 @@ const PROOFS_MAX = 64
 export const WITHIN_MS_MAX = 60_000
 /** Share of the allowed time. After it gathering has failed, and the peers are asked in order to know which are behind. */
 const GATHER_PART = 0.5
-/** Share of the time that is left then. The rest is for the way back. */
+/** A peer's share of the time that is left after gathering. The rest is for the way back. */
 const ANSWER_PART = 0.8
 
 const STANDINGS: ReadonlySet<string> = new Set<Standing>([
@@ -111,24 +111,24 @@ export class Converge {
       this.#host.proofs.want(peer, query.gatherBy, (outcome) => {
         row.here = this.#side(peer, outcome)
         if (outcome === 'link-lost') row.there = { standing: 'link-lost' }
-        this.#gathered(query)
+        this.#advance(query)
       })
     }
-    this.#gathered(query)
+    this.#advance(query)
   }
 
-  #gathered(query: Query): void {
+  #advance(query: Query): void {
     if (!this.#queries.has(query.id) || query.rows.some((row) => row.here === undefined)) return
-    if (query.spreading) return this.#spread(query)
+    if (query.spreading) return this.#endIfAnswered(query)
     query.spreading = true
     this.#durably((committed) => {
       query.storeFailed = !committed
       for (const [index, row] of query.rows.entries()) this.#askPeer(query, index, row)
-      this.#spread(query)
+      this.#endIfAnswered(query)
     })
   }
 
-  /** Also if gathering failed: to know which peers are behind. */
+  /** A peer is asked even if gathering failed, to learn which peers are behind. */
   #askPeer(query: Query, index: number, row: Row): void {
     if (row.there !== undefined || this.#host.peers.get(row.peer.id) !== row.peer) return
     if (row.peer.hello === undefined) return
@@ -142,12 +142,12 @@ export class Converge {
       for (const [index, row] of query.rows.entries()) {
         if (row.peer !== peer || wireId(query.id, index) !== wire.id || !query.spreading) continue
         row.there ??= sideOf(wire)
-        return this.#spread(query)
+        return this.#endIfAnswered(query)
       }
     }
   }
 
-  #spread(query: Query): void {
+  #endIfAnswered(query: Query): void {
     if (query.rows.every((row) => row.there !== undefined)) this.#end(query)
   }
 
@@ -157,8 +157,8 @@ export class Converge {
 
   #answer(query: Query, refusal?: 'busy'): void {
     const { mono } = this.#host.now()
-    const peers = query.rows.map((row) => this.#view(row))
-    const reason = refusal ?? this.#objection(query)
+    const peers = query.rows.map((row) => this.#resultFor(row))
+    const reason = refusal ?? this.#reasonForNo(query)
     const all = peers.every(
       ({ here, there }) => here.standing === 'has-all' && there.standing === 'has-all',
     )
@@ -172,7 +172,7 @@ export class Converge {
     this.#host.emit({ type: 'convergence', id: query.id, result })
   }
 
-  #objection(query: Query): Convergence['reason'] {
+  #reasonForNo(query: Query): Convergence['reason'] {
     if (query.storeFailed) return 'store-failed'
     if (this.#host.hasLoss()) return 'loss'
     const { peers } = this.#host
@@ -182,7 +182,7 @@ export class Converge {
       : 'linked-meanwhile'
   }
 
-  #view({ peer, here, there }: Row): PeerConvergence {
+  #resultFor({ peer, here, there }: Row): PeerConvergence {
     const lost = this.#host.peers.get(peer.id) !== peer
     const name = peer.hello?.name
     const unasked: Side = { standing: here === undefined ? 'not-asked' : 'no-answer' }

@@ -25,7 +25,7 @@ const ASK_AGAIN_MS = 250
 const SILENT_PEER_MS = 500
 /** Share of the remaining time that a peer gets. Its no must arrive before the limit, to say how much it lacks. */
 const ANSWER_PART = 0.9
-/** Apart from the numbers of `converge.ts`, which count up from 0. */
+/** The ids of questions count down from here, and those of `converge.ts` count up from 0. */
 const FIRST_ID = 0xffff_ffff
 
 export interface DrainHost extends ConvergeHost {
@@ -44,15 +44,15 @@ interface Ask {
 
 interface Run {
   id: number
-  /** It leaves the fleet. Only an answer shows that a peer has heard that. */
+  /** This daemon leaves the fleet. Only an answer shows that a peer has heard that. */
   leaves: boolean
-  /** Monotonic times. */
+  /** Monotonic times: from when a silent peer that agreed counts as a yes, and when the drain ends. */
   silentAt: number
   by: number
   asks: Map<Peer, Ask>
   /** Who has confirmed, and how many dots this replica had then. */
   stored: { outcome: 'stored' | 'exchanged'; peers: string[]; dots: number } | undefined
-  /** Whether it has announced that it has drained. */
+  /** Whether this daemon has announced that it has drained. */
   isDrained: boolean
 }
 
@@ -61,7 +61,7 @@ export class Drain {
   #run: Run | undefined
   /** Dots that a member was seen to have in this run. */
   #sharedDots = 0
-  /** It began empty, and every peer that it has had still runs and is linked. */
+  /** This replica began empty, and every peer that it has had still runs and is linked. */
   #hasAllSources: boolean
   #nextId = FIRST_ID
 
@@ -160,7 +160,7 @@ export class Drain {
     return peers.filter(({ hello }) => hello !== undefined)
   }
 
-  /** It is still copying the map, and has only what its peers have. A proof would take as long as the copy. */
+  /** Whether this replica is still copying the map, and has only what its peers have. A proof would take as long as the copy. */
   #isPartialCopy(): boolean {
     return this.#hasAllSources && this.#host.isNew()
   }

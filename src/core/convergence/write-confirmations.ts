@@ -35,7 +35,7 @@ export const AWAITED_DOTS_MAX = 1024
 const WITHIN_MS_MAX = 10 * 60_000
 /** Gossip takes milliseconds. If a write has not come by then, it was lost, or its writer is no neighbour. */
 const FETCH_AFTER_MS = 250
-/** Then it is asked for again; the backoff doubles up to the usual interval of repair. */
+/** A write that is still missing is fetched again; the backoff doubles up to the usual interval of repair. */
 const FETCH_AGAIN_MAX_MS = 5_000
 /** If the neighbours have not confirmed by then, daemons further away are asked, too. */
 const RELAY_AFTER_MS = 1_000
@@ -57,7 +57,7 @@ export interface WriteConfirmationsHost {
 }
 
 interface Confirmation {
-  /** That of the client's question. Below 0 for a question that is relayed for a peer. */
+  /** The id of the client's question. Below 0 for a question that is relayed for a peer. */
   id: number
   target: Target
   wanted: number
@@ -65,7 +65,7 @@ interface Confirmation {
   on: Set<string>
   /** Names the question in the whole fleet; absent while only neighbours are asked. */
   relay: string | undefined
-  /** Monotonic time when it gets that name. */
+  /** Monotonic time when relaying begins. */
   relayAt: number
   /** The peer that gets the answers, and its number for them; absent for a client. */
   parent: { peer: Peer; id: number } | undefined
@@ -108,9 +108,9 @@ export class WriteConfirmations {
       relayAt,
       parent: undefined,
     }
-    if (wanted <= 0 || !this.#makeRoom() || tooMany(target)) return this.#confirmed(one)
+    if (wanted <= 0 || !this.#makeRoom() || tooMany(target)) return this.#finish(one)
     this.#confirmations.set(id, one)
-    if (wanted > this.#host.peers.size) this.#widen(one)
+    if (wanted > this.#host.peers.size) this.#startRelay(one)
     else this.#askAll(one)
   }
 
@@ -123,14 +123,15 @@ export class WriteConfirmations {
     return false
   }
 
-  #widen(one: Confirmation): void {
+  #startRelay(one: Confirmation): void {
     one.relay = toBinary(this.#host.randomBytes(RELAY_BYTES))
     one.relayAt = Infinity
-    this.#isFirst(one.relay)
+    this.#rememberRelay(one.relay)
     this.#askAll(one)
   }
 
-  #isFirst(relay: string): boolean {
+  /** False if this daemon has had the question before. */
+  #rememberRelay(relay: string): boolean {
     if (this.#relayed.has(relay)) return false
     this.#relayed.add(relay)
     const [oldest] = this.#relayed
@@ -153,13 +154,14 @@ export class WriteConfirmations {
     this.#wait(target, withinMs, undefined, done)
   }
 
-  #confirmed({ id, on, parent }: Confirmation): void {
+  #finish({ id, on, parent }: Confirmation): void {
     this.#confirmations.delete(id)
     if (parent === undefined) this.#host.emit({ type: 'confirmed', id, peers: [...on] })
   }
 
   #ask({ id, target, by, relay, wanted, parent }: Confirmation, peer: Peer): void {
-    if (peer.hello === undefined || (parent !== undefined && !isBehind(peer, parent.peer))) return
+    if (peer.hello === undefined || (parent !== undefined && !isOutOfReach(peer, parent.peer)))
+      return
     const table = new ActorTable()
     const withinMs = Math.ceil(Math.max(by - this.#host.now().mono, 0))
     const dots = table.dots(target.dots)
@@ -182,7 +184,7 @@ export class WriteConfirmations {
     const { parent } = one
     if (parent !== undefined)
       this.#host.send(parent.peer, 'coverAnswer', { id: parent.id, peer: who })
-    if (one.on.size >= one.wanted) this.#confirmed(one)
+    if (one.on.size >= one.wanted) this.#finish(one)
   }
 
   // Peers.
@@ -206,12 +208,12 @@ export class WriteConfirmations {
     return true
   }
 
-  /** Only now, because those that are asked fetch the write from here. */
+  /** Passes a question on, once the write is here: the peers that are asked fetch it from this daemon. */
   #relay(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
     if (wire.relay?.length !== RELAY_BYTES) return
     const relay = toBinary(wire.relay)
-    const hasOthers = [...this.#host.peers.values()].some((peer) => isBehind(peer, from))
-    if (!hasOthers || !this.#isFirst(relay) || !this.#makeRoom()) return
+    const hasOthers = [...this.#host.peers.values()].some((peer) => isOutOfReach(peer, from))
+    if (!hasOthers || !this.#rememberRelay(relay) || !this.#makeRoom()) return
     const id = -1 - (this.#relays++ % 2 ** 31)
     const parent = { peer: from, id: wire.id }
     const { wanted = 1 } = wire
@@ -235,15 +237,14 @@ export class WriteConfirmations {
     this.#waits.push({ target, by: this.#until(withinMs), fetchAt, fetches: 0, peer, done })
   }
 
-  /** After each commit. */
+  /** Ends the waits that a commit has satisfied. */
   committed(): void {
     if (this.#waits.length > 0) this.#settle((wait) => this.#isHere(wait.target), true)
   }
 
   linkLost(peer: Peer): void {
     this.#waits = this.#waits.filter((wait) => wait.peer !== peer)
-    for (const one of this.#confirmations.values())
-      if (one.parent?.peer === peer) this.#confirmed(one)
+    for (const one of this.#confirmations.values()) if (one.parent?.peer === peer) this.#finish(one)
   }
 
   tick(): void {
@@ -251,8 +252,8 @@ export class WriteConfirmations {
     this.#settle((wait) => wait.by <= mono, false)
     for (const wait of this.#waits) if (wait.fetchAt <= mono) this.#fetch(wait, mono)
     for (const one of this.#confirmations.values()) {
-      if (one.by <= mono) this.#confirmed(one)
-      else if (one.relayAt <= mono) this.#widen(one)
+      if (one.by <= mono) this.#finish(one)
+      else if (one.relayAt <= mono) this.#startRelay(one)
     }
   }
 
@@ -272,7 +273,7 @@ export class WriteConfirmations {
     for (const wait of over) wait.done(covered)
   }
 
-  /** From the peer that asked. For a client, from any peer that may have it. */
+  /** Fetches the write from the peer that asked. For a client, from any peer that may have it. */
   #fetch(wait: Wait, mono: number): void {
     wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_AGAIN_MAX_MS)
     for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {
@@ -299,7 +300,7 @@ export class WriteConfirmations {
 }
 
 /** Whether `from` cannot ask the peer itself. */
-function isBehind(peer: Peer, from: Peer): boolean {
+function isOutOfReach(peer: Peer, from: Peer): boolean {
   return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
 }
 

@@ -46,7 +46,7 @@ export function decodeActors(actors: readonly Uint8Array[]): ActorId[] | undefin
   return actors.map(toBinary)
 }
 
-/** For an absent field: none. */
+/** An absent field has no dots. Undefined if the bytes are malformed. */
 export function decodeDots(
   bytes: Uint8Array | undefined,
   actors: readonly ActorId[],

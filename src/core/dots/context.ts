@@ -128,7 +128,7 @@ export class Context extends ContextView {
   #packable = 0
   /** Actors that changed since the sums were last updated, with the intervals that the sums include. */
   readonly #dirty = new Map<ActorId, Intervals>()
-  /** The latest ones. The next one takes the place `#encodedNext`. */
+  /** A cache of the latest encodings. The next one takes the place `#encodedNext`. */
   readonly #encoded: Encoded[] = []
   #encodedNext = 0
   readonly #sums = new Int32Array(BUCKETS * LANES)

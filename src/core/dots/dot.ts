@@ -14,7 +14,7 @@ export function isCounter(counter: number): boolean {
   return Number.isSafeInteger(counter) && counter > 0
 }
 
-/** Without the rest of an item, which it would keep in memory. */
+/** A copy of an item's dot, which does not keep the item in memory. */
 export function dotOf({ actor, counter }: Dot): Dot {
   return { actor, counter }
 }

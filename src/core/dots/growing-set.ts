@@ -44,7 +44,7 @@ export class GrowingSet {
   }
 }
 
-/** Dots that grow in this way. */
+/** A set of dots, with a `GrowingSet` for each actor. */
 export class GrowingDots implements Iterable<[ActorId, Intervals]> {
   readonly #sets = new Map<ActorId, GrowingSet>()
 

@@ -11,14 +11,14 @@ export interface Writer {
   head: number
   /** Counter of its latest increment of a cell (K7). */
   counted?: Map<string, number>
-  /** Of those names. */
+  /** The size of the names in `counted`. */
   countedBytes?: number
 }
 
 /** For how many cells a run remembers its latest increment. If it forgets one, this only costs a shard. */
 const COUNTED_MAX = 65_536
 const COUNTED_BYTES_MAX = 2 * 1024 * 1024
-/** What is left of them when some are forgotten. */
+/** The share of these limits that stays when the oldest are forgotten. */
 const KEPT_SHARE = 15 / 16
 
 export function rememberCount(writer: Writer, name: string, counter: number): void {

@@ -40,7 +40,7 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   )
 }
 
-/** Selects the items of a key that its TTL does not hide. Their own expiry, that of format 1 or of a tombstone, is not asked. */
+/** Selects the items of a key that its TTL does not hide. It ignores an item's own `expiry`. */
 export function unexpired(view: MapView, key: string, wallMs: number): (item: Item) => boolean {
   const old = stateOf(view, key, wallMs)
   const mayHaveRecords = view.format > 1 && view.hasKinds

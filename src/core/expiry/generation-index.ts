@@ -34,7 +34,7 @@ interface HeldItems {
 
 /** The fields and members of a generation. */
 class Cells extends CellCounts {
-  /** Of those that follow it: how many, their memory, their latest deadline, and how many have that one. */
+  /** The items that expire with the generation: their number, their memory, their latest deadline, and how many have that deadline. */
   items = 0
   bytes = 0
   latest = 0
@@ -98,18 +98,18 @@ export class GenerationIndex {
   version = 0
   readonly #held: HeldItems
   readonly #byName = new Map<string, Generation>()
-  /** Those with fields or members. */
+  /** The generations with fields or members. */
   readonly #byKey = new Map<string, Generation[]>()
-  /** Those with values and a deadline. */
+  /** The generations with values and a deadline. */
   readonly #byDeadline = new RangeIndex<Generation>({
     compare: (a, b) =>
       a.deadline - b.deadline || (a.name === b.name ? 0 : a.name < b.name ? -1 : 1),
     lanes: true,
   })
-  /** Those with only records. */
+  /** The generations with only records, and their size. */
   readonly #empty = new Set<Generation>()
-  readonly #ofEmpty: Garbage = { items: 0, bytes: 0 }
-  /** Changed since `settle`, and in neither of the two until then. */
+  readonly #emptySize: Garbage = { items: 0, bytes: 0 }
+  /** The generations that have changed since `settle`. Until the next one they are in neither `#byDeadline` nor `#empty`. */
   readonly #changed = new Set<Generation>()
 
   readonly #onChange: (key: string) => void
@@ -136,7 +136,7 @@ export class GenerationIndex {
     return this.#byName.get(name)
   }
 
-  /** The one that decides when a value expires, if it has an entry. */
+  /** The generation that decides when a value expires, if it has an entry. */
   of(item: Item): Generation | undefined {
     if (this.#byName.size === 0 || !followsGeneration(item)) return undefined
     return this.#byName.get(recordName(keyOfCell(item.key), generationOf(item)))
@@ -146,7 +146,7 @@ export class GenerationIndex {
     return this.#byKey.get(key) ?? NONE
   }
 
-  /** Those with values and a deadline after this moment, the earliest first. */
+  /** The generations with values and a deadline after this moment, the earliest first. */
   endingAfter(wall: number): Cursor<Generation> {
     return this.#byDeadline.from(({ deadline }) => deadline - wall, { inclusive: false })
   }
@@ -161,10 +161,10 @@ export class GenerationIndex {
     return undefined
   }
 
-  /** The size of those. */
+  /** The size of `allGarbage`, in O(log n). */
   garbage(wall: number): Garbage {
     const { lanes } = this.#byDeadline.sum(undefined, ({ deadline }) => (deadline > wall ? 1 : -1))
-    const { items, bytes } = this.#ofEmpty
+    const { items, bytes } = this.#emptySize
     return { items: items + lanes[0], bytes: bytes + lanes[1] * SIZE_UNIT }
   }
 
@@ -174,7 +174,7 @@ export class GenerationIndex {
     if (cell === undefined) return this.#countString(item)
     const { key, tag, field } = cell
     if (tag === 't') return
-    const generation = this.#change(key, tag === 'e' ? field : generationOf(item))
+    const generation = this.#entryToChange(key, tag === 'e' ? field : generationOf(item))
     if (tag === 'e') generation.records += by
     else this.#countCell(generation, item, tag, by)
   }
@@ -182,9 +182,11 @@ export class GenerationIndex {
   /** A key has few items under its own name, so `settle` counts them. */
   #countString(item: Item): void {
     const generation =
-      item.generation === undefined ? this.of(item) : this.#change(item.key, generationOf(item))
+      item.generation === undefined
+        ? this.of(item)
+        : this.#entryToChange(item.key, generationOf(item))
     if (generation === undefined) return
-    this.#unlist(generation)
+    this.#markChanged(generation)
     share(generation, item)
   }
 
@@ -204,16 +206,16 @@ export class GenerationIndex {
     else if (deadline === cells.latest) cells.atLatest += by
   }
 
-  #change(key: string, id: string): Generation {
+  #entryToChange(key: string, id: string): Generation {
     const name = recordName(key, id)
     let generation = this.#byName.get(name)
     if (generation === undefined)
       this.#byName.set(name, (generation = new Generation(name, key, id)))
-    this.#unlist(generation)
+    this.#markChanged(generation)
     return generation
   }
 
-  #unlist(generation: Generation): void {
+  #markChanged(generation: Generation): void {
     if (this.#changed.has(generation)) return
     this.#changed.add(generation)
     if (this.#empty.delete(generation)) this.#addUpEmpty(generation, -1)
@@ -221,8 +223,8 @@ export class GenerationIndex {
   }
 
   #addUpEmpty({ records, bytes }: Generation, by: 1 | -1): void {
-    this.#ofEmpty.items += by * records
-    this.#ofEmpty.bytes += by * bytes
+    this.#emptySize.items += by * records
+    this.#emptySize.bytes += by * bytes
   }
 
   /** Brings the deadlines up to date after a commit. */

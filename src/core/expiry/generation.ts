@@ -27,12 +27,12 @@ export function generationOf(item: Item): string {
   return isOwn ? idOf(item) : GENERATION_ZERO
 }
 
-/** Whether its generation decides when it expires. The others have a TTL of format 1, or are tombstones of resets. */
+/** Whether an item's generation decides when it expires. Other items have a TTL of format 1, or are tombstones of resets. */
 export function followsGeneration({ generation, expiry }: Item): boolean {
   return generation !== undefined || expiry === 0
 }
 
-/** The actor, then the counter in 8 bytes, big-endian. */
+/** The id of a generation: the actor, then the counter in 8 bytes, big-endian. */
 function idOf({ actor, counter }: Dot): string {
   const codes = []
   for (let i = 0; i < ACTOR_BYTES; i++) codes.push(actor.charCodeAt(i))
@@ -50,7 +50,7 @@ export function creatorOf(generation: string): Dot {
   return { actor: generation.slice(0, ACTOR_BYTES), counter }
 }
 
-/** The latest one. A large write asks for it with every cell, and the same string is hashed only once. */
+/** The latest result of `recordName`. A large write asks for it with every cell, and the same string is hashed only once. */
 let record = { key: '', generation: '', name: cellName('', 'e') }
 
 /** The cell with the expiry records of a generation. */
@@ -68,14 +68,14 @@ export function latestDeadline(items: readonly Item[]): number {
 
 /** Counts the items of one generation in the fields and members of a key, so that nobody has to read them. */
 export class CellCounts {
-  /** Of format 2, without tombstones. */
+  /** Items of format 2, without tombstones. */
   readonly byTag = zeroByTag()
-  /** Of format 1, without tombstones; and those of them that have a TTL. */
+  /** Items of format 1, without tombstones; and how many of them have a TTL. */
   old = 0
   timed = 0
   tombstones = 0
 
-  /** Those of `byTag` together. */
+  /** The sum of `byTag`. */
   get parts(): number {
     return sumByTag(this.byTag)
   }
@@ -103,7 +103,7 @@ export class CellCounts {
 
 /** What uncommitted writes have changed of the counts of a generation. */
 export class CountChange extends CellCounts {
-  /** The latest among the items that they added. */
+  /** The latest deadline among the items that they added. */
   deadline = 0
 }
 

@@ -8,7 +8,7 @@ import { isCell, parseCell } from '../data-types/cells/cells.ts'
 import { keyTtlOf } from '../data-types/format1/expiry.ts'
 import { viewOf } from '../data-types/cells/map-view.ts'
 
-/** How many are reported in one step. */
+/** How many keys are reported in one step. */
 const KEYS_PER_STEP = 10_000
 
 const NONE: ReadonlySet<string> = new Set()
@@ -62,7 +62,7 @@ export class KeyDeadlines {
   }
 
   /** Keys to notify watchers of since the last call, a limited number at a time. */
-  over({ wall }: Now): ReadonlySet<string> {
+  takeExpired({ wall }: Now): ReadonlySet<string> {
     const now = Math.floor(wall)
     // This runs with every event, and many happen in one millisecond.
     if (this.#ends.size === 0 && !this.#replica.generations.expires) this.#notifiedUntil = now

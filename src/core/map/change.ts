@@ -26,10 +26,10 @@ export class Change {
   readonly wall: number
   readonly added = new Set<Item>()
   readonly removed = new Set<Item>()
-  /** Who has removed these, where that is known (E17): a command, here or elsewhere, or the garbage collection of a peer. */
+  /** Who has removed an item, where that is known (E17): a command, here or elsewhere, or the garbage collection of a peer. */
   readonly removers = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new GrowingDots()
-  /** Dead only because a peer said so. */
+  /** Dots that are dead only because a peer said so. */
   readonly hearsay = new GrowingDots()
   readonly cells: CellChanges
   readonly watermarks: WatermarkChange
@@ -37,14 +37,14 @@ export class Change {
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
   readonly #removals: Removal[] = []
   readonly #dropped = new Set<Item>()
-  readonly #takenBack = new Set<Item>()
+  readonly #readmitted = new Set<Item>()
   readonly #purged = new Set<Item>()
   #growth = 0
   #hasFormat2 = false
   #touched = false
   /** Memory was found for a whole write or pull. */
   #hasRoom = false
-  /** Has taken another content of a dot that the map holds (R14). */
+  /** The change has accepted another content of a dot that the map holds (R14). */
   #hasOtherContents = false
   #seenAfter: ReadonlyMap<ActorId, Intervals> | undefined
   #renewed: ReadonlySet<string> | undefined
@@ -106,12 +106,12 @@ export class Change {
   }
 
   /** Whether memory has room for an item of a peer; `replaced` are the items that it replaces. */
-  takes(item: Item, replaced: () => readonly Item[]): boolean {
+  admits(item: Item, replaced: () => readonly Item[]): boolean {
     return this.#hasRoom || this.replica.memory.takes(this, item, replaced)
   }
 
   /** `take` adds items of a peer that belong together. If they fit as a whole, none is skipped for the order in which they come. */
-  inOneRoom(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
+  admitTogether(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
     const unseen = items.filter(({ actor, counter }) => !this.covers(actor, counter))
     this.#hasRoom = this.replica.memory.takesAll(this, unseen, replaced)
     take()
@@ -137,8 +137,8 @@ export class Change {
     return this.#seen.missingOf(actor, rest)
   }
 
-  /** Dots that are seen but not held, only because a peer says so (R13). */
-  hear(actor: ActorId, dots: Intervals): void {
+  /** Marks dots that are seen but not held, only because a peer says so (R13). */
+  addHearsay(actor: ActorId, dots: Intervals): void {
     for (const { from, to } of intervals.rangesOf(dots)) this.hearsay.addRange(actor, from, to)
   }
 
@@ -197,10 +197,10 @@ export class Change {
   }
 
   /** Accepts a content of a dot that was dropped with this or another content (R14). */
-  takeBack(item: Item): void {
+  readmit(item: Item): void {
     invariant(this.held(item.actor, item.counter) === undefined, 'R14', 'two contents are held')
     this.#insert(item)
-    this.#takenBack.add(item)
+    this.#readmitted.add(item)
   }
 
   /** Remembers the key of a delete. */
@@ -231,7 +231,7 @@ export class Change {
     for (const [actor, after] of this.seenAfter) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)
-    for (const item of this.#takenBack) this.replica.dropped.delete(item)
+    for (const item of this.#readmitted) this.replica.dropped.delete(item)
     for (const removal of this.#removals) this.replica.removals.add(removal)
   }
 

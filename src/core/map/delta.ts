@@ -25,7 +25,7 @@ export interface Delta {
   follows?: Dot | undefined
 }
 
-/** The deltas of one write. Room is checked for all of them together, so that a full replica can still take a RENAME. */
+/** Applies the deltas of one write. Room is checked for all of them together, so that a full replica can still take a RENAME. */
 export function applyDeltas(
   change: Change,
   deltas: readonly Delta[],
@@ -35,7 +35,7 @@ export function applyDeltas(
   else {
     const items = deltas.flatMap(({ item }) => item ?? [])
     const replaced = (): Item[] => deltas.flatMap(({ supersedes }) => heldOf(change, supersedes))
-    change.inOneRoom(items, replaced, () => {
+    change.admitTogether(items, replaced, () => {
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
@@ -48,7 +48,7 @@ export function applyDeltas(
 /**
  * Accepts a mutation that came by gossip. The merge is commutative and idempotent.
  *
- * Returns how many more mutations are now seen without their effect (R13): a replaced write that never arrived may itself
+ * Returns how many more mutations are now unexplained, that is, seen without their effect (R13): a replaced write that never arrived may itself
  * have replaced an item that is still here. It is one less if this is such a write, and it was only late.
  */
 export function applyDelta(change: Change, delta: Delta): number {
@@ -78,10 +78,10 @@ export function applyDelta(change: Change, delta: Delta): number {
   return wasSeen && removed + missed > 0 ? missed - 1 : missed
 }
 
-/** If it finds none, it has no effect: what it replaces stays until anti-entropy fetches both (R5). */
+/** Without room a delta has no effect: what it replaces stays until anti-entropy fetches both (R5). */
 function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true
-  return change.takes(item, () => heldOf(change, supersedes))
+  return change.admits(item, () => heldOf(change, supersedes))
 }
 
 function heldOf(change: Change, dots: readonly Dot[]): Item[] {

@@ -10,7 +10,7 @@ import { dotText, hashPrefix } from './item.ts'
 import type { Dot, Item } from './item.ts'
 
 const ITEMS_MAX = 4096
-/** Size of all their envelopes. */
+/** The size of all remembered envelopes. */
 const BYTES_MAX = 8 * 1024 * 1024
 
 export class Dropped {

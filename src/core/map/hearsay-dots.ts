@@ -14,7 +14,7 @@ import type { ActorId } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 
-/** For one actor: a record of at most some 600 bytes in every batch that adds to it. */
+/** Intervals of one actor: a record of at most some 600 bytes in every batch that adds to it. */
 const INTERVALS_MAX = 64
 /** Actors with their own intervals: at most some 5 MiB. */
 const ACTORS_MAX = 4096
@@ -78,10 +78,10 @@ function coarse(set: Intervals): Intervals {
   for (let i = 2; i < set.length; i += 2) gaps.push(set[i]! - set[i - 1]!)
   const widths = gaps.toSorted((a, b) => a - b)
   // At least `excess` gaps are as small as this.
-  const given = widths[excess - 1]!
+  const gapMax = widths[excess - 1]!
   const joined: number[] = [set[0]!]
   for (const [index, gap] of gaps.entries()) {
-    if (gap > given) joined.push(set[2 * index + 1]!, set[2 * index + 2]!)
+    if (gap > gapMax) joined.push(set[2 * index + 1]!, set[2 * index + 2]!)
   }
   joined.push(set.at(-1)!)
   return joined

@@ -5,7 +5,7 @@ export const KEY_BYTES_MAX = 1024
 /** How names begin outside of database 0, up to the byte with its number: that of a key, and that of a cell, which escapes zeros. */
 const OF_KEY = '\0\xff\0d'
 const OF_CELL = '\0\xff\0\xff\xff\0\xffd'
-/** Every cell has these, also in database 0. */
+/** Every cell has these bytes, also in database 0. */
 const CELL_MARK_BYTES = 2
 
 /** What counts towards `KEY_BYTES_MAX`: the length that the name would have in database 0. */
@@ -14,7 +14,7 @@ export function countedLength(name: string): number {
   return name.startsWith(OF_CELL) ? name.length - OF_CELL.length - 1 + CELL_MARK_BYTES : name.length
 }
 
-/** Daemons of format 1 refuse it. */
+/** Whether daemons of format 1 refuse a name for its length. */
 export function isLongName(name: string): boolean {
   return name.length > KEY_BYTES_MAX
 }

@@ -41,9 +41,9 @@ export class MemoryBound {
   #bounds: MemoryBounds = { writes: Infinity, peers: Infinity }
   /** The size of the map when an item was last skipped; undefined if a pull may bring everything. */
   #fullAt: number | undefined
-  /** Monotonic. */
+  /** Monotonic time of the latest pull after items were skipped. */
   #pulledAt = -Infinity
-  /** Since the start. */
+  /** Counts since the start. */
   writesRefused = 0
   itemsLeftOut = 0
   /** By how much the latest refused write would have made the map larger. */
@@ -73,7 +73,7 @@ export class MemoryBound {
     return this.#bounds.writes
   }
 
-  /** How large writes of peers may make it. */
+  /** How large writes of peers may make the map. */
   get capacityForPeers(): number {
     return this.#bounds.peers
   }
@@ -83,7 +83,7 @@ export class MemoryBound {
     return this.#fullAt !== undefined
   }
 
-  /** `growth`, the exact number, needs a lookup of every key. So it is calculated only near the limit. */
+  /** The refusal of a local write, if it does not fit. `growth`, the exact number, needs a lookup of every key. So it is calculated only near the limit. */
   refuse(change: Sized, growthAtMost: number, growth: () => number): Refusal | undefined {
     if (change.bytes + growthAtMost <= this.#bounds.writes) return undefined
     const bytes = growth()

@@ -102,7 +102,7 @@ export class Purge {
     })
   }
 
-  /** For how long an item stays after its expiry. */
+  /** How long an item stays after its expiry. */
   #keptMs(isFixed: boolean): number {
     const { skew, grace } = this.#settings
     return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace)

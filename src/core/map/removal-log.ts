@@ -12,9 +12,9 @@ import type { Dot } from './item.ts'
 
 /** About 300 bytes each: at most some 20 MiB. Above that the oldest are forgotten. */
 const REMOVALS_MAX = 65_536
-/** What one takes in memory besides its key, about. */
+/** What a removal takes in memory besides its key, about. */
 const REMOVAL_BYTES = 300
-/** Of a full log, at a time: to forget moves all the rest. */
+/** The share of a full log that is forgotten at a time, because forgetting moves all the rest. */
 const FORGOTTEN_SHARE = 1 / 16
 
 export interface Removal extends Dot {
@@ -35,7 +35,7 @@ export class RemovalLog {
   readonly #bytesMax: () => number
   #bytes = 0
 
-  /** @param bytesMax what it may take now, if that is less than usual */
+  /** @param bytesMax what the log may take now, if that is less than usual */
   constructor(bytesMax = (): number => Infinity) {
     this.#bytesMax = bytesMax
   }
@@ -60,7 +60,7 @@ export class RemovalLog {
     this.#forget(this.#arrivals.length)
   }
 
-  /** An actor loses its first ones, even if those arrived late. */
+  /** An actor loses its removals with the lowest counters, even if those arrived late. */
   #forget(count: number): void {
     const counts = new Map<ActorId, number>()
     for (const actor of this.#arrivals.splice(0, count)) {

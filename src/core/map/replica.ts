@@ -363,7 +363,7 @@ export class Replica {
   }
 
   #release(item: Item): void {
-    item.leave()
+    item.releaseSlab()
     const actor = this.#actors.get(item.actor)
     if (actor !== undefined && --actor.items === 0) this.#actors.delete(item.actor)
   }

@@ -7,7 +7,7 @@
  * moved, and the garbage collector frees the slab. So slabs need at most about twice the memory in use.
  */
 
-/** Longer ones get their own array, because a slab wastes the space that is too small for the next envelope. */
+/** Longer envelopes get their own array, because a slab wastes the space that is too small for the next envelope. */
 const ENVELOPE_BYTES_MAX = 2048
 const LENGTH_BYTES = 2
 /** Each slab is twice as large as the one before, up to a size that can be moved in a fraction of a millisecond. */
@@ -30,13 +30,13 @@ export class Slab {
     return this.bytes[at]! + 256 * this.bytes[at + 1]!
   }
 
-  /** A view. */
+  /** A view, not a copy. */
   envelopeAt(at: number): Uint8Array {
     const from = at + LENGTH_BYTES
     return this.bytes.subarray(from, from + this.lengthAt(at))
   }
 
-  /** The place of a copy; undefined if it does not fit. */
+  /** Copies an envelope in, and returns its position; undefined if it does not fit. */
   append(envelope: Uint8Array): number | undefined {
     const { length } = envelope
     const at = this.used
@@ -72,7 +72,7 @@ export class Slabs {
     this.#move = move
   }
 
-  /** The place of a copy; undefined if it is too long. */
+  /** Copies an envelope into a slab, and returns its place; undefined if it is too long. */
   add(envelope: Uint8Array): Place | undefined {
     if (envelope.length > ENVELOPE_BYTES_MAX) return undefined
     for (;;) {
@@ -90,7 +90,7 @@ export class Slabs {
     if (slab.live * 2 < slab.bytes.length) this.#released.add(slab)
   }
 
-  /** After each commit. A slab waits for one more, because a large delete would remove what was just moved. */
+  /** Evacuates sparse slabs after a commit. A slab waits for one more commit, because a large delete would remove what was just moved. */
   compact(): void {
     if (this.#released.size + this.#releasedBefore.size === 0) return
     const due = this.#releasedBefore

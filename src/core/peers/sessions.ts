@@ -163,7 +163,7 @@ export class Sessions {
         const now = this.#host.now()
         this.#noteDigest(peer, theirs, now)
         if (comparison.contextsEqual && theirs.complete) completeness.confirm(now.wall, now.mono)
-        if (theirs.dots > 0 && replica.context.dots === 0) completeness.lacks()
+        if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim()
         return peer.compared(theirs, comparison, now, options.sizes.fill)
       },
       pullStart: (isUrgent) => {
@@ -177,7 +177,7 @@ export class Sessions {
       mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
         this.#noteRollback(peer, part)
-        if (part.size > 0) completeness.lacks()
+        if (part.size > 0) completeness.withdrawClaim()
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) completeness.offer(peer.id, offeredAt, part)
@@ -205,7 +205,7 @@ export class Sessions {
   #noteRollback(peer: Peer, lacked: ContextPart): void {
     if (this.#host.lossAt() > 0) return
     const { wall } = this.#host.now()
-    if (!this.rollback.notices(lacked, this.#host.writer()?.actor, wall)) return
+    if (!this.rollback.detect(lacked, this.#host.writer()?.actor, wall)) return
     this.#host.count('storeRolledBack', 1)
     this.#host.emit({
       type: 'log',
@@ -220,7 +220,7 @@ export class Sessions {
     this.#host.clock.peerClock(peer.id, theirs.clock - now.wall)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
-    this.#host.trust.shown({ actor, counter: head })
+    this.#host.trust.observeHead({ actor, counter: head })
     if (actor === this.#host.writer()?.actor) this.#host.retireActor('a peer writes under it')
   }
 

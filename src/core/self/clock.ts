@@ -49,7 +49,7 @@ export class ClockMonitor {
   #latest: Now
   /** No other member remains, so there is no clock to compare with. */
   isLast = false
-  /** How often it has moved by more than the allowed skew in this run. */
+  /** How often the clock has jumped by more than the allowed skew in this run. */
   jumps = 0
 
   constructor(skew: number, hasPeersConfigured: boolean, now: Now, committedAt: number) {

@@ -32,7 +32,7 @@ interface Target {
 }
 
 export class CompletenessTracker {
-  /** Wall-clock milliseconds; 0 for never. */
+  /** As of when the replica is complete, wall-clock milliseconds; 0 for never. */
   asOf: number
   /** Alone by configuration: complete for as long as there never was a peer. */
   #alone: boolean
@@ -79,8 +79,8 @@ export class CompletenessTracker {
     this.#claim = 'holds'
   }
 
-  /** A peer has something that is missing here. */
-  lacks(): void {
+  /** Call it when a peer has something that is missing here. */
+  withdrawClaim(): void {
     if (this.#claim !== 'holds') return
     this.#claim = 'waits'
     this.asOf = 0
@@ -94,7 +94,7 @@ export class CompletenessTracker {
       : { state: 'complete-as-of', asOf: this.asOf }
   }
 
-  get ever(): boolean {
+  get wasEverComplete(): boolean {
     return this.asOf > 0
   }
 

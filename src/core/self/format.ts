@@ -46,7 +46,7 @@ export interface FormatHost {
   knowsMembers(): boolean
   /** Asks for a commit, which stores the format. */
   store(): void
-  /** Announces it to the peers, and disconnects those that cannot follow. */
+  /** Announces the format to the peers, and disconnects those that cannot follow. */
   switched(): void
   /** Runs a command while clients do not write. */
   exclusively(command: Command<void>, done: () => void): void
@@ -57,11 +57,11 @@ export class FormatSwitch {
   /** Whether a peer may have seen something of the active format. Format 1 always counts as shared. */
   #isShared: boolean
   #isReverting = false
-  /** The key that kept it from going back when it tried last. */
-  #obstacle: string | undefined
-  /** It has met a fleet that has not switched, so it is not alone. */
-  #hasMetOld = false
-  /** Monotonic time before which it does not decide for a fleet. */
+  /** The key that blocked the last downgrade to format 1. */
+  #blockingKey: string | undefined
+  /** This daemon has met a fleet that has not switched, so it is not alone. */
+  #hasMetFormat1 = false
+  /** Monotonic time before which this daemon does not decide for a fleet. */
   readonly #settledAt: number
   #held = { revision: -1, by: [] as MemberEntry[] }
 
@@ -101,7 +101,7 @@ export class FormatSwitch {
     }
   }
 
-  /** Its part of a hello. */
+  /** The fields about formats in a hello. */
   offer(): FormatOffer {
     const isNew = this.#offered === 2 && !this.#host.isComplete() && this.#heldBy().length === 0
     return {
@@ -124,20 +124,20 @@ export class FormatSwitch {
       this.#switch('it has its first peer')
       return true
     }
-    this.#hasMetOld = true
+    this.#hasMetFormat1 = true
     this.#revert()
     return this.#isShared
   }
 
-  /** After every event. */
+  /** Runs after every event, and switches or reverts if that is due. */
   advance(): void {
-    if (!this.#isShared && this.#offered === 1 && this.#obstacle === undefined) this.#revert()
+    if (!this.#isShared && this.#offered === 1 && this.#blockingKey === undefined) this.#revert()
     if (this.#active === 2 || this.#offered === 1 || !this.#host.isComplete()) return
     const { members } = this.#host.options
     if (members === undefined || this.#heldBy().length > 0) return
     const peers = [...this.#host.peers()]
     if (peers.length === 0) {
-      if (!members.hasOthers && !this.#hasMetOld) this.#switchAlone()
+      if (!members.hasOthers && !this.#hasMetFormat1) this.#switchAlone()
     } else if (this.#host.now().mono >= this.#settledAt && this.#host.knowsMembers()) {
       if (peers.every(({ formatMax }) => formatMax >= 2)) this.#switch('all members can read it')
     }
@@ -190,9 +190,9 @@ export class FormatSwitch {
     const { replica } = this.#host
     if (this.#isReverting) return
     this.#isReverting = true
-    let obstacle: string | undefined
+    let blockingKey: string | undefined
     const done = (): void => {
-      if (obstacle !== undefined) return this.#stay(obstacle)
+      if (blockingKey !== undefined) return this.#cancelRevert(blockingKey)
       if (replica.hasFormat2) {
         const message =
           'the values cannot be written again in format 1, so older daemons stay out: free memory and restart'
@@ -211,16 +211,16 @@ export class FormatSwitch {
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
     else
       this.#host.exclusively(
-        revertingToFormat1((key) => (obstacle = key)),
+        revertingToFormat1((key) => (blockingKey = key)),
         done,
       )
   }
 
-  /** It tries again with the next hello of an old peer, and follows one that has switched. */
-  #stay(key: string): void {
+  /** The daemon tries again with the next hello of an old peer, and follows one that has switched. */
+  #cancelRevert(key: string): void {
     this.#isReverting = false
-    if (key === this.#obstacle) return
-    this.#obstacle = key
+    if (key === this.#blockingKey) return
+    this.#blockingKey = key
     const message =
       'this daemon cannot join a fleet of format 1, which cannot hold one of its keys: upgrade the fleet, or delete its sorted sets, lists, float counters and keys of nearly 1,024 bytes'
     this.#host.emit({ type: 'log', level: 'warn', message, fields: { code: 'NEEDS_UPGRADE', key } })

@@ -10,21 +10,21 @@
 import type { Context } from '../dots/context.ts'
 import type { Replica } from '../map/replica.ts'
 
-interface Giver {
+interface SourcePeer {
   /** Whether everything that the peer had at some comparison has arrived. */
   hasGivenAll(context: Context): boolean
 }
 
 export class LossTracker {
   readonly #replica: Replica
-  readonly #peers: ReadonlyMap<string, Giver>
+  readonly #peers: ReadonlyMap<string, SourcePeer>
   readonly #hasPeers: boolean
   /** Wall clock, milliseconds, when the loss was found; 0 if there is none to repair. */
   #since: number
 
   constructor(
     since: number,
-    options: { replica: Replica; peers: ReadonlyMap<string, Giver>; hasPeers: boolean },
+    options: { replica: Replica; peers: ReadonlyMap<string, SourcePeer>; hasPeers: boolean },
   ) {
     this.#since = since
     this.#replica = options.replica
@@ -37,13 +37,13 @@ export class LossTracker {
   }
 
   /** True at the moment when the state ends. */
-  ends(): boolean {
-    if (this.#since === 0 || !this.#madeUp()) return false
+  endIfRepaired(): boolean {
+    if (this.#since === 0 || !this.#isRepaired()) return false
     this.#since = 0
     return true
   }
 
-  #madeUp(): boolean {
+  #isRepaired(): boolean {
     if (!this.#hasPeers && this.#peers.size === 0) return true
     const peers = [...this.#peers.values()]
     return peers.length > 0 && peers.every((peer) => peer.hasGivenAll(this.#replica.context))

@@ -64,22 +64,22 @@ export class MapIdentity {
     const { wall } = this.#host.now()
     const ours = this.#current
     if (theirs === undefined) {
-      if (ours === undefined && wasDialled) this.#take(madeAt(wall, this.#host.random))
+      if (ours === undefined && wasDialled) this.#adopt(madeAt(wall, this.#host.random))
       return true
     }
     if (ours === theirs) return true
-    if (ours !== undefined && !givesWay(ours, theirs, wall)) return givesWay(theirs, ours, wall)
-    this.#take(theirs)
+    if (ours !== undefined && !yieldsTo(ours, theirs, wall)) return yieldsTo(theirs, ours, wall)
+    this.#adopt(theirs)
     return true
   }
 
   /** For a map that was always empty, and that its operator will connect to another one now. */
-  giveUp(): void {
+  discard(): void {
     this.#current = undefined
     this.#durable = undefined
   }
 
-  #take(identity: string): void {
+  #adopt(identity: string): void {
     this.#current = identity
     this.#host.store(() => {
       if (this.#current !== identity) return
@@ -105,6 +105,6 @@ function isSettling(identity: string, wall: number): boolean {
 }
 
 /** Binary strings compare in byte order, and the time is first, so the older one is smaller. */
-function givesWay(one: string, to: string, wall: number): boolean {
+function yieldsTo(one: string, to: string, wall: number): boolean {
   return isSettling(one, wall) && (!isSettling(to, wall) || to < one)
 }

@@ -73,8 +73,8 @@ export class OwnState {
     if (after !== undefined) this.#meta.identity = after
   }
 
-  /** Every batch has the state. If there is none for long, one is made for it. */
-  keep(): void {
+  /** Every batch stores this state. If no batch comes for long, this asks for one. */
+  commitIfStale(): void {
     this.#endLoss()
     const { completeness } = this.#host
     const behind = completeness.asOf - this.#meta.completeAsOf
@@ -85,7 +85,7 @@ export class OwnState {
   }
 
   #endLoss(): void {
-    if (!this.#host.loss.ends()) return
+    if (!this.#host.loss.endIfRepaired()) return
     const message = 'connected peers have sent back the lost records that they had'
     this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
     this.#meta.lossAt = 0

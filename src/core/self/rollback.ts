@@ -31,7 +31,7 @@ export class RollbackDetector {
   }
 
   /** Checks what a peer has and this replica lacks. True the first time that this shows an old copy. */
-  notices(lacked: ContextPart, writing: ActorId | undefined, wall: number): boolean {
+  detect(lacked: ContextPart, writing: ActorId | undefined, wall: number): boolean {
     if (this.#found !== undefined) return false
     let dots = 0
     for (const [actor, seen] of lacked) {

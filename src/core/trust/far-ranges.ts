@@ -16,13 +16,13 @@ import type { DotRange } from '../dots/codec.ts'
 
 /** An actor rarely makes this many mutations in a row that leave nothing behind. A flip of a high bit is not rare. */
 export const FAR_DOTS = 2 ** 20
-/** Long enough to ask every peer. */
+/** How long a far range waits for a witness: long enough to ask every peer. */
 export const FAR_HOLD_MS = 10 * 60_000
 /**
  * Actors with reported heads that have not been seen yet. Above this number the oldest are forgotten, and their ranges only
  * wait longer.
  */
-const HEARD_MAX = 4096
+const HEADS_MAX = 4096
 const CLAIMS_MAX = 1024
 
 interface Claim {
@@ -36,7 +36,7 @@ interface Claim {
 export interface Belief {
   /** The part of the range to accept; absent if none. */
   range: DotRange | undefined
-  /** It is accepted only because of the time that has passed. */
+  /** The range is accepted only because of the time that has passed. */
   overdue: boolean
 }
 
@@ -45,12 +45,12 @@ export class FarRanges {
   readonly #claims = new Map<ActorId, Claim>()
 
   /** The daemon of the actor, or a mutation that came with its contents, has shown a counter. */
-  shown(actor: ActorId, head: number): void {
+  observeHead(actor: ActorId, head: number): void {
     const before = this.#heads.get(actor) ?? 0
     if (before >= head) return
     this.#heads.delete(actor)
     this.#heads.set(actor, head)
-    forgetOldest(this.#heads, HEARD_MAX)
+    forgetOldest(this.#heads, HEADS_MAX)
   }
 
   /** Actors of which a peer reports more than is believed. */

@@ -72,7 +72,7 @@ export interface Claim {
 interface HeldBackItem {
   /** Ascending: in the order in which the items came to be held back. */
   number: number
-  /** See `HeldBackKey`. */
+  /** The first peer that said that it is removed, and when (monotonic). */
   peer: string
   since: number
   /** The first peer that vouched for it. */
@@ -86,11 +86,11 @@ export class RemovalGuard {
   readonly #replica: Replica
   readonly #settings: RemovalGuardSettings
   readonly #heldBack = new Map<Item, HeldBackItem>()
-  /** The same items by key. The key that has been held back for longest is first. */
+  /** The items of `#heldBack` by key. The key that has been held back for longest is first. */
   readonly #byKey = new Map<string, Item[]>()
   /** Keys that were emptied, by minute. The index is the minute modulo the window. */
   readonly #emptied = new Int32Array(WINDOW_MINUTES)
-  /** The same for mutations that were reported without their effect. */
+  /** Mutations that were reported without their effect, by minute. */
   readonly #unexplained = new Int32Array(WINDOW_MINUTES)
   #minute = 0
   #numbers = 0
@@ -103,7 +103,7 @@ export class RemovalGuard {
     this.#settings = settings
   }
 
-  /** Keys with such items, the longest held back first, at most this many. */
+  /** Keys with items that are held back, the longest held back first, at most this many. */
   heldBack(most = Infinity): HeldBackKey[] {
     const keys: HeldBackKey[] = []
     for (const [key, items] of this.#byKey) {
@@ -147,7 +147,7 @@ export class RemovalGuard {
     this.#unexplained[this.#slot(mono)]! += mutations
   }
 
-  /** Keys with items that are held back, for which this peer did not vouch, and about which it was not asked. Now it is. */
+  /** Keys with items that are held back, for which this peer did not vouch, and about which it was not asked. From now on they count as asked. */
   toAsk(peer: string): Set<string> {
     const keys = new Set<string>()
     if (this.#heldBack.size === 0) {
@@ -221,7 +221,7 @@ export class RemovalGuard {
     return true
   }
 
-  /** The place of this minute. Minutes that are out of the window begin again at zero. */
+  /** The index of this minute. Minutes that are out of the window begin again at zero. */
   #slot(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
     const passed = Math.min(minute - this.#minute, WINDOW_MINUTES)

@@ -52,7 +52,7 @@ export interface TrustInPeer {
 export class Trust {
   readonly #host: TrustHost
   readonly #guard: RemovalGuard
-  readonly #far = new FarRanges()
+  readonly #farRanges = new FarRanges()
   readonly #reportedAt = new Map<string, number>()
 
   constructor(host: TrustHost) {
@@ -61,7 +61,10 @@ export class Trust {
   }
 
   doubts(): Doubts {
-    return { removals: this.#guard.keys, actors: this.#far.doubted(this.#host.replica.context) }
+    return {
+      removals: this.#guard.keys,
+      actors: this.#farRanges.doubted(this.#host.replica.context),
+    }
   }
 
   /** Keys whose removal is held back, the longest held first, at most this many. */
@@ -75,8 +78,8 @@ export class Trust {
   }
 
   /** A dot that came with its contents, or that its writer itself has shown. */
-  shown({ actor, counter }: Dot): void {
-    this.#far.shown(actor, counter)
+  observeHead({ actor, counter }: Dot): void {
+    this.#farRanges.observeHead(actor, counter)
   }
 
   inPeer(peer: string): TrustInPeer {
@@ -114,14 +117,14 @@ export class Trust {
     return 'hold'
   }
 
-  /** A replica that was never complete has missed the effects of the whole past. */
+  /** Raises the limit of removals. Not for a replica that was never complete, which has missed the effects of the whole past. */
   countUnexplainedMutations(mutations: number): void {
     if (this.#host.wasComplete())
       this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
   }
 
   #believed(peer: string, range: DotRange, seen: number): DotRange | undefined {
-    const belief = this.#far.judge(range, seen, peer, this.#host.now().mono)
+    const belief = this.#farRanges.judge(range, seen, peer, this.#host.now().mono)
     const actor = toHex(range.actor)
     if (belief.overdue) {
       this.#count('rangesOverdue', 1)

@@ -160,7 +160,7 @@ describe('records', function () {
       fc.property(commits, fc.integer({ min: 1, max: 9 }), (steps, slice) => {
         const { disk, replica } = write(steps)
         const change = new Change(replica)
-        change.hear('d'.repeat(16), fromRanges([{ from: 3, to: 5 }]))
+        change.addHearsay('d'.repeat(16), fromRanges([{ from: 3, to: 5 }]))
         const before = { completeAsOf: 77, clock: 5000, lossAt: 66 }
         disk.write(encodeBatch(change, before, hash))
         disk.sync()

@@ -15,16 +15,16 @@ describe('a store that was rolled back', () => {
       [ours('b'), [1, 1]],
       [theirs, [1, 9]],
     ])
-    assert.equal(watch.notices(lacked, ours('c'), NOW), true)
+    assert.equal(watch.detect(lacked, ours('c'), NOW), true)
     assert.deepEqual(watch.found, { at: NOW, dots: 4 })
-    assert.equal(watch.notices(lacked, ours('c'), NOW + 1), false)
+    assert.equal(watch.detect(lacked, ours('c'), NOW + 1), false)
     assert.deepEqual(watch.found, { at: NOW, dots: 4 })
   })
 
   it('is not reported because of writes of others, nor of this run', () => {
     const watch = new RollbackDetector(OWN)
-    assert.equal(watch.notices(new Map([[theirs, [1, 9]]]), undefined, NOW), false)
-    assert.equal(watch.notices(new Map([[ours('c'), [1, 2]]]), ours('c'), NOW), false)
+    assert.equal(watch.detect(new Map([[theirs, [1, 9]]]), undefined, NOW), false)
+    assert.equal(watch.detect(new Map([[ours('c'), [1, 2]]]), ours('c'), NOW), false)
     assert.equal(watch.found, undefined)
   })
 })

@@ -20,7 +20,7 @@ describe('far ranges (R15)', () => {
     const far = new FarRanges()
     assert.deepEqual(far.judge(range(1, 2 ** 40), 0, 'p', 0), { range: undefined, overdue: false })
     assert.equal(far.judge(range(1, 2 ** 40), 7, 'p', 0).range, undefined)
-    far.shown(A, 20)
+    far.observeHead(A, 20)
     assert.equal(far.judge(range(8, 2 ** 40), 7, 'p', 0).range, undefined)
     const context = new Context(hash)
     assert.equal(far.doubted(context), 1)

@@ -168,7 +168,7 @@ const FAULTS = [
   'absence',
   'departure',
 ] as const
-/** Of fleets at the edge. */
+/** The faults of fleets with small devices that are often offline. */
 const EDGE_FAULTS = ['turns', 'turns', 'memory', 'forgetting'] as const
 type Fault = (typeof FAULTS | typeof EDGE_FAULTS)[number]
 

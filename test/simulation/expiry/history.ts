@@ -44,7 +44,7 @@ export interface History extends FleetShape {
 export const DAY_MS = 24 * 3_600_000
 /** Powers of four in a counter. */
 const VALUES_MAX = 31
-/** Those in a score, which has 15 exact digits. */
+/** Powers of four in a score, which has 15 exact digits. */
 const SCORES_MAX = 21
 /** A lone node that has restarted trusts its clock after ten minutes. */
 const FREED_MS = 11 * 60_000
@@ -87,8 +87,8 @@ export class HistoryRun {
   readonly #rooms = new Map<SimNode, number>()
   /** Nodes that have stopped expecting a member that is not gone. */
   readonly #ignoring = new Set<SimNode>()
-  /** Nodes that have had such a limit. What they began under it may end later. */
-  readonly #isShort = new Set<SimNode>()
+  /** Nodes that have had a limit of memory. What they began under it may end later. */
+  readonly #shortOfMemory = new Set<SimNode>()
   readonly #confirmed = new Map<SimNode, number>()
   /** A full node has deleted the tombstones of others, and has logged RESETS_FORGOTTEN. */
   #hasLostResets = false
@@ -204,7 +204,7 @@ export class HistoryRun {
       if (effect.type === 'log' && effect.fields['whose'] === 'all') this.#hasLostResets = true
       if (effect.type !== 'commanded') continue
       const { outcome } = effect
-      if (!outcome.ok && outcome.refusal.code === 'MEMORY_FULL' && this.#isShort.has(node)) {
+      if (!outcome.ok && outcome.refusal.code === 'MEMORY_FULL' && this.#shortOfMemory.has(node)) {
         this.#busy.delete(node)
         continue
       }
@@ -274,7 +274,7 @@ export class HistoryRun {
     const walls = fleet.nodes.map((node) => fleet.now(node).wall)
     const readers = members.map((node) => this.#member(node, walls))
     // A quorum does not wait while a member is full.
-    const hold = this.#isShort.size > 0 ? 0 : this.#history.hold
+    const hold = this.#shortOfMemory.size > 0 ? 0 : this.#history.hold
     for (const { oracle } of this.#keys.values()) {
       oracle.isExcused ||= this.#hadWrongClock
       oracle.mayUndoResets = this.#hasLostResets
@@ -290,7 +290,7 @@ export class HistoryRun {
     const latest = Math.max(...walls.with(node.index, 0))
     const confirmed = Math.max(this.#confirmed.get(node) ?? 0, Math.min(wall, latest))
     this.#confirmed.set(node, confirmed)
-    const mayForce = this.#isShort.has(node) || this.#ignoring.has(node)
+    const mayForce = this.#shortOfMemory.has(node) || this.#ignoring.has(node)
     return { name: node.id, known: this.#knowledge.of(node), wall, confirmed, mayForce }
   }
 
@@ -384,7 +384,7 @@ export class HistoryRun {
 
   #setRoom(node: SimNode, bytes: number): void {
     this.#rooms.set(node, bytes)
-    if (bytes > 0) this.#isShort.add(node)
+    if (bytes > 0) this.#shortOfMemory.add(node)
     const writes = bytes || Infinity
     if (!node.isOn) return
     node.live.replica.memory.set({ writes, peers: 2 * writes })

@@ -16,7 +16,7 @@ export class Watchers {
     this.#fleet = fleet
   }
 
-  /** Its watcher begins again. */
+  /** The watcher of a node that has crashed begins again. */
   crashed(node: SimNode): void {
     this.#values.delete(node)
   }
@@ -29,18 +29,18 @@ export class Watchers {
     isCommit: boolean,
   ): void {
     const names = effects.flatMap((effect) => (effect.type === 'changed' ? [...effect.keys] : []))
-    const told = new Set(names.map(keyOfCell))
+    const notified = new Set(names.map(keyOfCell))
     const values = this.#values.get(node) ?? new Map<string, string>()
     this.#values.set(node, values)
     for (const key of keys) {
       const [before, now] = [values.get(key), cellsText(this.#fleet.view(node, key))]
       values.set(key, now)
       if (before === undefined) continue
-      check(now === before || told.has(key), 'no event', () => {
+      check(now === before || notified.has(key), 'no event', () => {
         return `${key} on ${node.id} went from ${before} to ${now}`
       })
       check(
-        !this.isQuiet || !isCommit || before !== 'nil' || !told.has(key),
+        !this.isQuiet || !isCommit || before !== 'nil' || !notified.has(key),
         'event after expiry',
         () => {
           return `${node.id} reports a change of ${key}, which had expired`

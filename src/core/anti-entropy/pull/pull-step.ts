@@ -221,7 +221,7 @@ export class PullStep {
         const heard = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
         // The delete of a write does not tell what that write had replaced.
         unexplained += intervals.count(dead)
-        change.hear(actor, heard)
+        change.addHearsay(actor, heard)
         change.see(actor, from, to)
       }
     }
@@ -238,7 +238,7 @@ export class PullStep {
     let hasMore = false
     const run = (change: Change): void => {
       const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
-      change.inOneRoom(
+      change.admitTogether(
         items,
         () => order.supersededIn(change, itemsMax),
         () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),

@@ -21,10 +21,10 @@ import { Confirmations, covers } from './confirmations.ts'
 import { deleting } from './deleting.ts'
 import { Fence } from './fence.ts'
 import { LostExtensions } from './lost-extensions.ts'
-import { Mark } from './mark.ts'
+import { HighWaterMark } from './mark.ts'
 import { MemberWatcher } from './member-changes.ts'
-import { Relief } from './relief.ts'
-import type { Reach, ReliefHost } from './relief.ts'
+import { Evictor } from './eviction.ts'
+import type { EvictionScope, EvictorHost } from './eviction.ts'
 import { Rounds } from './round.ts'
 import type { RoundsHost } from './round.ts'
 import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks } from './verdict.ts'
@@ -38,11 +38,11 @@ const FULL_SHARE = 0.95
 /** A key with this many items under its own name, or expired members, slows its commands down. */
 const HOT_KEY_ITEMS = 8
 const HOT_KEY_CELLS = 1_000
-/** Of the fence around a daemon without links, which needs no round. */
+/** The id of the fence around a daemon without links, which needs no round. */
 const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
 export interface CollectorHost
-  extends ReliefHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
+  extends EvictorHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
   /** Asks for a commit, which stores the history. */
@@ -59,28 +59,30 @@ export class Collector {
   readonly #host: CollectorHost
   readonly #rounds: Rounds
   readonly #fence: Fence
-  readonly #lost: LostExtensions
-  readonly #mark: Mark
-  readonly #relief: Relief
+  readonly #lostExtensions: LostExtensions
+  readonly #mark: HighWaterMark
+  readonly #evictor: Evictor
   readonly #confirmations = new Confirmations()
   readonly #members: MemberWatcher | undefined
   #isRunning = false
   /** Another daemon has begun a round during this one. */
-  #isCrossed = false
-  /** Monotonic times: of the next check, if anything expires; before which no round begins; and before which only writes hurry one. */
-  #turnAt: number | undefined
-  #restsUntil = -Infinity
-  #hurryAt = -Infinity
-  #isHurried = false
-  /** Monotonic times: of the round for a member that has returned, and of the latest such round. */
-  #welcomeAt = Infinity
-  #welcomedAt = -Infinity
-  /** What the latest round left, and the member list that it saw. */
+  #overlapsOtherRound = false
+  /** When the next regular round is considered; undefined while nothing expires. All these times are monotonic. */
+  #nextRoundAt: number | undefined
+  /** No early round begins before this. */
+  #pauseUntil = -Infinity
+  /** Before this, an early round begins only for writes that wait. */
+  #earlyRoundAt = -Infinity
+  #wantsEarlyRound = false
+  /** When the round for a member that has returned begins, and when the latest such round began. */
+  #returnRoundAt = Infinity
+  #lastReturnRoundAt = -Infinity
+  /** The garbage that the latest round left, the revision of the member list that it saw, and the members that it missed. */
   #leftBytes = 0
   #revision = -1
   #absent: ReadonlySet<string> = new Set()
   /** The latest own dot when the clock last jumped. */
-  #steady: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
+  #lastClockJump: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
 
   constructor(host: CollectorHost, history: RoundHistory) {
     const { options, replica } = host
@@ -91,9 +93,9 @@ export class Collector {
     replica.memory.waitsFor = () =>
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
     this.#fence = new Fence(options.peerId, NO_ROUND)
-    this.#lost = new LostExtensions(host)
-    this.#mark = new Mark({ ...host, store: () => this.#store() }, history)
-    this.#relief = new Relief(host, this.#mark)
+    this.#lostExtensions = new LostExtensions(host)
+    this.#mark = new HighWaterMark({ ...host, store: () => this.#store() }, history)
+    this.#evictor = new Evictor(host, this.#mark)
     this.#members = options.members && new MemberWatcher(options.members)
     this.#rounds = new Rounds({
       ...host,
@@ -130,7 +132,7 @@ export class Collector {
   /** A peer has said hello. */
   linked(peer: Peer): void {
     this.#setHadFleet(true)
-    this.#mark.tell(peer)
+    this.#mark.sendTo(peer)
   }
 
   linkLost(peer: Peer): void {
@@ -166,21 +168,21 @@ export class Collector {
 
   /** Before a change is applied. */
   committing(change: Change): void {
-    this.#lost.check(change, this.#mark.ms)
+    this.#lostExtensions.check(change, this.#mark.ms)
   }
 
-  /** After it. Garbage that grows fast, or slows a key down, does not wait for the interval. */
+  /** After a change is applied. Garbage that grows fast, or slows a key down, does not wait for the interval. */
   committed(change: Change): void {
     const { replica } = this.#host
     const { generations, memory } = replica
-    if (!generations.expires || this.#isHurried || this.#isRunning) return
+    if (!generations.expires || this.#wantsEarlyRound || this.#isRunning) return
     const { bytes } = generations.garbage(change.wall)
     if (bytes === 0) return
-    this.#isHurried = bytes - this.#leftBytes > GARBAGE_SHARE * memory.capacity
+    this.#wantsEarlyRound = bytes - this.#leftBytes > GARBAGE_SHARE * memory.capacity
     const actor = this.#host.lastDot()?.actor
     for (const item of change.added) {
-      if (this.#isHurried || item.actor !== actor) continue
-      this.#isHurried = this.#hasHotKey(generations.of(item)?.key, change.wall)
+      if (this.#wantsEarlyRound || item.actor !== actor) continue
+      this.#wantsEarlyRound = this.#hasHotKey(generations.of(item)?.key, change.wall)
     }
   }
 
@@ -202,61 +204,65 @@ export class Collector {
 
   /** Whether a write of this size should wait for memory (E11). */
   holdsWrite(bytes: number): boolean {
-    const waits = this.#relief.holds(bytes)
-    this.#isHurried ||= waits
+    const waits = this.#evictor.holds(bytes)
+    this.#wantsEarlyRound ||= waits
     return waits
   }
 
   deadline(): number {
-    const next = Math.min(this.#turnAt ?? Infinity, this.#hurriedAt(), this.#welcomeAt)
+    const next = Math.min(
+      this.#nextRoundAt ?? Infinity,
+      this.#earlyRoundDeadline(),
+      this.#returnRoundAt,
+    )
     return Math.min(
       this.#isRunning ? Infinity : next,
-      this.#relief.deadline(),
+      this.#evictor.deadline(),
       this.#rounds.deadline(),
     )
   }
 
-  #hurriedAt(): number {
-    if (!this.#isHurried) return Infinity
-    return this.#relief.isWaiting ? this.#restsUntil : this.#hurryAt
+  #earlyRoundDeadline(): number {
+    if (!this.#wantsEarlyRound) return Infinity
+    return this.#evictor.isWaiting ? this.#pauseUntil : this.#earlyRoundAt
   }
 
-  /** After every event. */
+  /** Runs after every event, and begins a round if one is due. */
   advance(): void {
     const { replica, clock, options } = this.#host
     const { mono, wall } = this.#host.now()
     this.#rounds.tick()
-    if (clock.jumps !== this.#steady.jumps)
-      this.#steady = { jumps: clock.jumps, last: this.#host.lastDot() }
+    if (clock.jumps !== this.#lastClockJump.jumps)
+      this.#lastClockJump = { jumps: clock.jumps, last: this.#host.lastDot() }
     this.#followMembers()
-    this.#relief.tombstones.advance()
-    if (mono >= this.#relief.deadline()) this.#relieve()
+    this.#evictor.tombstones.advance()
+    if (mono >= this.#evictor.deadline()) this.#evictWithoutRound()
     if (this.#isRunning) return
     const interval = options.settings.expiry.purgeInterval
     if (!replica.generations.expires) {
-      this.#turnAt = undefined
-      this.#welcomeAt = Infinity
-      this.#isHurried = false
-      return this.#relieve()
+      this.#nextRoundAt = undefined
+      this.#returnRoundAt = Infinity
+      this.#wantsEarlyRound = false
+      return this.#evictWithoutRound()
     }
     // The first keys with a TTL need a fence soon, if members are absent.
-    this.#turnAt ??=
+    this.#nextRoundAt ??=
       mono +
       (this.#isAnybodyAway() ? Math.min(interval, PAUSE_MS) : interval) *
         (0.5 + options.random.float() / 2)
-    const isTurn = mono >= Math.min(this.#turnAt, this.#hurriedAt())
-    if (!isTurn && mono < this.#welcomeAt) return
-    if (this.#welcomeAt < Infinity && mono >= this.#welcomeAt) {
-      this.#welcomeAt = Infinity
-      this.#welcomedAt = mono
+    const isScheduled = mono >= Math.min(this.#nextRoundAt, this.#earlyRoundDeadline())
+    if (!isScheduled && mono < this.#returnRoundAt) return
+    if (this.#returnRoundAt < Infinity && mono >= this.#returnRoundAt) {
+      this.#returnRoundAt = Infinity
+      this.#lastReturnRoundAt = mono
     }
-    this.#isHurried = false
-    this.#turnAt = mono + interval
+    this.#wantsEarlyRound = false
+    this.#nextRoundAt = mono + interval
     // A change of the members needs a new fence before there is garbage.
     const isDue =
       replica.generations.garbage(wall).items > 0 || this.#revision !== options.members?.revision
-    if (isDue && options.members !== undefined && this.#host.isComplete()) this.#begin(!isTurn)
-    else this.#relieve()
+    if (isDue && options.members !== undefined && this.#host.isComplete()) this.#begin(!isScheduled)
+    else this.#evictWithoutRound()
   }
 
   #followMembers(): void {
@@ -276,9 +282,12 @@ export class Collector {
     const isVisited =
       changes.returned.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
-    if (!isVisited || this.#welcomeAt < Infinity) return
+    if (!isVisited || this.#returnRoundAt < Infinity) return
     const soon = mono + PAUSE_MS * (0.5 + options.random.float())
-    this.#welcomeAt = Math.max(soon, this.#welcomedAt + options.settings.expiry.purgeInterval)
+    this.#returnRoundAt = Math.max(
+      soon,
+      this.#lastReturnRoundAt + options.settings.expiry.purgeInterval,
+    )
   }
 
   #isAnybodyAway(): boolean {
@@ -286,12 +295,12 @@ export class Collector {
   }
 
   /** Frees memory without a round: none is due, or writes have waited long enough for one. */
-  #relieve(): void {
-    if (this.#relief.isWaiting) this.#relief.finish(this.#reach())
-    else if (this.#host.replica.memory.leavesOut) this.#relief.evictForPeers(this.#reach())
+  #evictWithoutRound(): void {
+    if (this.#evictor.isWaiting) this.#evictor.finish(this.#evictionScope())
+    else if (this.#host.replica.memory.leavesOut) this.#evictor.evictForPeers(this.#evictionScope())
   }
 
-  #reach(): Reach {
+  #evictionScope(): EvictionScope {
     const { clock, peers, options } = this.#host
     // Peers that have another time are a better guess than this clock.
     if (peers.size > 0 && clock.state(this.#host.now()).doubt) return 'none'
@@ -303,10 +312,10 @@ export class Collector {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
     const interval = Math.max(options.settings.expiry.purgeInterval, this.#idleMs())
-    this.#turnAt = mono + interval * (2 + options.random.float())
-    this.#isCrossed ||= this.#isRunning
-    this.#restsUntil = this.#hurryAt = mono + PAUSE_MS
-    if (!this.#isAnybodyAway()) this.#welcomeAt = Infinity
+    this.#nextRoundAt = mono + interval * (2 + options.random.float())
+    this.#overlapsOtherRound ||= this.#isRunning
+    this.#pauseUntil = this.#earlyRoundAt = mono + PAUSE_MS
+    if (!this.#isAnybodyAway()) this.#returnRoundAt = Infinity
     this.#leftBytes = replica.generations.garbage(wall).bytes
     this.#revision = options.members?.revision ?? -1
     this.#absent = new Set()
@@ -324,7 +333,7 @@ export class Collector {
   #self(): Participant {
     const { options, replica } = this.#host
     const { capacity, leavesOut } = replica.memory
-    const isFull = leavesOut || this.#relief.isWaiting || replica.bytes >= FULL_SHARE * capacity
+    const isFull = leavesOut || this.#evictor.isWaiting || replica.bytes >= FULL_SHARE * capacity
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#host.now().wall)),
@@ -336,7 +345,7 @@ export class Collector {
     }
   }
 
-  /** Whose confirmations count, with this daemon. */
+  /** The members whose confirmations count, including this daemon. */
   #memberIds(): Set<string> {
     const { options, peers } = this.#host
     const expected = options.members?.expected().map(({ record }) => record.peer) ?? []
@@ -369,7 +378,7 @@ export class Collector {
       const candidates = this.#candidates(version, present, isEveryone)
       const { safe, forced } = verdictOn(candidates, attendance, options.settings.expiry)
       if (safe.length + forced.length === 0) return this.#end(0, idleMs, isEveryone)
-      this.#mark.cover(forced)
+      this.#mark.raiseOver(forced)
       this.#host.write(deleting([...safe, ...forced], version), (count) =>
         this.#end(count ?? 0, idleMs, isEveryone),
       )
@@ -430,7 +439,7 @@ export class Collector {
   }
 
   #isSinceJump({ actor, counter }: Dot): boolean {
-    const { last } = this.#steady
+    const { last } = this.#lastClockJump
     return (
       actor === this.#host.lastDot()?.actor && (actor !== last?.actor || counter > last.counter)
     )
@@ -445,17 +454,17 @@ export class Collector {
     this.#isRunning = false
     this.#leftBytes = replica.generations.garbage(wall).bytes
     // Collectors that stay in step replace each other's fence in every round.
-    const delay = this.#isCrossed ? options.random.float() : 0
-    this.#isCrossed = false
-    this.#turnAt = mono + Math.max(purgeInterval, idleMs) * (1 + delay)
+    const delay = this.#overlapsOtherRound ? options.random.float() : 0
+    this.#overlapsOtherRound = false
+    this.#nextRoundAt = mono + Math.max(purgeInterval, idleMs) * (1 + delay)
     // What one round could not free, the next cannot either.
     const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
-    this.#restsUntil = mono + pauseMs
-    this.#hurryAt =
+    this.#pauseUntil = mono + pauseMs
+    this.#earlyRoundAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
     // What a round of all members has left, the next one frees.
-    if (this.#relief.isWaiting || peers.size > 0)
-      this.#relief.finish(this.#reach(), { deleted, mayEvictGenerations: !isEveryone })
+    if (this.#evictor.isWaiting || peers.size > 0)
+      this.#evictor.finish(this.#evictionScope(), { deleted, mayEvictGenerations: !isEveryone })
   }
 }

@@ -12,7 +12,7 @@ export interface Confirmation {
   version: number
   /** Wall-clock milliseconds. */
   clock: number
-  /** It knew the same members as the collector, and none has gone since. Otherwise it counts only for a quorum (E16). */
+  /** The member knew the same members as the collector, and none has gone since. Otherwise it counts only for a quorum (E16). */
   isExact: boolean
 }
 
@@ -30,7 +30,7 @@ export class Confirmations {
     return this.#latest.get(peer)
   }
 
-  /** Those of these members. The others are dropped. */
+  /** The confirmations of these members. All others are dropped. */
   among(members: ReadonlySet<string>): Confirmation[] {
     for (const peer of this.#latest.keys()) if (!members.has(peer)) this.#latest.delete(peer)
     return [...this.#latest.values()]
@@ -40,7 +40,7 @@ export class Confirmations {
     this.#latest.set(peer, confirmation)
   }
 
-  /** It may have handed an extension to a member that had already confirmed. */
+  /** A member that goes may have handed an extension to a member that had already confirmed. */
   memberGone(): void {
     for (const confirmation of this.#latest.values()) confirmation.isExact = false
   }

@@ -17,12 +17,12 @@ import type { Item } from '../../map/item.ts'
  * Deletes the values of generations, or their records if they had no values. Records go one round later than values, so they
  * hide the values until these are gone everywhere. Returns how many items it has deleted.
  *
- * `version`: of the index when the round began. A generation that has changed since waits for the next round.
+ * `version`: that of the generation index when the round began. A generation that has changed since waits for the next round.
  */
 export function deleting(generations: readonly Generation[], version: number): Command<number> {
   let at = 0
   let count = 0
-  /** Of a generation that takes several commits. */
+  /** The progress in a generation that takes several commits. */
   let begun: { last: string; deadline: number } | undefined
   return (txn) => {
     txn.isCollecting = true
@@ -70,8 +70,8 @@ function remove(txn: WriteTransaction, name: string, items: readonly Item[]): nu
   return items.length
 }
 
-/** What a commit must write again, because it removes that too early. Undefined if there is nothing. */
-export function keeping(change: Change): Command<void> | undefined {
+/** Writes again the records and tombstones that a commit removes too early (E9, K19). Undefined if there are none. */
+export function rewritingEarlyRemovals(change: Change): Command<void> | undefined {
   if (!change.cells.hasKinds) return undefined
   const commands = [keepingRecords(change), keepingResets(change)].filter(
     (one) => one !== undefined,

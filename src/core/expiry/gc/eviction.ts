@@ -1,21 +1,205 @@
 /**
- * What a full daemon deletes without asking anybody, rather than refuse a write (E11).
+ * Frees memory on a full daemon (E11). Local writes wait for a round. If that frees too little, this daemon evicts. It also
+ * evicts while it skips values of peers, so that a hub without writes of its own does not stay full.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import { toBinary } from '../../dots/bytes.ts'
 import { peerOf } from '../../dots/dot.ts'
-import type { Item } from '../../map/item.ts'
 import { sizeOf } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
 import { boundAt } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
+import type { ClockMonitor } from '../../self/clock.ts'
+import type { EngineOptions } from '../../settings.ts'
 import { creatorOf } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
+import { deleting, deletingItems } from './deleting.ts'
+import type { HighWaterMark } from './mark.ts'
+import { TombstoneLimit } from './tombstone-limit.ts'
+import type { TombstoneLimitHost } from './tombstone-limit.ts'
+import { FREED_SHARE } from './verdict.ts'
+
+/** How long writes wait for a round. */
+const WRITES_WAIT_MS = 5_000
+/** After an attempt that has freed nothing, writes are refused at once for `expiry.purgeInterval`, and at least for this long. */
+const BACKOFF_MS_MIN = 2_000
+/** Members that one line of the log names. */
+const NAMED_MAX = 20
+
+export interface EvictorHost extends TombstoneLimitHost {
+  options: EngineOptions
+  clock: ClockMonitor
+  /** Writes that waited for memory may resume. */
+  release(): void
+  /** The size of the local writes that wait. */
+  queuedBytes(): number
+}
+
+/** Whose expired generations may be evicted. */
+export type EvictionScope = 'none' | 'own' | 'all'
+
+export class Evictor {
+  readonly #host: EvictorHost
+  readonly #mark: HighWaterMark
+  readonly tombstones: TombstoneLimit
+  /** Monotonic time until which the writes wait; undefined if none does. */
+  #waitsUntil: number | undefined
+  /** Monotonic time before which writes are refused without waiting. */
+  #backoffUntil = -Infinity
+  /** Monotonic time before which `evictForPeers` does not try again. */
+  #retryForPeersAt = -Infinity
+  #isEvicting = false
+
+  constructor(host: EvictorHost, mark: HighWaterMark) {
+    this.#host = host
+    this.#mark = mark
+    this.tombstones = new TombstoneLimit(host)
+  }
+
+  get isWaiting(): boolean {
+    return this.#waitsUntil !== undefined
+  }
+
+  deadline(): number {
+    return this.#isEvicting ? Infinity : (this.#waitsUntil ?? Infinity)
+  }
+
+  /** Whether a write of this size should wait, because it would be refused and there may be garbage to free. */
+  holds(bytes: number): boolean {
+    const { replica } = this.#host
+    const { mono, wall } = this.#host.now()
+    if (!this.#lacksRoom(bytes) || mono < this.#backoffUntil) return false
+    const hasFixed =
+      replica.hasFixed && replica.rank(boundAt(1, wall + 1)) > replica.rank(boundAt(1, 0))
+    if (!hasFixed && replica.tombstones.items + replica.generations.garbage(wall).items === 0)
+      return false
+    this.#waitsUntil ??= mono + WRITES_WAIT_MS
+    return true
+  }
+
+  /** Evicts if values of peers are skipped, and no round is due whose end would do so. */
+  evictForPeers(scope: EvictionScope): void {
+    const { mono } = this.#host.now()
+    if (mono < this.#retryForPeersAt || !this.#needsMemory()) return
+    this.#retryForPeersAt = mono + this.#backoffMs()
+    this.finish(scope, { deleted: 0, mayEvictGenerations: false })
+  }
+
+  /** The wait for a round is over. Evicts if that is still needed, and lets the writes go on. */
+  finish(
+    scope: EvictionScope,
+    { deleted, mayEvictGenerations } = { deleted: 0, mayEvictGenerations: true },
+  ): void {
+    if (this.#isEvicting) return
+    if (!this.#needsMemory()) return this.#release(false)
+    this.#isEvicting = true
+    const stages = [this.#evictFixed.bind(this)]
+    if (mayEvictGenerations) stages.push(this.#evictGenerations.bind(this))
+    stages.push(
+      (_, done) => this.tombstones.forget(this.#excess(), 'own', done),
+      this.#evictResets.bind(this),
+    )
+    const next = (count: number): void => {
+      const stage = this.#needsMemory() ? stages.shift() : undefined
+      if (stage !== undefined) return stage(scope, (more) => next(count + more))
+      this.#isEvicting = false
+      this.#release(count === 0)
+    }
+    next(deleted)
+  }
+
+  /** Whether the writes that wait would be refused; without any, whether values of peers are skipped. */
+  #needsMemory(): boolean {
+    if (this.isWaiting) return this.#lacksRoom(this.#host.queuedBytes())
+    return this.#host.replica.memory.leavesOut && this.#excess() > 0
+  }
+
+  /** A request of many small parts takes more memory than its size says. The latest refusal shows how much. */
+  #lacksRoom(requestBytes: number): boolean {
+    const { bytes, memory } = this.#host.replica
+    const reserve = Math.min(memory.refusedBytes, (FREED_SHARE / 2) * memory.capacity)
+    return bytes + Math.max(requestBytes, reserve) > memory.capacity
+  }
+
+  /** Bytes to free. */
+  #excess(): number {
+    const { bytes, memory } = this.#host.replica
+    return bytes + this.#host.queuedBytes() - (1 - FREED_SHARE) * memory.capacity
+  }
+
+  #creatorFor(scope: EvictionScope): string | undefined {
+    return scope === 'own' ? toBinary(this.#host.options.peerHash) : undefined
+  }
+
+  /** If the clock is trusted, strings whose fixed TTL is over are only deleted a little early, so nothing is logged. */
+  #evictFixed(scope: EvictionScope, done: (count: number) => void): void {
+    const now = this.#host.now()
+    const { doubt } = this.#host.clock.state(now)
+    if (doubt && scope === 'none') return done(0)
+    const creator = doubt ? this.#creatorFor(scope) : undefined
+    const items = fixedToEvict(this.#host.replica, now.wall, this.#excess(), creator)
+    if (items.length === 0) return done(0)
+    this.#host.write(deletingItems(items), (count = 0) => {
+      if (doubt && count > 0) this.#report(count, [])
+      done(count)
+    })
+  }
+
+  #evictGenerations(scope: EvictionScope, done: (count: number) => void): void {
+    const { replica } = this.#host
+    if (scope === 'none') return done(0)
+    const evicted = generationsToEvict(
+      replica,
+      this.#host.now().wall,
+      this.#excess(),
+      this.#creatorFor(scope),
+    )
+    if (evicted.length === 0) return done(0)
+    const keys = evicted.filter(({ values }) => values > 0).length
+    const absent = replica.memory.waitsFor()
+    this.#mark.raiseOver(evicted)
+    this.#host.write(deleting(evicted, replica.generations.version), (count = 0) => {
+      if (keys > 0 && count > 0) this.#report(keys, absent)
+      done(count)
+    })
+  }
+
+  /** The last resort: the tombstones of all daemons, if there are enough of them to help (K18). */
+  #evictResets(_scope: EvictionScope, done: (count: number) => void): void {
+    const { tombstones, memory } = this.#host.replica
+    if (tombstones.bytes < FREED_SHARE * memory.capacity) return done(0)
+    this.tombstones.forget(this.#excess(), 'all', done)
+  }
+
+  #report(count: number, absent: readonly string[]): void {
+    this.#host.count('expiredEvicted', count)
+    this.#host.emit({
+      type: 'log',
+      level: 'warn',
+      message:
+        'memory is full, so expired keys were deleted without the absent members. If one of them has extended a TTL, it logs EXTENSION_LOST',
+      fields: { code: 'EXPIRED_EVICTED', count, absent: absent.slice(0, NAMED_MAX) },
+    })
+  }
+
+  #release(hasFreedNothing: boolean): void {
+    if (this.#waitsUntil === undefined) return
+    this.#waitsUntil = undefined
+    if (hasFreedNothing) this.#backoffUntil = this.#host.now().mono + this.#backoffMs()
+    this.#host.release()
+  }
+
+  #backoffMs(): number {
+    return Math.max(this.#host.options.settings.expiry.purgeInterval, BACKOFF_MS_MIN)
+  }
+}
 
 /**
  * Garbage that takes about `bytes`, or all of it. What was written last goes first: absent members are least likely to know it.
  * `creator`: only what this daemon has created.
  */
-export function generationsToEvict(
+function generationsToEvict(
   { generations }: Replica,
   wall: number,
   bytes: number,
@@ -30,8 +214,8 @@ export function generationsToEvict(
   return garbage.slice(0, count)
 }
 
-/** The same for strings whose fixed TTL is over. Nobody can have extended them, so the oldest go first (E18). */
-export function fixedToEvict(
+/** Strings whose fixed TTL is over, about `bytes` of them. Nobody can have extended them, so the oldest go first (E18). */
+function fixedToEvict(
   replica: Replica,
   wall: number,
   bytes: number,

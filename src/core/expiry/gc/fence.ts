@@ -16,12 +16,12 @@ const NONE = new Uint8Array(0)
 export class Fence {
   #round: string
   #members: ReadonlySet<string>
-  /** The latest own dot when it was set. */
+  /** The latest own dot when the fence was set. */
   #last: Dot | undefined
   #holds = true
   /** Monotonic time of the latest link with each peer; Infinity while it lasts. */
   readonly #linkedAt = new Map<string, number>()
-  /** The same for the peers that did not fit. */
+  /** The latest time of the links that `#linkedAt` has evicted. */
   #othersAt = -Infinity
 
   /** A daemon starts with a fence around itself. */

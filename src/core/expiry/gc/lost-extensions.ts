@@ -30,7 +30,7 @@ export class LostExtensions {
     this.#host = host
   }
 
-  /** Before the change is applied. */
+  /** Logs the extended keys that a change removes. Call it before the change is applied. */
   check(change: Change, mark: number): void {
     if (!change.cells.hasKinds) return
     const keys = new Set<string>()

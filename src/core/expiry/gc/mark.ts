@@ -15,7 +15,7 @@ interface MarkHost extends Pick<RoundsHost, 'peers' | 'send'> {
   store(): void
 }
 
-export class Mark {
+export class HighWaterMark {
   readonly #host: MarkHost
   readonly #history: RoundHistory
 
@@ -29,13 +29,13 @@ export class Mark {
     return this.#history.forcedAt
   }
 
-  /** By at least 1, because daemons of 0.3.0 look for lost extensions only when it rises. */
+  /** Raises the mark by at least 1, because daemons of 0.3.0 look for lost extensions only when it rises. */
   raise(ms: number): void {
     this.merge(Math.min(Math.max(this.ms + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))
   }
 
-  /** Before these are deleted without the confirmation of some member. */
-  cover(generations: readonly Generation[]): void {
+  /** Call it before generations are deleted without the confirmation of some member. */
+  raiseOver(generations: readonly Generation[]): void {
     let latest = -1
     for (const { values, writtenAt } of generations)
       if (values > 0) latest = Math.max(latest, writtenAt)
@@ -46,10 +46,10 @@ export class Mark {
     if (ms <= this.ms) return
     this.#history.forcedAt = ms
     this.#host.store()
-    for (const peer of this.#host.peers.values()) if (peer !== from) this.tell(peer)
+    for (const peer of this.#host.peers.values()) if (peer !== from) this.sendTo(peer)
   }
 
-  tell(peer: Peer): void {
+  sendTo(peer: Peer): void {
     if (this.ms === 0 || peer.hello === undefined || peer.formatMax === 1) return
     // Without a quorum number, daemons of 0.3.0 do not pass the mark on.
     this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.ms })

@@ -7,7 +7,7 @@ type State = 'reachable' | 'leaving' | 'away' | 'gone'
 export interface MemberChanges {
   /** A member is not expected any more. */
   hasLost: boolean
-  /** One of those did not say goodbye, so it may return with writes that nobody has. */
+  /** A member has gone without a goodbye, so it may return with writes that nobody has. */
   hasForgotten: boolean
   returned: string[]
 }
@@ -23,7 +23,7 @@ export class MemberWatcher {
     this.#states = statesOf(list)
   }
 
-  /** Since the last call. Undefined if the list is the same. */
+  /** The changes since the last call. Undefined if the list is the same. */
   changes(): MemberChanges | undefined {
     if (this.#list.revision === this.#revision) return undefined
     const before = this.#states

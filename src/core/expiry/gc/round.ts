@@ -49,7 +49,7 @@ interface Round {
   id: string
   /** Absent at the collector. */
   parent: Peer | undefined
-  /** It leaves out metered links that were asked within their interval. */
+  /** The round leaves out metered links that were asked within their interval. */
   sparesMetered: boolean
   /** Monotonic times: of its arrival, of its end, and when the children must have reported. */
   startedAt: number

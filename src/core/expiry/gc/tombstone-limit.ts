@@ -36,7 +36,7 @@ export class TombstoneLimit {
     this.#host = host
   }
 
-  /** After every event. */
+  /** Runs after every event, and deletes own tombstones above their share. */
   advance(): void {
     const { tombstones, memory } = this.#host.replica
     const [limit, step] = [TOMBSTONE_SHARE * memory.capacity, STEP_SHARE * memory.capacity]

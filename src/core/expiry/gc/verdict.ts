@@ -14,8 +14,8 @@ import type { Confirmation } from './confirmations.ts'
 
 /** If garbage that waits for absent members takes this share of what a map may take, it waits only briefly. */
 export const GARBAGE_SHARE = 0.1
-/** A full daemon is helped if a round frees this share. */
-export const RELIEF_SHARE = 0.05
+/** The share of its capacity that a full daemon needs freed. */
+export const FREED_SHARE = 0.05
 
 export interface Candidate {
   generation: Generation
@@ -24,15 +24,15 @@ export interface Candidate {
 }
 
 export interface Attendance {
-  /** Without those whose clocks are far behind. */
+  /** The participants of this round, without those whose clocks are far behind. */
   present: readonly Participant[]
-  /** The latest one of each member that has any, also from earlier rounds. */
+  /** The latest confirmation of each member that has any, also from earlier rounds. */
   confirmations: readonly Confirmation[]
   /** How many members are expected, with this daemon. Infinity if it has lost sight of its fleet. */
   members: number
 }
 
-/** A clock far behind the median would stop the collection for as long. */
+/** Leaves out participants whose clocks are far behind the median: they would delay the collection by as much. */
 export function withFairClocks(
   participants: readonly Participant[],
   skewMs: number,
@@ -78,7 +78,7 @@ export function verdictOn(
     }
   }
   const capacity = Math.min(...present.map((one) => one.capacity))
-  const isFull = present.some((one) => one.isFull) && bytesOf(safe) < RELIEF_SHARE * capacity
+  const isFull = present.some((one) => one.isFull) && bytesOf(safe) < FREED_SHARE * capacity
   const isHeavy = heldBytes > GARBAGE_SHARE * capacity
   const waitMs = isFull ? 0 : isHeavy ? Math.min(hold, skew + grace) : hold
   const due = held.filter(({ since }) => since + waitMs <= earliest)

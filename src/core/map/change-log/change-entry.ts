@@ -17,7 +17,7 @@ import type { Dots, Renewal } from './renewals.ts'
 
 export const STATE_BYTES = 8
 const LENGTH_BYTES = 3
-/** An empty field. */
+/** An empty field, which ends a section. */
 const SECTION = '\0'.repeat(LENGTH_BYTES)
 const NO_ACTOR = '\0'.repeat(ACTOR_BYTES)
 
@@ -50,7 +50,7 @@ export function encodeEntry(change: Changed, before: string, after: string): str
   return start + joined([dots!, gone, fieldsFor(fresh), fieldsFor(old)])
 }
 
-/** The second one is absent if no key is gone. */
+/** The added dots, and the keys that are gone. The second section is absent if there are none. */
 function sections(added: ReadonlySet<Item>, removed: ReadonlySet<Item>): string[][] {
   const dots = fieldsFor(added)
   if (removed.size === 0) return [dots]
@@ -106,7 +106,7 @@ export function sectionsOf(entry: string): string[][] {
   return all
 }
 
-/** Undefined for an entry of a release that keeps no order. */
+/** The entry's part of the log of superseded dots. Undefined for an entry of a release that keeps no order. */
 export function supersededOf(entry: string): Uint8Array | undefined {
   const [first] = fieldsOf(entry)
   return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined

@@ -38,7 +38,7 @@ import { RenewalIndex } from './renewals.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
 /**
- * So many commits, because each costs some 7 µs of CPU time at the next start. `bytes` limits all entries together, for
+ * `entries` limits the commits, because each costs some 7 µs of CPU time at the next start. `bytes` limits all entries together, for
  * deletes of very many keys.
  */
 const LIMITS = { entries: 16_384, bytes: 8 * 1024 * 1024 }
@@ -61,7 +61,7 @@ export class ChangeLog {
   #entries: string[] = []
   #forgotten = 0
   #bytes = 0
-  /** Of those entries that have one, the oldest first. */
+  /** The renewals of all entries, the oldest first. */
   #renewals: Renewal[] = []
   /** Made when a watcher needs it. Undefined after the renewals have changed. */
   #renewalIndex: RenewalIndex | undefined
@@ -71,11 +71,11 @@ export class ChangeLog {
   /** The entry of the batch in progress. */
   #next: string | undefined
   #nextRenews = false
-  /** How many of the oldest that batch deletes. */
+  /** How many of the oldest entries that batch deletes. */
   #surplus = 0
   readonly #loaded = new Map<string, { slot: number; entry: string }>()
 
-  /** @param bytesMax what it may take now, if that is less than usual */
+  /** @param bytesMax what the log may take now, if that is less than usual */
   constructor(limits = LIMITS, bytesMax = (): number => Infinity) {
     this.#limits = limits
     this.#bytesMax = bytesMax
@@ -104,7 +104,7 @@ export class ChangeLog {
       entries.push(entry)
       this.#loaded.delete(stateAfter(entry))
       next = this.#loaded.get(stateBefore(entry))
-      if (next !== undefined && this.#turned(next.slot + 1) !== slot) next = undefined
+      if (next !== undefined && this.#wrapSlot(next.slot + 1) !== slot) next = undefined
     }
     this.#loaded.clear()
     this.#entries = entries.reverse()
@@ -112,7 +112,7 @@ export class ChangeLog {
     this.#renewalIndex = undefined
     this.#forgotten = 0
     this.#bytes = entries.reduce((sum, entry) => sum + entry.length, 0)
-    this.#slot = latest === undefined ? 0 : this.#turned(latest.slot + 1)
+    this.#slot = latest === undefined ? 0 : this.#wrapSlot(latest.slot + 1)
     this.#state = state
   }
 
@@ -124,7 +124,7 @@ export class ChangeLog {
     const count = this.#entries.length - this.#forgotten
     this.#surplus = this.#surplusFor(this.#next)
     for (let oldest = 0; oldest < this.#surplus; oldest++) {
-      const slot = this.#turned(this.#slot - count + oldest)
+      const slot = this.#wrapSlot(this.#slot - count + oldest)
       if (slot !== this.#slot) batch.deletes.push(recordKey(slot))
     }
     batch.puts.push(recordOf(this.#slot, this.#next))
@@ -142,7 +142,7 @@ export class ChangeLog {
     }
     this.#bytes += entry.length
     this.#state = stateAfter(entry)
-    this.#slot = this.#turned(this.#slot + 1)
+    this.#slot = this.#wrapSlot(this.#slot + 1)
     this.#next = undefined
   }
 
@@ -150,7 +150,7 @@ export class ChangeLog {
   *records(): Generator<RawRecord> {
     const { length } = this.#entries
     for (let at = this.#forgotten; at < length; at++) {
-      yield recordOf(this.#turned(this.#slot - length + at), this.#entries[at]!)
+      yield recordOf(this.#wrapSlot(this.#slot - length + at), this.#entries[at]!)
     }
   }
 
@@ -185,7 +185,7 @@ export class ChangeLog {
     }
   }
 
-  /** How many of the oldest must be forgotten to make room for one more. */
+  /** How many of the oldest entries must be forgotten to make room for one more. */
   #surplusFor({ length }: string): number {
     const bytesMax = Math.min(this.#limits.bytes, this.#bytesMax())
     let bytes = this.#bytes + length
@@ -198,12 +198,12 @@ export class ChangeLog {
   }
 
   /** Number of a record in the ring. */
-  #turned(slot: number): number {
+  #wrapSlot(slot: number): number {
     const { entries } = this.#limits
     return (slot + entries) % entries
   }
 
-  /** Without the keys that renewals in `reached` have already led to. */
+  /** The keys that an entry has changed, without those that renewals in `reached` have already led to. */
   *#keysOf(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
     const [added, gone] = sectionsOf(entry)
     for (const field of gone ?? []) yield field
@@ -238,7 +238,7 @@ export function watermarksRecord(bytes: Uint8Array): RawRecord {
   return recordOf(WATERMARKS_SLOT, toBinary(bytes))
 }
 
-/** Undefined for any other entry. */
+/** The watermarks in their record; undefined for any other entry. */
 export function watermarksIn({ key, value }: RawRecord): Uint8Array | undefined {
   if (slotOf(key) !== WATERMARKS_SLOT) return undefined
   return fromBinary(decodeBase64(value) ?? '')

@@ -22,6 +22,7 @@ export interface Missed {
   keys: Set<string>
   /** The position of the watcher after these keys. */
   position: WatchPosition
+  /** The watcher has caught up after these keys. */
   isAll: boolean
 }
 

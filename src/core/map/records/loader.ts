@@ -53,7 +53,7 @@ export interface StoreSummary {
   actors: number
   /** The hash of the context. */
   context: string
-  /** Of all held items. */
+  /** The sum of the hashes of all items. */
   fingerprint: string
 }
 
@@ -101,25 +101,25 @@ export class Loader {
     else this.#damagedMore++
   }
 
-  /** Records that were added. */
+  /** How many records were added. */
   get records(): number {
     return this.#records
   }
 
-  /** Absent while no such record was added. */
+  /** The id of the map; absent until its record was added. */
   get map(): Uint8Array | undefined {
     return this.#map
   }
 
-  /** Of the records that were added. */
+  /** The sums of the records that were added. */
   get sums(): Sums {
     const context = sumOf(this.#replica.context.hash())
     return { count: this.#intact, items: this.#sum, context }
   }
 
-  /** Of the records that were added. */
+  /** The state of the replica, by the records that were added. */
   get meta(): Meta {
-    return this.#identified(this.#meta?.meta ?? NO_META)
+    return this.#withIdentity(this.#meta?.meta ?? NO_META)
   }
 
   /** Whether the added records have the items and the context of a replica. */
@@ -169,7 +169,7 @@ export class Loader {
     for (const [actor, seen] of gather(this.#items.map(rangeOf))) replica.context.add(actor, seen)
     replica.load(this.#items)
     replica.watermarks.set({ ...replica.watermarks.state, isDamaged: true })
-    const meta = this.#identified({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
+    const meta = this.#withIdentity({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
     const format2 = this.#meta?.meta.format2
     if (format2 !== undefined) meta.format2 = format2
     // The record is lost, so assume a fleet.
@@ -179,7 +179,7 @@ export class Loader {
     return { replica, meta, map, damage, itemsLost }
   }
 
-  #identified(meta: Meta): Meta {
+  #withIdentity(meta: Meta): Meta {
     return this.#identity === undefined ? meta : { ...meta, identity: this.#identity }
   }
 

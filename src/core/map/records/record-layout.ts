@@ -46,12 +46,12 @@ export const META = 0x6d
 export const MAP = 0x76
 const HASH_BYTES = 16
 export const MAP_BYTES = 16
-/** Format, count, two sums of four lanes, completeness, clock, loss. Format 2 adds five. */
+/** How many numbers the meta record has, by format: the format, count, two sums of four lanes, completeness, clock, loss. Format 2 adds five. */
 const META_NUMBERS = [undefined, 13, 18]
 
 /** What a daemon remembers of the rounds of garbage collection (`expiry/gc/collector.ts`). */
 export interface RoundHistory {
-  /** It has had a peer, and has not seen all other members leave. */
+  /** The daemon has had a peer, and has not seen all other members leave. */
   hadFleet: boolean
   /** The mark of `expiry/gc/mark.ts`. */
   forcedAt: number
@@ -63,7 +63,7 @@ export const NO_HISTORY: RoundHistory = {
 }
 
 interface Format2 extends RoundHistory {
-  /** Whether a peer may have seen it (`self/format.ts`). */
+  /** Whether a peer may have seen data of format 2 (`self/format.ts`). */
   isShared: boolean
 }
 

@@ -71,7 +71,7 @@ export function stateAfter({ puts }: RawBatch): string {
   return stateOf(puts.findLast(({ key }) => key[0] === META)!.value)
 }
 
-/** The same for a replica and what was stored with it. */
+/** Names the current state of a replica, as `stateAfter` of its latest batch did. */
 export function stateNow(replica: Replica, meta: Meta, hash: Hash): string {
   return stateOf(encodeMeta(meta, sumsOf(replica), hash))
 }
