@@ -80,9 +80,7 @@ export class Evictor {
 
   /** Evicts if values of peers are skipped, and no round is due whose end would do so. */
   evictForPeers(scope: EvictionScope): void {
-    const { mono } = this.#host.now()
-    if (mono < this.#retryForPeersAt || !this.#needsMemory()) return
-    this.#retryForPeersAt = mono + this.#backoffMs()
+    if (this.#host.now().mono < this.#retryForPeersAt) return
     this.finish(scope, { deleted: 0, mayEvictGenerations: false })
   }
 
@@ -184,14 +182,13 @@ export class Evictor {
   }
 
   #release(hasFreedNothing: boolean): void {
+    const { purgeInterval } = this.#host.options.settings.expiry
+    const retryAt = this.#host.now().mono + Math.max(purgeInterval, BACKOFF_MS_MIN)
+    if (hasFreedNothing && this.#needsMemory()) this.#retryForPeersAt = retryAt
     if (this.#waitsUntil === undefined) return
     this.#waitsUntil = undefined
-    if (hasFreedNothing) this.#backoffUntil = this.#host.now().mono + this.#backoffMs()
+    if (hasFreedNothing) this.#backoffUntil = retryAt
     this.#host.release()
-  }
-
-  #backoffMs(): number {
-    return Math.max(this.#host.options.settings.expiry.purgeInterval, BACKOFF_MS_MIN)
   }
 }
 
