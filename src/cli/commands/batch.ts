@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 
 import { reasonOf } from '../../config/yaml-file.ts'
 import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
@@ -9,20 +9,21 @@ import type { ErrorCode } from '../../errors.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { writeBatch } from '../key-command.ts'
-import { withFormOptions } from '../options/bytes.ts'
-import type { FormOptions } from '../options/bytes.ts'
 import { withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
 import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
 import { readAtMost } from '../input.ts'
 
-type Options = GlobalOptions & FormOptions & WaitOptions
+type Options = GlobalOptions & WaitOptions
 
 export function batchCommand(): Command {
   const command = new Command('batch')
     .description('apply several writes atomically')
     .argument('<file>', 'one write per line; "-" reads standard input')
+    // These have no effect on a batch, but releases have accepted them.
+    .addOption(new Option('--hex').hideHelp())
+    .addOption(new Option('--base64').hideHelp())
     .action(async (file: string, _options: unknown, self: Command) =>
       batch(file, self.optsWithGlobals<Options>()),
     )
@@ -48,7 +49,7 @@ A batch is atomic. Another daemon shows it whole or not at all, while its status
 says "order kept". It is no transaction across the fleet: concurrent writes
 merge key by key.`,
     )
-  return withExamples(withWaitOptions(withFormOptions(command)), [
+  return withExamples(withWaitOptions(command), [
     'hearsay batch changes.ndjson',
     `printf '%s\\n' '{"op":"srem","key":"open","member":"42"}' '{"op":"sadd","key":"done","member":"42"}' | hearsay batch -`,
   ])
