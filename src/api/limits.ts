@@ -14,7 +14,7 @@ export const EXPIRY_MS_MAX = 2 ** 48 - 1
 /** How long the question whether the fleet has converged waits for peers by default, milliseconds. */
 export const CONVERGED_TIMEOUT_MS = 5_000
 
-/** The same for a whole fleet. Each level of the tree of daemons gets a part of this time. */
+/** The default for the question about a whole fleet, milliseconds. Each level of the tree of daemons gets a part of this time. */
 export const CONVERGED_FLEET_TIMEOUT_MS = 15_000
 
 /** How long a request waits for other daemons by default, milliseconds. */

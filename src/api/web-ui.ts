@@ -16,7 +16,7 @@ export type Row = FolderRow | KeyRow
 export interface FolderRow {
   /** Percent-encoded bytes: the prefix of all its keys. */
   folder: string
-  /** For display, without the part that the whole list has in common. */
+  /** The name to show, without the part that the whole list has in common. */
   name: string
 }
 

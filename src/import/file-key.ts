@@ -11,7 +11,7 @@ export interface FileKey {
 }
 
 export interface FileKeys {
-  /** For people: "read as FORM". */
+  /** The name of the format, as in "read as FORM". */
   form: string
   keys: AsyncIterable<FileKey> | Iterable<FileKey>
   /** The file may be meant as another format. */
@@ -43,7 +43,7 @@ export interface ReadOptions {
   key?: string
   /** YAML: which document, from 1. Empty ones do not count. */
   document?: number
-  /** Of text that is not UTF-8 and has no byte-order mark. */
+  /** The encoding of text that is not UTF-8 and has no byte-order mark. */
   encoding?: string
   /** `.env`: takes values that programs read differently literally. */
   literal?: boolean
@@ -61,7 +61,7 @@ export interface ReadOptions {
 
 /** A kind of JSON object that describes one key. */
 export interface JsonForm {
-  /** For people: "read as NAME". */
+  /** The name of the form, as in "read as NAME". */
   name: string
   matches(object: JsonObject): boolean
   /** Throws BAD_REQUEST or BAD_IMPORT_LINE. */

@@ -25,7 +25,7 @@ export interface SourceOptions extends ReadOptions, ServerFlags {
 
 /** The keys of one source. It can be read only once. */
 export class Source {
-  /** For messages. */
+  /** The name of the source in messages. */
   readonly name: string
   readonly leftOut = new LeftOut()
   /** The line of the latest key. */

@@ -60,7 +60,7 @@ export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: num
 
 class NodeReader {
   readonly #lines: LineCounter
-  /** Only complete nodes, so an alias cannot make a cycle. */
+  /** The anchors of complete nodes only, so an alias cannot make a cycle. */
   readonly #anchors = new Map<string, Setting>()
   #merged = 0
 

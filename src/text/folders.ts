@@ -4,7 +4,7 @@ const SLASH = 0x2f
 const COLON = 0x3a
 /** The text before the colon of `10.0.0.1:8080`, or before one in `[fd00::1]:8080`. */
 const IN_ADDRESS = /(?:(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]*\]?)$/i
-/** As many bytes as the longest address has. */
+/** The length of the longest IP address. */
 const ADDRESS_BYTES_MAX = 48
 
 /**

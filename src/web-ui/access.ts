@@ -6,7 +6,7 @@ import type { Session } from '../api/web-ui.ts'
 
 const ITEM = 'hearsay-token'
 
-/** For a browser that forbids storage. It lasts until the page is loaded again. */
+/** The token, in a browser that forbids storage. It lasts until the page is loaded again. */
 let unstored: string | undefined
 
 /** Exchanges the token of the link, which may work only once, and removes it from the address. */

@@ -12,7 +12,7 @@ const DATE = new Intl.DateTimeFormat([], {
   hourCycle: 'h23',
 })
 
-/** With the date if it is not within a day. */
+/** The time of day, with the date if it is not within a day. */
 export function moment(at: number, now: number): string {
   return (Math.abs(now - at) < DAY_MS ? CLOCK : DATE).format(Math.min(at, LATEST_MS))
 }

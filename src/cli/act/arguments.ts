@@ -39,7 +39,7 @@ export function commandTimeoutOption(): Option {
   return new Option('--command-timeout <duration>', 'end a command that runs for longer')
 }
 
-/** Without a timeout it waits forever. Throws BAD_ARGUMENT. */
+/** Parses the flags that take times. Without `timeout`, the command waits forever. Throws BAD_ARGUMENT. */
 export function timingOf(
   { debounce, commandTimeout }: { debounce: string; commandTimeout?: string },
   timeout: string | undefined,

@@ -33,7 +33,7 @@ const GRACE_MS = 5000
 const TIMED_OUT_CODE = 124
 
 export interface Outcome {
-  /** As a shell reports it: 126 or 127 if the command could not start, 128 + N after signal N. */
+  /** The exit code as a shell reports it: 126 or 127 if the command could not start, 128 + N after signal N. */
   code: number
   /** The signal that killed the command. */
   signal?: NodeJS.Signals
@@ -50,7 +50,7 @@ interface RunOptions {
   onStart?: () => void
   /** With a limit it has a process group of its own, so that its children end with it. */
   limitMs?: number | undefined
-  /** For messages; the program if absent. */
+  /** The name of the command in messages; the program if absent. */
   name?: string | undefined
   /** Runs after the command has exited. Signals cannot interrupt it. */
   cleanUp?: () => Promise<void>

@@ -64,7 +64,7 @@ export async function react<T>(
 class Changes {
   readonly #client: ControlClient
   readonly #lost: () => void
-  /** By prefix, as Latin-1. */
+  /** The open watches, by their prefix as Latin-1. */
   readonly #watches = new Map<string, AbortController>()
   #view: View | undefined
   /** The latest event of each key, while a view is being read and cannot be compared yet. */

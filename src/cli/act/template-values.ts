@@ -21,7 +21,7 @@ export function decimalOf(value: unknown): Big | undefined {
 
 /** Liquid compares a value by these methods if it has all five. */
 export abstract class Compared extends Drop {
-  /** As it is stored. */
+  /** The text as it is stored. */
   abstract override toString(): string
 
   /** The length of the text, as for every other value of the map. */

@@ -39,7 +39,7 @@ export class View {
     return [...this.#lists.keys(), ...this.#keys.keys()]
   }
 
-  /** In the order of the keys. */
+  /** The keys with a prefix, in their order. */
   async list(prefix: Uint8Array): Promise<Item[]> {
     let items = this.#lists.get(latin1Of(prefix))
     if (items === undefined) {

@@ -105,7 +105,7 @@ async function showPrefix(client: ControlClient, prefix: Uint8Array, options: Op
   return found
 }
 
-/** Not atomic: a key that is written behind the current page stays. */
+/** Deletes page by page. It is not atomic: a key that is written behind the current page stays. */
 async function deletePrefix(client: ControlClient, prefix: Uint8Array, options: Options) {
   let deleted = 0
   for (let position = {}; ;) {

@@ -83,7 +83,7 @@ function fill(place: Place): string {
   return `(${place.join(' ')})`
 }
 
-/** For zsh, where a quotation mark ends a quoted text. */
+/** Quotes a text for zsh, which has no escape inside single quotes. */
 function quote(text: string): string {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`
 }

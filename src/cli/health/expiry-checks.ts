@@ -1,23 +1,16 @@
 /** Checks of the format, and of expired data that waits for absent members. */
 import type { Status } from '../../api/daemon.ts'
-import { printable } from '../options/bytes.ts'
 import { bytesInWords, count } from '../../text/quantities.ts'
 import type { Check } from './check.ts'
+import { nameList } from '../output/names.ts'
 
-const NAMED_MAX = 5
 /** Expired data needs a person if it takes this share of what the map may take. */
 const GARBAGE_SHARE = 0.1
-
-export function named(members: readonly { peer: string; name: string }[]): string {
-  const names = members.slice(0, NAMED_MAX).map(({ peer, name }) => printable(name || peer))
-  const more = members.length - names.length
-  return more === 0 ? names.join(', ') : `${names.join(', ')} and ${more} more`
-}
 
 export function formatWords({ format }: Status): string {
   if (format === undefined) return '1'
   if (format.active > 1) return String(format.active)
-  const others = format.heldBy.length === 0 ? [] : [named(format.heldBy)]
+  const others = format.heldBy.length === 0 ? [] : [nameList(format.heldBy)]
   const holders = [...(format.offered === 1 ? ['upgrade.format on this daemon'] : []), ...others]
   if (holders.length === 0) return '1, until this daemon is complete and has met the other members'
   return `1, held back by ${holders.join(' and by ')}`
@@ -25,7 +18,7 @@ export function formatWords({ format }: Status): string {
 
 export function garbageWords({ garbage }: Status): string | undefined {
   if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
-  return `${bytesInWords(garbage.bytes)} wait for ${named(garbage.waitsFor)}`
+  return `${bytesInWords(garbage.bytes)} wait for ${nameList(garbage.waitsFor)}`
 }
 
 export function tombstoneWords({ tombstones }: Status): string | undefined {
@@ -46,7 +39,7 @@ export const expired: Check = {
     const isShort = memory.nearlyFull === true || (counters['writesRefusedForMemory'] ?? 0) > 0
     if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
     return (
-      `Memory is short, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${named(garbage.waitsFor)}, ` +
+      `Memory is short, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${nameList(garbage.waitsFor)}, ` +
       'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay remove NAME". To delete such data rather than refuse writes, set expiry.evict to all.'
     )
   },

@@ -15,6 +15,7 @@ interface Named {
 export type NameOf = (peer: Named) => string
 
 const ID_CHARACTERS = 8
+const LISTED_MAX = 5
 
 /** Names for all daemons in `all`, which may contain one more than once. A daemon without a peer id gets none. */
 export function namesAmong(
@@ -49,4 +50,11 @@ export function missingCount({ members }: Status): number {
 /** The missing members. A daemon of an older version does not report them. */
 export function missingOf({ members }: Status): Member[] {
   return members?.named ?? []
+}
+
+/** The first few names, and how many more there are. */
+export function nameList(members: readonly Required<Named>[]): string {
+  const names = members.slice(0, LISTED_MAX).map(({ peer, name }) => printable(name || peer))
+  const more = members.length - names.length
+  return more === 0 ? names.join(', ') : `${names.join(', ')} and ${more} more`
 }

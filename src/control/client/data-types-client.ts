@@ -23,7 +23,7 @@ export type About =
       found: true
       completeness: Completeness
       kind: SiblingView['kind']
-      /** Of a collection: how many fields, members or elements it has. */
+      /** The number of parts of a collection. */
       size?: number
       expiresAt?: number
     }

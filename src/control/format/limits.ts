@@ -34,7 +34,7 @@ export const INPUT_BYTES_RESERVED_MAX = 256 * 1024 * 1024
 /** Lines of one write request that are not answered yet. Sixteen times the number that makes each commit full. */
 export const WRITE_LINES_IN_FLIGHT_MAX = 1024
 
-/** The same in bytes. One line is always accepted, whatever its size. */
+/** Bytes of the unanswered lines of one write request. One line is always accepted, whatever its size. */
 export const WRITE_BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024
 
 /**
@@ -61,13 +61,13 @@ export const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 /** How long the client waits for an answer that needs no other machine, milliseconds. */
 export const CLIENT_TIMEOUT_MS = 30_000
 
-/** The same for requests that wait for other machines (connecting, repair) and for reading the whole store. */
+/** How long the client waits for a request that needs other machines (connecting, repair) or reads the whole store. */
 export const CLIENT_NETWORK_TIMEOUT_MS = 10 * 60_000
 
 /** Connections that a client keeps open for later requests. */
 export const CLIENT_IDLE_CONNECTIONS_MAX = 16
 
-/** For how long, milliseconds. Far below `CONNECTION_IDLE_MS`, so that the daemon does not close one while a request begins. */
+/** How long a client keeps an idle connection, milliseconds. Far below `CONNECTION_IDLE_MS`, so that the daemon does not close one while a request begins. */
 export const CLIENT_IDLE_MS = 4_000
 
 /**

@@ -60,7 +60,7 @@ export interface ControlServerOptions {
   isExtra?: boolean
   version: string
   log: Pick<Log, 'info' | 'error'>
-  /** Without it, only the fixed limits apply. */
+  /** The daemon's budget for the memory of requests. Without it, only the fixed limits apply. */
   memory?: () => RequestMemory
   watchHeartbeatMs?: number
   bodyStallMs?: number

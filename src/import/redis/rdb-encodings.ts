@@ -67,7 +67,7 @@ function digits(number: number | bigint): Buffer {
 }
 
 const END = 0xff
-/** In the header: there are too many elements to count them there. */
+/** The count in a header if there are too many elements for that field. */
 const UNCOUNTED = 0xffff
 
 export function decodeListpack(bytes: Buffer): Buffer[] {

@@ -60,7 +60,7 @@ export class RdbReader {
     for (let left = count; left > 0; left -= BLOCK_BYTES) this.bytes(Math.min(left, BLOCK_BYTES))
   }
 
-  /** Not exact above 2^53. Only identifiers that import skips are so large. */
+  /** Reads a length. It is not exact above 2^53. Only identifiers that import skips are so large. */
   length(first = this.byte()): number {
     if (first < 0x40) return first
     if (first < 0x80) return ((first & 0x3f) << 8) | this.byte()

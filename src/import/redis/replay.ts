@@ -121,7 +121,7 @@ export class Replay {
     return [...this.#databases.values()].reduce((sum, { slots }) => sum + slots.size, 0)
   }
 
-  /** In the order of their last writes, so that an import can continue at a line. */
+  /** The keys in the order of their last writes, so that an import can resume at a line. */
   *keys(): Generator<{ key: RedisKey; line: number }> {
     const all = [...this.#databases].flatMap(([database, { slots }]) =>
       Array.from(slots, ([name, slot]) => ({ database, name, slot })),

@@ -14,7 +14,7 @@ import { elementEntry } from './keys.ts'
 import type { Entry, RedisKey, RedisValue } from './keys.ts'
 import type { ServerAddress } from './server-address.ts'
 
-/** For connecting, and for each answer. */
+/** The timeout for connecting, and for each answer. */
 const TIMEOUT_MS = 20_000
 
 /** About so many keys are read together, and are in memory together. */
@@ -150,7 +150,7 @@ class Server {
     return { type, entries }
   }
 
-  /** In one command: between two, a push would shift the indexes. */
+  /** Reads a list in one command: between two, a push would shift the indexes. */
   async #list(key: Buffer): Promise<RedisValue> {
     const elements = (await this.#ask('LRANGE', key, 0, -1)) as Buffer[]
     return { type: 'list', entries: elements.map(elementEntry) }

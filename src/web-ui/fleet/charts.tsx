@@ -40,7 +40,7 @@ const CHARTS: Chart[] = [
 const OLDER =
   'The daemon runs a version that does not keep the last hour. Restart hearsayd after an update.'
 const HEIGHT = 120
-/** So that the first minutes of a daemon do not look like an hour. */
+/** The shortest span of a chart, so that the first minutes of a daemon do not look like an hour. */
 const SHOWN_S_MIN = 600
 
 export function Charts({

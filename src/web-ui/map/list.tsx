@@ -12,7 +12,7 @@ const ROWS_BESIDE = 10
 const REFRESH_EVERY_MS = 500
 /** After it has repeated a search, the list rests this many times as long, to spare the daemon. */
 const SEARCH_REST = 4
-/** As long as the style sheet marks a row. */
+/** How long a changed row is marked; the style sheet has the same time. */
 const MARKED_MS = 2_000
 
 interface Props {

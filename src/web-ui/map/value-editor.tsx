@@ -10,7 +10,7 @@ interface Props {
   name: string
   /** What the user begins with. */
   text: string
-  /** Of the key as it is now. Absent if the key has values of several types: then all of them are replaced. */
+  /** The current token of the key. Absent if the key has values of several types: then all of them are replaced. */
   token: string | undefined
   expiresAt: number | undefined
   fixed: true | undefined
@@ -23,7 +23,7 @@ const ONLY_CRLF = /^(?:[^\r\n]|\r\n)*$/
 
 export function ValueEditor({ name, text: first, token, expiresAt, fixed, close }: Props) {
   const [text, setText] = useState<string>()
-  /** Of the values that the user saw: what others write meanwhile is not replaced. */
+  /** The token of the values that the user saw: what others write meanwhile is not replaced. */
   const [seen] = useState(token)
   const begin = useFocus<HTMLTextAreaElement>()
   const { run, failure, isRunning } = useAction()
