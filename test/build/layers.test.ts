@@ -7,7 +7,8 @@ import { PROJECT_ROOT } from '../support/daemons.ts'
 
 /** The folders and files in `src`, from the top. Each may import only from the rows below its own. */
 const LAYERS = [
-  ['cli', 'web-ui', 'build', 'index.ts'],
+  ['build'],
+  ['cli', 'web-ui', 'index.ts'],
   ['client', 'import', 'daemon.ts'],
   ['servers.ts'],
   ['control', 'redis'],
