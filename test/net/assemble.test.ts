@@ -231,7 +231,7 @@ describe('the parts of a transport', () => {
     await hear(b, { leaving: true })
     await b.close()
     await time.pass(10 * MINUTE_MS - 1)
-    assert.deepEqual([dialled, failures()], [[], [`parted ${B}`]])
+    assert.deepEqual([dialled, failures()], [[], [`pruned ${B}`]])
     await time.pass(1)
     assert.deepEqual(dialled, [`${ADDRESS}/p2p/${B}`])
   })
@@ -252,7 +252,7 @@ describe('the parts of a transport', () => {
     )
     assert.deepEqual(
       [host.counters.linksGivenUp, dialled, failures()],
-      [1, [], [`parted ${given[0]?.remotePeer}`]],
+      [1, [], [`pruned ${given[0]?.remotePeer}`]],
     )
   })
 
