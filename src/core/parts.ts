@@ -103,7 +103,7 @@ export function connectParts(
       isIdle: () => commits.idle,
       knowsMembers: () => links.members?.isSettled === true,
       switched: () => links.announceFormat(),
-      exclusively: (command, done) => writes.exclusively(command, done),
+      exclusively: (command, done) => writes.runExclusively(command, done),
     },
     meta,
   )
@@ -129,7 +129,7 @@ export function connectParts(
       history,
       store,
       write: (command, done) => writes.internalWrite(command, done),
-      release: () => writes.release(),
+      release: () => writes.resume(),
       queuedBytes: () => writes.queuedBytes,
     },
     clock,

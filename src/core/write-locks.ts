@@ -20,28 +20,28 @@ export class WriteLocks<W extends WriteRequest> {
   readonly #byWrite = new Map<W, Holder<W>>()
   readonly #byLock = new Map<Lock, Holder<W>>()
 
-  /** Queues the write if another one holds a lock that it needs. */
-  waits(write: W): boolean {
+  /** Returns whether another write holds a lock that this one needs. It then waits, and `release` of the other returns it. */
+  queueIfLocked(write: W): boolean {
     if (this.#byLock.size === 0 || this.#byWrite.has(write)) return false
     for (const lock of locksOf(write)) {
       const holder = this.#byLock.get(lock)
       if (holder === undefined) continue
       holder.waiting.push(write)
-      if (write.stream !== undefined && lock !== write.stream) this.#give(write.stream, holder)
+      if (write.stream !== undefined && lock !== write.stream) this.#grant(write.stream, holder)
       return true
     }
     return false
   }
 
-  /** For a write that did not have to wait, and continues in the next commit. */
+  /** Locks the keys and the stream of a write that continues in the next commit. `queueIfLocked` has found them free. */
   acquire(write: W): void {
     if (this.#byWrite.has(write)) return
     const holder: Holder<W> = { locks: [], waiting: [] }
     this.#byWrite.set(write, holder)
-    for (const lock of locksOf(write)) this.#give(lock, holder)
+    for (const lock of locksOf(write)) this.#grant(lock, holder)
   }
 
-  /** Returns the writes that have waited for it, in their order. */
+  /** Frees the locks of a write. Returns the writes that have waited for them, in their order. */
   release(write: W): readonly W[] | undefined {
     const holder = this.#byWrite.size === 0 ? undefined : this.#byWrite.get(write)
     if (holder === undefined) return undefined
@@ -50,13 +50,13 @@ export class WriteLocks<W extends WriteRequest> {
     return holder.waiting
   }
 
-  #give(lock: Lock, holder: Holder<W>): void {
+  #grant(lock: Lock, holder: Holder<W>): void {
     this.#byLock.set(lock, holder)
     holder.locks.push(lock)
   }
 }
 
-/** The stream comes first. A name is locked in all databases, because a transaction or a script can select another one. */
+/** The stream of a write, and then its keys. A name is locked in all databases, because a transaction or a script can select another one. */
 function* locksOf({ stream, keys }: WriteRequest): Generator<Lock> {
   if (stream !== undefined) yield stream
   for (const key of keys?.() ?? []) yield nameInDatabase(key)

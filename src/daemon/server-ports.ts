@@ -18,7 +18,7 @@ export interface RedisPort extends Server {
   /** The visible state of these keys may have changed. */
   changed(keys: Iterable<string>): void
   /** A peer has connected, which may not know the subscriptions here yet. */
-  met(): void
+  peerConnected(): void
   /** Takes a Pub/Sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean
   status(): RedisStatus

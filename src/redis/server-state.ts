@@ -5,7 +5,7 @@ import { AccessEvents } from './pubsub/access-events.ts'
 import { Claims } from './monitoring/claims.ts'
 import type { Caller, Fleet, Shared } from './commands/command.ts'
 import { Cursors } from './db/cursors.ts'
-import type { Budget, RequestLimits } from './resp/parser.ts'
+import type { ByteBudget, RequestLimits } from './resp/parser.ts'
 import { KeyspaceEvents } from './pubsub/keyspace-events.ts'
 import { committedView } from './db/read-view.ts'
 import type { Password } from './connection/password.ts'
@@ -18,19 +18,19 @@ import { Subscriptions } from './pubsub/subscriptions.ts'
 import { COMMANDS } from './commands/table.ts'
 import { ThrottledLog } from './monitoring/throttled-log.ts'
 
-/** The default of Redis. */
+/** The default of `maxclients` in Redis. */
 const CLIENTS_MAX = 10_000
 
-/** For one command: many arguments cost as much as a large one. */
+/** The size of one command: many arguments cost as much as a large one. */
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024
 const ARGUMENTS_MAX = 1024 * 1024
 
-/** Of all clients together, for commands that have come in part. */
+/** The size of the commands that have come in part, of all clients together. */
 const INPUT_BYTES_MAX = 256 * 1024 * 1024
 
-/** Of all clients together, for unread replies, and as much again for the commands behind them. */
+/** The size of the unread replies of all clients. The commands behind them get as much again. */
 const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
-/** The same as a share of the daemon's memory, if that is less. */
+/** The backlogs get only this share of the daemon's memory, if that is less. */
 const BACKLOG_SHARE = 1 / 16
 
 export interface ServerStateOptions {
@@ -47,7 +47,6 @@ export interface ServerStateOptions {
   /** Sends to all other daemons; absent where there is no gossip. */
   publishPubsub?: ((bytes: Uint8Array) => void) | undefined
   fleet: Fleet
-  /** Of the daemon. */
   about: { name: string; version: string; peerId: string }
 }
 
@@ -71,7 +70,7 @@ export class ServerState implements Shared {
   readonly clients = new Map<number, Caller>()
   readonly since = Date.now()
   readonly limits: RequestLimits
-  readonly input: Budget = { taken: 0, max: INPUT_BYTES_MAX }
+  readonly input: ByteBudget = { taken: 0, max: INPUT_BYTES_MAX }
   readonly memory = (): RequestMemory => this.driver.map.memory.requests
   readonly backlogs: Shared['backlogs']
   readonly disconnects: ThrottledLog
@@ -109,7 +108,7 @@ export class ServerState implements Shared {
       channels: () => this.subscriptions.channels,
       patterns: () => this.subscriptions.patterns,
       shards: () => this.subscriptions.shards,
-      deliver: (channel, text, way) => this.subscriptions.deliver(channel, text, way),
+      deliver: (channel, text, kind) => this.subscriptions.deliver(channel, text, kind),
     })
     this.limits = {
       arguments: ARGUMENTS_MAX,

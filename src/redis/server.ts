@@ -49,11 +49,11 @@ export interface RedisServer {
   port: number | undefined
   /** Takes a pub/sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean
-  /** Names of the core whose visible state may have changed. */
+  /** Publishes keyspace events for names of the core whose visible state may have changed. */
   changed(names: Iterable<string>): void
   status(): RedisStatus
-  /** Other daemons may not know the subscriptions here yet. */
-  met(): void
+  /** Announces the subscriptions here, which a new peer may not know yet. */
+  peerConnected(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
   reloadPassword(): void
   /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
@@ -103,7 +103,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     }
   const serverFor = (rights: Parameters<typeof accepting>[0]): Server =>
     createServer({ allowHalfOpen: true }, accepting(rights))
-  /** Below TLS. Those in their handshake are no `connections` yet. */
+  /** The TCP sockets below TLS. Those in their handshake are no `connections` yet. */
   const wires = new Set<Socket>()
   const tcpServer = (): Server => {
     if (tls === undefined) return serverFor({ needsPassword: true })
@@ -151,7 +151,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         serverState.claims.changed(names)
       },
       status: () => redisStatusOf(serverState),
-      met: () => serverState.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
+      peerConnected: () => serverState.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
       reloadPassword: () => {
         if (password === undefined) return
         password.reload()

@@ -38,7 +38,7 @@ describe('what comes from the network', () => {
       transport: { self: 'me', neighbours: () => [{ ...linkedPeer, peer: 'b' }] },
       met: (peer: string) => void told.push(`met ${peer}`),
       redis: () => ({
-        met: () => void told.push('Redis met one'),
+        peerConnected: () => void told.push('Redis met one'),
         receive: (author: string, bytes: Uint8Array) => {
           told.push(`Redis got a post of ${author}`)
           return bytes !== NO_GOSSIP

@@ -159,10 +159,10 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R6',
     what: 'a mutation is broadcast before its batch is on disk',
     file: 'local-writes.js',
-    find: `part = this.#attempt(change, write);`,
-    replace: `part = this.#attempt(change, write);
-                if ('deltas' in part)
-                    this.#host.broadcast(part.deltas);`,
+    find: `result = this.#runStep(write, change);`,
+    replace: `result = this.#runStep(write, change);
+                if (result.deltas !== undefined)
+                    this.#host.broadcast(result.deltas);`,
     also: [
       {
         file: 'gossip/broadcasts.js',

@@ -89,7 +89,7 @@ describe('messages between daemons', () => {
     let bytes = 0
     const messages = new FleetMessages({ ...nobody, send: (payload) => (bytes += payload.length) })
     // The limit is for each second, and another second may begin meanwhile.
-    for (let count = 0; count < 500; count++) messages.say('news', 'x'.repeat(60_000))
+    for (let count = 0; count < 500; count++) messages.publish('news', 'x'.repeat(60_000))
     messages.stop()
     const { sent, dropped } = messages.counters
     assert.equal(sent + dropped, 500)
@@ -107,7 +107,7 @@ describe('messages between daemons', () => {
     const now = performance.now.bind(performance)
     try {
       performance.now = () => now() + 60_000
-      assert.equal(messages.reached('news'), 0)
+      assert.equal(messages.receiverCount('news'), 0)
     } finally {
       performance.now = now
     }
@@ -119,11 +119,11 @@ describe('messages between daemons', () => {
     const other = new FleetMessages({ ...nobody, send: () => undefined })
     const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [], shards: [] }
     other.receive('a', Post.encode({ said: [], audience: before }))
-    assert.equal(other.reached('news'), 2)
+    assert.equal(other.receiverCount('news'), 2)
     messages.subscriptionsChanged(0)
     await until('it is told', () => sent.length === 1)
     other.receive('a', sent[0]!)
-    assert.equal(other.reached('news'), 0)
+    assert.equal(other.receiverCount('news'), 0)
     messages.subscriptionsChanged(0)
     await new Promise((resolve) => setTimeout(resolve, 10))
     assert.equal(sent.length, 1)
@@ -178,7 +178,7 @@ describe('the pub/sub messages of one daemon', () => {
 
   it('join the messages of one turn, as far as they fit', async () => {
     const { messages, sent } = daemon()
-    for (const channel of 'abcde') messages.say(channel, 'x'.repeat(25_000))
+    for (const channel of 'abcde') messages.publish(channel, 'x'.repeat(25_000))
     await turn()
     assert.deepEqual(sent, ['0 ms: messages [a b]', '0 ms: messages [c d]', '0 ms: messages [e]'])
   })
@@ -189,14 +189,14 @@ describe('the pub/sub messages of one daemon', () => {
     messages.subscriptionsChanged()
     clock.tick(20)
     assert.match(sent.splice(0).join(), /^20 ms: listeners \[channel0 channel1 /)
-    for (const name of names) messages.say(name, '')
+    for (const name of names) messages.publish(name, '')
     messages.stop()
     assert.deepEqual(sent.join().match(/channel\d+/g), names)
   })
 
   it('drop and count what is above 8 MiB in a second, and go on in the next', () => {
     const { messages } = daemon()
-    const say = () => messages.say('a', 'x'.repeat(32 * 1024))
+    const say = () => messages.publish('a', 'x'.repeat(32 * 1024))
     clock.tick(1000)
     for (let count = 0; count < 320; count++) say()
     const { sent, dropped } = messages.counters
@@ -245,7 +245,7 @@ describe('the pub/sub messages of one daemon', () => {
   it('end with the waiting messages, and with the news that nobody listens', () => {
     const { messages, sent } = daemon(new Map([['a', 1]]))
     messages.subscriptionsChanged(1000)
-    messages.say('b', 'bye')
+    messages.publish('b', 'bye')
     messages.stop()
     messages.subscriptionsChanged()
     clock.tick(10_000)
@@ -257,11 +257,11 @@ describe('the pub/sub messages of one daemon', () => {
     messages.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
     clock.tick(17_500)
     messages.receive('c', listeners({ news: 4 }, { 'x*': 8 }))
-    assert.deepEqual([...messages.elsewhere('channels')], [['news', 5]])
-    assert.deepEqual(Object.fromEntries(messages.elsewhere('patterns')), { 'n*': 2, 'x*': 8 })
-    assert.equal(messages.reached('news'), 7, 'listeners')
+    assert.deepEqual([...messages.remoteCounts('channels')], [['news', 5]])
+    assert.deepEqual(Object.fromEntries(messages.remoteCounts('patterns')), { 'n*': 2, 'x*': 8 })
+    assert.equal(messages.receiverCount('news'), 7, 'listeners')
     clock.tick(1)
-    assert.equal(messages.reached('news'), 4, 'listeners')
+    assert.equal(messages.receiverCount('news'), 4, 'listeners')
   })
 
   it('remember the 10,000 latest daemons that have listeners', () => {
@@ -270,6 +270,6 @@ describe('the pub/sub messages of one daemon', () => {
     messages.receive('oldest', listeners({ old: 1 }))
     for (let count = 0; count < 10_000; count++) messages.receive(`daemon ${count}`, news)
     messages.receive('without listeners', listeners({}))
-    assert.deepEqual([...messages.elsewhere('channels')], [['news', 10_000]])
+    assert.deepEqual([...messages.remoteCounts('channels')], [['news', 10_000]])
   })
 })

@@ -42,7 +42,10 @@ describe('what a Redis client has written', () => {
     const saved = new ReplicaAcks()
     saved.add(dots, [])
     clock.tick(1000)
-    assert.deepEqual(await outcomeOf(saved.on(driver, 1, 700, () => false)), { peers: 0, ms: 700 })
+    assert.deepEqual(await outcomeOf(saved.waitFor(driver, 1, 700, () => false)), {
+      peers: 0,
+      ms: 700,
+    })
     assert.deepEqual(
       core.questions,
       [700, 200, 0].map((withinMs) => ({ type: 'converged', withinMs })),
@@ -53,7 +56,7 @@ describe('what a Redis client has written', () => {
     const { core, driver } = peerThatHasAllFrom(2)
     const saved = new ReplicaAcks()
     saved.add(dots, [])
-    assert.deepEqual(await outcomeOf(saved.on(driver, 1, 60_000, () => false)), {
+    assert.deepEqual(await outcomeOf(saved.waitFor(driver, 1, 60_000, () => false)), {
       peers: 1,
       ms: 500,
     })
@@ -62,7 +65,7 @@ describe('what a Redis client has written', () => {
 
   it('is not asked for again when the client has left', async () => {
     const { driver } = peerThatHasAllFrom(Infinity)
-    assert.deepEqual(await outcomeOf(new ReplicaAcks().on(driver, 1, 5000, () => true)), {
+    assert.deepEqual(await outcomeOf(new ReplicaAcks().waitFor(driver, 1, 5000, () => true)), {
       peers: 0,
       ms: 0,
     })
@@ -71,7 +74,7 @@ describe('what a Redis client has written', () => {
   it('is named in the question up to 1,024 changes, and no question takes more than a minute', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
-    const wait = () => outcomeOf(saved.on(driver, 1, Infinity, () => false))
+    const wait = () => outcomeOf(saved.waitFor(driver, 1, Infinity, () => false))
     saved.add(dots.slice(0, 500), dots.slice(1000, 1010))
     saved.add(dots.slice(500, 1000), dots.slice(1010, 1024))
     await wait()
@@ -91,7 +94,7 @@ describe('what a Redis client has written', () => {
   it('stays confirmed after a command that changes nothing', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
-    const wait = () => outcomeOf(saved.on(driver, 1, 100, () => false))
+    const wait = () => outcomeOf(saved.waitFor(driver, 1, 100, () => false))
     saved.add(dots.slice(0, 1), dots.slice(1))
     await wait()
     saved.add([], [])

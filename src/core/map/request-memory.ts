@@ -16,11 +16,11 @@ export interface Footprint {
 export interface Spare {
   heap: number
   all: number
-  /** Less is free. The numbers are a minimum that requests always get. */
+  /** Whether less than this is free: `heap` and `all` are then the minimum that requests always get. */
   isExhausted?: boolean
 }
 
-/** A smaller request is never refused. Its client waits instead (`isTight`). */
+/** A request up to this size is never refused. Its client waits instead (`isTight`). */
 export const SMALL_BYTES = 64 * 1024
 /** A write takes several times as much as its waiting request, so those may fill only this share. */
 const WAITING_SHARE = 1 / 8
@@ -35,6 +35,7 @@ export class RequestMemory {
   #commit: Footprint = { heap: 0, external: 0 }
   #peak = 0
 
+  /** Sets the function by which the shell says what is free. */
   measureBy(spare: () => Spare): void {
     this.#spare = spare
   }
@@ -59,7 +60,7 @@ export class RequestMemory {
     return this.#held.heap + this.#held.external
   }
 
-  /** Nothing more should be kept for long. */
+  /** Whether so little is free that nothing more should be kept for long. */
   get isExhausted(): boolean {
     return this.#spare().isExhausted === true
   }
@@ -69,7 +70,7 @@ export class RequestMemory {
     return Math.max(SMALL_BYTES, Math.min(heap, all - this.#held.external) - this.#held.heap)
   }
 
-  /** Clients should wait for their replies before more of their requests are read. */
+  /** Whether clients should wait for their replies before more of their requests are read. */
   get isTight(): boolean {
     return !this.#isWithin({ heap: 0, external: 0 }, WAITING_SHARE)
   }
@@ -84,6 +85,7 @@ export class RequestMemory {
     this.#held.external -= external
   }
 
+  /** Holds a footprint until `commitEnded`. */
   holdForCommit(footprint: Footprint): void {
     this.hold(footprint)
     this.#commit.heap += footprint.heap
@@ -103,10 +105,10 @@ export class RequestMemory {
   }
 }
 
-/** The growing footprint of one request that is held. */
+/** The memory that one request holds while it arrives in parts. */
 export class Reservation {
   readonly #memory: () => RequestMemory
-  /** The one that holds it. After a failed commit the daemon has a new one. */
+  /** Where the footprint is held. After a failed commit the daemon has a new `RequestMemory`. */
   #holder: RequestMemory | undefined
   #footprint: Footprint = { heap: 0, external: 0 }
 
@@ -114,7 +116,7 @@ export class Reservation {
     this.#memory = memory
   }
 
-  /** False if the whole would not fit. Then nothing is held any more. */
+  /** Adds to the footprint. Returns false, and releases everything, if the sum would not fit. */
   grow({ heap, external }: Footprint): boolean {
     const whole = {
       heap: this.#footprint.heap + heap,

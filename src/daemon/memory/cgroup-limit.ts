@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 
-/** In bytes; Infinity without one. `root`: of the file system. */
+/** The lowest limit in bytes; Infinity without one. `root` is that of the file system. */
 export function cgroupLimit(root = '/'): number {
   const read = (...names: string[]): string => {
     try {
@@ -30,7 +30,7 @@ export function cgroupLimit(root = '/'): number {
   return Math.min(...limits.map(Number).filter((bytes) => bytes > 0))
 }
 
-/** None for a group outside of the cgroup namespace: the visible ones are not its parents. */
+/** A group and all above it. None for a group outside of the cgroup namespace: the visible ones are not its parents. */
 function withParents(group: string): string[] {
   const names = group.split('/').filter((name) => name !== '')
   if (names.includes('..')) return []

@@ -31,7 +31,7 @@ function defaultSemiSpace(): number {
   return isLarge ? Math.min(memory / 64, 64 * MiB) : Math.min(memory / 256, 16 * MiB)
 }
 
-/** In bytes. The last one counts, and 0 means the default. */
+/** The value of a size option of Node, in bytes. The last one counts, and 0 means the default. */
 function sizeOption(name: string): number | undefined {
   const options = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ').replaceAll('_', '-')
   const last = [...options.matchAll(new RegExp(`--${name}="?(\\d+)`, 'g'))].at(-1)

@@ -26,9 +26,9 @@ const MiB = 1024 * 1024
  */
 const WRITES_SHARE = 0.7
 const PEERS_SHARE = 0.76
-/** With the requests in progress (`core/map/request-memory.ts`). They get at most half of all memory. */
+/** The share for the map and the requests in progress together (`core/map/request-memory.ts`). Requests get at most half of all memory. */
 const REQUESTS_SHARE = 0.82
-/** They get at least this, however full the map is: enough to write the largest value. */
+/** Requests get at least this, however full the map is: enough to write the largest value. */
 const REQUESTS_HEAP_SHARE_MIN = REQUESTS_SHARE - PEERS_SHARE
 const REQUESTS_BYTES_MIN = 72 * MiB
 /**
@@ -45,7 +45,7 @@ const COLLECT_INTERVAL_MS = 60_000
 /** If the map is smaller than this share of what it was at the last one, the next is worth it at once. */
 const SHRUNK_SHARE = 0.95
 /** The daemon is idle when V8 has not collected young objects for this long. V8 counts the last seconds. */
-const REST_MS = 20_000
+const IDLE_MS = 20_000
 /** An idle collection is worth its time if the young generation is at least this share of the old one: then it is short. */
 const YOUNG_SHARE_MIN = 0.25
 
@@ -95,7 +95,7 @@ export class MemoryMonitor {
     })
     this.#stopPolling = everySecond(() => {
       this.#measure(false)
-      this.#rest()
+      this.#collectIfIdle()
     })
     this.#measure(true)
     if (this.#bounds.writes <= host.mapBytes()) this.#collect()
@@ -133,8 +133,8 @@ export class MemoryMonitor {
     this.#measure(true)
   }
 
-  /** A collection keeps what requests had while it ran. That is soon garbage, so it lowers no limit. */
-  #ofRequests(): number {
+  /** The most that requests took around the latest collection. That is soon garbage, so it lowers no limit. */
+  #recentRequestPeak(): number {
     const before = this.#requestPeak
     this.#requestPeak = this.#host.requests().takePeak()
     return Math.max(before, this.#requestPeak)
@@ -150,8 +150,8 @@ export class MemoryMonitor {
     }
   }
 
-  #rest(): void {
-    if (performance.now() < this.#busyAt + REST_MS) return
+  #collectIfIdle(): void {
+    if (performance.now() < this.#busyAt + IDLE_MS) return
     this.#busyAt = Infinity
     if (this.#memory.youngSize() >= YOUNG_SHARE_MIN * this.#memory.heapUsed())
       this.#memory.collect()
@@ -166,7 +166,7 @@ export class MemoryMonitor {
     const bound = (share: number): number => map + Math.min(ofHeap(share), ofAll(share))
     const found = { writes: bound(WRITES_SHARE), peers: bound(PEERS_SHARE) }
     if (collected || found.writes > this.#bounds.writes) {
-      const passing = collected ? this.#ofRequests() : 0
+      const passing = collected ? this.#recentRequestPeak() : 0
       const next = (old: number, now: number): number => Math.max(now, Math.min(old, now + passing))
       const { writes, peers } = this.#bounds
       this.#bounds = { writes: next(writes, found.writes), peers: next(peers, found.peers) }

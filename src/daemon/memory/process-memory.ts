@@ -20,7 +20,7 @@ export const processMemory = {
 
 export type ProcessMemory = typeof processMemory
 
-/** In the old generation of the heap. */
+/** What is in use in the old generation of the heap. */
 function heapUsed(): number {
   let bytes = 0
   for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {

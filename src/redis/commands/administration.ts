@@ -66,7 +66,7 @@ function configGet({ shared }: Caller, args: Arguments): Reply {
   )
 }
 
-/** All of the settings, or none. */
+/** CONFIG SET changes all of the given settings, or none. */
 function configSet({ shared }: Caller, args: Arguments): Reply {
   const typed = args.texts(2).filter((_, at) => at % 2 === 0)
   const unknown = typed.find((name) => !CHANGEABLE.includes(name.toLowerCase()))
@@ -115,8 +115,8 @@ function histogram({ shared }: Caller, args: Arguments): Reply {
   return aggregate('map', items)
 }
 
-/** They count the commands that were sent before them. */
-const WAITS = { waits: true }
+/** SLOWLOG and LATENCY count the commands that were sent before them. */
+const WAITS = { waitsForWrites: true }
 
 export const ADMINISTRATION: Commands = {
   'config|get': connectionCommand(-3, configGet),

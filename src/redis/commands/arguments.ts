@@ -28,7 +28,7 @@ export class Arguments {
     return this.all.length
   }
 
-  get bytesOfAll(): number {
+  get byteLength(): number {
     let bytes = 0
     for (const { length } of this.all) bytes += length
     return bytes
@@ -38,7 +38,7 @@ export class Arguments {
     return this.all[at]!
   }
 
-  /** One character for each byte. */
+  /** An argument as a string with one character for each byte. */
   text(at: number): string {
     return latin1Of(this.all[at]!)
   }
@@ -79,12 +79,12 @@ export class Arguments {
     return number
   }
 
-  /** Not exact above 2^53, which no length, count or position needs. */
+  /** An integer argument. It is not exact above 2^53, which no length, count or position needs. */
   integer(at: number, message = NOT_AN_INTEGER): number {
     return Number(this.bigint(at, message))
   }
 
-  /** `message` is also that for a word that is no number. */
+  /** An integer argument of at least `least`. `message` is also the error for a word that is no number. */
   atLeast(at: number, least: number, message: string): number {
     const number = this.integer(at, message)
     if (number < least) throw new Failure(message)

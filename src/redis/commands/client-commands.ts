@@ -30,7 +30,7 @@ function setInfo(client: Caller, args: Arguments): Reply {
 }
 
 function lineOf(client: Caller): string {
-  const { id, address, name, since, database, queued, latest, protocol, listens } = client
+  const { id, address, name, since, database, queued, lastCommand, protocol, subscribedTo } = client
   const fields = {
     id,
     addr: address,
@@ -39,13 +39,13 @@ function lineOf(client: Caller): string {
     age: Math.floor((Date.now() - since) / 1000),
     db: database,
     multi: queued ?? -1,
-    cmd: latest,
+    cmd: lastCommand,
     user: 'default',
     resp: protocol,
     idle: Math.floor((performance.now() - client.activeAt) / 1000),
-    sub: listens.channels.size,
-    psub: listens.patterns.size,
-    ssub: listens.shards.size,
+    sub: subscribedTo.channels.size,
+    psub: subscribedTo.patterns.size,
+    ssub: subscribedTo.shards.size,
     ...client.library,
   }
   return `${Object.entries(fields)
@@ -57,7 +57,7 @@ function ofType(type: string): Filter {
   const name = type.toLowerCase()
   if (['master', 'replica', 'slave'].includes(name)) return () => false
   if (name !== 'normal' && name !== 'pubsub') throw new Failure(`ERR Unknown client type '${type}'`)
-  return ({ subscribed }) => subscribed > 0 === (name === 'pubsub')
+  return ({ subscriptionCount }) => subscriptionCount > 0 === (name === 'pubsub')
 }
 
 function list({ shared }: Caller, args: Arguments): Reply {
@@ -126,5 +126,5 @@ export const CLIENT_COMMANDS: Commands = {
   'client|list': connectionCommand(-2, list),
   'client|kill': connectionCommand(-3, kill),
   // In a transaction it would leave a hole in the reply to EXEC.
-  'client|reply': connectionCommand(3, reply, { isAlone: true }),
+  'client|reply': connectionCommand(3, reply, { isRefusedInMulti: true }),
 }

@@ -13,13 +13,13 @@ import { globOf } from '../resp/glob.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { Entry } from '../db/sampling.ts'
-import { isKind, isThere } from '../db/values.ts'
+import { existsAs, keyExists } from '../db/values.ts'
 import { COUNT_OUT_OF_RANGE, pageOfEntries, randomEntries } from '../db/results.ts'
 
 export type { Entry }
 
 export function sizeAt(view: ReadView, key: string, tag: PartTag): number {
-  return isKind(view, key, BY_TAG[tag].kind) ? sizeIn(view, key, tag) : 0
+  return existsAs(view, key, BY_TAG[tag].kind) ? sizeIn(view, key, tag) : 0
 }
 
 /** HDEL and SREM. */
@@ -29,11 +29,11 @@ export function removing(tag: PartTag, event: string): WriteCommand {
     const fields = args.texts(2)
     return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
-      isKind(txn, key, BY_TAG[tag].kind)
+      existsAs(txn, key, BY_TAG[tag].kind)
       let removed = 0
       for (const field of fields) if (removeCell(txn, key, tag, field)) removed++
       if (removed > 0) notify(event, key)
-      if (removed > 0 && !isThere(txn, key)) notify('del', key)
+      if (removed > 0 && !keyExists(txn, key)) notify('del', key)
       return removed
     }
   })
@@ -82,7 +82,7 @@ export function scanEntries(
   const of = `${tag}${key}`
   const cursor = cursorAt(args, 2)
   const { count, matches } = scanOptions(args, 3)
-  if (!isKind(view, key, BY_TAG[tag].kind)) return ['0', []]
+  if (!existsAs(view, key, BY_TAG[tag].kind)) return ['0', []]
   const after = cursors.after(cursor, of)
   const { found, last } = pageOfEntries(view, key, tag, { after, count }, matches)
   return [last === undefined ? '0' : cursors.add(of, last), found.flatMap(show)]

@@ -7,16 +7,16 @@ import type { KeySpec } from './keys.ts'
 import type { Cursors } from '../db/cursors.ts'
 import type { KeyspaceEvents, Notify } from '../pubsub/keyspace-events.ts'
 import type { IndexedView } from '../db/read-view.ts'
-import type { Budget } from '../resp/parser.ts'
+import type { ByteBudget } from '../resp/parser.ts'
 import type { Password } from '../connection/password.ts'
 import type { MapPort } from '../db/port.ts'
 import type { FleetMessages } from '../pubsub/messages.ts'
 import type { Protocol, Reply } from '../resp/reply.ts'
 import type { Scripts } from '../scripts/scripts.ts'
 import type { Stats } from '../monitoring/stats.ts'
-import type { Subscriptions, Way } from '../pubsub/subscriptions.ts'
+import type { Subscriptions, SubscriptionKind } from '../pubsub/subscriptions.ts'
 
-/** Called again if it yields (`core/data-types/write/step-limit.ts`). */
+/** A prepared write. It is called again if it yields (`core/data-types/write/step-limit.ts`), so it keeps its progress in its closure. */
 export type Write = (txn: WriteTransaction) => Reply
 
 /** The daemon, as far as commands ask about other daemons. */
@@ -39,7 +39,7 @@ export interface Shared {
   readonly driver: Pick<MapPort, 'map'>
   readonly stats: Stats
   readonly scripts: Scripts
-  readonly backlogs: Readonly<Record<'replies' | 'commands', Budget>>
+  readonly backlogs: Readonly<Record<'replies' | 'commands', ByteBudget>>
   readonly memoryBytes: number
   readonly clientsMax: number
   /** 0 without TCP. */
@@ -56,40 +56,36 @@ export interface Caller {
   readonly activeAt: number
   readonly library: Record<'lib-name' | 'lib-ver', string>
   readonly since: number
-  /** Its latest command. */
-  readonly latest: string
+  readonly lastCommand: string
   /** Commands that wait for EXEC; undefined outside of a transaction. */
   readonly queued: number | undefined
-  readonly listens: Readonly<Record<Way, Set<string>>>
-  /** Number of its subscriptions. */
-  readonly subscribed: number
-  /** In a command that waits for other daemons. */
+  readonly subscribedTo: Readonly<Record<SubscriptionKind, Set<string>>>
+  readonly subscriptionCount: number
+  /** Whether it is in a command that waits for other daemons. */
   readonly isBlocked: boolean
   /** False while EXEC runs its commands. */
   readonly mayWait: boolean
   name: string
   database: number
   protocol: Protocol
-  /** Has authenticated, or needs no password. */
+  /** Whether it has authenticated, or needs no password. */
   isAuthenticated: boolean
   sendReply(reply: Reply): void
   push(words: readonly Reply[]): void
-  unsubscribe(way: Way, name: string): void
+  unsubscribe(kind: SubscriptionKind, name: string): void
   watch(keys: readonly string[]): void
   unwatch(): void
-  /** MULTI, EXEC and DISCARD. */
-  begin(): void
-  commit(): Reply | Promise<Reply>
+  multi(): void
+  exec(): Reply | Promise<Reply>
   discard(): void
-  /** It sends nothing more, or is gone. */
+  /** Whether it sends nothing more, or is gone. */
   readonly isLeaving: boolean
   /** How many other daemons have its writes on their disks, when so many have or the time is over. A transaction does not wait. */
-  savedOn(daemons: number, withinMs: number): number | Promise<number>
-  /** RESET. */
-  forget(): void
+  waitForReplicas(daemons: number, withinMs: number): number | Promise<number>
+  reset(): void
   /** Ends the connection when all answers are sent. */
   end(): void
-  /** Ends it at once. */
+  /** Ends the connection at once. */
   kill(): void
   /** CLIENT REPLY. */
   setReplies(mode: 'ON' | 'OFF' | 'SKIP'): void
@@ -105,7 +101,7 @@ export interface ReadCommand extends Common {
   readonly run: (view: IndexedView, args: Arguments) => Reply
 }
 
-/** Reads many keys in steps. Others get their turn at each `yield`. */
+/** A command that reads many keys in steps. Other clients get their turn at each `yield`. */
 export interface ScanCommand extends Common {
   readonly does: 'scan'
   readonly run: (view: IndexedView, args: Arguments, cursors: Cursors) => Generator<void, Reply>
@@ -117,21 +113,20 @@ export interface WriteCommand extends Common {
   readonly prepare: (args: Arguments, notify: Notify) => Write
 }
 
-/** Concerns the connection or the daemon. */
+/** A command that concerns the connection or the daemon. */
 export interface ConnectionCommand extends Common {
   readonly does: 'connection'
-  /** `undefined` if it has replied itself. A promise only where it is alone, or the caller `mayWait`. */
+  /** Returns undefined if it has replied itself. It may return a promise only if `isRefusedInMulti`, or if the caller `mayWait`. */
   readonly run: (caller: Caller, args: Arguments) => Reply | Promise<Reply> | undefined
-  /** Refused inside MULTI. */
-  readonly isAlone: boolean
-  /** Begins when everything that the client wrote before is on the disk. */
-  readonly waits: boolean
-  /** The next commands of a transaction see another part of the map. */
-  readonly isOfMap: boolean
+  readonly isRefusedInMulti: boolean
+  /** Whether it begins only when everything that the client wrote before is on the disk. */
+  readonly waitsForWrites: boolean
+  /** Whether EXEC runs it in its place among the writes, because the next commands depend on it. Others run after the commit. */
+  readonly runsInWrite: boolean
   /** Whether a script may call it. */
   readonly inScript: boolean
-  /** Of a command that sends a message: its reply, without sending. A script sends when its writes are on the disk. */
-  readonly foresee: ((caller: Caller, args: Arguments) => Reply) | undefined
+  /** The reply of a command that sends a message, without sending it. A script sends when its writes are on the disk. */
+  readonly previewReply: ((caller: Caller, args: Arguments) => Reply) | undefined
 }
 
 /** Runs a Lua script, which calls other commands. */
@@ -178,7 +173,7 @@ export function write(
 
 type ConnectionCommandOptions = Pick<
   ConnectionCommand,
-  'isAlone' | 'waits' | 'isOfMap' | 'inScript' | 'foresee'
+  'isRefusedInMulti' | 'waitsForWrites' | 'runsInWrite' | 'inScript' | 'previewReply'
 >
 
 export const IN_SCRIPT = { inScript: true }
@@ -187,11 +182,11 @@ export function connectionCommand(
   arity: number,
   run: ConnectionCommand['run'],
   {
-    isAlone = false,
-    waits = false,
-    isOfMap = false,
+    isRefusedInMulti = false,
+    waitsForWrites = false,
+    runsInWrite = false,
     inScript = false,
-    foresee,
+    previewReply,
   }: Partial<ConnectionCommandOptions> = {},
 ): ConnectionCommand {
   return {
@@ -199,10 +194,10 @@ export function connectionCommand(
     arity,
     keys: NO_KEYS,
     run,
-    isAlone,
-    waits,
-    isOfMap,
+    isRefusedInMulti,
+    waitsForWrites,
+    runsInWrite,
     inScript,
-    foresee,
+    previewReply,
   }
 }

@@ -9,7 +9,7 @@ import { coreKey } from '../db/databases.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { isThere } from '../db/values.ts'
+import { keyExists } from '../db/values.ts'
 
 /** Replaces a key by the result of a STORE command, and replies with its size. */
 export function storing<T>(
@@ -31,8 +31,8 @@ function renaming(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: b
   let transfer: Command<void> | undefined
   return (txn) => {
     if (transfer === undefined) {
-      if (!isThere(txn, from)) throw new Failure('ERR no such key')
-      if (needsNew && isThere(txn, to)) return 0
+      if (!keyExists(txn, from)) throw new Failure('ERR no such key')
+      if (needsNew && keyExists(txn, to)) return 0
       if (from === to) return isRenamed
       transfer = transferring({ from, to, isMove: true })
     }
@@ -67,7 +67,7 @@ function copying(args: Arguments, notify: Notify): Write {
   let transfer: Command<void> | undefined
   return (txn) => {
     if (transfer === undefined) {
-      if (!isThere(txn, from) || (!replaces && isThere(txn, to))) return 0
+      if (!keyExists(txn, from) || (!replaces && keyExists(txn, to))) return 0
       transfer = transferring({ from, to, isMove: false })
     }
     transfer(txn)

@@ -7,7 +7,7 @@ import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
-import { endOf, isThere } from '../db/values.ts'
+import { expiryAt, keyExists } from '../db/values.ts'
 
 /** The largest time that the core keeps exactly: 140,000 years. */
 const EXPIRES_AT_MAX = 2n ** 52n
@@ -27,7 +27,7 @@ export const UNITS: Readonly<Record<string, Unit>> = {
 }
 
 /** The time that an argument asks for, as a function of the current time. */
-export type End = (wall: number) => number
+export type Deadline = (wall: number) => number
 
 /** An option that sets the expiry of a key: its meaning, and the position of its number. */
 export interface ExpiryOption {
@@ -35,8 +35,12 @@ export interface ExpiryOption {
   at: number
 }
 
-/** For a key that is being set: it must not have expired already. */
-export function expiryOfNew(args: Arguments, { unit, at }: ExpiryOption, command: string): End {
+/** Parses the TTL of a key that is being set, which must be positive. */
+export function parseDeadline(
+  args: Arguments,
+  { unit, at }: ExpiryOption,
+  command: string,
+): Deadline {
   const number = args.bigint(at)
   if (number <= 0n || number > INT64_MAX / unit.ms) throw invalidTime(command)
   const end = expiryAfter(number, unit, command)
@@ -45,7 +49,7 @@ export function expiryOfNew(args: Arguments, { unit, at }: ExpiryOption, command
   return end
 }
 
-function expiryAfter(number: bigint, { ms, isMoment }: Unit, command: string): End {
+function expiryAfter(number: bigint, { ms, isMoment }: Unit, command: string): Deadline {
   return (wall) => {
     const end = number * ms + (isMoment ? 0n : BigInt(Math.floor(wall)))
     if (end > INT64_MAX) throw invalidTime(command)
@@ -76,7 +80,7 @@ function conditionsOf(args: Arguments): Set<string> {
   return conditions
 }
 
-/** A key without an expiry counts as infinite. */
+/** Whether NX, XX, GT and LT allow a change of the expiry. A key without one counts as infinite. */
 function isMet(conditions: Set<string>, before: number, after: number): boolean {
   if (conditions.has('NX') && before !== 0) return false
   if (conditions.has('XX') && before === 0) return false
@@ -105,18 +109,18 @@ function expire(name: string, unit: Unit): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.target(1)
     const expiryFor = readExpire(args, name, unit)
-    let goesOn: Write | undefined
+    let continuation: Write | undefined
     return (txn) => {
-      if (goesOn !== undefined) return goesOn(txn)
-      const end = expiryFor(endOf(txn, key), txn.wall)
+      if (continuation !== undefined) return continuation(txn)
+      const end = expiryFor(expiryAt(txn, key), txn.wall)
       if (end === undefined) return 0
-      if (!isThere(txn, key)) {
+      if (!keyExists(txn, key)) {
         // As DEL does: elsewhere, an expired key may have been extended.
         if (end <= txn.wall) removeKey(txn, key)
         return 0
       }
-      goesOn = end <= txn.wall ? removing(key, notify) : living(key, end, notify)
-      return goesOn(txn)
+      continuation = end <= txn.wall ? removing(key, notify) : expiring(key, end, notify)
+      return continuation(txn)
     }
   })
 }
@@ -129,7 +133,7 @@ function removing(key: string, notify: Notify): Write {
   }
 }
 
-function living(key: string, end: number, notify: Notify): Write {
+function expiring(key: string, end: number, notify: Notify): Write {
   const progress = {}
   return (txn) => {
     setExpiry(txn, key, end, progress)
@@ -139,25 +143,25 @@ function living(key: string, end: number, notify: Notify): Write {
 }
 
 /** EXPIRE, PERSIST as part of another command. */
-export function changeExpiry(key: string, end: End | undefined, notify: Notify): Write {
-  let goesOn: Write | undefined
+export function changeExpiry(key: string, end: Deadline | undefined, notify: Notify): Write {
+  let continuation: Write | undefined
   return (txn) => {
-    if (goesOn === undefined) {
+    if (continuation === undefined) {
       const until = end?.(txn.wall) ?? 0
-      if (until === 0 && endOf(txn, key) === 0) return 0
+      if (until === 0 && expiryAt(txn, key) === 0) return 0
       const isOver = until !== 0 && until <= txn.wall
-      goesOn = isOver ? removing(key, notify) : living(key, until, notify)
+      continuation = isOver ? removing(key, notify) : expiring(key, until, notify)
     }
-    return goesOn(txn)
+    return continuation(txn)
   }
 }
 
 /** TTL and similar commands: -2 if the key does not exist, -1 if it has no expiry. */
-function left(show: (end: number, wall: number) => number): ReadCommand {
+function ttlCommand(show: (end: number, wall: number) => number): ReadCommand {
   return read(2, (view: ReadView, args) => {
     const key = args.key(1)
-    if (!isThere(view, key)) return -2
-    const end = endOf(view, key)
+    if (!keyExists(view, key)) return -2
+    const end = expiryAt(view, key)
     return end === 0 ? -1 : show(end, view.wall)
   })
 }
@@ -167,13 +171,13 @@ export const EXPIRY: Commands = {
   pexpire: expire('pexpire', UNITS['PX']!),
   expireat: expire('expireat', UNITS['EXAT']!),
   pexpireat: expire('pexpireat', UNITS['PXAT']!),
-  ttl: left((end, wall) => Math.floor((end - Math.floor(wall) + 500) / 1000)),
-  pttl: left((end, wall) => end - Math.floor(wall)),
-  expiretime: left((end) => Math.floor((end + 500) / 1000)),
-  pexpiretime: left((end) => end),
+  ttl: ttlCommand((end, wall) => Math.floor((end - Math.floor(wall) + 500) / 1000)),
+  pttl: ttlCommand((end, wall) => end - Math.floor(wall)),
+  expiretime: ttlCommand((end) => Math.floor((end + 500) / 1000)),
+  pexpiretime: ttlCommand((end) => end),
   persist: write(2, (args, notify) => {
     const key = args.target(1)
     const persist = changeExpiry(key, undefined, notify)
-    return (txn: WriteTransaction) => (isThere(txn, key) ? persist(txn) : 0)
+    return (txn: WriteTransaction) => (keyExists(txn, key) ? persist(txn) : 0)
   }),
 }

@@ -9,7 +9,7 @@ import type { Caller, Commands } from './command.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { isKind, stringAt } from '../db/values.ts'
+import { existsAs, stringAt } from '../db/values.ts'
 
 async function status({ shared }: Caller): Promise<Reply> {
   const { name, version, peerId, completeness, peers, members } = await shared.fleet.status()
@@ -26,7 +26,7 @@ async function status({ shared }: Caller): Promise<Reply> {
   return aggregate('map', Object.entries(fields).flat())
 }
 
-/** Without a time it asks once. */
+/** HEARSAY.CONVERGED. Without a timeout it asks once. */
 async function converged(client: Caller, args: Arguments): Promise<Reply> {
   const withinMs =
     args.length > 1 ? args.integer(1, 'ERR timeout is not an integer or out of range') : 0
@@ -41,11 +41,11 @@ async function converged(client: Caller, args: Arguments): Promise<Reply> {
   return answer.converged ? 1 : 0
 }
 
-/** The one that GET or HGET shows comes first. */
+/** HEARSAY.SIBLINGS. The value that GET or HGET shows comes first. */
 function siblings(view: ReadView, args: Arguments): Reply {
   const key = args.key(1)
   const isField = args.length > 2
-  const isHere = isField ? isKind(view, key, 'hash') : stringAt(view, key) !== undefined
+  const isHere = isField ? existsAs(view, key, 'hash') : stringAt(view, key) !== undefined
   if (!isHere) return []
   const name = isField ? cellName(key, 'f', args.text(2)) : key
   const items = unexpiredIn(view, key, name, view.wall)
@@ -53,7 +53,10 @@ function siblings(view: ReadView, args: Arguments): Reply {
 }
 
 export const FLEET: Commands = {
-  'hearsay.status': connectionCommand(1, status, { isAlone: true }),
-  'hearsay.converged': connectionCommand(-1, converged, { isAlone: true, waits: true }),
+  'hearsay.status': connectionCommand(1, status, { isRefusedInMulti: true }),
+  'hearsay.converged': connectionCommand(-1, converged, {
+    isRefusedInMulti: true,
+    waitsForWrites: true,
+  }),
   'hearsay.siblings': read(-2, siblings),
 }

@@ -18,11 +18,11 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, OK, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { isKind } from '../db/values.ts'
+import { existsAs } from '../db/values.ts'
 import { entriesAt, namesAt } from '../db/results.ts'
 
 function fieldAt(view: ReadView, key: string, field: string): Uint8Array | null {
-  if (!isKind(view, key, 'hash')) return null
+  if (!existsAs(view, key, 'hash')) return null
   const value = readCellOf(view, key, cellName(key, 'f', field), view.wall)
   return value === undefined ? null : bytesOf(value)
 }

@@ -98,7 +98,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
 
 const UNITS = ['B', 'K', 'M', 'G', 'T']
 
-/** In bytes, and for people: `1.50M`. */
+/** Two fields for a size: in bytes, and for people (`1.50M`). */
 function sized(name: string, bytes: number): Fields {
   const power = Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1)
   return {

@@ -23,7 +23,7 @@ export function keyPositions(
   return positions
 }
 
-/** Of a script, those that it declares. */
+/** The keys of a command, by the core's names. Those of a script are the ones that it declares. */
 export function keysOf(command: KeySpec, args: Arguments): string[] {
   return keyPositions(command, args).map((at) => args.key(at))
 }

@@ -25,7 +25,7 @@ import { sizeIn, transactionView } from '../db/read-view.ts'
 import { Failure, OK, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { sampleKey } from '../db/sampling.ts'
-import { isThere, stringAt } from '../db/values.ts'
+import { keyExists, stringAt } from '../db/values.ts'
 import { matchingKeys, pageOfKeys } from '../db/results.ts'
 import type { Cursors } from '../db/cursors.ts'
 
@@ -47,7 +47,7 @@ function removing(args: Arguments, notify: Notify): Write {
   return (txn) => {
     for (; at < keys.length; at++) {
       const key = keys[at]!
-      wasThere ||= isThere(txn, key)
+      wasThere ||= keyExists(txn, key)
       removeKey(txn, key)
       notify(wasThere ? 'del' : undefined, key)
       if (wasThere) removed++
@@ -58,7 +58,7 @@ function removing(args: Arguments, notify: Notify): Write {
 }
 
 function countThere(view: ReadView, args: Arguments): number {
-  return args.keys().filter((key) => isThere(view, key)).length
+  return args.keys().filter((key) => keyExists(view, key)).length
 }
 
 function keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
@@ -83,11 +83,12 @@ function randomKey(view: IndexedView, { database }: Arguments): string | null {
   if (view.keyCount(database) === 0) return null
   const drawn = sampleKey(view, database)
   if (drawn !== undefined) return userKey(database, drawn)
-  for (const key of view.keysAdded(database)) if (isThere(view, key)) return userKey(database, key)
+  for (const key of view.keysAdded(database))
+    if (keyExists(view, key)) return userKey(database, key)
   const { committed, wall } = view
   for (const key of view.keysFrom(database)) {
     if (isDeleted(committed, key) || committed.keyCounts.hasEnded(key, wall)) continue
-    if (isThere(view, key)) return userKey(database, key)
+    if (keyExists(view, key)) return userKey(database, key)
   }
   return null
 }
@@ -135,7 +136,7 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
   }
 }
 
-/** Those that Redis has for large collections, by their order. */
+/** The encodings that Redis has for large collections, by the order of their parts. */
 const ENCODINGS = { unordered: 'hashtable', score: 'skiplist', name: 'quicklist' }
 
 function encodingAt(view: ReadView, key: string): string | null {
@@ -149,7 +150,7 @@ function encodingAt(view: ReadView, key: string): string | null {
 
 /** Approximate memory of the key's items in the core. As in Redis, that of a large collection is estimated from some of its parts. */
 function memoryAt(view: ReadView, key: string): number | null {
-  if (!isThere(view, key)) return null
+  if (!keyExists(view, key)) return null
   const bytesIn = (name: string): number =>
     view.siblings(name).reduce((sum, item) => sum + sizeOf(item), 0)
   let bytes = bytesIn(key) + bytesIn(cellName(key, 't'))

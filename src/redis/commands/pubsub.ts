@@ -6,78 +6,83 @@ import { globOf } from '../resp/glob.ts'
 import { MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import type { Reply } from '../resp/reply.ts'
-import type { ChannelWay, Way } from '../pubsub/subscriptions.ts'
+import type { ChannelKind, SubscriptionKind } from '../pubsub/subscriptions.ts'
 
 /** Shard channels are counted apart from the others. */
-function countOf({ listens }: Caller, way: Way): number {
-  return way === 'shards' ? listens.shards.size : listens.channels.size + listens.patterns.size
+function countOf({ subscribedTo }: Caller, kind: SubscriptionKind): number {
+  return kind === 'shards'
+    ? subscribedTo.shards.size
+    : subscribedTo.channels.size + subscribedTo.patterns.size
 }
 
-/** Each name gets an answer of its own. */
-function subscribing(word: string, way: Way): ConnectionCommand {
+/** A SUBSCRIBE command. Each name gets a reply of its own. */
+function subscribing(word: string, kind: SubscriptionKind): ConnectionCommand {
   return connectionCommand(-2, (client, args) => {
     const { subscriptions } = client.shared
     for (const name of args.texts(1)) {
-      client.listens[way].add(name)
-      if (way === 'patterns') subscriptions.addPattern(name, client)
-      else subscriptions.addChannel(name, client, way)
-      client.push([word, name, countOf(client, way)])
+      client.subscribedTo[kind].add(name)
+      if (kind === 'patterns') subscriptions.addPattern(name, client)
+      else subscriptions.addChannel(name, client, kind)
+      client.push([word, name, countOf(client, kind)])
     }
     return undefined
   })
 }
 
-function unsubscribing(word: string, way: Way): ConnectionCommand {
+function unsubscribing(word: string, kind: SubscriptionKind): ConnectionCommand {
   return connectionCommand(-1, (client, args) => {
-    const names = args.length > 1 ? args.texts(1) : [...client.listens[way]]
+    const names = args.length > 1 ? args.texts(1) : [...client.subscribedTo[kind]]
     for (const name of names) {
-      client.unsubscribe(way, name)
-      client.push([word, name, countOf(client, way)])
+      client.unsubscribe(kind, name)
+      client.push([word, name, countOf(client, kind)])
     }
-    if (names.length === 0) client.push([word, null, countOf(client, way)])
+    if (names.length === 0) client.push([word, null, countOf(client, kind)])
     return undefined
   })
 }
 
-function publishing(way: ChannelWay): ConnectionCommand {
-  const foresee = ({ shared }: Caller, args: Arguments): number => {
+function publishing(kind: ChannelKind): ConnectionCommand {
+  const previewReply = ({ shared }: Caller, args: Arguments): number => {
     const bytes = args.bytes(1).length + args.bytes(2).length
     if (bytes > MESSAGE_BYTES_MAX) {
       const message = `ERR the channel and the message have ${bytes} bytes, at most ${MESSAGE_BYTES_MAX} are sent through a fleet`
       throw new Refusal(message)
     }
     const channel = args.text(1)
-    return shared.subscriptions.reached(channel, way) + shared.messages.reached(channel, way)
+    return (
+      shared.subscriptions.receiverCount(channel, kind) +
+      shared.messages.receiverCount(channel, kind)
+    )
   }
   const publish = (client: Caller, args: Arguments): Reply => {
-    const reached = foresee(client, args)
+    const receiverCount = previewReply(client, args)
     const [channel, text] = [args.text(1), args.text(2)]
-    client.shared.messages.say(channel, text, way)
-    client.shared.subscriptions.deliver(channel, text, way)
-    return reached
+    client.shared.messages.publish(channel, text, kind)
+    client.shared.subscriptions.deliver(channel, text, kind)
+    return receiverCount
   }
   // Whoever receives it reads what was written before it.
-  return connectionCommand(3, publish, { waits: true, inScript: true, foresee })
+  return connectionCommand(3, publish, { waitsForWrites: true, inScript: true, previewReply })
 }
 
-function sum({ shared }: Caller, of: Way): Map<string, number> {
+function sum({ shared }: Caller, of: SubscriptionKind): Map<string, number> {
   const all = new Map(shared.subscriptions[of])
-  for (const [name, count] of shared.messages.elsewhere(of))
+  for (const [name, count] of shared.messages.remoteCounts(of))
     all.set(name, (all.get(name) ?? 0) + count)
   return all
 }
 
-function listing(way: ChannelWay): ConnectionCommand {
+function listing(kind: ChannelKind): ConnectionCommand {
   const list = (client: Caller, args: Arguments): Reply => {
     const matches = args.length > 2 ? globOf(args.text(2)) : () => true
-    return [...sum(client, way).keys()].filter(matches)
+    return [...sum(client, kind).keys()].filter(matches)
   }
   return connectionCommand(-2, list, IN_SCRIPT)
 }
 
-function counting(way: ChannelWay): ConnectionCommand {
+function counting(kind: ChannelKind): ConnectionCommand {
   const count = (client: Caller, args: Arguments): Reply => {
-    const counts = sum(client, way)
+    const counts = sum(client, kind)
     return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
   }
   return connectionCommand(-2, count, IN_SCRIPT)

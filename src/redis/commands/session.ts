@@ -62,18 +62,18 @@ function select(client: Caller, args: Arguments): Reply {
 }
 
 function reset(client: Caller): Reply {
-  client.forget()
+  client.reset()
   return new Status('RESET')
 }
 
-/** Without a time it waits forever. */
+/** WAIT. With a timeout of 0 it waits forever. */
 function wait(client: Caller, args: Arguments): Reply | Promise<Reply> {
   const [daemons, ms] = [
     args.integer(1),
     args.integer(2, 'ERR timeout is not an integer or out of range'),
   ]
   if (ms < 0) throw new Failure('ERR timeout is negative')
-  return client.savedOn(daemons, ms === 0 ? Infinity : ms)
+  return client.waitForReplicas(daemons, ms === 0 ? Infinity : ms)
 }
 
 function flagsOf(command: Command): string[] {
@@ -111,7 +111,7 @@ export const SESSION: Commands = {
     -1,
     (client, args) => {
       if (args.length > 2) throw wrongNumber('ping')
-      if (client.subscribed > 0 && client.protocol === 2) {
+      if (client.subscriptionCount > 0 && client.protocol === 2) {
         return ['pong', args.length === 2 ? args.bytes(1) : '']
       }
       return args.length === 2 ? args.bytes(1) : PONG
@@ -121,15 +121,15 @@ export const SESSION: Commands = {
   echo: connectionCommand(2, (_client, args) => args.bytes(1), IN_SCRIPT),
   auth: connectionCommand(-2, auth),
   hello: connectionCommand(-1, hello),
-  select: connectionCommand(2, select, { isOfMap: true, inScript: true }),
+  select: connectionCommand(2, select, { runsInWrite: true, inScript: true }),
   quit: connectionCommand(-1, (client) => {
     client.end()
     return OK
   }),
   reset: connectionCommand(1, reset),
   time: connectionCommand(1, time, IN_SCRIPT),
-  wait: connectionCommand(3, wait, { waits: true }),
-  info: connectionCommand(-1, info, { waits: true, inScript: true }),
+  wait: connectionCommand(3, wait, { waitsForWrites: true }),
+  info: connectionCommand(-1, info, { waitsForWrites: true, inScript: true }),
   command: connectionCommand(-1, (client) => commandInfo(client, namesOf(client))),
   'command|count': connectionCommand(2, (client) => namesOf(client).length),
   'command|info': connectionCommand(-2, (client, args) =>
@@ -143,10 +143,10 @@ export const SESSION: Commands = {
   ),
   multi: connectionCommand(1, (client) => {
     if (client.queued !== undefined) throw new Failure('ERR MULTI calls can not be nested')
-    client.begin()
+    client.multi()
     return OK
   }),
-  exec: connectionCommand(1, (client) => client.commit()),
+  exec: connectionCommand(1, (client) => client.exec()),
   discard: connectionCommand(1, (client) => {
     if (client.queued === undefined) throw new Failure('ERR DISCARD without MULTI')
     client.discard()
@@ -162,7 +162,7 @@ export const SESSION: Commands = {
         client.watch(args.keys())
         return OK
       },
-      { waits: true },
+      { waitsForWrites: true },
     ),
     keys: ALL_KEYS,
   },

@@ -17,7 +17,7 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { isKind, isThere } from '../db/values.ts'
+import { existsAs, keyExists } from '../db/values.ts'
 import { collectMembers, namesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
 
 function hasMember(view: ReadView, key: string, member: string): number {
@@ -113,15 +113,15 @@ function countCommon(view: ReadView, args: Arguments): Reply {
 function smove(args: Arguments, notify: Notify): Write {
   const [from, to, member] = [args.target(1), args.target(2), args.text(3)]
   return (txn) => {
-    if (!isThere(txn, from)) return 0
-    for (const key of [from, to]) isKind(txn, key, 'set')
+    if (!keyExists(txn, from)) return 0
+    for (const key of [from, to]) existsAs(txn, key, 'set')
     if (hasMember(txn, from, member) === 0) return 0
     if (from === to) return 1
     // First, because it may have to be called again.
     const isNew = addMember(txn, to, member)
     removeCell(txn, from, 'm', member)
     notify('srem', from)
-    if (!isThere(txn, from)) notify('del', from)
+    if (!keyExists(txn, from)) notify('del', from)
     notify(isNew ? 'sadd' : undefined, to)
     return 1
   }
@@ -138,7 +138,7 @@ function spop(args: Arguments, notify: Notify): Write {
     const chosen = randomEntries(txn, key, 'm', count ?? 1).map(({ field }) => field)
     for (const member of chosen) removeCell(txn, key, 'm', member)
     if (chosen.length > 0) notify('spop', key)
-    if (chosen.length > 0 && !isThere(txn, key)) notify('del', key)
+    if (chosen.length > 0 && !keyExists(txn, key)) notify('del', key)
     const reply: Reply = count === undefined ? (chosen[0] ?? null) : aggregate('set', chosen)
     return reply
   }
@@ -161,11 +161,11 @@ export const SETS: Commands = {
   smembers: read(2, (view, args) => aggregate('set', namesAt(view, args.key(1), 'm'))),
   sismember: read(3, (view, args) => {
     const key = args.key(1)
-    return isKind(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
+    return existsAs(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
   }),
   smismember: read(-3, (view, args) => {
     const key = args.key(1)
-    const isSet = isKind(view, key, 'set')
+    const isSet = existsAs(view, key, 'set')
     return args.texts(2).map((member) => (isSet ? hasMember(view, key, member) : 0))
   }),
   scard: read(2, (view, args) => sizeAt(view, args.key(1), 'm')),

@@ -7,26 +7,27 @@ import { SYNTAX, wrongNumber } from './arguments.ts'
 import { ALL_KEYS, read, write } from './command.ts'
 import type { Commands, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import { changeExpiry, expiryOfNew, UNITS } from './expiry.ts'
-import type { End, ExpiryOption } from './expiry.ts'
+import { changeExpiry, parseDeadline, UNITS } from './expiry.ts'
+import type { Deadline, ExpiryOption } from './expiry.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { bytesAt, isThere } from '../db/values.ts'
+import { bytesAt, keyExists } from '../db/values.ts'
 
 const NOTHING = new Uint8Array(0)
 const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
 
 export interface SetOptions {
-  end?: End
+  end?: Deadline
   keepsTtl?: boolean
-  /** Sets only if the key exists, or only if it does not. */
+  /** XX sets only if the key exists, and NX only if it does not. */
   needs?: 'key' | 'no key'
-  /** Answers with the old value. */
+  /** GET: the reply is the old value. */
   gets?: boolean
 }
 
+/** Parses the options of SET. */
 export function setOptions(args: Arguments): SetOptions {
   const options: SetOptions = {}
   let end: ExpiryOption | undefined
@@ -43,12 +44,12 @@ export function setOptions(args: Arguments): SetOptions {
       end = { unit, at: ++at }
     } else throw new Failure(SYNTAX)
   }
-  if (end !== undefined) options.end = expiryOfNew(args, end, 'set')
+  if (end !== undefined) options.end = parseDeadline(args, end, 'set')
   return options
 }
 
-/** SET with all its options. The other commands that set a string are special cases. */
-function setting(
+/** SET with all its options. The other commands that set a string are special cases. It decides once, also if it takes several steps. */
+function setCommand(
   key: string,
   value: Uint8Array,
   { end, keepsTtl, needs, gets }: SetOptions,
@@ -59,7 +60,7 @@ function setting(
   return (txn) => {
     if (decided === undefined) {
       const before = gets === true ? bytesAt(txn, key) : null
-      const isMet = needs === undefined || isThere(txn, key) === (needs === 'key')
+      const isMet = needs === undefined || keyExists(txn, key) === (needs === 'key')
       if (!isMet) return before
       const until = end?.(txn.wall) ?? (keepsTtl === true ? 'keep' : 0)
       decided = { until, reply: gets === true ? before : OK }
@@ -75,8 +76,8 @@ function setting(
 
 function setWithExpiry(name: string, unit: 'EX' | 'PX'): WriteCommand {
   return write(4, (args, notify) => {
-    const end = expiryOfNew(args, { unit: UNITS[unit]!, at: 2 }, name)
-    return setting(args.target(1), args.bytes(3), { end }, notify)
+    const end = parseDeadline(args, { unit: UNITS[unit]!, at: 2 }, name)
+    return setCommand(args.target(1), args.bytes(3), { end }, notify)
   })
 }
 
@@ -86,7 +87,7 @@ function count(txn: WriteTransaction, key: string, by: bigint, notify: Notify): 
   return sum
 }
 
-function counting(by: (args: Arguments) => bigint, arity: number): WriteCommand {
+function incrCommand(by: (args: Arguments) => bigint, arity: number): WriteCommand {
   return write(arity, (args, notify) => {
     const key = args.target(1)
     const step = by(args)
@@ -118,7 +119,7 @@ function mset(args: Arguments, notify: Notify, name = 'mset'): Write {
   if (args.length % 2 === 0) throw wrongNumber(name)
   const writes: Write[] = []
   for (let at = 1; at < args.length; at += 2) {
-    writes.push(setting(args.target(at), args.bytes(at + 1), {}, notify))
+    writes.push(setCommand(args.target(at), args.bytes(at + 1), {}, notify))
   }
   let at = 0
   return (txn) => {
@@ -132,7 +133,7 @@ function msetnx(args: Arguments, notify: Notify): Write {
   const keys = Array.from({ length: args.length / 2 - 0.5 }, (_, at) => args.key(2 * at + 1))
   let isNew: boolean | undefined
   return (txn) => {
-    isNew ??= !keys.some((key) => isThere(txn, key))
+    isNew ??= !keys.some((key) => keyExists(txn, key))
     if (isNew) set(txn)
     return isNew ? 1 : 0
   }
@@ -155,7 +156,7 @@ export function overwritten(old: Uint8Array, from: number, part: Uint8Array): Ui
 }
 
 /** Replaces a string by what is made of it, unless that is the string itself. Keeps its TTL. */
-function changing(
+function editCommand(
   key: string,
   change: (old: Uint8Array) => Uint8Array,
   event: string,
@@ -178,7 +179,7 @@ function changing(
 
 function setrange(args: Arguments, notify: Notify): Write {
   const [key, from, part] = [args.target(1), offsetAt(args, 2), args.bytes(3)]
-  return changing(key, (old) => overwritten(old, from, part), 'setrange', notify)
+  return editCommand(key, (old) => overwritten(old, from, part), 'setrange', notify)
 }
 
 function getex(args: Arguments, notify: Notify): Write {
@@ -197,7 +198,7 @@ function getex(args: Arguments, notify: Notify): Write {
     // Redis looks at the number only if there is a value.
     change ??= changeExpiry(
       key,
-      unit && expiryOfNew(args, { unit, at: args.length - 1 }, 'getex'),
+      unit && parseDeadline(args, { unit, at: args.length - 1 }, 'getex'),
       notify,
     )
     change(txn)
@@ -224,16 +225,16 @@ export const STRINGS: Commands = {
   getrange: read(4, getrange),
   substr: read(4, getrange),
   set: write(-3, (args, notify) =>
-    setting(args.target(1), args.bytes(2), setOptions(args), notify),
+    setCommand(args.target(1), args.bytes(2), setOptions(args), notify),
   ),
   setex: setWithExpiry('setex', 'EX'),
   psetex: setWithExpiry('psetex', 'PX'),
   setnx: write(3, (args, notify) => {
-    const set = setting(args.target(1), args.bytes(2), { needs: 'no key' }, notify)
+    const set = setCommand(args.target(1), args.bytes(2), { needs: 'no key' }, notify)
     return (txn) => (set(txn) === OK ? 1 : 0)
   }),
   getset: write(3, (args, notify) =>
-    setting(args.target(1), args.bytes(2), { gets: true }, notify),
+    setCommand(args.target(1), args.bytes(2), { gets: true }, notify),
   ),
   getdel: write(2, (args, notify) => {
     const key = args.target(1)
@@ -252,11 +253,11 @@ export const STRINGS: Commands = {
   msetnx: write(-3, msetnx, [1, -1, 2]),
   append: write(3, (args, notify) => {
     const more = args.bytes(2)
-    return changing(args.target(1), (old) => Buffer.concat([old, more]), 'append', notify)
+    return editCommand(args.target(1), (old) => Buffer.concat([old, more]), 'append', notify)
   }),
   setrange: write(4, setrange),
-  incr: counting(() => 1n, 2),
-  decr: counting(() => -1n, 2),
-  incrby: counting((args) => args.bigint(2), 3),
-  decrby: counting(decrement, 3),
+  incr: incrCommand(() => 1n, 2),
+  decr: incrCommand(() => -1n, 2),
+  incrby: incrCommand((args) => args.bigint(2), 3),
+  decrby: incrCommand(decrement, 3),
 }

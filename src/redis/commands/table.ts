@@ -49,7 +49,7 @@ export interface Found {
   command: Command
 }
 
-/** Both forms in which clients write names. Others are found by their lower-case form. */
+/** The commands in lower and in upper case, as clients write them. Other spellings are converted first. */
 const FOUND = new Map<string, Found>()
 const CONTAINERS = new Set<string>()
 for (const [name, command] of Object.entries(COMMANDS)) {
@@ -80,7 +80,7 @@ export function commandOf(args: readonly Uint8Array[]): Found | Failure {
   )
 }
 
-/** As C shows a text: up to a zero byte. */
+/** A word as Redis repeats it in an error: up to a zero byte. */
 function shown(word: string, most = SHOWN_MAX): string {
   return word.split('\0', 1)[0]!.slice(0, most)
 }

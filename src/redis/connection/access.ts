@@ -7,7 +7,7 @@ import type { Command } from '../commands/command.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 
-/** They do not read the map, and change only their own connection. */
+/** Commands that do not read the map, and change only their own connection. */
 const OF_CONNECTION = [
   'auth',
   'hello',
@@ -63,7 +63,7 @@ const READ_ONLY = new Set([
   'script|kill',
 ])
 
-/** PING is refused, as by Redis: health checks rely on that. */
+/** The commands that work while the daemon is loading. PING is refused, as by Redis: health checks rely on that. */
 const WHILE_LOADING = new Set([
   ...OF_CONNECTION,
   'client|list',
@@ -84,7 +84,7 @@ export function readOnlyRefusal(name: string, { does }: Command): Failure | unde
   )
 }
 
-/** No `Refusal`: clients ask again until it ends, and the log need not name that. */
+/** The LOADING error, unless all these commands are allowed. It is no `Refusal`: clients ask again until it ends, and the log need not name that. */
 export function loadingRefusal(names: readonly string[]): Failure | undefined {
   if (names.every((name) => WHILE_LOADING.has(name))) return undefined
   return new Failure('LOADING Redis is loading the dataset in memory')

@@ -3,24 +3,24 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
 import type { ReadCommand, ScanCommand, WriteCommand } from '../commands/command.ts'
-import { Creations } from '../pubsub/creations.ts'
+import { CreatedKeys } from '../pubsub/created-keys.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import { failureInside } from './failures.ts'
+import { recoverableFailure } from './failures.ts'
 import { transactionView } from '../db/read-view.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
-import type { Budget } from '../scripts/lua.ts'
+import type { TimeBudget } from '../scripts/lua.ts'
 import { Lookups } from '../monitoring/stats.ts'
 
 export class AtomicWrite {
   readonly client: Client
   readonly txn: WriteTransaction
-  readonly budget: Budget
+  readonly budget: TimeBudget
   /** What happens when the write is on the disk. So a failed write has no side effects. */
-  readonly afterwards: (() => unknown)[] = []
-  /** The names of those that have run. */
+  readonly afterCommit: (() => unknown)[] = []
+  /** The names of the commands that have run. */
   readonly commands: string[] = []
-  readonly #creations: Creations
+  readonly #createdKeys: CreatedKeys
   readonly #view: IndexedView
   readonly #notify: Notify
   readonly #lookups = new Lookups()
@@ -31,41 +31,42 @@ export class AtomicWrite {
     this.budget = client.shared.scripts.budget()
     this.#view = transactionView(txn)
     this.#notify = notify
-    this.#creations = new Creations(client.shared)
+    this.#createdKeys = new CreatedKeys(client.shared)
   }
 
-  /** Throws `RefusedWrite` if nothing may be written. Other errors are replies. */
+  /** Runs one command. Throws `RefusedWrite` if nothing may be written; other errors are replies. */
   run(command: ReadCommand | ScanCommand | WriteCommand, args: Arguments): Reply {
     return orFailure(() => {
       if (command.does === 'read') return this.#lookups.read(command, this.#view, args)
       if (command.does === 'scan')
-        return toEnd(command.run(this.#view, args, this.client.shared.cursors))
+        return runAllSteps(command.run(this.#view, args, this.client.shared.cursors))
       const write = command.prepare(args, this.#notify)
-      return this.#creations.observe(command, args, write)(this.txn)
+      return this.#createdKeys.observe(command, args, write)(this.txn)
     })
   }
 
-  /** It is on the disk. */
+  /** Counts the commands and announces new keys, when the write is on the disk. */
   done(): void {
     const { stats } = this.client.shared
     stats.commands += this.commands.length
     for (const name of this.commands) stats.byCommand.of(name).calls++
-    this.#creations.done()
+    this.#createdKeys.done()
     stats.lookups.add(this.#lookups)
   }
 }
 
+/** Turns an error into a reply, if the commands beside this one can stay. */
 export function orFailure(run: () => Reply): Reply {
   try {
     return run()
   } catch (error) {
-    const failure = failureInside(error)
+    const failure = recoverableFailure(error)
     if (failure === undefined) throw error
     return failure
   }
 }
 
-function toEnd(steps: Generator<void, Reply>): Reply {
+function runAllSteps(steps: Generator<void, Reply>): Reply {
   for (;;) {
     const step = steps.next()
     if (step.done === true) return step.value

@@ -1,5 +1,5 @@
 /** Bytes of one client that wait for their turn: replies that it has not read, or commands that have not run. */
-import type { Budget } from '../resp/parser.ts'
+import type { ByteBudget } from '../resp/parser.ts'
 
 const BLOCK_BYTES = 64 * 1024
 const NOTHING = Buffer.alloc(0)
@@ -10,17 +10,17 @@ interface Piece {
 }
 
 export class Backlog {
-  readonly #budget: Budget
+  readonly #budget: ByteBudget
   #first: Piece | undefined
   #last: Piece | undefined
   #bytes = 0
-  /** Copies gather here. Those from `#start` to `#end` are no piece yet. */
+  /** The block in which copies gather. The bytes from `#start` to `#end` are no piece yet. */
   #block = NOTHING
   #start = 0
   #end = 0
 
   /** All clients share the budget. */
-  constructor(budget: Budget) {
+  constructor(budget: ByteBudget) {
     this.#budget = budget
   }
 
@@ -41,7 +41,7 @@ export class Backlog {
     this.#count(bytes.length)
   }
 
-  /** For small pieces, which would each cost more memory than is counted for them. */
+  /** Adds a copy of the bytes. Kept as they are, small pieces would each cost more memory than is counted for them. */
   copy(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
       if (this.#end === this.#block.length) {

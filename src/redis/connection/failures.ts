@@ -6,8 +6,8 @@ import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 import { WRONG_TYPE } from '../db/values.ts'
 
-/** The answer of Redis if one of several commands is refused and the others stay; otherwise undefined. */
-export function failureInside(error: unknown): Failure | undefined {
+/** The reply to an error that has changed nothing, so that the rest of a transaction or script can stay; otherwise undefined. */
+export function recoverableFailure(error: unknown): Failure | undefined {
   if (error instanceof Failure) return error
   const code = error instanceof RefusedWrite ? error.refusal.code : ''
   return REFUSALS[code] === undefined ? undefined : new Failure(REFUSALS[code])
@@ -20,7 +20,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
   OUT_OF_RANGE: 'ERR increment or decrement would overflow',
 }
 
-/** First words that clients know. */
+/** The error prefixes that Redis clients know, by the code of a refusal. */
 const FIRST_WORDS: Readonly<Record<string, string>> = {
   MEMORY_FULL: 'OOM',
   STORE_FAILED: 'MISCONF',

@@ -47,7 +47,7 @@ function isSame(a: string, b: string): boolean {
   return timingSafeEqual(digest(a), digest(b))
 }
 
-/** One line. */
+/** Reads a private file that has one line. */
 function readPassword(file: string): string {
   const fault = (what: string): HearsayError =>
     new HearsayError('BAD_CONFIG', `redis.passwordFile: ${file}: ${what}`)

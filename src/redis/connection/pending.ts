@@ -3,7 +3,7 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import { keysOf } from '../commands/keys.ts'
 import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/command.ts'
-import { Creations } from '../pubsub/creations.ts'
+import { CreatedKeys } from '../pubsub/created-keys.ts'
 import type { PendingEvents } from '../pubsub/keyspace-events.ts'
 import { transactionView } from '../db/read-view.ts'
 import { reserveReply } from '../resp/footprints.ts'
@@ -19,11 +19,11 @@ export class PendingWrite implements Pending {
   readonly #command: WriteCommand
   readonly #args: Arguments
   readonly #shared: Shared
-  #replied!: PendingEvents
-  #creations!: Creations
+  #events!: PendingEvents
+  #createdKeys!: CreatedKeys
   #answer!: Answer
 
-  /** Throws a `Failure` for wrong arguments. */
+  /** Parses the arguments, and throws a `Failure` if one is wrong. */
   constructor(command: WriteCommand, args: Arguments, shared: Shared) {
     this.#command = command
     this.#args = args
@@ -32,19 +32,20 @@ export class PendingWrite implements Pending {
   }
 
   #prepare(): void {
-    this.#replied = this.#shared.events.begin()
-    this.#creations = new Creations(this.#shared)
-    const write = this.#command.prepare(this.#args, this.#replied.notify)
-    this.run = this.#creations.observe(this.#command, this.#args, write)
+    this.#events = this.#shared.events.begin()
+    this.#createdKeys = new CreatedKeys(this.#shared)
+    const write = this.#command.prepare(this.#args, this.#events.notify)
+    this.run = this.#createdKeys.observe(this.#command, this.#args, write)
   }
 
+  /** Sets where the reply goes. That is known only after the constructor has accepted the arguments. */
   answeredBy(answer: Answer): this {
     this.#answer = answer
     return this
   }
 
   get bytes(): number {
-    return this.#args.bytesOfAll
+    return this.#args.byteLength
   }
 
   keys(): string[] {
@@ -52,14 +53,14 @@ export class PendingWrite implements Pending {
   }
 
   reset(): void {
-    this.#replied.end(false)
+    this.#events.end(false)
     this.#prepare()
   }
 
   answer(reply: Reply): void {
     const isDone = !(reply instanceof Failure)
-    if (isDone) this.#creations.done()
-    this.#replied.end(isDone)
+    if (isDone) this.#createdKeys.done()
+    this.#events.end(isDone)
     this.#answer(reply)
   }
 }
@@ -79,7 +80,7 @@ export class PendingRead implements Pending {
   }
 
   get bytes(): number {
-    return this.#args.bytesOfAll
+    return this.#args.byteLength
   }
 
   keys(): string[] {

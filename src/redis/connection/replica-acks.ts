@@ -11,24 +11,24 @@ const ASK_AGAIN_MS = 500
 export class ReplicaAcks {
   #dots: Dot[] = []
   #gone: Dot[] = []
-  /** There were too many mutations to ask for each: peers are asked for everything instead. */
-  #isMany = false
-  /** Peers that are known to have all of it. */
-  readonly #on = new Set<string>()
+  /** Whether there were too many mutations to ask for each. Peers are asked for everything instead. */
+  #isOverflowed = false
+  /** Peers that are known to have all the client's writes. */
+  readonly #peers = new Set<string>()
 
-  /** How many are known to have all of it, without asking. */
+  /** How many peers are known to have all the client's writes, without asking. */
   get known(): number {
-    return this.#on.size
+    return this.#peers.size
   }
 
-  /** Mutations of the client, and what they took the place of. */
+  /** Records mutations of the client, and the items that they replaced. */
   add(dots: readonly Dot[], gone: readonly Dot[]): void {
     if (dots.length === 0) return
-    this.#on.clear()
-    if (this.#isMany) return
+    this.#peers.clear()
+    if (this.#isOverflowed) return
     const count = this.#dots.length + this.#gone.length + dots.length + gone.length
-    this.#isMany = count > AWAITED_DOTS_MAX
-    if (this.#isMany) {
+    this.#isOverflowed = count > AWAITED_DOTS_MAX
+    if (this.#isOverflowed) {
       this.#dots = []
       this.#gone = []
     } else {
@@ -37,8 +37,8 @@ export class ReplicaAcks {
     }
   }
 
-  /** Resolves when so many have it, or when the time is over; `isOver` ends it early. */
-  async on(
+  /** Resolves when so many peers have the writes, or when the time is over. `isOver` ends it early. */
+  async waitFor(
     map: Questions,
     wanted: number,
     withinMs: number,
@@ -47,24 +47,30 @@ export class ReplicaAcks {
     const by = performance.now() + withinMs
     for (;;) {
       const left = Math.max(0, Math.min(by - performance.now(), ASKED_MS_MAX))
-      if (this.#on.size < wanted) {
-        const ask = this.#isMany ? allOn(map, wanted, left) : this.#eachOn(map, wanted, left)
-        for (const peer of await ask) this.#on.add(peer)
+      if (this.#peers.size < wanted) {
+        const ask = this.#isOverflowed
+          ? peersWithEverything(map, wanted, left)
+          : this.#confirmDots(map, wanted, left)
+        for (const peer of await ask) this.#peers.add(peer)
       }
       const rest = by - performance.now()
-      if (this.#on.size >= wanted || rest <= 0 || isOver()) return this.#on.size
+      if (this.#peers.size >= wanted || rest <= 0 || isOver()) return this.#peers.size
       await new Promise((resolve) => setTimeout(resolve, Math.min(rest, ASK_AGAIN_MS)))
     }
   }
 
-  async #eachOn(map: Questions, peers: number, withinMs: number): Promise<string[]> {
+  async #confirmDots(map: Questions, peers: number, withinMs: number): Promise<string[]> {
     const target = { dots: this.#dots, gone: this.#gone }
     return (await map.ask({ type: 'confirm', target, peers, withinMs })).peers
   }
 }
 
 /** Daemons that have everything that this one had when it was asked. If its neighbours are too few, the fleet is asked. */
-async function allOn(map: Questions, wanted: number, withinMs: number): Promise<string[]> {
+async function peersWithEverything(
+  map: Questions,
+  wanted: number,
+  withinMs: number,
+): Promise<string[]> {
   const { result } = await map.ask({ type: 'converged', withinMs })
   const near = result.peers
     .filter(({ there }) => there.standing === 'has-all')

@@ -5,7 +5,7 @@ import type { Replica } from '../../core/map/replica.ts'
 import { Reservation } from '../../core/map/request-memory.ts'
 import type { RequestMemory } from '../../core/map/request-memory.ts'
 import { commandFootprint } from '../resp/footprints.ts'
-import { isThere } from '../db/values.ts'
+import { keyExists } from '../db/values.ts'
 import type { Command } from '../commands/command.ts'
 import type { ReadView } from '../db/read-view.ts'
 
@@ -15,7 +15,7 @@ export interface Queued {
   command: Command
 }
 
-/** Keys as they were at one moment. */
+/** The keys of one WATCH, as they were at that moment. */
 class Watch {
   readonly #keys: ReadonlySet<string>
   readonly #there: readonly string[]
@@ -23,7 +23,7 @@ class Watch {
 
   constructor(keys: readonly string[], replica: Replica, view: ReadView) {
     this.#keys = new Set(keys)
-    this.#there = keys.filter((key) => isThere(view, key))
+    this.#there = keys.filter((key) => keyExists(view, key))
     this.#state = replica.changes.state
   }
 
@@ -31,7 +31,7 @@ class Watch {
   isTouched(txn: WriteTransaction): boolean {
     return (
       this.#isChanged(txn.namesChanged()) ||
-      this.#there.some((key) => !isThere(txn, key)) ||
+      this.#there.some((key) => !keyExists(txn, key)) ||
       this.#isTouchedSince(txn.committed)
     )
   }
@@ -63,7 +63,7 @@ export class Watches {
     this.#watches = []
   }
 
-  /** For the transaction that ends them. */
+  /** Ends the watches. Returns the test whether one of their keys has changed, for EXEC. */
   take(): (txn: WriteTransaction) => boolean {
     const watches = this.#watches
     this.#watches = []
@@ -74,7 +74,7 @@ export class Watches {
 export class Transaction {
   queue: Queued[] = []
   bytes = 0
-  /** A command was refused, so nothing of the transaction will run. */
+  /** Whether a command was refused, so that nothing of the transaction will run. */
   isAborted = false
   readonly #memory: Reservation
 

@@ -18,7 +18,7 @@ export class Cursors {
   readonly #places = new Map<string, Place>()
   #next = Date.now() * CURSORS_PER_MS
 
-  /** Undefined for the beginning. Throws if the cursor is not known, or no longer. */
+  /** The name at which a scan has stopped; undefined at its beginning. Throws if the cursor is not known, or no longer. */
   after(cursor: string, of: string): string | undefined {
     if (cursor === '0') return undefined
     const place = this.#places.get(cursor)

@@ -4,7 +4,7 @@ import type { Command, Mutated, WriteRequest } from '../../core/data-types/index
 import type { Replica } from '../../core/map/replica.ts'
 
 export interface Commands {
-  /** One step, after all that was written before it. */
+  /** Runs a command after all that was written before it. Resolves when it is on the disk. */
   command<T>(run: Command<T>, options: Omit<WriteRequest, 'run'>): Promise<{ value: T } & Mutated>
 }
 
@@ -14,6 +14,6 @@ export interface Questions {
 
 export interface MapPort extends Commands, Questions {
   readonly map: Replica
-  /** The same for a client that reads: clients are served first. */
+  /** The map, for a client that reads. This also tells the core to serve clients first. */
   read(): Replica
 }

@@ -25,13 +25,13 @@ export interface ReadView extends MapView {
   readonly budget: { reserve(heap: number, external?: number): void }
 }
 
-/** With all of its keys. */
+/** A view that can also list and count its keys. */
 export interface IndexedView extends ReadView {
-  /** Those of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
+  /** The keys of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
   keysFrom(database: number, from?: string): Iterable<string>
-  /** Those of them that only the write has. */
+  /** The keys of one database that only the write has. */
   keysAdded(database: number): Iterable<string>
-  /** How many are visible. */
+  /** How many keys of one database are visible. */
   keyCount(database: number): number
 }
 
@@ -88,7 +88,7 @@ class ReadBudget implements Footprint {
 
 const VIEWS = new WeakMap<WriteTransaction, IndexedView>()
 
-/** One for each write, because it remembers what it has counted. */
+/** The view of a write. There is one for each transaction, because it remembers what it has counted. */
 export function transactionView(txn: WriteTransaction): IndexedView {
   let view = VIEWS.get(txn)
   if (view === undefined) VIEWS.set(txn, (view = newTransactionView(txn)))
@@ -121,7 +121,7 @@ function newTransactionView(txn: WriteTransaction): IndexedView {
   }
 }
 
-/** The parts of a collection. Inside a write, it reads only the cells that differ from the committed ones. */
+/** How many parts a collection has. Inside a write, it reads only the cells that differ from the committed ones. */
 export function sizeIn(view: ReadView, key: string, tag: PartTag): number {
   const { committed, wall } = view
   if (isOrdered(tag)) return ranksOf(view, key, tag, wall).size

@@ -20,7 +20,7 @@ import {
   shuffled,
 } from './sampling.ts'
 import type { Entry } from './sampling.ts'
-import { isKind, isThere } from './values.ts'
+import { existsAs, keyExists } from './values.ts'
 
 /** The heap of one element of a result. A key shares its bytes with the map, and a pair is a part with its value or score. */
 const KEY_BYTES = 48
@@ -51,7 +51,7 @@ export function* matchingKeys(
   start: string,
   matches: (name: string) => boolean,
 ): Generator<void, string[]> {
-  const isWanted = (name: string, key: string): boolean => matches(name) && isThere(view, key)
+  const isWanted = (name: string, key: string): boolean => matches(name) && keyExists(view, key)
   const all: string[] = []
   for (let after: string | undefined; ; yield) {
     const { found, last } = pageOfKeys(view, database, { start, after, count: STEP_KEYS }, isWanted)
@@ -120,7 +120,7 @@ function* chargedEntries(
   tag: PartTag,
   bytes: number,
 ): Generator<Entry> {
-  if (!isKind(view, key, BY_TAG[tag].kind)) return
+  if (!existsAs(view, key, BY_TAG[tag].kind)) return
   for (const entry of entriesInOrder(view, key, tag, view.wall)) {
     view.budget.reserve(bytes)
     yield entry
@@ -172,7 +172,7 @@ export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number
 
 /** Different parts of a hash or a set at random; with a negative count, ones that may repeat. Throws WRONGTYPE. */
 export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
-  if (!isKind(view, key, BY_TAG[tag].kind)) return []
+  if (!existsAs(view, key, BY_TAG[tag].kind)) return []
   const size = view.committed.cellCounts.of(key)?.[tag] ?? 0
   view.budget.reserve(sizeOfChoice(count, size) * replyBytesOf(tag))
   const wanted = Math.abs(count)

@@ -7,7 +7,7 @@ import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.t
 import type { CellValue } from '../../core/data-types/index.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 import type { ReadView } from './read-view.ts'
-import { isThere } from './values.ts'
+import { keyExists } from './values.ts'
 
 /** Draws that may fail, and further ones for each entry that is wanted. */
 const MISSES_MAX = 64
@@ -102,13 +102,13 @@ export function sampleKey(view: ReadView, database: number): string | undefined 
           ? string
           : string + between.count
     const key = keyOfCell(committed.nameAtRank(rank)!)
-    if (isOfDatabase(database, key) && isThere(view, key)) return key
+    if (isOfDatabase(database, key) && keyExists(view, key)) return key
   }
   // Nearly all have expired, as in a cache at rest.
   const { keyCounts } = committed
   const rank = below(keyCounts.expiring(database, view.wall))
   const key = keyCounts.expiringAt(database, view.wall, rank)?.key
-  return key !== undefined && isThere(view, key) ? key : undefined
+  return key !== undefined && keyExists(view, key) ? key : undefined
 }
 
 /** The first `count` elements of a Fisher-Yates shuffle. Changes the array. */

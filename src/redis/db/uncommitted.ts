@@ -20,7 +20,7 @@ class Differences {
   }
 }
 
-/** Of one database. */
+/** The keys of one database that a write has added or removed. */
 export class UncommittedKeys {
   readonly #txn: WriteTransaction
   readonly #database: number
@@ -43,7 +43,7 @@ export class UncommittedKeys {
     return this.#differences.sum
   }
 
-  /** In their order. Some may have been deleted again. */
+  /** The added keys in their order. Some may have been deleted again. */
   *addedFrom(from: string): Generator<string, undefined> {
     this.#catchUp()
     for (const { key } of this.#added.from((one) => (one.key < from ? -1 : 1))) yield key
@@ -75,7 +75,7 @@ interface Parts {
   read: Map<readonly string[], number>
 }
 
-/** By view, then by letter and key. */
+/** What `growthOf` has counted: by view, then by tag and key. */
 const PARTS = new WeakMap<MapView, Map<string, Parts>>()
 
 /** How many more parts a collection shows than the committed one, if no TTL hides or shows any. */

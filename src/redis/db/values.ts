@@ -6,7 +6,7 @@ import { Failure } from '../resp/reply.ts'
 
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value'
 
-/** Undefined if the key does not exist. Throws WRONGTYPE for a collection. */
+/** The string of a key; undefined if the key does not exist. Throws WRONGTYPE for a collection. */
 export function stringAt(view: ReadView, key: string): CellValue | undefined {
   const value = readCellOf(view, key, key, view.wall)
   if (value === undefined && view.hasKinds && kindOf(view, key, view.wall) !== undefined) {
@@ -20,19 +20,19 @@ export function bytesAt(view: ReadView, key: string): Uint8Array | null {
   return value === undefined ? null : bytesOf(value)
 }
 
-/** Throws WRONGTYPE for a key of another type. Returns whether the key exists. */
-export function isKind(view: ReadView, key: string, kind: KeyKind): boolean {
+/** Whether the key exists. Throws WRONGTYPE if it has another type. */
+export function existsAs(view: ReadView, key: string, kind: KeyKind): boolean {
   const found = kindOf(view, key, view.wall)
   if (found === undefined) return false
   if (found !== kind) throw new Failure(WRONG_TYPE)
   return true
 }
 
-/** Wall-clock milliseconds; 0 for never, and for a key that has expired: what is written next is a new key. */
-export function endOf(view: ReadView, key: string): number {
+/** When a key expires, wall-clock milliseconds. 0 for never, and for a key that has expired: what is written next is a new key. */
+export function expiryAt(view: ReadView, key: string): number {
   return expiryOf(view, key, view.wall)
 }
 
-export function isThere(txn: WriteTransaction | ReadView, key: string): boolean {
+export function keyExists(txn: WriteTransaction | ReadView, key: string): boolean {
   return kindOf(txn, key, txn.wall) !== undefined
 }

@@ -12,7 +12,7 @@ import { FLEET } from '../commands/fleet.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
 
-/** The latest ones are watched. */
+/** How many of the latest claims are watched. */
 const CLAIMS_MAX = 20_000
 const KEYS_NAMED = 5
 const KEY_BYTES_SHOWN = 200
@@ -36,7 +36,7 @@ export class Claims {
     return { count: this.#count, latest: this.#latest }
   }
 
-  /** When it is on the disk. The other value may have come in the same commit. */
+  /** Watches a claim that is on the disk. The other value may have come in the same commit. */
   add(key: string, value: Uint8Array): void {
     if (this.#young.size >= CLAIMS_MAX / 2) [this.#old, this.#young] = [this.#young, new Map()]
     this.#young.set(key, hashOf(value))

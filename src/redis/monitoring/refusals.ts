@@ -6,10 +6,10 @@ import { ThrottledLog } from './throttled-log.ts'
 
 /** Clients send these to find out what a server can do, and expect an error. */
 const PROBES = new Set(['client|maint_notifications'])
-/** Other names are garbage, or data in the wrong place. */
+/** What a command's name looks like. Other words are garbage, or data in the wrong place. */
 const NAME = /^[a-z][\w.-]{0,31}(?:\|[a-z][\w-]{0,31})?$/
 
-/** Further ones are counted together, because they are labels of a metric. */
+/** How many commands are counted apart. Further ones are counted together, because they are labels of a metric. */
 const COMMANDS_COUNTED_MAX = 100
 
 const NO_QUEUES =
@@ -32,7 +32,7 @@ export const UNSUPPORTED_BY_DESIGN: ReadonlyMap<string, string> = new Map([
 ])
 
 export class Refusal extends Failure {
-  /** For the log. It repeats no argument, because these hold the data of users. */
+  /** The reason for the log. It repeats no argument, because these hold the data of users. */
   readonly reason: string
 
   constructor(message: string, reason = message.replace(/^ERR /, '')) {
@@ -42,7 +42,7 @@ export class Refusal extends Failure {
 }
 
 export class UnknownCommand extends Refusal {
-  /** In lower case; a subcommand is called `config|get`. */
+  /** Its name in lower case; a subcommand is called `config|get`. */
   readonly command: string
 
   constructor(
@@ -55,7 +55,7 @@ export class UnknownCommand extends Refusal {
   }
 }
 
-/** Also inside a script. */
+/** The error for FLUSHDB and FLUSHALL where they are not allowed, also inside a script. */
 export function flushRefusal(
   name: string,
   { allowFlush }: { allowFlush: boolean },

@@ -5,7 +5,7 @@ import type { Arguments } from '../commands/arguments.ts'
 import { CommandStats } from './command-stats.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
-import { isThere } from '../db/values.ts'
+import { keyExists } from '../db/values.ts'
 
 /** What is needed of a `ReadCommand`. */
 interface Read extends KeySpec {
@@ -17,7 +17,7 @@ export class Lookups {
   hits = 0
   misses = 0
   readonly #onMiss: ((key: string) => void) | undefined
-  /** Without `onMiss` they are kept for `add`. */
+  /** The keys that were not found, kept for `add` if there is no `onMiss`. */
   readonly #missed: string[] = []
 
   constructor(onMiss?: (key: string) => void) {
@@ -37,7 +37,7 @@ export class Lookups {
     }
   }
 
-  /** For reads inside a write, which may be run again: they count when the write is done. */
+  /** Adds the lookups of a read inside a write. It may be run again, so they count only when the write is done. */
   add(other: Lookups): void {
     this.hits += other.hits
     for (const key of other.#missed) this.#miss(key)
@@ -52,7 +52,7 @@ export class Lookups {
   #count(command: Read, view: IndexedView, args: Arguments): void {
     for (const at of keyPositions(command, args)) {
       const key = args.key(at)
-      if (isThere(view, key)) this.hits++
+      if (keyExists(view, key)) this.hits++
       else this.#miss(key)
     }
   }
@@ -61,7 +61,7 @@ export class Lookups {
 export class Stats {
   connections = 0
   rejectedConnections = 0
-  /** Without those that were refused before they began. */
+  /** Commands that have run, without those that were refused before they began. */
   commands = 0
   errorReplies = 0
   inputBytes = 0

@@ -2,7 +2,7 @@
 import { databaseOf, userKey } from '../db/databases.ts'
 
 export class AccessEvents {
-  /** Of `notify-keyspace-events`. `A` does not include these two. */
+  /** The letters of `notify-keyspace-events`. `A` does not include these two events. */
   letters = ''
   readonly #deliver: (channel: string, text: string) => void
 
@@ -14,7 +14,7 @@ export class AccessEvents {
     return this.letters.includes(event === 'new' ? 'n' : 'm')
   }
 
-  /** `name` is the core's. */
+  /** Publishes an event about a key of the core, if it is wanted. */
   emit(event: 'new' | 'keymiss', name: string): void {
     if (!this.wants(event)) return
     const database = databaseOf(name)

@@ -24,7 +24,7 @@ import type { Item } from '../../core/map/item.ts'
 import { databaseOf, userKey } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
-import { endOf, isThere } from '../db/values.ts'
+import { expiryAt, keyExists } from '../db/values.ts'
 
 /** Letters that stand for kinds of events, in the order in which Redis shows them; `A` is all of these. */
 const ALL = 'g$lshzxetd'
@@ -50,7 +50,7 @@ export type Notify = (event: string | undefined, key: string) => void
 /** Events of one write, until it is on the disk. */
 export interface PendingEvents {
   notify: Notify
-  /** `isDone`: they have happened. */
+  /** Publishes the events if the write `isDone`, and otherwise drops them. */
   end(isDone: boolean): void
 }
 
@@ -59,10 +59,10 @@ const NOBODY: PendingEvents = { notify: () => undefined, end: () => undefined }
 export class KeyspaceEvents {
   readonly #deliver: (channel: string, text: string) => void
   #letters = new Set<string>()
-  /** Keys with events that are published by `PendingEvents`, by their number. */
-  readonly #own = new Map<string, number>()
-  /** Those of them that the core has named meanwhile. They may have expired before their write was answered. */
-  readonly #named = new Map<string, () => ReadView>()
+  /** How many events of `PendingEvents` each key has. */
+  readonly #pendingByKey = new Map<string, number>()
+  /** Keys with pending events that the core has reported as changed. They may have expired before their write was answered. */
+  readonly #changedWhilePending = new Map<string, () => ReadView>()
   /** The deadlines that were published as `expired`: of generations, and of TTLs of format 1. */
   readonly #notifiedDeadlines = new WeakMap<Generation | Item, number>()
 
@@ -70,7 +70,7 @@ export class KeyspaceEvents {
     this.#deliver = deliver
   }
 
-  /** As CONFIG GET shows it. */
+  /** The value of `notify-keyspace-events`, as CONFIG GET shows it. */
   get setting(): string {
     const shown = (of: string): string =>
       Array.from(of)
@@ -97,24 +97,24 @@ export class KeyspaceEvents {
     return {
       notify: (event, key) => {
         events.push([event, key])
-        this.#own.set(key, (this.#own.get(key) ?? 0) + 1)
+        this.#pendingByKey.set(key, (this.#pendingByKey.get(key) ?? 0) + 1)
       },
       end: (isDone) => {
         for (const [event, key] of events) {
-          const left = this.#own.get(key)! - 1
-          if (left === 0) this.#own.delete(key)
-          else this.#own.set(key, left)
+          const left = this.#pendingByKey.get(key)! - 1
+          if (left === 0) this.#pendingByKey.delete(key)
+          else this.#pendingByKey.set(key, left)
           if (isDone && event !== undefined) this.#emit(event, key)
-          const view = left === 0 ? this.#named.get(key) : undefined
+          const view = left === 0 ? this.#changedWhilePending.get(key) : undefined
           if (view === undefined) continue
-          this.#named.delete(key)
+          this.#changedWhilePending.delete(key)
           this.#notifyExpired(view(), key, undefined)
         }
       },
     }
   }
 
-  /** Names of the core whose visible state may have changed. */
+  /** Publishes events for names of the core whose visible state may have changed. */
   changed(names: Iterable<string>, view: () => ReadView): void {
     if (!this.#isOn) return
     const now = view()
@@ -122,16 +122,16 @@ export class KeyspaceEvents {
     for (const name of names) {
       const cell = parseCell(name)
       const key = cell?.key ?? name
-      if (this.#own.has(key)) {
-        this.#named.set(key, view)
+      if (this.#pendingByKey.has(key)) {
+        this.#changedWhilePending.set(key, view)
         continue
       }
       if (this.#notifyExpired(now, key, cell)) continue
-      const event = cell === undefined ? ofString(now, key) : ofCell(now, name, cell)
+      const event = cell === undefined ? eventOfString(now, key) : eventOfCell(now, name, cell)
       if (event === undefined || emitted.has(event + key)) continue
       emitted.add(event + key)
       this.#emit(event, key)
-      const isLast = cell !== undefined && !isThere(now, key)
+      const isLast = cell !== undefined && !keyExists(now, key)
       if (isLast && !emitted.has(`del${key}`)) this.#emit('del', key)
       if (isLast) emitted.add(`del${key}`)
     }
@@ -139,8 +139,8 @@ export class KeyspaceEvents {
 
   /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
   #notifyExpired(view: ReadView, key: string, cell: Cell | undefined): boolean {
-    const end = endedBy(view, key, cell)
-    if (end === undefined || isThere(view, key)) return false
+    const end = causeOfExpiry(view, key, cell)
+    if (end === undefined || keyExists(view, key)) return false
     const deadline = 'id' in end ? end.deadline : 0
     if (this.#notifiedDeadlines.get(end) !== deadline) this.#emit('expired', key)
     this.#notifiedDeadlines.set(end, deadline)
@@ -157,7 +157,7 @@ export class KeyspaceEvents {
 }
 
 /** The expired generation, or the TTL of format 1, that may be why the core has named a key or one of its cells. */
-function endedBy(
+function causeOfExpiry(
   view: ReadView,
   key: string,
   cell: Cell | undefined,
@@ -178,17 +178,17 @@ function endedBy(
   return strings.sort((a, b) => b.expiry - a.expiry)[0]
 }
 
-function ofString(view: ReadView, key: string): string | undefined {
+function eventOfString(view: ReadView, key: string): string | undefined {
   const value = readCellOf(view, key, key, view.wall)
   if (typeof value?.number === 'string') return 'incrbyfloat'
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
-  return isThere(view, key) ? undefined : 'del'
+  return keyExists(view, key) ? undefined : 'del'
 }
 
-function ofCell(view: ReadView, name: string, { key, tag, field }: Cell): string | undefined {
+function eventOfCell(view: ReadView, name: string, { key, tag, field }: Cell): string | undefined {
   if (tag === 't' || tag === 'e') {
-    if (!isThere(view, key)) return undefined
-    return endOf(view, key) === 0 ? 'persist' : 'expire'
+    if (!keyExists(view, key)) return undefined
+    return expiryAt(view, key) === 0 ? 'persist' : 'expire'
   }
   const isHere = readCellOf(view, key, name, view.wall) !== undefined
   if (!isHere && isLeftOver(view, key, name)) return undefined
@@ -197,7 +197,7 @@ function ofCell(view: ReadView, name: string, { key, tag, field }: Cell): string
   return isHere ? add : (remove ?? 'lrem')
 }
 
-/** A cell that was hidden already has changed, so readers see nothing. */
+/** Whether a changed cell was hidden already, so that readers see no change. */
 function isLeftOver(view: ReadView, key: string, name: string): boolean {
   const items = view.siblings(name)
   if (items.length > 0 && unexpiredIn(view, key, name, view.wall).length === 0) return true

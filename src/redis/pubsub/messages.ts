@@ -9,12 +9,12 @@ import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { Post } from '../../core/wire/messages.ts'
 import type { Audience, Said } from '../../core/wire/messages.ts'
 import { globOf } from '../resp/glob.ts'
-import type { ChannelWay, Counts, Way } from './subscriptions.ts'
+import type { ChannelKind, Counts, SubscriptionKind } from './subscriptions.ts'
 import { PostQueue } from './post-queue.ts'
 import type { WriteOrder } from './post-queue.ts'
 import { ACTOR_BYTES, isCounter } from '../../core/dots/dot.ts'
 
-/** Of a channel and its message together. With what surrounds them they fit in one payload of gossip. */
+/** The size of a channel and its message together. With what surrounds them they fit in one payload of gossip. */
 export const MESSAGE_BYTES_MAX = 60 * 1024
 const PAYLOAD_BYTES_MAX = MESSAGE_BYTES_MAX + 1024
 /** What one daemon sends in a second: the gossip of the map goes over the same connections. */
@@ -34,20 +34,20 @@ interface Listeners {
 }
 
 export interface FleetMessagesHost {
-  /** To all other daemons. Absent where there is no gossip. */
+  /** Sends to all other daemons. Absent where there is no gossip. */
   send: ((bytes: Uint8Array) => void) | undefined
   order: WriteOrder
   channels(): Counts
   patterns(): Counts
   shards(): Counts
-  deliver(channel: string, text: string, way: ChannelWay): void
+  deliver(channel: string, text: string, kind: ChannelKind): void
 }
 
 export class FleetMessages {
   readonly #host: FleetMessagesHost
   readonly #queue: PostQueue
   readonly #daemons = new Map<string, Listeners>()
-  #waiting: { channel: string; text: string; way: ChannelWay }[] = []
+  #waiting: { channel: string; text: string; kind: ChannelKind }[] = []
   #bytes = 0
   #second = 0
   #bytesOfSecond = 0
@@ -63,7 +63,7 @@ export class FleetMessages {
   }
 
   /** Sends a message to the other daemons, together with the others of this turn. */
-  say(channel: string, text: string, way: ChannelWay = 'channels'): void {
+  publish(channel: string, text: string, kind: ChannelKind = 'channels'): void {
     if (this.#host.send === undefined) return
     const bytes = channel.length + text.length + 16
     const second = Math.floor(performance.now() / 1000)
@@ -77,14 +77,14 @@ export class FleetMessages {
     this.counters.sent++
     if (this.#bytes + bytes > PAYLOAD_BYTES_MAX) this.#flush()
     this.#bytes += bytes
-    if (this.#waiting.push({ channel, text, way }) === 1) setImmediate(() => this.#flush())
+    if (this.#waiting.push({ channel, text, kind }) === 1) setImmediate(() => this.#flush())
   }
 
   #flush(): void {
     if (this.#waiting.length === 0) return
     const [said, sharded]: [Said[], Said[]] = [[], []]
-    for (const { channel, text, way } of this.#waiting) {
-      const messages = way === 'shards' ? sharded : said
+    for (const { channel, text, kind } of this.#waiting) {
+      const messages = kind === 'shards' ? sharded : said
       messages.push({ channel: fromBinary(channel), text: fromBinary(text) })
     }
     this.#waiting = []
@@ -135,10 +135,10 @@ export class FleetMessages {
   }
 
   #deliver(post: Post): void {
-    for (const way of ['channels', 'shards'] as const) {
-      for (const { channel, text } of way === 'shards' ? post.sharded : post.said) {
+    for (const kind of ['channels', 'shards'] as const) {
+      for (const { channel, text } of kind === 'shards' ? post.sharded : post.said) {
         this.counters.received++
-        this.#host.deliver(toBinary(channel), toBinary(text), way)
+        this.#host.deliver(toBinary(channel), toBinary(text), kind)
       }
     }
   }
@@ -167,18 +167,18 @@ export class FleetMessages {
   }
 
   /** How many clients of other daemons get a message, as far as known. */
-  reached(channel: string, way: ChannelWay = 'channels'): number {
+  receiverCount(channel: string, kind: ChannelKind = 'channels'): number {
     let count = 0
     for (const listeners of this.#listeners()) {
-      count += listeners[way].get(channel) ?? 0
-      if (way === 'shards') continue
+      count += listeners[kind].get(channel) ?? 0
+      if (kind === 'shards') continue
       for (const one of listeners.patterns.values()) if (one.matches(channel)) count += one.count
     }
     return count
   }
 
   /** Clients of other daemons by the channel, or the pattern, that they have subscribed to. */
-  elsewhere(of: Way): Counts {
+  remoteCounts(of: SubscriptionKind): Counts {
     const all = new Map<string, number>()
     const add = (name: string, count: number): unknown =>
       all.set(name, (all.get(name) ?? 0) + count)
@@ -189,7 +189,7 @@ export class FleetMessages {
     return all
   }
 
-  /** There are no subscribers here any more. */
+  /** Sends what is waiting, and announces that there are no subscribers here any more. */
   stop(): void {
     this.#flush()
     clearTimeout(this.#timer)

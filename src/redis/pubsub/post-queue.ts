@@ -6,7 +6,7 @@
  */
 import type { Dot } from '../../core/dots/dot.ts'
 
-/** Of all waiting payloads: what one daemon may send in a second. */
+/** The size of all waiting payloads: what one daemon may send in a second. */
 const BYTES_MAX = 8 * 1024 * 1024
 /** What a payload takes besides its bytes. */
 const OVERHEAD_BYTES = 512
@@ -16,7 +16,7 @@ export interface WriteOrder {
   lastDot(): Dot | undefined
   /** Whether readers see a write and all before it. */
   isApplied(dot: Dot): boolean
-  /** Resolves with true when they do, or when order is given up. With false if the author has fallen silent. */
+  /** Resolves with true when readers see the write, or when order is given up; with false if the author has fallen silent. */
   follow(author: string, dot: Dot): Promise<boolean>
 }
 

@@ -10,9 +10,9 @@ interface Listener {
 export type Counts = ReadonlyMap<string, number>
 
 /** Shard channels are a namespace of their own, which no pattern matches. */
-export const WAYS = ['channels', 'patterns', 'shards'] as const
-export type Way = (typeof WAYS)[number]
-export type ChannelWay = Exclude<Way, 'patterns'>
+export const SUBSCRIPTION_KINDS = ['channels', 'patterns', 'shards'] as const
+export type SubscriptionKind = (typeof SUBSCRIPTION_KINDS)[number]
+export type ChannelKind = Exclude<SubscriptionKind, 'patterns'>
 
 interface Pattern {
   matches: (channel: string) => boolean
@@ -31,9 +31,9 @@ export class Subscriptions {
     this.#changed = changed
   }
 
-  addChannel(channel: string, client: Listener, way: ChannelWay = 'channels'): void {
-    const clients = this.#named[way].get(channel)
-    if (clients === undefined) this.#named[way].set(channel, new Set([client]))
+  addChannel(channel: string, client: Listener, kind: ChannelKind = 'channels'): void {
+    const clients = this.#named[kind].get(channel)
+    if (clients === undefined) this.#named[kind].set(channel, new Set([client]))
     else clients.add(client)
     this.#changed()
   }
@@ -45,9 +45,9 @@ export class Subscriptions {
     this.#changed()
   }
 
-  removeChannel(channel: string, client: Listener, way: ChannelWay = 'channels'): void {
-    const clients = this.#named[way].get(channel)
-    if (clients?.delete(client) === true && clients.size === 0) this.#named[way].delete(channel)
+  removeChannel(channel: string, client: Listener, kind: ChannelKind = 'channels'): void {
+    const clients = this.#named[kind].get(channel)
+    if (clients?.delete(client) === true && clients.size === 0) this.#named[kind].delete(channel)
     this.#changed()
   }
 
@@ -79,20 +79,20 @@ export class Subscriptions {
   }
 
   /** How many get a message: a client counts once for each way in which it does. */
-  reached(channel: string, way: ChannelWay = 'channels'): number {
-    let count = this.#named[way].get(channel)?.size ?? 0
-    if (way === 'shards') return count
+  receiverCount(channel: string, kind: ChannelKind = 'channels'): number {
+    let count = this.#named[kind].get(channel)?.size ?? 0
+    if (kind === 'shards') return count
     for (const { matches, clients } of this.#patterns.values()) {
       if (matches(channel)) count += clients.size
     }
     return count
   }
 
-  deliver(channel: string, text: string, way: ChannelWay = 'channels'): void {
-    for (const client of this.#named[way].get(channel) ?? []) {
-      client.push([way === 'shards' ? 'smessage' : 'message', channel, text])
+  deliver(channel: string, text: string, kind: ChannelKind = 'channels'): void {
+    for (const client of this.#named[kind].get(channel) ?? []) {
+      client.push([kind === 'shards' ? 'smessage' : 'message', channel, text])
     }
-    if (way === 'shards') return
+    if (kind === 'shards') return
     for (const [pattern, { matches, clients }] of this.#patterns) {
       if (!matches(channel)) continue
       for (const client of clients) {

@@ -5,7 +5,7 @@ const ESCAPES: Record<string, string> = { n: '\n', r: '\r', t: '\t', b: '\b', a:
 const QUOTED = /"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'|([^"' \t-\r\0]+)/y
 const BLANKS = /[ \t-\r\0]*/y
 
-/** Undefined if a quote does not end, or if text follows it directly. */
+/** The words of a line. Undefined if a quote does not end, or if text follows it directly. */
 export function splitInline(line: string): string[] | undefined {
   const words: string[] = []
   let at = skip(line, 0)

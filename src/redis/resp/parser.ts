@@ -25,19 +25,19 @@ const NOTHING = Buffer.alloc(0)
 
 export interface RequestLimits {
   arguments: number
-  /** For one argument. */
+  /** The size of one argument. */
   argumentBytes: number
-  /** For all arguments of one command that are kept. */
+  /** The size of all arguments of one command that are kept. */
   bytes: number
 }
 
 /** Bytes that all clients together may take. */
-export interface Budget {
+export interface ByteBudget {
   taken: number
   readonly max: number
 }
 
-/** Before a client has given the password. */
+/** The limits before a client has given the password. */
 export const UNAUTHENTICATED_LIMITS: RequestLimits = {
   arguments: 10,
   argumentBytes: 16 * 1024,
@@ -48,7 +48,7 @@ export interface Request {
   args: Buffer[]
   /** Length of the first argument that was skipped. */
   tooLarge: number | undefined
-  /** Memory had no room for it. Only its name is kept. */
+  /** Whether memory had no room for it. Only its name is kept. */
   lacksMemory?: true
 }
 
@@ -65,31 +65,30 @@ interface Bulk {
 
 export class RequestParser {
   readonly #limits: () => RequestLimits
-  readonly #budget: Budget
+  readonly #budget: ByteBudget
   readonly #memory: Reservation | undefined
   #chunk: Buffer = NOTHING
   #at = 0
   #request: Request | undefined
-  /** How many arguments are still missing. */
-  #left = 0
+  #argumentsLeft = 0
   #bytes = 0
   #bulk: Bulk | undefined
 
-  /** Asked for with each command, because they change when a client gives the password. */
-  constructor(limits: () => RequestLimits, budget: Budget, memory?: Reservation) {
+  /** `limits` is called for each command, because they change when a client gives the password. */
+  constructor(limits: () => RequestLimits, budget: ByteBudget, memory?: Reservation) {
     this.#memory = memory
     this.#limits = limits
     this.#budget = budget
   }
 
-  /** The client is gone: what it has begun will not end. */
+  /** Frees what is charged for the current command: it is complete, or its client is gone. */
   release(): void {
     this.#budget.taken -= this.#bytes
     this.#bytes = 0
     this.#memory?.release()
   }
 
-  /** No command has come in part. */
+  /** Whether no command has come in part. */
   get isAtEnd(): boolean {
     return this.#request === undefined && this.#at >= this.#chunk.length
   }
@@ -111,15 +110,15 @@ export class RequestParser {
           return undefined
         }
         if (this.#chunk[this.#at] !== STAR) {
-          const args = this.#inline()
+          const args = this.#readInline()
           if (args === undefined) return undefined
           if (args.length > 0) return { args, tooLarge: undefined }
           continue
         }
-        if (!this.#begin()) return undefined
+        if (!this.#readArrayHeader()) return undefined
         continue
       }
-      while (this.#left > 0) if (!this.#argument()) return undefined
+      while (this.#argumentsLeft > 0) if (!this.#readArgument()) return undefined
       const request = this.#request
       this.#request = undefined
       this.release()
@@ -127,28 +126,28 @@ export class RequestParser {
     }
   }
 
-  /** `*3`. Returns whether the whole line is there. */
-  #begin(): boolean {
-    const count = this.#number('too big mbulk count string')
+  /** Reads a line such as `*3`. Returns whether all of it is there. */
+  #readArrayHeader(): boolean {
+    const count = this.#readNumber('too big mbulk count string')
     if (count === undefined) return false
     const limits = this.#limits()
     if (!(count <= ARGUMENTS_MAX)) throw new ProtocolFault('invalid multibulk length')
     if (count > limits.arguments) throw new ProtocolFault('unauthenticated multibulk length')
     if (count <= 0) return true
     this.#request = { args: [], tooLarge: undefined }
-    this.#left = count
+    this.#argumentsLeft = count
     return true
   }
 
-  /** `$3`, and the three bytes. Returns whether all of it is there. */
-  #argument(): boolean {
-    if (this.#bulk !== undefined) return this.#more(this.#bulk)
+  /** Reads a line such as `$3`, and the three bytes. Returns whether all of it is there. */
+  #readArgument(): boolean {
+    if (this.#bulk !== undefined) return this.#continueBulk(this.#bulk)
     if (this.#at >= this.#chunk.length) return false
     const first = this.#chunk[this.#at]!
     if (first !== DOLLAR) {
       throw new ProtocolFault(`expected '$', got '${String.fromCharCode(first)}'`)
     }
-    const length = this.#number('too big bulk count string')
+    const length = this.#readNumber('too big bulk count string')
     if (length === undefined) return false
     if (!(length >= 0 && length <= BULK_BYTES_MAX)) throw new ProtocolFault('invalid bulk length')
     if (
@@ -157,7 +156,7 @@ export class RequestParser {
     ) {
       throw new ProtocolFault('unauthenticated bulk length')
     }
-    const isKept = this.#hasRoom(length)
+    const isKept = this.#admitArgument(length)
     const end = this.#at + length
     if (isKept && end + 2 <= this.#chunk.length) {
       this.#keep(this.#chunk.subarray(this.#at, end))
@@ -165,10 +164,11 @@ export class RequestParser {
       return true
     }
     this.#bulk = { parts: isKept ? [] : undefined, missing: length + 2, length }
-    return this.#more(this.#bulk)
+    return this.#continueBulk(this.#bulk)
   }
 
-  #hasRoom(length: number): boolean {
+  /** Charges the next argument. Returns false if it must be skipped, because it is too large or memory is short. */
+  #admitArgument(length: number): boolean {
     const request = this.#request!
     if (request.lacksMemory) return false
     const { argumentBytes, bytes } = this.#limits()
@@ -187,7 +187,7 @@ export class RequestParser {
     return isKept
   }
 
-  #more(bulk: Bulk): boolean {
+  #continueBulk(bulk: Bulk): boolean {
     const part = this.#chunk.subarray(this.#at, this.#at + bulk.missing)
     this.#at += part.length
     bulk.missing -= part.length
@@ -197,17 +197,17 @@ export class RequestParser {
     if (bulk.parts !== undefined) this.#keep(Buffer.concat(bulk.parts, bulk.length))
     // The next word must not be taken for the name of the command.
     else if (this.#request!.args.length === 0) this.#keep(NOTHING)
-    else this.#left--
+    else this.#argumentsLeft--
     return true
   }
 
   #keep(argument: Buffer): void {
     this.#request!.args.push(argument)
-    this.#left--
+    this.#argumentsLeft--
   }
 
   /** The number in a line, after its first character; NaN if there is none. Undefined while the line is incomplete. */
-  #number(tooLong: string): number | undefined {
+  #readNumber(tooLong: string): number | undefined {
     const chunk = this.#chunk
     let at = this.#at + 1
     const isNegative = chunk[at] === MINUS
@@ -226,7 +226,7 @@ export class RequestParser {
     return isNegative ? -number : number
   }
 
-  #inline(): Buffer[] | undefined {
+  #readInline(): Buffer[] | undefined {
     const end = this.#chunk.indexOf(LF, this.#at)
     if ((end === -1 ? this.#chunk.length : end) - this.#at > LINE_BYTES_MAX) {
       throw new ProtocolFault('too big inline request')

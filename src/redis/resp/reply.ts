@@ -62,36 +62,36 @@ export function multiReply(protocol: Protocol, replied: readonly Reply[]): Multi
   return { protocol, replied }
 }
 
-const ROOM_BYTES = 64 * 1024
-/** Copied into the shared memory; larger values are sent directly. */
+const POOL_BYTES = 64 * 1024
+/** A value up to this size is copied into the pool; a larger one is sent directly. */
 export const COPIED_BYTES_MAX = 4 * 1024
-/** What comes before such a value. */
+/** The longest header of a value that is copied. */
 const HEAD_BYTES_MAX = 8
 /** Up to this length, a loop copies text faster than a call of Node does. */
 const SHORT_TEXT_MAX = 32
 const SIGNS = { map: '%', set: '~', push: '>' } as const
 
 /** Where answers are written, for all connections in turn, so that an idle one needs no memory for it. */
-let room = Buffer.allocUnsafeSlow(ROOM_BYTES)
+let pool = Buffer.allocUnsafeSlow(POOL_BYTES)
 let used = 0
 let start = 0
 let owner: Output | undefined
 
 /** Whether a piece of an `Output` is a small part of the shared memory, all of which lives as long as the piece. */
 export function isPooled(piece: Uint8Array): boolean {
-  return piece.buffer.byteLength === ROOM_BYTES && piece.length < ROOM_BYTES - 2 * COPIED_BYTES_MAX
+  return piece.buffer.byteLength === POOL_BYTES && piece.length < POOL_BYTES - 2 * COPIED_BYTES_MAX
 }
 
 /** Bytes that are in flight to a client. */
 export class Output {
-  #done: Uint8Array[] = []
+  #pieces: Uint8Array[] = []
   #bytes = 0
 
-  /** Everything in it, in pieces. Then it is empty. */
+  /** Removes and returns all bytes, in pieces. */
   take(): Uint8Array[] {
     if (owner === this) this.#endPiece()
-    const pieces = this.#done
-    this.#done = []
+    const pieces = this.#pieces
+    this.#pieces = []
     this.#bytes = 0
     return pieces
   }
@@ -153,9 +153,9 @@ export class Output {
       this.#push(bytes)
       return this.#text('\r\n')
     }
-    this.#need(length + HEAD_BYTES_MAX + 2)
+    this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
     putHead(length)
-    room.set(bytes, used)
+    pool.set(bytes, used)
     used += length
     putLineEnd()
   }
@@ -163,64 +163,64 @@ export class Output {
   #bulkText(text: string): void {
     const { length } = text
     if (length > SHORT_TEXT_MAX) return this.#text(`$${length}\r\n${text}\r\n`)
-    this.#need(length + HEAD_BYTES_MAX + 2)
+    this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
     putHead(length)
-    for (let at = 0; at < length; at++) room[used++] = text.charCodeAt(at)
+    for (let at = 0; at < length; at++) pool[used++] = text.charCodeAt(at)
     putLineEnd()
   }
 
   #text(text: string): void {
     if (text.length > COPIED_BYTES_MAX) {
-      this.#need(0)
+      this.#ensureSpace(0)
       this.#endPiece()
       return this.#push(Buffer.from(text, 'latin1'))
     }
-    this.#need(text.length)
-    used += room.write(text, used, 'latin1')
+    this.#ensureSpace(text.length)
+    used += pool.write(text, used, 'latin1')
   }
 
-  /** Takes the memory over from another connection, or gets new memory if it is full. */
-  #need(bytes: number): void {
+  /** Takes the pool over from another connection, and gets a new one if it is full. */
+  #ensureSpace(bytes: number): void {
     if (owner !== this) {
       if (owner !== undefined) owner.#endPiece()
       // oxlint-disable-next-line typescript/no-this-alias -- it is remembered, not used in its place
       owner = this
     }
-    if (used + bytes <= ROOM_BYTES) return
+    if (used + bytes <= POOL_BYTES) return
     this.#endPiece()
-    room = Buffer.allocUnsafeSlow(ROOM_BYTES)
+    pool = Buffer.allocUnsafeSlow(POOL_BYTES)
     used = 0
     start = 0
   }
 
   /** Ends the piece that is being filled. */
   #endPiece(): void {
-    if (used > start) this.#push(room.subarray(start, used))
+    if (used > start) this.#push(pool.subarray(start, used))
     start = used
   }
 
   #push(piece: Uint8Array): void {
-    this.#done.push(piece)
+    this.#pieces.push(piece)
     this.#bytes += piece.length
   }
 }
 
-/** `$256` and a line end. To write a text takes as long as all the rest of an answer. */
+/** Writes a header such as `$256` digit by digit. To write it as text takes as long as all the rest of a reply. */
 function putHead(length: number): void {
-  room[used++] = 0x24
+  pool[used++] = 0x24
   let unit = 1
   while (unit * 10 <= length) unit *= 10
   for (let rest = length; unit >= 1; unit /= 10) {
     const digit = Math.floor(rest / unit)
-    room[used++] = 0x30 + digit
+    pool[used++] = 0x30 + digit
     rest -= digit * unit
   }
   putLineEnd()
 }
 
 function putLineEnd(): void {
-  room[used++] = 0x0d
-  room[used++] = 0x0a
+  pool[used++] = 0x0d
+  pool[used++] = 0x0a
 }
 
 function oneLine(text: string): string {

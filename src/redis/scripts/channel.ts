@@ -10,7 +10,7 @@ export interface Job {
   source: string
   keys: string[]
   args: string[]
-  /** False: it is only compiled. */
+  /** Whether the script runs. Otherwise it is only compiled. */
   runs: boolean
   /** Heap that the daemon has for the result, and for the arguments of one command. */
   bytesMax: number

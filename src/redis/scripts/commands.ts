@@ -19,7 +19,7 @@ function flush({ shared }: Caller, args: Arguments): Reply {
 }
 
 /** Scripts that were sent before the command run before it, and those behind it see its effect. */
-const IN_ORDER = { waits: true, isOfMap: true }
+const IN_ORDER = { waitsForWrites: true, runsInWrite: true }
 
 export const SCRIPTING: Commands = {
   eval: script('source'),

@@ -17,10 +17,10 @@ import { Stopped } from './lua.ts'
 import type { LuaHost } from './lua.ts'
 import type { Script } from './scripts.ts'
 
-/** Of all its writes and messages, which stay in memory until it ends. */
+/** The size of all writes and messages of a script, which stay in memory until it ends. */
 const WRITTEN_BYTES_MAX = 64 * 1024 * 1024
 const COMMAND_BYTES = 128
-/** These make a whole new value of a few bytes, and reply with its length. */
+/** Commands that make a whole new value of a few bytes, and reply with its length. */
 const GROWING = new Set(['append', 'setrange'])
 
 const NOT_ALLOWED = 'ERR This Redis command is not allowed from script'
@@ -55,7 +55,7 @@ class Evaluation implements LuaHost {
   /** SELECT in a script does not concern its client. */
   #database: number
   #writtenBytes = 0
-  /** A write transaction cannot undo half a command. So this refuses the whole write, even if the script catches its error. */
+  /** The refusal that ends the whole write, even if the script catches its error: the refused command may be half done. */
   #refused: RefusedWrite | undefined
 
   constructor(write: AtomicWrite, database: number, isReadOnly: boolean) {
@@ -97,14 +97,14 @@ class Evaluation implements LuaHost {
     const { client } = this.#write
     const found = commandOf(args.all)
     if (found instanceof UnknownCommand) {
-      client.note(found.command, found)
+      client.countError(found.command, found)
       if (UNSUPPORTED_BY_DESIGN.has(found.command)) return new Failure(found.message)
       return new Failure('ERR Unknown Redis command called from script')
     }
     if (found instanceof Failure) return new Failure(WRONG_NUMBER)
     try {
       const reply = this.#refusal(found, args) ?? this.#execute(found, args)
-      client.note(found.name, reply)
+      client.countError(found.name, reply)
       return reply
     } catch (error) {
       if (!(error instanceof RefusedWrite)) throw error
@@ -119,7 +119,8 @@ class Evaluation implements LuaHost {
       return new Failure(NOT_ALLOWED)
     }
     const writes =
-      command.does === 'write' || (command.does === 'connection' && command.foresee !== undefined)
+      command.does === 'write' ||
+      (command.does === 'connection' && command.previewReply !== undefined)
     if (writes && this.#isReadOnly) {
       return new Failure('ERR Write commands are not allowed from read-only scripts.')
     }
@@ -133,7 +134,7 @@ class Evaluation implements LuaHost {
     if (command.does === 'script') return new Failure(NOT_ALLOWED)
     const reply = replyForScript(this.#write.txn, () => this.#write.run(command, args))
     if (command.does === 'write') {
-      this.#count(args.bytesOfAll + (GROWING.has(name) && typeof reply === 'number' ? reply : 0))
+      this.#count(args.byteLength + (GROWING.has(name) && typeof reply === 'number' ? reply : 0))
     }
     return reply
   }
@@ -145,12 +146,12 @@ class Evaluation implements LuaHost {
         this.#database = args.databaseAt(1)
         return OK
       }
-      if (command.foresee === undefined) {
+      if (command.previewReply === undefined) {
         return client.captureReplies(() => command.run(client, args) as Reply)[0] ?? null
       }
-      const reply = command.foresee(client, args)
-      this.#count(args.bytesOfAll + COMMAND_BYTES)
-      this.#write.afterwards.push(() => command.run(client, args))
+      const reply = command.previewReply(client, args)
+      this.#count(args.byteLength + COMMAND_BYTES)
+      this.#write.afterCommit.push(() => command.run(client, args))
       return reply
     })
   }

@@ -18,7 +18,7 @@ const TOO_LARGE = noMemoryFor('its result, or for one of its commands', 'make th
 export class Stopped extends Error {}
 
 /** Time that scripts may still take. The start of the thread does not count. */
-export interface Budget {
+export interface TimeBudget {
   readonly ms: number
   usedMs: number
 }
@@ -32,7 +32,7 @@ export class Lua {
   #thread: { worker: Worker; channel: Channel<Job | CallReply, FromLua> } | undefined
 
   /** Throws `Stopped`. */
-  run(job: Job, budget: Budget, host: LuaHost): Tokens {
+  run(job: Job, budget: TimeBudget, host: LuaHost): Tokens {
     try {
       const channel = this.#thread?.channel ?? this.#start()
       const began = nowMs() - budget.usedMs

@@ -5,11 +5,11 @@ import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Job, Tokens } from './channel.ts'
 import { Lua, Stopped } from './lua.ts'
-import type { Budget, LuaHost } from './lua.ts'
+import type { TimeBudget, LuaHost } from './lua.ts'
 
-/** For one script, and for all scripts of one transaction. The daemon does nothing else meanwhile. */
+/** The time for one script, and for all scripts of one transaction. The daemon does nothing else meanwhile. */
 const BUDGET_MS = 2_000
-/** For the scripts of SCRIPT LOAD, and as much again for those of EVAL. */
+/** The size of the cache for SCRIPT LOAD, and of that for EVAL. */
 const CACHE_BYTES_MAX = 16 * 1024 * 1024
 const ENTRY_BYTES = 256
 const SCRIPT_BYTES_MAX = 4 * 1024 * 1024
@@ -25,7 +25,7 @@ const NO_HOST: LuaHost = { call: () => null, log: () => undefined }
 
 export interface Script {
   sha: string
-  /** Without its shebang, but with the same line numbers. */
+  /** The script without its shebang, but with the same line numbers. */
   source: string
   /** Undefined without a shebang. */
   flags: ReadonlySet<string> | undefined
@@ -62,7 +62,7 @@ class Cache {
 export class Scripts {
   budgetMs = BUDGET_MS
   readonly #lua = new Lua()
-  /** Apart, so that a program that generates scripts for EVAL displaces no loaded one. */
+  /** Two caches, so that a program that generates scripts for EVAL displaces no loaded one. */
   #caches = { load: new Cache(), eval: new Cache() }
   /** Scripts that were stopped in this turn of the event loop. */
   readonly #stopped = new Set<string>()
@@ -71,7 +71,7 @@ export class Scripts {
     return this.#caches.load.scripts.size + this.#caches.eval.scripts.size
   }
 
-  budget(): Budget {
+  budget(): TimeBudget {
     return { ms: this.budgetMs, usedMs: 0 }
   }
 
@@ -95,7 +95,12 @@ export class Scripts {
   }
 
   /** Throws `Stopped`. */
-  run(script: Script, input: Omit<Job, 'source' | 'runs'>, budget: Budget, host: LuaHost): Tokens {
+  run(
+    script: Script,
+    input: Omit<Job, 'source' | 'runs'>,
+    budget: TimeBudget,
+    host: LuaHost,
+  ): Tokens {
     // A pipeline of one endless script would take the budget repeatedly, before anybody else is served.
     if (this.#stopped.has(script.sha)) throw new Stopped('it was over its budget a moment ago')
     try {
@@ -130,7 +135,7 @@ export class Scripts {
   }
 }
 
-/** `#!lua flags=no-writes,allow-stale` */
+/** Splits off a first line such as `#!lua flags=no-writes,allow-stale`. */
 function withoutShebang(text: string): Omit<Script, 'sha'> {
   if (!text.startsWith('#!')) return { source: text, flags: undefined }
   const end = text.indexOf('\n')

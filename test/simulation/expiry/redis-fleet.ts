@@ -6,7 +6,7 @@ import type { CoreSettings, EngineOptions } from '../../../src/core/settings.ts'
 import { Arguments } from '../../../src/redis/commands/arguments.ts'
 import { committedView, transactionView } from '../../../src/redis/db/read-view.ts'
 import type { IndexedView } from '../../../src/redis/db/read-view.ts'
-import { failureInside } from '../../../src/redis/connection/failures.ts'
+import { recoverableFailure } from '../../../src/redis/connection/failures.ts'
 import { Scalar, Status } from '../../../src/redis/resp/reply.ts'
 import type { Reply, AggregateReply } from '../../../src/redis/resp/reply.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
@@ -155,7 +155,7 @@ function exchange(txn: WriteTransaction, words: Words): Exchange {
   } catch (error) {
     // As in EXEC, the other commands go on.
     const isModelled = error instanceof RefusedWrite && MODELLED_REFUSALS.has(error.refusal.code)
-    if (!isModelled && failureInside(error) === undefined) throw error
+    if (!isModelled && recoverableFailure(error) === undefined) throw error
   }
   return {
     words,

@@ -60,7 +60,7 @@ interface Combination {
   limit: number
 }
 
-/** Later writes do not change the result. */
+/** Makes one result of the inputs. Later writes do not change it. */
 type Combine = (combination: Combination) => Iterable<Ranked>
 
 /** Redis adds in this order, too, and a sum of doubles depends on it. */
@@ -120,7 +120,7 @@ interface Form {
   options: readonly Option[]
 }
 
-/** In any order. As in Redis, a key of a wrong type is reported before a wrong option. */
+/** Parses the keys and the options, in any order, and combines. As in Redis, a key of a wrong type is reported before a wrong option. */
 function combined(
   view: ReadView,
   args: Arguments,

@@ -9,7 +9,7 @@ import {
 import type { End, Ranked } from '../../../core/data-types/index.ts'
 import { sameBytes } from '../../../core/dots/bytes.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { isKind } from '../../db/values.ts'
+import { existsAs } from '../../db/values.ts'
 import { sliceOf } from '../../db/results.ts'
 import { aggregate, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
@@ -30,7 +30,7 @@ function push(end: End, { needsKey = false } = {}): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.target(1)
     return (txn) => {
-      if (needsKey && !isKind(txn, key, 'list')) return 0
+      if (needsKey && !existsAs(txn, key, 'list')) return 0
       const length = pushElements(txn, key, end, args.all.slice(2))
       notify(end === 'left' ? 'lpush' : 'rpush', key)
       return length
@@ -46,7 +46,7 @@ function pop(end: PopEnd<Uint8Array>): WriteCommand {
     return (txn) => {
       const values = take(txn)
       if (count === undefined) return values[0] ?? null
-      return values.length > 0 || isKind(txn, key, 'list') ? values : aggregate('none', [])
+      return values.length > 0 || existsAs(txn, key, 'list') ? values : aggregate('none', [])
     }
   })
 }
@@ -115,7 +115,7 @@ export const LISTS: Commands = {
     const progress = {}
     let wasThere: boolean | undefined
     return (txn) => {
-      wasThere ??= isKind(txn, key, 'list')
+      wasThere ??= existsAs(txn, key, 'list')
       trimList(txn, key, start, stop, progress)
       if (wasThere) notifyRemoval(txn, notify, 'ltrim', key)
       return OK

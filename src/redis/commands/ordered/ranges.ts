@@ -13,7 +13,7 @@ import { notifyRemoval, ranksAt } from './ranks.ts'
 import { membersReply, storingScores } from './scores.ts'
 
 type By = 'rank' | 'score' | 'lex'
-/** Its ranks, as `slice` takes them. */
+/** Finds the ranks of a range, as `slice` takes them. */
 type Range = (ranks: Ranks) => [start: number, end: number]
 /** Whether a member comes before a bound. */
 type Bound = (member: Ranked) => boolean

@@ -9,7 +9,7 @@ import {
 import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { isKind, isThere } from '../../db/values.ts'
+import { existsAs, keyExists } from '../../db/values.ts'
 import { sliceOf } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure } from '../../resp/reply.ts'
@@ -24,7 +24,7 @@ type Ordered = 'zset' | 'list'
 /** A command with no more parts than this is atomic, however full the commit is that it shares with others. */
 const STEP = STEP_MUTATIONS_MAX
 
-/** A larger pop asks after so many whether its commit is full. */
+/** A larger pop asks after this many parts whether its step is full. */
 const SHORT_STEP = 25
 
 const EMPTY: Ranks = {
@@ -38,13 +38,13 @@ const EMPTY: Ranks = {
 
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
-  return isKind(view, key, kind) ? ranksOf(view, key, COLLECTIONS[kind].tag, view.wall) : EMPTY
+  return existsAs(view, key, kind) ? ranksOf(view, key, COLLECTIONS[kind].tag, view.wall) : EMPTY
 }
 
-/** After a removal. A collection ends with its last part. */
+/** Publishes the event of a removal, and `del` if that took the last part. */
 export function notifyRemoval(txn: ReadView, notify: Notify, event: string, key: string): void {
   notify(event, key)
-  if (!isThere(txn, key)) notify('del', key)
+  if (!keyExists(txn, key)) notify('del', key)
 }
 
 /** One end of a sorted set or a list. */
@@ -56,7 +56,7 @@ export interface PopEnd<T> {
   read: (view: ReadView, key: string, part: Ranked) => T
 }
 
-/** Each step takes what is at the end then. So two clients of one daemon never get the same part. */
+/** Pops up to `count` parts. Each step takes what is at the end then, so two clients of one daemon never get the same part. */
 export function popping<T>(
   { kind, isLast, event, read }: PopEnd<T>,
   key: string,
@@ -110,7 +110,7 @@ export function poppingFirst(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCom
       let pop: ((txn: WriteTransaction) => Reply) | undefined
       return (txn) => {
         if (pop === undefined) {
-          while (at < endAt && !isKind(txn, args.key(at), end.kind)) at++
+          while (at < endAt && !existsAs(txn, args.key(at), end.kind)) at++
           if (at === endAt) return aggregate('none', [])
           pop = popping(end, args.key(at), count, notify)
         }

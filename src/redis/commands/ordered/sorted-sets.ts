@@ -9,7 +9,7 @@ import {
 import type { Ranked } from '../../../core/data-types/index.ts'
 import { scoreText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { isKind } from '../../db/values.ts'
+import { existsAs } from '../../db/values.ts'
 import { randomRanked } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure } from '../../resp/reply.ts'
@@ -53,7 +53,7 @@ function additionOf(args: Arguments, ...implied: string[]): Addition {
 
 /** Throws WRONGTYPE for a key of another type. */
 function scoreIn(view: ReadView, key: string, member: string): number | undefined {
-  return isKind(view, key, 'zset') ? scoreAt(view, key, member, view.wall) : undefined
+  return existsAs(view, key, 'zset') ? scoreAt(view, key, member, view.wall) : undefined
 }
 
 function adding(key: string, { flags, members }: Addition, notify: Notify): Write {

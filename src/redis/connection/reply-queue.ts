@@ -1,10 +1,10 @@
-/** Sends answers in the order of their commands, whichever is ready first. */
+/** Encodes the replies of a client in the order of their commands, whichever is ready first. */
 import type { Output, Protocol, Reply, AggregateReply } from '../resp/reply.ts'
 
 interface Slot {
   protocol: Protocol
   reply: Reply | undefined
-  /** Of a message. */
+  /** The memory of a Pub/Sub message. */
   bytes?: number
 }
 
@@ -14,17 +14,17 @@ const MESSAGE_BYTES = 128
 /** Slots that are kept after their answers were written: to remove each by itself would move all others. */
 const WRITTEN_MAX = 1024
 
-export class Answers {
+export class ReplyQueue {
   readonly #output: Output
-  readonly #ready: () => void
+  readonly #onReady: () => void
   readonly #slots: Slot[] = []
   #first = 0
   #messageBytes = 0
 
-  /** `ready` is called when an answer that others waited for is written. */
-  constructor(output: Output, ready: () => void) {
+  /** `onReady` is called when a reply that others waited for is written. */
+  constructor(output: Output, onReady: () => void) {
     this.#output = output
-    this.#ready = ready
+    this.#onReady = onReady
   }
 
   /** How many answers are not ready, or wait behind one. */
@@ -50,17 +50,17 @@ export class Answers {
     this.#messageBytes += bytes
   }
 
-  /** Reserves the place of a later answer. */
-  reserve(protocol: Protocol): (reply: Reply) => void {
+  /** Reserves the place of a later reply. Returns the function that fills it. */
+  reserveSlot(protocol: Protocol): (reply: Reply) => void {
     const slot: Slot = { protocol, reply: undefined }
     this.#slots.push(slot)
     return (reply) => {
       slot.reply = reply
-      this.#write()
+      this.#writeReady()
     }
   }
 
-  #write(): void {
+  #writeReady(): void {
     const before = this.#first
     for (let slot = this.#slots[this.#first]; slot?.reply !== undefined;) {
       this.#output.add(slot.reply, slot.protocol)
@@ -73,6 +73,6 @@ export class Answers {
       this.#slots.splice(0, this.#first)
       this.#first = 0
     }
-    this.#ready()
+    this.#onReady()
   }
 }

@@ -1,14 +1,18 @@
 /** Answers leave in the order of their commands. */
 import assert from 'node:assert/strict'
-import { Answers } from '../../src/redis/connection/answers.ts'
+import { ReplyQueue } from '../../src/redis/connection/reply-queue.ts'
 import { Output, aggregate } from '../../src/redis/resp/reply.ts'
 
 describe('answers to a Redis client', () => {
   it('are sent as soon as all before them are ready', () => {
     const output = new Output()
     const sent: string[] = []
-    const answers = new Answers(output, () => sent.push(output.take().join('')))
-    const [first, second, third] = [answers.reserve(2), answers.reserve(2), answers.reserve(2)]
+    const answers = new ReplyQueue(output, () => sent.push(output.take().join('')))
+    const [first, second, third] = [
+      answers.reserveSlot(2),
+      answers.reserveSlot(2),
+      answers.reserveSlot(2),
+    ]
     answers.add(4, 2)
     second(2)
     first(1)
@@ -19,8 +23,8 @@ describe('answers to a Redis client', () => {
   })
 
   it('count the memory of a message only while it waits', () => {
-    const answers = new Answers(new Output(), () => undefined)
-    const answer = answers.reserve(3)
+    const answers = new ReplyQueue(new Output(), () => undefined)
+    const answer = answers.reserveSlot(3)
     answers.addMessage(aggregate('push', ['x'.repeat(1000)]), 3)
     assert.ok(answers.messageBytes > 1000, `${answers.messageBytes} bytes are counted`)
     answer(null)

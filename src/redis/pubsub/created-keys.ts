@@ -3,7 +3,7 @@ import type { Arguments } from '../commands/arguments.ts'
 import type { Shared, Write, WriteCommand } from '../commands/command.ts'
 import { keyPositions } from '../commands/keys.ts'
 import { STRINGS } from '../commands/strings.ts'
-import { isThere } from '../db/values.ts'
+import { keyExists } from '../db/values.ts'
 
 type Host = Pick<Shared, 'accessEvents' | 'claims'>
 
@@ -14,7 +14,7 @@ function isClaim(command: WriteCommand, args: Arguments): boolean {
   return false
 }
 
-export class Creations {
+export class CreatedKeys {
   readonly #host: Host
   readonly #created: { key: string; claimed: Uint8Array | undefined }[] = []
 
@@ -22,24 +22,24 @@ export class Creations {
     this.#host = host
   }
 
-  /** The same write, observed if that is needed. */
+  /** Wraps a write so that it records the keys that it creates. It returns the write itself if nobody needs them. */
   observe(command: WriteCommand, args: Arguments, write: Write): Write {
     const claims = isClaim(command, args)
     if (!claims && !this.#host.accessEvents.wants('new')) return write
     let absent: number[] | undefined
     return (txn) => {
-      absent ??= keyPositions(command, args).filter((at) => !isThere(txn, args.key(at)))
+      absent ??= keyPositions(command, args).filter((at) => !keyExists(txn, args.key(at)))
       const reply = write(txn)
       for (const at of absent) {
         const key = args.key(at)
         const claimed = claims ? args.bytes(at + 1) : undefined
-        if (isThere(txn, key)) this.#created.push({ key, claimed })
+        if (keyExists(txn, key)) this.#created.push({ key, claimed })
       }
       return reply
     }
   }
 
-  /** The writes are on the disk. */
+  /** Announces the created keys, when the writes are on the disk. */
   done(): void {
     for (const { key, claimed } of this.#created) {
       this.#host.accessEvents.emit('new', key)
