@@ -9,7 +9,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a put does not say what it had seen',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    const minus = together(shown.map(countsOf)).plus;
+    find: `    const minus = mergeCounts(shown.map(countsOf)).plus;
     const counts = { plus: NO_SHARDS, minus };
     const hasTtl`,
     replace: `    const minus = NO_SHARDS;
@@ -31,15 +31,15 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'increments count only where they are later than the latest put',
     world,
     file: 'data-types/read/reading.js',
-    find: `const counts = together(visible.map(countsOf));`,
-    replace: `const counts = together(visible.filter(({ ms }) => ms >= (register?.ms ?? 0)).map(countsOf));`,
+    find: `const counts = mergeCounts(visible.map(countsOf));`,
+    replace: `const counts = mergeCounts(visible.filter(({ ms }) => ms >= (register?.ms ?? 0)).map(countsOf));`,
   },
   {
     name: 'K3',
     what: 'an increment does not repeat what was reset',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `const minus = only(counts.minus, peer);`,
+    find: `const minus = shardsOfPeer(counts.minus, peer);`,
     replace: `const minus = NO_SHARDS;`,
   },
   {
@@ -55,13 +55,13 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a run begins with what earlier runs had counted, and takes the place of their lanes',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `    const plus = new Map(only(counts.plus, peer)).set(shardId(shard), shard);`,
+    find: `    const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard);`,
     replace: `    if (!isOpen) {
-        for (const { sum } of only(counts.plus, peer).values())
+        for (const { sum } of shardsOfPeer(counts.plus, peer).values())
             shard.sum += sum;
-        return { plus: new Map([[shardId(shard), shard]]), minus: only(counts.minus, peer) };
+        return { plus: new Map([[shardId(shard), shard]]), minus: shardsOfPeer(counts.minus, peer) };
     }
-    const plus = new Map(only(counts.plus, peer)).set(shardId(shard), shard);`,
+    const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard);`,
   },
   {
     name: 'K5',
@@ -89,8 +89,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'earlier runs are added up sooner than a partition can last',
     world,
     file: 'data-types/counter/shards.js',
-    find: `const PAST_AFTER_MS = 2 * MEMORY_MS;`,
-    replace: `const PAST_AFTER_MS = MEMORY_MS / 20;`,
+    find: `const PAST_AFTER_MS = 2 * RETENTION_MS;`,
+    replace: `const PAST_AFTER_MS = RETENTION_MS / 20;`,
   },
   {
     name: 'K6 doubt',
@@ -102,8 +102,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     also: [
       {
         file: 'data-types/counter/own-counts.js',
-        find: `return clockInDoubt ? { plus, minus } : settled({ plus, minus }, peer, now);`,
-        replace: `return settled({ plus, minus }, peer, wall);`,
+        find: `return clockInDoubt ? { plus, minus } : compactShards({ plus, minus }, peer, now);`,
+        replace: `return compactShards({ plus, minus }, peer, wall);`,
       },
     ],
   },
@@ -129,7 +129,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'cells whose writers did not know of the end of their key stay',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `(isVisible(item, txn.wall) && !withName(item, names))`,
+    find: `(isVisible(item, txn.wall) && !isInGenerations(item, names))`,
     replace: `false`,
   },
   {
@@ -145,8 +145,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a new life does not say that it has no end',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `writeEnd(txn, key, { until: 0, goesOn: [], over: [...generations] });`,
-    replace: `writeEnd(txn, key, { goesOn: [], over: [...generations] }, Math.max(...generations));`,
+    find: `writeTtlCell(txn, key, { until: 0, goesOn: [], over: [...generations] });`,
+    replace: `writeTtlCell(txn, key, { goesOn: [], over: [...generations] }, Math.max(...generations));`,
   },
   {
     name: 'K9 longest',

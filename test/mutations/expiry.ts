@@ -52,7 +52,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/write/format2.js',
     find: `of shownGenerations(txn, key, txn.wall).keys()) {`,
-    replace: `of [joined(txn, key, true).generation]) {`,
+    replace: `of [lifetimeToJoin(txn, key, true).generation]) {`,
   },
   {
     name: 'E2 replace',
@@ -93,7 +93,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/write/format2.js',
     find: `observed ?? txn.siblings(key));`,
-    replace: `observed ?? replaced(txn, key, key));`,
+    replace: `observed ?? unexpiredItems(txn, key, key));`,
   },
   {
     name: 'E4 member',

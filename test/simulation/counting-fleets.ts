@@ -8,7 +8,7 @@
 import { cellName } from '../../src/core/data-types/cells/cells.ts'
 import type { Command } from '../../src/core/data-types/write/transaction.ts'
 import { readCell } from '../../src/core/data-types/read/reading.ts'
-import { addMember, increment, removeCell, removeKey } from '../../src/core/data-types/index.ts'
+import { addMember, increment, removePart, removeKey } from '../../src/core/data-types/index.ts'
 import { check } from '../support/checks/check-failure.ts'
 import { binary, Fleet } from '../support/fleet.ts'
 import { stateOf } from '../support/fleet-text.ts'
@@ -82,7 +82,7 @@ class CountingFleet {
     const value = new Uint8Array([48])
     if (this.#random.chance(0.5)) this.#fleet.write(node, [{ op: 'put', key: COUNTER, value }])
     else this.#fleet.command(node, (txn) => removeKey(txn, COUNTER))
-    this.#fleet.command(node, (txn) => removeCell(txn, HASH, 'f', FIELD))
+    this.#fleet.command(node, (txn) => removePart(txn, HASH, 'f', FIELD))
     // It must be durable: a crash would undo it.
     this.#fleet.pass(1_000)
   }

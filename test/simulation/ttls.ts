@@ -12,7 +12,7 @@ import { isOver, keyTtlOf } from '../../src/core/data-types/format1/expiry.ts'
 import {
   addMember,
   increment,
-  removeCell,
+  removePart,
   removeKey,
   setExpiry,
   setField,
@@ -147,7 +147,7 @@ class LivingFleet {
       side.clear()
     } else {
       const tag = key === SET ? 'm' : 'f'
-      this.#do(node, `remove ${key} ${name}`, (txn) => removeCell(txn, key, tag, name))
+      this.#do(node, `remove ${key} ${name}`, (txn) => removePart(txn, key, tag, name))
       side.held.delete(name)
       if (side.held.size === 0) side.clear()
     }

@@ -5,7 +5,7 @@
  */
 import { NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { isHiddenBy, keyTtlOf, stateOf } from '../data-types/format1/expiry.ts'
+import { isHiddenBy, keyTtlOf, keyTtlState } from '../data-types/format1/expiry.ts'
 import {
   CellCounts,
   followsGeneration,
@@ -42,7 +42,7 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
 
 /** Selects the items of a key that its TTL does not hide. It ignores an item's own `expiry`. */
 export function unexpired(view: MapView, key: string, wallMs: number): (item: Item) => boolean {
-  const old = stateOf(view, key, wallMs)
+  const old = keyTtlState(view, key, wallMs)
   const mayHaveRecords = view.format > 1 && view.hasKinds
   let lastId: string | undefined
   let lastIsLive = true

@@ -1,7 +1,7 @@
 /** What the collections share: their entries, scans, and random choices. */
 import { BY_TAG } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { removeCell } from '../../core/data-types/index.ts'
+import { removePart } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
 import { read, write } from './command.ts'
@@ -31,7 +31,7 @@ export function removing(tag: PartTag, event: string): WriteCommand {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
       existsAs(txn, key, BY_TAG[tag].kind)
       let removed = 0
-      for (const field of fields) if (removeCell(txn, key, tag, field)) removed++
+      for (const field of fields) if (removePart(txn, key, tag, field)) removed++
       if (removed > 0) notify(event, key)
       if (removed > 0 && !keyExists(txn, key)) notify('del', key)
       return removed

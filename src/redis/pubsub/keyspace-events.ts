@@ -14,8 +14,8 @@ import {
   parseCell,
   pushedTo,
   readCellOf,
-  stateOf,
-  withName,
+  keyTtlState,
+  isInGenerations,
 } from '../../core/data-types/index.ts'
 import type { Cell } from '../../core/data-types/index.ts'
 import { unexpiredIn } from '../../core/expiry/expiring.ts'
@@ -202,6 +202,7 @@ function isLeftOver(view: ReadView, key: string, name: string): boolean {
   const items = view.siblings(name)
   if (items.length > 0 && unexpiredIn(view, key, name, view.wall).length === 0) return true
   const wasHidden = (item: Item): boolean =>
-    !isVisible(item, view.wall) && withName(item, stateOf(view, key, item.expiry - 1).hidden)
+    !isVisible(item, view.wall) &&
+    isInGenerations(item, keyTtlState(view, key, item.expiry - 1).hidden)
   return items.length > 0 && items.every(wasHidden)
 }

@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { fromBinary } from '../../../src/core/dots/bytes.ts'
-import { includes, join, shardId, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
+import {
+  includes,
+  mergeShards,
+  shardId,
+  NO_SHARDS,
+} from '../../../src/core/data-types/counter/shards.ts'
 import { decodeCounts, encodeCounts } from '../../../src/core/data-types/counter/shard-codec.ts'
 import type { Shard, Shards } from '../../../src/core/data-types/counter/shards.ts'
 import { Tallies } from '../../../src/core/wire/messages.ts'
@@ -66,7 +71,7 @@ describe('the join of counter shards', () => {
     .array(fc.oneof({ weight: 5, arbitrary: shard }, past), { maxLength: 8 })
     .map((shardList) => {
       const all = new Map(shardList.map((one) => [shardId(one), one]))
-      return join(all, all)
+      return mergeShards(all, all)
     })
   const shown = (one: Shards): string[] =>
     Array.from(one, ([id, { at, sum }]) => `${id} ${at} ${sum}`).sort()
@@ -74,11 +79,11 @@ describe('the join of counter shards', () => {
   it('is the same in any order, in parts and twice', () => {
     fc.assert(
       fc.property(shards, shards, shards, (a, b, c) => {
-        const all = shown(join(a, b, c))
-        assert.deepEqual(shown(join(c, b, a)), all)
-        assert.deepEqual(shown(join(join(a, b), c)), all)
-        assert.deepEqual(shown(join(a, join(b, c))), all)
-        assert.deepEqual(shown(join(join(a, b, c), b, a)), all)
+        const all = shown(mergeShards(a, b, c))
+        assert.deepEqual(shown(mergeShards(c, b, a)), all)
+        assert.deepEqual(shown(mergeShards(mergeShards(a, b), c)), all)
+        assert.deepEqual(shown(mergeShards(a, mergeShards(b, c))), all)
+        assert.deepEqual(shown(mergeShards(mergeShards(a, b, c), b, a)), all)
       }),
       { seed: 1, numRuns: 2_000 },
     )
@@ -87,7 +92,7 @@ describe('the join of counter shards', () => {
   it('includes both sides, and nothing that is already known changes it', () => {
     fc.assert(
       fc.property(shards, shards, (a, b) => {
-        const both = join(a, b)
+        const both = mergeShards(a, b)
         assert.ok(includes(both, a) && includes(both, b))
         if (includes(a, b)) assert.deepEqual(shown(both), shown(a))
       }),

@@ -11,13 +11,13 @@ import {
 } from '../../../src/core/data-types/read/reading.ts'
 import { keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
-import { shardId, MEMORY_MS, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
+import { shardId, RETENTION_MS, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
 import type { Shard } from '../../../src/core/data-types/counter/shards.ts'
 import { KIND_PART } from '../../../src/core/map/item.ts'
 import {
   addMember,
   increment,
-  removeCell,
+  removePart,
   removeKey,
   setExpiry,
   setField,
@@ -92,11 +92,11 @@ describe('a counter', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
     // Nothing expires here, and a year has a million purges.
-    fleet.settings.expiry.purgeInterval = MEMORY_MS
+    fleet.settings.expiry.purgeInterval = RETENTION_MS
     fleet.startAll()
     for (let i = 0; i < 1_000; i++) {
       // Later than the doubt about the clock after each start.
-      fleet.pass(MEMORY_MS / 20)
+      fleet.pass(RETENTION_MS / 20)
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
       fleet.pass(1_000)
       fleet.crash(node)
@@ -116,7 +116,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: Fleet; node: SimNode } {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
-    fleet.settings.expiry.purgeInterval = MEMORY_MS
+    fleet.settings.expiry.purgeInterval = RETENTION_MS
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }
   }
@@ -128,7 +128,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
     fleet.pass(20 * MINUTE_MS)
     fleet.command(node, (txn) => increment(txn, KEY, 2n))
     for (let week = 1; week <= 5; week++) {
-      fleet.pass(MEMORY_MS)
+      fleet.pass(RETENTION_MS)
       fleet.crash(node)
       fleet.restart(node)
       fleet.pass(20 * MINUTE_MS)
@@ -142,7 +142,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
     const { fleet, node } = aloneNode()
     for (let i = 0; i < 100; i++) {
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
-      fleet.pass(MEMORY_MS / 5)
+      fleet.pass(RETENTION_MS / 5)
       fleet.crash(node)
       fleet.restart(node)
     }
@@ -355,7 +355,7 @@ describe('a set of very many members', () => {
     agree(fleet)
     // The next two wait for the commit of this one, and share the one after it.
     fleet.command(a, (txn) => addMember(txn, KEY, 'n'))
-    fleet.command(a, (txn) => removeCell(txn, KEY, 'm', 'm'))
+    fleet.command(a, (txn) => removePart(txn, KEY, 'm', 'm'))
     const seen = fleet.command(a, (txn) => {
       addMember(txn, KEY, 'm')
       return [...txn.cells(KEY, 'm')].length

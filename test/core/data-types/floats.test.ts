@@ -1,11 +1,11 @@
 /** Float counters and scores beside a concurrent reset. */
 import assert from 'node:assert/strict'
-import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
+import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { increment, incrementFloat } from '../../../src/core/data-types/types/counter.ts'
 import {
   bytesOf,
   readCellOf,
-  removeCell,
+  removePart,
   removeKey,
   setString,
   viewOf,
@@ -80,10 +80,10 @@ describe('ranks', () => {
         for (let score = 0; score < 10; score++) setScore(txn, 'z', String(score), score)
         incrementScore(txn, 'z', 'm', 5)
       },
-      one: (txn) => removeCell(txn, 'z', 'score', 'm'),
+      one: (txn) => removePart(txn, 'z', 'score', 'm'),
       other: (txn) => incrementScore(txn, 'z', 'm', 1),
     })
-    for (const at of [wall, wall + 2 * MEMORY_MS, wall]) {
+    for (const at of [wall, wall + 2 * RETENTION_MS, wall]) {
       checkRanks(viewOf(node.live.replica), 'z', 'score', at)
     }
   })

@@ -14,7 +14,7 @@ import { shownOf } from '../../../src/core/data-types/read/shown.ts'
 import {
   addMember,
   increment,
-  removeCell,
+  removePart,
   removeKey,
   setExpiry,
   setField,
@@ -180,8 +180,8 @@ describe('a key that expires on one side of a partition, and is extended on the 
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     agree(fleet)
     fleet.partition(a, b)
-    fleet.command(a, (txn) => removeCell(txn, KEY, 'm', 'old'))
-    fleet.command(b, (txn) => removeCell(txn, KEY, 'm', 'new'))
+    fleet.command(a, (txn) => removePart(txn, KEY, 'm', 'old'))
+    fleet.command(b, (txn) => removePart(txn, KEY, 'm', 'new'))
     fleet.pass(1_000)
     fleet.heal()
     agree(fleet)

@@ -5,7 +5,7 @@ import type { MapView } from '../../../src/core/data-types/cells/map-view.ts'
 import { popElement, pushElements, trimList } from '../../../src/core/data-types/types/list.ts'
 import { incrementScore, setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import { attempt } from '../../../src/core/data-types/write/attempt.ts'
-import { removeCell, removeKey, setExpiry } from '../../../src/core/data-types/write/key-writes.ts'
+import { removePart, removeKey, setExpiry } from '../../../src/core/data-types/write/key-writes.ts'
 import type { Command } from '../../../src/core/data-types/write/transaction.ts'
 import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
 import { Change } from '../../../src/core/map/change.ts'
@@ -32,7 +32,7 @@ const write = fc.oneof<fc.Arbitrary<Command<unknown>>[]>(
       (txn) =>
         incrementScore(txn, 'z', m, by / 2),
   ),
-  member.map((m) => (txn) => removeCell(txn, 'z', 'score', m)),
+  member.map((m) => (txn) => removePart(txn, 'z', 'score', m)),
   fc.tuple(end, fc.integer({ min: 1, max: 12 })).map(
     ([at, n]) =>
       (txn) =>

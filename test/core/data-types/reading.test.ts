@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
 import { entriesInOrder, entriesOf, kindOf } from '../../../src/core/data-types/read/reading.ts'
-import { addMember, removeCell, setExpiry, setField } from '../../../src/core/data-types/index.ts'
+import { addMember, removePart, setExpiry, setField } from '../../../src/core/data-types/index.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { Seeded } from '../../support/seeded.ts'
@@ -70,8 +70,8 @@ describe('the kind of a key', () => {
       fleet.pass(1_000)
       const [reads] = fleet.command(node, (txn) =>
         readsOf(txn, () => {
-          for (const member of members) assert.ok(removeCell(txn, KEY, 'm', member))
-          for (const member of members) assert.ok(!removeCell(txn, KEY, 'm', `no ${member}`))
+          for (const member of members) assert.ok(removePart(txn, KEY, 'm', member))
+          for (const member of members) assert.ok(!removePart(txn, KEY, 'm', `no ${member}`))
         }),
       )
       assert.ok(reads! < 50 * members.length, `${reads} reads`)
@@ -87,7 +87,7 @@ describe('the kind of a key', () => {
       const member = random.pick(members)
       if (random.chance(0.4)) addMember(txn, KEY, member)
       else if (random.chance(0.1)) setExpiry(txn, KEY, txn.wall + 100 * LIFE_MS, {})
-      else removeCell(txn, KEY, 'm', member)
+      else removePart(txn, KEY, 'm', member)
       const isThere = entriesOf(txn, KEY, 'm', txn.wall).next().done !== true
       const kind = kindOf(txn, KEY, txn.wall)
       assert.equal(kind, isThere ? 'set' : undefined)
@@ -123,7 +123,7 @@ describe('the members of a set while a write adds some', () => {
   it('come in order, from wherever a scan goes on', () => {
     const found = withSaved(['b', 'e', 'f'], (txn) => {
       addMembers(['g', 'd', 'a', 'c', 'b'])(txn)
-      removeCell(txn, KEY, 'm', 'e')
+      removePart(txn, KEY, 'm', 'e')
       return [undefined, 'c', 'g'].map((after) =>
         Array.from(membersAfter(txn, after), ({ field }) => field).join(''),
       )

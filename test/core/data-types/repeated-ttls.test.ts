@@ -10,7 +10,7 @@ import {
   setField,
   setString,
 } from '../../../src/core/data-types/index.ts'
-import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
+import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 
@@ -98,11 +98,11 @@ describe('a key that gets a new TTL repeatedly', () => {
   it('leaves nothing for longer than some days when it is deleted', () => {
     const { fleet, a } = started(1)
     fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
-    expire(fleet, a, KEY, 10 * MEMORY_MS)
+    expire(fleet, a, KEY, 10 * RETENTION_MS)
     fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.pass(1_000)
     const expiries = Array.from(a.live.replica.fromKey(''), ({ expiry }) => expiry)
     const { wall } = fleet.now(a)
-    assert.ok(expiries.every((expiry) => expiry > 0 && expiry <= wall + MEMORY_MS))
+    assert.ok(expiries.every((expiry) => expiry > 0 && expiry <= wall + RETENTION_MS))
   })
 })

@@ -17,13 +17,13 @@ import { keysFrom, sizeOfKey } from '../../../src/core/data-types/cells/user-key
 import {
   addMember,
   increment,
-  removeCell,
+  removePart,
   removeKey,
   setExpiry,
   setField,
   setString,
 } from '../../../src/core/data-types/index.ts'
-import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
+import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { Change } from '../../../src/core/map/change.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { quickHash } from '../../support/quick-hash.ts'
@@ -71,8 +71,8 @@ const KINDS = [
   (txn: WriteTransaction, key: string, part: string) => setField(txn, key, part, VALUE),
   (txn: WriteTransaction, key: string, part: string) => increment(txn, key, 1n, part),
   (txn: WriteTransaction, key: string, part: string) => addMember(txn, key, part),
-  (txn: WriteTransaction, key: string, part: string) => removeCell(txn, key, 'f', part),
-  (txn: WriteTransaction, key: string, part: string) => removeCell(txn, key, 'm', part),
+  (txn: WriteTransaction, key: string, part: string) => removePart(txn, key, 'f', part),
+  (txn: WriteTransaction, key: string, part: string) => removePart(txn, key, 'm', part),
   (txn: WriteTransaction, key: string) => removeKey(txn, key),
   (txn: WriteTransaction, key: string) => setExpiry(txn, key, NOW + 1_000, {}),
 ]
@@ -119,7 +119,7 @@ describe('keys of users', () => {
         assert.equal(replica.keys, all.size, `seed ${seed}`)
         for (const key of keys) {
           for (const tag of ['f', 'm'] as const) {
-            for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + MEMORY_MS, NOW]) {
+            for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + RETENTION_MS, NOW]) {
               const entries = [...entriesOf(viewOf(replica), key, tag, wall)]
               assert.equal(sizeOfKey(replica, key, tag, wall), entries.length, `seed ${seed}`)
             }
@@ -153,7 +153,7 @@ describe('keys of users', () => {
     for (let i = 0; i < 100; i++) {
       for (const key of ['gone', 'there']) {
         world.do((txn) => increment(txn, key, 1n, String(i)))
-        world.do((txn) => removeCell(txn, key, 'f', String(i)))
+        world.do((txn) => removePart(txn, key, 'f', String(i)))
       }
     }
     world.do((txn) => increment(txn, 'there', 1n, 'x'))
@@ -195,7 +195,7 @@ describe('keys of users', () => {
     assert.deepEqual(shown('s'), ['counter 12'])
     assert.deepEqual(shown('h'), ['hash of 2'])
     assert.deepEqual(shown('m'), ['set of 1'])
-    one.do((txn) => removeCell(txn, 'h', 'f', 'b'))
+    one.do((txn) => removePart(txn, 'h', 'f', 'b'))
     assert.deepEqual(shown('h'), ['hash of 1'])
     one.do((txn) => removeKey(txn, 'n'))
     assert.deepEqual(shown('n'), [])

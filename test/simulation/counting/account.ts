@@ -4,7 +4,7 @@ import type { Delta } from '../../../src/core/map/delta.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { countsOf, isVisible, readCell, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import { isOver, keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
-import { together } from '../../../src/core/data-types/counter/shards.ts'
+import { mergeCounts } from '../../../src/core/data-types/counter/shards.ts'
 import { peerOf } from '../../../src/core/dots/dot.ts'
 import type { Shards } from '../../../src/core/data-types/counter/shards.ts'
 import { dotText } from '../../../src/core/map/item.ts'
@@ -109,7 +109,8 @@ export class Account {
     for (const one of [...this.#increments, ...this.#adds]) {
       if (one.place.key !== key || !one.isUnaware) continue
       const items = view.siblings(nameOf(one.place))
-      const isSeen = 'by' in one ? isIn(one, together(items.map(countsOf)).plus) : sees(site, one)
+      const isSeen =
+        'by' in one ? isIn(one, mergeCounts(items.map(countsOf)).plus) : sees(site, one)
       if (isSeen) Object.assign(one, { until, isUnaware: false })
     }
   }
@@ -138,7 +139,7 @@ export class Account {
       const key = keyOfCell(name)
       if (isOver(view, key, site.wall) && keyTtlOf(view, key)!.item.expiry > site.wall) continue
       const gone = items.filter(({ key }) => key === name)
-      const counts = together(gone.map(countsOf))
+      const counts = mergeCounts(gone.map(countsOf))
       for (const one of this.#increments) {
         if (nameOf(one.place) === name && isIn(one, counts.plus)) this.#reset.add(one)
       }
@@ -153,7 +154,7 @@ export class Account {
     const view = viewOf(site.replica)
     if (isOver(view, place.key, site.wall)) return []
     const items = view.siblings(nameOf(place)).filter((item) => isVisible(item, site.wall))
-    const { plus } = together(items.map(countsOf))
+    const { plus } = mergeCounts(items.map(countsOf))
     return this.#increments.filter((one) => one.place === place && isIn(one, plus))
   }
 

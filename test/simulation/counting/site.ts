@@ -7,7 +7,7 @@ import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { readCellOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
 import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
 import { isOver, keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
-import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
+import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { compactCell } from '../../../src/core/data-types/compaction/compaction.ts'
 import { forgettingResets, keepingResets } from '../../../src/core/data-types/counter/forgetting.ts'
 import { sweep } from '../../../src/core/data-types/format1/expiry-writes.ts'
@@ -21,7 +21,7 @@ import { nameOf, SCORE } from './places.ts'
 import type { Place } from './places.ts'
 
 /** A thousandth of the time for which a reset is remembered: one step of the world. */
-export const UNIT = MEMORY_MS / 1000
+export const UNIT = RETENTION_MS / 1000
 export const GRACE = 40 * UNIT
 const LIMITS = { valueBytes: 100, siblings: 64 }
 

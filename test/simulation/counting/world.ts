@@ -1,8 +1,8 @@
 /** Daemons that are partitioned, restarted and put back to older disks, while clients write and time passes. */
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
-import { addMember, increment, removeCell, setExpiry } from '../../../src/core/data-types/index.ts'
-import { MEMORY_MS } from '../../../src/core/data-types/counter/shards.ts'
+import { addMember, increment, removePart, setExpiry } from '../../../src/core/data-types/index.ts'
+import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import { setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import type { Format, Item } from '../../../src/core/map/item.ts'
 import { applyDelta } from '../../../src/core/map/delta.ts'
@@ -88,12 +88,12 @@ export class World implements Surroundings {
       this.#heal()
       this.#check(`epoch ${epoch}`)
       // Daemons compact, the tombstones of resets expire, and earlier runs ended long ago.
-      for (const pause of [0, MEMORY_MS / 2 + UNIT, MEMORY_MS / 2 + GRACE]) this.#rest(pause)
+      for (const pause of [0, RETENTION_MS / 2 + UNIT, RETENTION_MS / 2 + GRACE]) this.#rest(pause)
       this.#check(`epoch ${epoch}, when traces are gone`)
     }
     // A clock that was weeks ahead has made tombstones that last that much longer.
     for (let round = 0; round < 12; round++) {
-      this.#rest(MEMORY_MS / 2 + GRACE)
+      this.#rest(RETENTION_MS / 2 + GRACE)
       this.#check('at last')
     }
     const site = this.#sites[0]!
@@ -122,7 +122,7 @@ export class World implements Surroundings {
   #checkRanks(): void {
     if (this.format === 1) return
     const { replica, wall } = this.#random.pick(this.#sites)
-    const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * MEMORY_MS]) : 0
+    const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * RETENTION_MS]) : 0
     checkRanks(viewOf(replica), SCORE.key, 'score', wall + jump)
   }
 
@@ -142,7 +142,7 @@ export class World implements Surroundings {
     const count = (times: number, site = here): void => {
       for (let i = 0; i < times; i++) site.write((txn) => increment(txn, key, 1n, field))
     }
-    const reset = (site: Site): unknown => site.write((txn) => removeCell(txn, key, 'f', field))
+    const reset = (site: Site): unknown => site.write((txn) => removePart(txn, key, 'f', field))
     // An increment takes the place of a tombstone that is only about its own daemon.
     count(1, away)
     this.#heal()
@@ -247,7 +247,7 @@ export class World implements Surroundings {
   /** A power loss. If another disk has everything that this one has, also an older image of it, or a copy of another one's. */
   #restart(site: Site): void {
     const random = this.#random
-    if (this.#hasBadClocks) site.skew = random.pick([0, 0, 0, -3, 3]) * MEMORY_MS
+    if (this.#hasBadClocks) site.skew = random.pick([0, 0, 0, -3, 3]) * RETENTION_MS
     this.#pulls = this.#pulls.filter(({ a, b }) => a !== site && b !== site)
     site.load(site.synced)
     this.#say(site, 'restarts')
@@ -256,7 +256,7 @@ export class World implements Surroundings {
     const witness = this.#sites.find((other) => other !== site && other.hasAllOf(site))
     if (witness === undefined || random.chance(0.3)) return
     witness.save()
-    const images = site.images.filter(({ at }) => this.now - at < MEMORY_MS / 2)
+    const images = site.images.filter(({ at }) => this.now - at < RETENTION_MS / 2)
     if (images.length > 0 && random.chance(0.7)) {
       site.load(random.pick(images))
       return this.#say(site, 'begins from an older image')

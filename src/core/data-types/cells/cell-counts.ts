@@ -113,7 +113,7 @@ export class CellCounter {
   }
 
   /** A cell with a tombstone has changed. `isDoubtful`: it has one now, beside other items. */
-  doubt(name: string, isDoubtful: boolean): void {
+  setDoubtful(name: string, isDoubtful: boolean): void {
     const counts = this.#keys.get(keyOfCell(name))
     if (counts === undefined) return
     if (isDoubtful) (counts.doubtful ??= new Set()).add(name)
@@ -125,14 +125,14 @@ export class CellCounter {
     if (counts !== undefined) counts.cleared = name
   }
 
-  /** So the next look at the key can begin with this cell. */
-  shows(key: string, name: string): void {
+  /** Remembers a visible cell, so that the next search of the key can begin there. */
+  rememberVisible(key: string, name: string): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.shown = name
   }
 
-  /** The items that expired first may be gone, or have another expiry. */
-  endsFrom(key: string, moment: number): void {
+  /** Corrects `endsFrom`: the items that expired first may be gone, or have another expiry. */
+  setEndsFrom(key: string, moment: number): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.endsFrom = moment
   }

@@ -7,10 +7,10 @@ import { unexpiredIn } from '../../expiry/expiring.ts'
 import { cellsWith } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
-import { MEMORY_MS, peersOf } from '../counter/shards.ts'
+import { RETENTION_MS, peersOf } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 
-/** A clock in doubt may be fast. So a tombstone counts even if it seems to have expired; otherwise a reset would be forgotten. */
+/** Whether an item counts for a write. A clock in doubt may be fast, so a tombstone counts even if it seems to have expired. */
 export function isCurrent(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
@@ -42,7 +42,7 @@ export function isPartOf(item: Item, peer: string): boolean {
   return peers.size === 0 || (peers.size === 1 && peers.has(peer))
 }
 
-/** By the latest time that this daemon knows. With a slow clock, a tombstone would end at once for all others. */
+/** When a new tombstone expires, by the latest time that this daemon knows. With a slow clock, it would end at once for all others. */
 export function tombstoneExpiry({ latest }: WriteTransaction, items: readonly Item[]): number {
-  return Math.floor(Math.max(latest, ...items.map(({ ms }) => ms))) + MEMORY_MS
+  return Math.floor(Math.max(latest, ...items.map(({ ms }) => ms))) + RETENTION_MS
 }

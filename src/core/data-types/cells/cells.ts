@@ -65,7 +65,7 @@ export function cellName(key: string, tag: Tag, field = ''): string {
   return cellPrefix(key, tag) + field
 }
 
-/** `undefined` for the plain name of a key. */
+/** The key, tag and field in the name of a cell; undefined for the plain name of a key. */
 export function parseCell(name: string): Cell | undefined {
   if (!isCell(name)) return undefined
   if (parsed !== undefined && name.startsWith(parsed.prefix)) {
@@ -139,7 +139,7 @@ export class CellNames {
   #names: Map<string, Set<string>> | undefined
   #logs: Map<string, string[]> | undefined
 
-  /** With every change of a cell. Plain names are left out. */
+  /** Records a change of a cell. Plain names are left out. */
   add(name: string): void {
     const cell = isCell(name) ? parseCell(name) : undefined
     if (cell === undefined) return

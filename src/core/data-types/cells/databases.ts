@@ -14,7 +14,7 @@ export function prefixOf(database: number): string {
   return database === 0 ? '' : DATABASES + String.fromCharCode(database)
 }
 
-/** Of a key of the core. */
+/** The database of a key of the core. */
 export function databaseOf(key: string): number {
   return key.startsWith(DATABASES) ? key.charCodeAt(DATABASES.length) : 0
 }

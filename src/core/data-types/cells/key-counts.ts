@@ -13,7 +13,7 @@ import { DATABASE_COUNT, databaseOf } from './databases.ts'
 
 /** The average TTL is exact up to this many keys. Above, it is that of so many, evenly spread. */
 const SAMPLES_MAX = 100
-/** In the place of a database: keys that begin like a cell, which no Redis client sees. */
+/** The index that stands for keys that begin like a cell, which no Redis client sees. */
 const RESERVED = DATABASE_COUNT
 
 interface End {
@@ -36,10 +36,10 @@ export class KeyCounts {
   /** Keys whose end may have changed in this commit. */
   readonly touched = new Set<string>()
   readonly #heldInAll: () => number
-  /** By database, without database 0. */
+  /** How many keys with held items each database has, except database 0. */
   readonly #held = Array.from({ length: RESERVED + 1 }, () => 0)
   readonly #byKey = new Map<string, End>()
-  /** By database. */
+  /** The ends of each database's keys, in their order. */
   readonly #ends: (RangeIndex<End> | undefined)[] = []
 
   constructor(heldInAll: () => number) {
@@ -55,7 +55,7 @@ export class KeyCounts {
     if (keys !== 0 && isCell(key)) this.#held[placeOf(key)]! += keys
   }
 
-  /** `NEVER` also for a key without held items. `strings`: those under its own name. */
+  /** Sets when a key stops being visible; `NEVER` also for a key without held items. `strings` are the items under its own name. */
   setEnd(key: string, expiry: number, strings: readonly Item[]): void {
     for (const item of strings) if (item.isFixed) this.#dropLone(item)
     const old = this.#byKey.get(key)
@@ -75,7 +75,7 @@ export class KeyCounts {
     if (!this.#byKey.has(item.key)) this.#ends[placeOf(item.key)]?.delete(item)
   }
 
-  /** False for a lone string with a fixed TTL, which is quick to read. */
+  /** Whether a key is known to have expired. False for a lone string with a fixed TTL, which is quick to read. */
   hasEnded(key: string, wallMs: number): boolean {
     return (this.#byKey.get(key)?.expiry ?? NEVER) <= wallMs
   }
@@ -88,17 +88,17 @@ export class KeyCounts {
     return held - this.#ended(database, wallMs)
   }
 
-  /** Visible keys with a TTL. */
+  /** How many visible keys have a TTL. */
   expiring(database: number, wallMs: number): number {
     return (this.#ends[database]?.size ?? 0) - this.#ended(database, wallMs)
   }
 
-  /** One of those, by the rank of its deadline. */
+  /** A visible key with a TTL, by the rank of its deadline. */
   expiringAt(database: number, wallMs: number, rank: number): End | undefined {
     return this.#ends[database]?.at(this.#ended(database, wallMs) + rank)
   }
 
-  /** Milliseconds; 0 if no key has a TTL. */
+  /** The average TTL in milliseconds; 0 if no key has one. */
   averageTtl(database: number, wallMs: number): number {
     const keys = this.expiring(database, wallMs)
     const samples = Math.min(keys, SAMPLES_MAX)

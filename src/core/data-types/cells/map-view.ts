@@ -17,22 +17,22 @@ export interface MapView {
   cells(key: string, tag: Tag, after?: string): Iterable<string>
   /** The map without what is not on the disk yet. */
   readonly committed: Replica
-  /** Names of the key's cells with one tag that may be different from those. */
+  /** Names of the key's cells with one tag that may differ from the committed ones. */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
-  /** The same as logs (`CellNames.log`). */
+  /** The names of `changed` in the order of the changes (`CellNames.log`). */
   logs(key: string, tag: Tag): readonly (readonly string[])[]
   /** How the counts of the key's generations differ from the committed ones. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
   /** Whether anything may be more than a plain string. */
   readonly hasKinds: boolean
   readonly format: Format
-  /** Only in a view that knows when it changes. */
+  /** A cache of collections that show nothing. Only a view that knows when it changes has one. */
   readonly empty?: EmptyCollections
 }
 
 const NONE: readonly never[] = []
 
-/** Made for each read: a class costs nothing but its field. */
+/** The view of the committed map. One is made for each read: it costs nothing but its field. */
 export class CommittedView implements MapView {
   readonly committed: Replica
 
@@ -95,7 +95,7 @@ export function* cellsWith(view: MapView, range: CellRange, isWanted: Wanted): G
   yield* newCells(view, range)
 }
 
-/** The same names, all in the order of their bytes. */
+/** The names of `cellsWith`, all in the order of their bytes. */
 export function* cellsInOrder(
   view: MapView,
   range: CellRange,

@@ -86,7 +86,7 @@ export class Order implements Ranks {
     else this.#from = Math.max(this.#from, moment)
   }
 
-  /** Without a score, the part is not visible. */
+  /** Sets the score of a part. Without a score, the part is not visible. */
   set(field: string, score: number | undefined): void {
     const old = this.#byField.get(field)
     if (old?.score === score) return
@@ -100,9 +100,9 @@ export class Order implements Ranks {
 }
 
 export class Orders {
-  /** By the prefix of their cells. */
+  /** The indexes, by the prefix of their cells. */
   readonly kept = new Map<string, Order>()
-  /** Those to look at after the next commit. */
+  /** The collections whose index is checked after the next commit. */
   readonly touched = new Map<string, { key: string; tag: PartTag }>()
   #items = 0
 

@@ -12,7 +12,7 @@ import { cellGenerations } from '../../expiry/expiring.ts'
 import {
   entriesInOrder,
   entriesOf,
-  hasShown,
+  hasVisibleParts,
   hasValue,
   hidesNoCell,
   isTombstone,
@@ -34,7 +34,7 @@ export function keysFrom(replica: Replica, from: string): Generator<string, unde
   return mergedNames(plainNames(replica, from), keysWithCells(replica, from))
 }
 
-/** Of two sorted sequences, each name once. */
+/** Merges two sorted sequences, with each name once. */
 export function* mergedNames(
   some: Iterator<string, undefined>,
   others: Iterator<string, undefined>,
@@ -54,7 +54,7 @@ export function* mergedNames(
   return undefined
 }
 
-/** Skips cells. */
+/** The held names that are no cells. */
 function* plainNames(replica: Replica, from: string): Generator<string, undefined> {
   const hidden = hiddenFrom(from)
   let last: string | undefined
@@ -82,7 +82,7 @@ function afterCell(replica: Replica, { key, tag }: Cell): string {
   return cellPrefix(key, tag.slice(0, -1) + String.fromCharCode(tag.charCodeAt(tag.length - 1) + 1))
 }
 
-/** Goes from key to key. */
+/** The keys that have cells. It reads one cell of each. */
 function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
   if (replica.cellCounts.keys === 0) return undefined
   const hidden = hiddenFrom(from)
@@ -112,7 +112,7 @@ function hiddenFrom(from: string): string | undefined {
   return from.startsWith(DATABASES) ? undefined : DATABASES
 }
 
-/** Before the cells of this key, and after those of all keys before it. */
+/** A name that sorts before the cells of this key, and after those of all keys before it. */
 function beforeCells(key: string): string {
   return cellPrefix(key).slice(0, -1)
 }
@@ -125,9 +125,10 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
   const counts = replica.cellCounts.of(key)
   if (counts === undefined || counts[tag] === 0) return 0
   if (isOrdered(tag)) return ranksOf(viewOf(replica), key, tag, wallMs).size
-  if (wallMs >= counts.endsFrom) replica.cellCounts.endsFrom(key, firstEnd(replica, key))
+  if (wallMs >= counts.endsFrom) replica.cellCounts.setEndsFrom(key, firstEnd(replica, key))
   const view = viewOf(replica)
-  if (!hasShown(view, { key, tag, generations: cellGenerations(view, key) }, wallMs)) return 0
+  if (!hasVisibleParts(view, { key, tag, generations: cellGenerations(view, key) }, wallMs))
+    return 0
   if (hidesNoCell(view, key, wallMs)) {
     return counts[tag] - cancelled(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
   }

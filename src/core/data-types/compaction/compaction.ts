@@ -19,18 +19,18 @@ import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
 import { keyTtlOf } from '../format1/expiry.ts'
-import { takenOver } from '../counter/own-counts.ts'
+import { itemsToMerge } from '../counter/own-counts.ts'
 import { countsOf, isTombstone, isVisible } from '../read/reading.ts'
 import {
   isCounted,
-  isSettled,
-  join,
-  knows,
-  MEMORY_MS,
-  only,
+  isCompacted,
+  mergeShards,
+  hasShardAt,
+  RETENTION_MS,
+  shardsOfPeer,
   peersOf,
-  settled,
-  together,
+  compactShards,
+  mergeCounts,
 } from '../counter/shards.ts'
 import type { Counts, Shards } from '../counter/shards.ts'
 import { tombstoneExpiry, isPartOf } from '../cells/cell-items.ts'
@@ -42,21 +42,23 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
   if (txn.clockInDoubt) return true
   if (!txn.rules.mayCompact(txn, key)) return false
   const items = unexpiredIn(txn, key, name, txn.wall).filter((item) => isVisible(item, txn.wall))
-  const { minus } = together(items.map(countsOf))
+  const { minus } = mergeCounts(items.map(countsOf))
   const keyTtl = keyTtlOf(txn, key)
   let waits = false
   for (const item of items) {
     if (isTombstone(item)) continue
     const counts = countsOf(item)
     const peers = peersOf({ plus: counts.plus, minus: new Map() })
-    const lags = lacks(counts.minus, minus, peers)
+    const lags = lacksResets(counts.minus, minus, peers)
     const isEarly =
       keyTtl !== undefined &&
       item.expiry !== 0 &&
       (keyTtl.until === 0 || item.expiry < keyTtl.until)
     const isOwn = peers.size > 0 ? isPartOf(item, txn.peer) : peerOf(item.actor) === txn.peer
-    const isOld = isOwn && !isSettled(counts.plus, txn.wall)
-    const isTurn = isOwn ? lags || isEarly || isOld : lags && isLate(item, items, txn.wall)
+    const isOld = isOwn && !isCompacted(counts.plus, txn.wall)
+    const isTurn = isOwn
+      ? lags || isEarly || isOld
+      : lags && isResetHalfExpired(item, items, txn.wall)
     if (!isTurn) {
       waits ||= lags
       continue
@@ -66,12 +68,14 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
       renew(txn, name, item, { expiry })
       continue
     }
-    const { plus } = together(takenOver(txn, items, txn.rules.generationOf(item)).map(countsOf))
-    const own = { plus: only(plus, txn.peer), minus: only(minus, txn.peer) }
-    const reset = Array.from(peers, (peer) => only(minus, peer))
+    const { plus } = mergeCounts(
+      itemsToMerge(txn, items, txn.rules.generationOf(item)).map(countsOf),
+    )
+    const own = { plus: shardsOfPeer(plus, txn.peer), minus: shardsOfPeer(minus, txn.peer) }
+    const reset = Array.from(peers, (peer) => shardsOfPeer(minus, peer))
     const joined = isOld
-      ? settled(own, txn.peer, txn.wall)
-      : { plus: counts.plus, minus: join(counts.minus, ...reset) }
+      ? compactShards(own, txn.peer, txn.wall)
+      : { plus: counts.plus, minus: mergeShards(counts.minus, ...reset) }
     renewPart(txn, name, item, joined, expiry)
   }
   return waits
@@ -85,23 +89,28 @@ function renewPart(
   expiry: number,
 ): void {
   // If nothing is left of it, it is a tombstone itself. It expires, and nothing makes its TTL longer.
-  const isSpent = !isCounted(together([counts]))
+  const isSpent = !isCounted(mergeCounts([counts]))
   const end = tombstoneExpiry(txn, [item])
   const isTooLate = isSpent && (expiry === 0 || expiry > end)
   renew(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
 }
 
 /** Whether a part lacks resets of shards that it counts. */
-function lacks(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
+function lacksResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
-    if (peers.has(peerOf(actor)) && !knows(own, id, at)) return true
+    if (peers.has(peerOf(actor)) && !hasShardAt(own, id, at)) return true
   }
   return false
 }
 
-/** Whether a tombstone that expires before the item still has half of its time. */
-function isLate({ expiry: end }: Item, items: readonly Item[], wallMs: number): boolean {
+/** Whether a tombstone that expires before the item has less than half of its time left. */
+function isResetHalfExpired(
+  { expiry: end }: Item,
+  items: readonly Item[],
+  wallMs: number,
+): boolean {
   return items.some(
-    ({ expiry }) => expiry !== 0 && expiry - wallMs < MEMORY_MS / 2 && (end === 0 || end > expiry),
+    ({ expiry }) =>
+      expiry !== 0 && expiry - wallMs < RETENTION_MS / 2 && (end === 0 || end > expiry),
   )
 }

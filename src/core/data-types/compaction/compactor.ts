@@ -8,12 +8,12 @@
  */
 import { cellName, isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
-import { isOver, keyTtlOf, generationsIn, namesOf, withName } from '../format1/expiry.ts'
+import { isOver, keyTtlOf, generationsIn, namesOf, isInGenerations } from '../format1/expiry.ts'
 import { isTombstone, isVisible, kindOf, viewOf } from '../read/reading.ts'
 import { peerOf } from '../../dots/dot.ts'
 import { compactCell } from './compaction.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
-import { endEnd, removeOrphanTtl } from '../format1/expiry-writes.ts'
+import { retireTtlCell, removeOrphanTtl } from '../format1/expiry-writes.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import { boundAt, boundOf } from '../../map/replica.ts'
@@ -27,7 +27,7 @@ const WALK_ITEMS = 2_000
 const WALK_PAUSE_MS = 20
 const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
-/** For each one that is forgotten, its counter keeps one shard longer. */
+/** How many undated counters are remembered. One that is forgotten keeps a shard longer. */
 const UNDATED_MAX = 65_536
 const UNDATED_BYTES_MAX = 2 * 1024 * 1024
 
@@ -55,7 +55,7 @@ export class Compactor {
   /** The place that the check has reached. */
   #walked: Bound | undefined
   /** Keys whose expiry was changed elsewhere, and when to check them, the first ones first. */
-  readonly #generations = new Map<string, number>()
+  readonly #ttlChecks = new Map<string, number>()
   #checked: Checked | undefined
   readonly #swept = new Set<string>()
   /** Counters in which this daemon has counted before its clock was trusted; undefined once it is. */
@@ -67,20 +67,20 @@ export class Compactor {
     this.#host = host
     this.#dateAt = mono
     // Just before the restart, the TTL of a key may have become longer.
-    if (host.replica.hasKinds) this.#walkAt = mono + this.#wait(TTL_WAIT_MS)
+    if (host.replica.hasKinds) this.#walkAt = mono + this.#jittered(TTL_WAIT_MS)
   }
 
   deadline(): number {
-    const [next = Infinity] = this.#generations.values()
+    const [next = Infinity] = this.#ttlChecks.values()
     const dateAt = this.#undated === undefined || this.#undated.size === 0 ? Infinity : this.#dateAt
     return Math.min(this.#walkAt ?? Infinity, this.#checked?.at ?? next, dateAt)
   }
 
   committed(change: Change, { mono }: Now): void {
     if (!change.cells.hasKinds) return
-    this.#walkAt ??= mono + this.#wait(WALK_EVERY_MS)
+    this.#walkAt ??= mono + this.#jittered(WALK_EVERY_MS)
     for (const { key: name } of change.removed) {
-      if (isCell(name)) this.#checkRest(keyOfCell(name), mono)
+      if (isCell(name)) this.#checkIfOnlyTtlIsLeft(keyOfCell(name), mono)
     }
     for (const item of change.added) {
       const name = item.key
@@ -93,13 +93,13 @@ export class Compactor {
     }
   }
 
-  /** A key that is waiting keeps its place, because the others wait behind it. */
+  /** Schedules the check of a key. One that is waiting keeps its place, because the others wait behind it. */
   #checkSoon(key: string, mono: number): void {
-    if (!this.#generations.has(key)) this.#generations.set(key, mono + TTL_WAIT_MS)
+    if (!this.#ttlChecks.has(key)) this.#ttlChecks.set(key, mono + TTL_WAIT_MS)
   }
 
-  /** If nothing but its end is left of a key, this goes, too. */
-  #checkRest(key: string, mono: number): void {
+  /** Schedules the check of a key that has nothing but its TTL left, which must go, too. */
+  #checkIfOnlyTtlIsLeft(key: string, mono: number): void {
     const counts = this.#host.replica.cellCounts.of(key)
     if (counts !== undefined && counts.t > 0 && sumByTag(counts) === 0) this.#checkSoon(key, mono)
   }
@@ -109,12 +109,12 @@ export class Compactor {
     if (now.mono < this.deadline()) return
     const names = this.#checkTtls(now)
     if (names.length > 0) this.#host.submit(compactingCells(names))
-    this.#date(now)
+    this.#timestampUndated(now)
     if (this.#walkAt === undefined || now.mono < this.#walkAt) return
     const others = this.#walk(now)
     if (others.length > 0) this.#host.submit(compactingCells(others))
     this.#walkAt =
-      now.mono + (this.#walked === undefined ? this.#wait(WALK_EVERY_MS) : WALK_PAUSE_MS)
+      now.mono + (this.#walked === undefined ? this.#jittered(WALK_EVERY_MS) : WALK_PAUSE_MS)
   }
 
   /** Cells that may need compaction, among the next ones of keys whose expiry was changed elsewhere. */
@@ -147,9 +147,9 @@ export class Compactor {
   }
 
   #nextTtl(mono: number): Checked | undefined {
-    for (const [key, at] of this.#generations) {
+    for (const [key, at] of this.#ttlChecks) {
       if (at > mono) break
-      this.#generations.delete(key)
+      this.#ttlChecks.delete(key)
       return { key, last: undefined, at }
     }
     return undefined
@@ -164,9 +164,9 @@ export class Compactor {
   }
 
   /** What was counted in doubt gets a time as soon as the clock is trusted. */
-  #date({ mono }: Now): void {
+  #timestampUndated({ mono }: Now): void {
     if (this.#undated === undefined || this.#undated.size === 0 || mono < this.#dateAt) return
-    this.#dateAt = mono + this.#wait(DATE_EVERY_MS)
+    this.#dateAt = mono + this.#jittered(DATE_EVERY_MS)
     let compact: Command<void> | undefined
     this.#host.submit((txn) => {
       if (compact === undefined && (txn.clockInDoubt || this.#undated === undefined)) return
@@ -189,14 +189,14 @@ export class Compactor {
         this.#walked = boundOf(item)
         return [...names]
       }
-      if (item.hasCounts || this.#isEarly(item)) names.add(item.key)
+      if (item.hasCounts || this.#expiresBeforeKey(item)) names.add(item.key)
     }
     this.#walked = undefined
     return [...names]
   }
 
   /** Whether an item of this daemon expires before its key. */
-  #isEarly(item: Item): boolean {
+  #expiresBeforeKey(item: Item): boolean {
     if (!this.#isOwn(item) || parseCell(item.key)?.tag === 't') return false
     const keyTtl = keyTtlOf(viewOf(this.#host.replica), keyOfCell(item.key))
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
@@ -207,11 +207,12 @@ export class Compactor {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
     if (cell?.tag !== 't') return false
     const { key } = cell
-    if (generationsIn([item], wall).over.length === 0 && !this.#hasLeft(key, wall)) return false
+    if (generationsIn([item], wall).over.length === 0 && !this.#hasLeftoverCells(key, wall))
+      return false
     if (!this.#swept.has(key)) {
       this.#swept.add(key)
       this.#host.submit((txn) => {
-        endEnd(txn, key, item)
+        retireTtlCell(txn, key, item)
         this.#swept.delete(key)
       })
     }
@@ -219,7 +220,7 @@ export class Compactor {
   }
 
   /** Whether a key that has expired still has cells whose writers did not know of that. */
-  #hasLeft(key: string, wall: number): boolean {
+  #hasLeftoverCells(key: string, wall: number): boolean {
     const view = viewOf(this.#host.replica)
     // Another TTL, or another generation, may have taken its place.
     if (!isOver(view, key, wall)) return false
@@ -228,7 +229,7 @@ export class Compactor {
     const isLeft = (one: Item): boolean =>
       one.generation === undefined &&
       isVisible(one, wall) &&
-      !withName(one, names) &&
+      !isInGenerations(one, names) &&
       !isTombstone(one)
     for (const name of cellsAfter(view, key, undefined, isLeft)) {
       if (view.siblings(name).some(isLeft)) return true
@@ -236,7 +237,7 @@ export class Compactor {
     return false
   }
 
-  #wait(ms: number): number {
+  #jittered(ms: number): number {
     return ms * (0.5 + this.#host.random.float())
   }
 }

@@ -11,14 +11,22 @@ import { isPartOf, tombstoneExpiry } from '../cells/cell-items.ts'
 import { renew } from '../write/renewing.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
-import { isCounted, join, knows, NO_SHARDS, only, peersOf, together } from './shards.ts'
+import {
+  isCounted,
+  mergeShards,
+  hasShardAt,
+  NO_SHARDS,
+  shardsOfPeer,
+  peersOf,
+  mergeCounts,
+} from './shards.ts'
 import type { Shard, Shards } from './shards.ts'
 
 /** Items that one commit looks at. */
 const STEP_ITEMS = 2_000
 
-/** Those of expired counts are collected with their generation. */
-function isOfReset(item: Item): boolean {
+/** Whether an item is the tombstone of a reset. Those of expired counts are collected with their generation. */
+function isResetTombstone(item: Item): boolean {
   return item.hasCounts && item.generation === undefined && isTombstone(item)
 }
 
@@ -34,7 +42,7 @@ export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<n
       from = boundOf(item)
       txn.step.yieldIfFull()
       if (++seen > STEP_ITEMS) txn.step.yieldNow()
-      if (!isOfReset(item) || (whose === 'own' && !isPartOf(item, txn.peer))) continue
+      if (!isResetTombstone(item) || (whose === 'own' && !isPartOf(item, txn.peer))) continue
       if (!txn.siblings(item.key).includes(item)) continue
       forget(txn, item)
       left -= sizeOf(item)
@@ -44,24 +52,26 @@ export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<n
   }
 }
 
-/** The parts repeat it first (K3). One of which nothing is left goes, too. */
+/** Deletes a tombstone, after the parts have repeated it (K3). A part of which nothing is left goes, too. */
 function forget(txn: WriteTransaction, tombstone: Item): void {
   const name = tombstone.key
   const reset = countsOf(tombstone).minus
   for (const item of txn.siblings(name)) {
     if (item.kind !== KIND_PART || isTombstone(item)) continue
     const { plus, minus: before } = countsOf(item)
-    const told = Array.from(peersOf({ plus, minus: NO_SHARDS }), (peer) => only(reset, peer))
-    if (told.every((shards) => unknown(before, shards).length === 0)) continue
-    const counts = { plus, minus: join(before, ...told) }
-    if (isCounted(together([counts]))) renew(txn, name, item, { counts })
+    const resets = Array.from(peersOf({ plus, minus: NO_SHARDS }), (peer) =>
+      shardsOfPeer(reset, peer),
+    )
+    if (resets.every((shards) => missingShards(before, shards).length === 0)) continue
+    const counts = { plus, minus: mergeShards(before, ...resets) }
+    if (isCounted(mergeCounts([counts]))) renew(txn, name, item, { counts })
     else if (txn.siblings(name).includes(item)) txn.mutate(name, [item])
   }
   txn.mutate(name, [tombstone])
 }
 
-function unknown(known: Shards, shards: Shards): [string, Shard][] {
-  return [...shards].filter(([id, { at }]) => !knows(known, id, at))
+function missingShards(known: Shards, shards: Shards): [string, Shard][] {
+  return [...shards].filter(([id, { at }]) => !hasShardAt(known, id, at))
 }
 
 /**
@@ -72,10 +82,10 @@ export function keepingResets(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined
   const lost: { name: string; minus: Shards }[] = []
   for (const item of change.removed) {
-    if (!isOfReset(item) || item.expiry <= change.wall) continue
-    const { plus, minus } = together(change.siblings(item.key).map(countsOf))
+    if (!isResetTombstone(item) || item.expiry <= change.wall) continue
+    const { plus, minus } = mergeCounts(change.siblings(item.key).map(countsOf))
     const reset = countsOf(item).minus
-    if (unknown(minus, reset).some(([id]) => plus.has(id)))
+    if (missingShards(minus, reset).some(([id]) => plus.has(id)))
       lost.push({ name: item.key, minus: reset })
   }
   if (lost.length === 0) return undefined

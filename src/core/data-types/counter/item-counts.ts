@@ -1,7 +1,7 @@
 /** What one item tells of a counter. The replica needs this, too, to count its keys. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isCounted, NO_COUNTS, together } from './shards.ts'
+import { isCounted, NO_COUNTS, mergeCounts } from './shards.ts'
 import { decodeCounts } from './shard-codec.ts'
 import type { Counts } from './shards.ts'
 
@@ -17,11 +17,11 @@ export function countsOf(item: Item): Counts {
   return latest.counts
 }
 
-/** The item only describes what is gone: the rest of a reset, or of a part without any counts. */
+/** Whether an item only describes what is gone: the rest of a reset, or of a part without any counts. */
 export function isTombstone(item: Item): boolean {
   return item.kind === KIND_PART && item.isTombstone(countsNothing)
 }
 
 function countsNothing(item: Item): boolean {
-  return !isCounted(together([countsOf(item)]))
+  return !isCounted(mergeCounts([countsOf(item)]))
 }

@@ -10,11 +10,11 @@ import {
   hasPast,
   isWithinBounds,
   shardId,
-  MEMORY_MS,
-  only,
+  RETENTION_MS,
+  shardsOfPeer,
   pastOf,
-  settled,
-  together,
+  compactShards,
+  mergeCounts,
 } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
 import { sumOfDecimals } from './decimals.ts'
@@ -25,18 +25,18 @@ import { countsOf, isTombstone } from './item-counts.ts'
  * reset that another daemon gives to such a generation must still reach them (E5). But a past includes all older shards of its
  * daemon (K6), so with a past they all come together.
  */
-export function takenOver(txn: WriteTransaction, items: Item[], generation: string): Item[] {
+export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isApart = (item: Item): boolean =>
     txn.rules.generationOf(item) !== generation && isPartOf(item, txn.peer) && !isTombstone(item)
   if (!items.some(isApart)) return items
-  const own = only(together(items.map(countsOf)).plus, txn.peer)
+  const own = shardsOfPeer(mergeCounts(items.map(countsOf)).plus, txn.peer)
   return hasPast(own, txn.wall) ? items : items.filter((item) => !isApart(item))
 }
 
 export type Increment = Pick<Shard, 'sum' | 'decimal'>
 
 /** The counts of this daemon with one more increment, and what was reset of them (K3). */
-export function counted(
+export function withIncrement(
   txn: WriteTransaction,
   name: string,
   counts: Counts,
@@ -47,7 +47,8 @@ export function counted(
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
   const known = ownShard(txn, name, counts.plus)
   // Once a shard has a time, it must not lose it.
-  const isRecent = known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < MEMORY_MS)
+  const isRecent =
+    known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < RETENTION_MS)
   const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by.sum)
   const decimal = sumOfDecimals([isOpen ? known.decimal : undefined, by.decimal])
   const shard: Shard = {
@@ -59,9 +60,9 @@ export function counted(
     // Without a time, a shard never becomes part of the past.
     ms: clockInDoubt ? Infinity : now,
   }
-  const plus = new Map(only(counts.plus, peer)).set(shardId(shard), shard)
-  const minus = only(counts.minus, peer)
-  return clockInDoubt ? { plus, minus } : settled({ plus, minus }, peer, now)
+  const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard)
+  const minus = shardsOfPeer(counts.minus, peer)
+  return clockInDoubt ? { plus, minus } : compactShards({ plus, minus }, peer, now)
 }
 
 /**

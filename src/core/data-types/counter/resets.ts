@@ -13,7 +13,7 @@ import { tombstoneExpiry, isCurrent, isPartOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, unexpired } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
-import { NO_SHARDS, only, peersOf, together } from './shards.ts'
+import { NO_SHARDS, shardsOfPeer, peersOf, mergeCounts } from './shards.ts'
 import type { Shard, Shards } from './shards.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 
@@ -44,27 +44,27 @@ export function leaveTombstones(
   for (const [generation, some] of hidden) {
     if (some.every(isTombstone)) continue
     const lifetime = { generation, deadline: deadlineOfItem(txn, key, some[0]!) }
-    writeTombstone(txn, name, some, together(some.map(countsOf)).plus, lifetime)
+    writeTombstone(txn, name, some, mergeCounts(some.map(countsOf)).plus, lifetime)
   }
   const left = txn.siblings(name)
   return items.filter((item) => left.includes(item) && !isTombstone(item))
 }
 
-/** One for each daemon whose counts are reset, so that each can delete its own early (K18). */
+/** Writes one tombstone for each daemon whose counts are reset, so that each can delete its own early (K18). */
 function writeTombstones(txn: WriteTransaction, name: string, items: readonly Item[]): void {
-  const { plus } = together(items.map(countsOf))
-  const peers = peersOf(together(items.filter((item) => !isTombstone(item)).map(countsOf)))
+  const { plus } = mergeCounts(items.map(countsOf))
+  const peers = peersOf(mergeCounts(items.filter((item) => !isTombstone(item)).map(countsOf)))
   let left = items
   for (const peer of peers) {
     const own = left.filter((item) => isPartOf(item, peer))
     // A reset counts as one change towards the limit of a transaction.
     if (left !== items) txn.step.allowOneMore()
     left = left.filter((item) => !own.includes(item))
-    writeTombstone(txn, name, own, only(plus, peer), undefined, items)
+    writeTombstone(txn, name, own, shardsOfPeer(plus, peer), undefined, items)
   }
 }
 
-/** In the place of the parts among `items`. It outlasts `dated`. */
+/** Writes a tombstone in the place of the parts among `items`. It outlasts `dated`. */
 function writeTombstone(
   txn: WriteTransaction,
   name: string,

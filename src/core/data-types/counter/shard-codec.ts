@@ -11,12 +11,12 @@ import { PEER_BYTES } from '../../dots/dot.ts'
 import { shardId } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
 
-/** In one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
+/** The most shards in one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
 const SHARDS_MAX = 65_536
 /** Field numbers and wire types of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40, decimal: 50 }
 
-/** `actor` is that of the item, and is left out. */
+/** Encodes counts. `actor` is that of the item, and is left out of its shards. */
 export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
   const wire = writer()
   for (const shard of plus.values()) writeShard(wire.uint32(TAGS.plus), shard, actor)
@@ -24,7 +24,7 @@ export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Arra
   return wire.finish()
 }
 
-/** Not by the generated code: the library writes a bigint from 2^31 to 2^32 wrongly. */
+/** Encodes a shard by hand: the library of the generated code writes a bigint from 2^31 to 2^32 wrongly. */
 function writeShard(
   wire: Writer,
   { actor, start, at, sum, ms, decimal }: Shard,
@@ -44,7 +44,7 @@ function writeShard(
   wire.ldelim()
 }
 
-/** `undefined` if they cannot be decoded: then this version does not know the item. */
+/** Decodes counts. Undefined if that fails: then this version does not know the item. */
 export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefined {
   try {
     const limits = { plus: SHARDS_MAX, minus: SHARDS_MAX }

@@ -1,7 +1,7 @@
 /**
  * The counts of one cell, as a value that can be merged. In any order, in parts or twice, the result is the same.
  *
- * A *shard* has the counts of one run of a daemon in the cell, without a pause of `MEMORY_MS`. Its name is the dot of its
+ * A *shard* has the counts of one run of a daemon in the cell, without a pause of `RETENTION_MS`. Its name is the dot of its
  * first increment. `sum` is the running total at the run's mutation `at`. `plus` has the counts, `minus` those that resets
  * had seen, and the value is the difference. So an increment that no reset had seen counts, whatever happened at the same
  * time, and a reset removes exactly what it had seen.
@@ -15,9 +15,9 @@ import { PEER_BYTES, peerOf } from '../../dots/dot.ts'
 import { negated, sumOfDecimals } from './decimals.ts'
 
 /** For how long a daemon may be partitioned, or how old a restored disk may be, while counters stay exact. */
-export const MEMORY_MS = 7 * 24 * 60 * 60_000
+export const RETENTION_MS = 7 * 24 * 60 * 60_000
 /** A shard that ended this long ago becomes part of the past. */
-const PAST_AFTER_MS = 2 * MEMORY_MS
+const PAST_AFTER_MS = 2 * RETENTION_MS
 /** Shards of one daemon. With more it does not count, so that an item can still be read after a reset of those of several daemons. */
 export const OWN_SHARDS_MAX = 4_096
 
@@ -62,7 +62,7 @@ export function pastOf(shards: Shards, peer: string): Shard | undefined {
 }
 
 /** The latest total of each shard. */
-export function join(...lists: readonly Shards[]): Shards {
+export function mergeShards(...lists: readonly Shards[]): Shards {
   const filled = lists.filter(({ size }) => size > 0)
   if (filled.length <= 1) return filled[0] ?? NO_SHARDS
   const all = new Map<string, Shard>()
@@ -96,9 +96,9 @@ export function sumOf(shards: Shards): bigint {
  * What several items of one cell mean together. If a reset has seen a count, it was counted, even if no other item has it
  * any more.
  */
-export function together(counts: readonly Counts[]): Counts {
-  const minus = join(...counts.map((one) => one.minus))
-  return { plus: join(minus, ...counts.map((one) => one.plus)), minus }
+export function mergeCounts(counts: readonly Counts[]): Counts {
+  const minus = mergeShards(...counts.map((one) => one.minus))
+  return { plus: mergeShards(minus, ...counts.map((one) => one.plus)), minus }
 }
 
 export function valueOf({ plus, minus }: Counts): bigint {
@@ -109,7 +109,7 @@ export function valueOf({ plus, minus }: Counts): bigint {
 export function decimalOf({ plus, minus }: Counts): string | undefined {
   const terms = []
   for (const [id, { decimal, at }] of plus) {
-    if (decimal !== undefined && !knows(minus, id, at))
+    if (decimal !== undefined && !hasShardAt(minus, id, at))
       terms.push(decimal, negated(minus.get(id)?.decimal))
   }
   // A past includes shards that a reset knows by their own names.
@@ -119,12 +119,12 @@ export function decimalOf({ plus, minus }: Counts): string | undefined {
 
 /** Whether there are counts that no reset has seen. Their sum may be 0. */
 export function isCounted({ plus, minus }: Counts): boolean {
-  for (const [id, { at }] of plus) if (!knows(minus, id, at)) return true
+  for (const [id, { at }] of plus) if (!hasShardAt(minus, id, at)) return true
   return false
 }
 
 /** Whether a set of shards has this shard up to `at`, or later. */
-export function knows(shards: Shards, id: string, at: number): boolean {
+export function hasShardAt(shards: Shards, id: string, at: number): boolean {
   const shard = shards.get(id)
   return shard !== undefined && shard.at >= at
 }
@@ -132,7 +132,7 @@ export function knows(shards: Shards, id: string, at: number): boolean {
 /** Whether one set of shards includes everything of another. */
 export function includes(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
-    if (knows(whole, id, shard.at)) continue
+    if (hasShardAt(whole, id, shard.at)) continue
     const past = pastOf(whole, peerOf(shard.actor))
     if (past === undefined || shard.ms >= past.at) return false
   }
@@ -147,7 +147,7 @@ export function peersOf({ plus, minus }: Counts): Set<string> {
   return peers
 }
 
-export function only(shards: Shards, peer: string): Shards {
+export function shardsOfPeer(shards: Shards, peer: string): Shards {
   const own = [...shards].filter(([, { actor }]) => peerOf(actor) === peer)
   return own.length === shards.size ? shards : new Map(own)
 }
@@ -156,18 +156,18 @@ export function only(shards: Shards, peer: string): Shards {
  * What a daemon that trusts its clock writes of its own counts. Shards without a time get one, or they could never become part of the
  * past. The same shard gets the same time in `minus`: there it must end with the one in `plus`.
  */
-export function settled({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
+export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wallMs, pastOf(plus, peer)?.at ?? 0)
-  const timed = mapped(plus, (shard) => (hasNoTime(shard) ? { ...shard, ms: now } : shard))
-  const told = mapped(minus, (shard) =>
+  const timed = mapShards(plus, (shard) => (hasNoTime(shard) ? { ...shard, ms: now } : shard))
+  const timedMinus = mapShards(minus, (shard) =>
     hasNoTime(shard) ? { ...shard, ms: timed.get(shardId(shard))?.ms ?? Infinity } : shard,
   )
-  return { plus: withPast(timed, peer, now), minus: told }
+  return { plus: withPast(timed, peer, now), minus: timedMinus }
 }
 
-/** Whether `settled` would change nothing. */
-export function isSettled(plus: Shards, wallMs: number): boolean {
+/** Whether `compactShards` would change nothing. */
+export function isCompacted(plus: Shards, wallMs: number): boolean {
   for (const shard of plus.values()) {
     if (hasNoTime(shard) || shard.ms < wallMs - PAST_AFTER_MS) return false
   }
@@ -183,7 +183,7 @@ function hasNoTime(shard: Shard): boolean {
   return shard.ms === Infinity && !isPast(shard)
 }
 
-function mapped(shards: Shards, change: (shard: Shard) => Shard): Shards {
+function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
   return new Map(Array.from(shards, ([id, shard]) => [id, change(shard)]))
 }
 

@@ -17,8 +17,8 @@ import type { Generation } from '../../expiry/generation-index.ts'
 import { isVisible } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { removeKeyTtl, generationsOf, writeEnd } from './expiry-writes.ts'
-import { isHiddenBy, keyTtlOf, stateOf } from './expiry.ts'
+import { removeKeyTtl, generationsOf, writeTtlCell } from './expiry-writes.ts'
+import { isHiddenBy, keyTtlOf, keyTtlState } from './expiry.ts'
 import type { Format1Progress } from './progress.ts'
 
 /** No record can extend a TTL of format 1. So the first EXPIRE or PERSIST of such a key copies its values, once (E14). */
@@ -29,7 +29,7 @@ export function convertTimed(
   progress: Format1Progress,
 ): void {
   const wall = (progress.convertsAt ??= txn.wall)
-  const state = stateOf(txn, key, wall)
+  const state = keyTtlState(txn, key, wall)
   const hasEnd = (keyTtlOf(txn, key)?.until ?? 0) !== 0
   const isTimed = (item: Item): boolean =>
     item.generation === undefined &&
@@ -92,7 +92,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
         deadline !== NEVER &&
         generation.values > 0
       ) {
-        writeEnd(
+        writeTtlCell(
           txn,
           key,
           { until: deadline, goesOn: [], over: generationsOf(txn, key).over },
@@ -120,7 +120,7 @@ function longTombstones(replica: Replica): Item[] {
   return found
 }
 
-/** Also the cell that format 1 would need for the TTL of a counter. */
+/** Whether format 1 could not hold the name of an item, or that of the cell that it would need for the TTL of a counter. */
 function hasLongName(replica: Replica, item: Item): boolean {
   if (isRecordName(item.key) || isTombstone(item)) return false
   if (isLongName(item.key)) return true
@@ -128,7 +128,7 @@ function hasLongName(replica: Replica, item: Item): boolean {
   return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
 }
 
-/** One that has not expired. */
+/** A key that format 1 cannot hold, and that has not expired. */
 function keyOfFormat2(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
     const isNewType = item.generation !== undefined && needsFormat2(item)

@@ -9,7 +9,7 @@ import { cellsAfter, tombstoneExpiry } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
-  encodeEnd,
+  encodeKeyTtl,
   isOver,
   lastMoment,
   keyTtlOf,
@@ -17,15 +17,15 @@ import {
   generationsIn,
   momentFor,
   namesOf,
-  withName,
+  isInGenerations,
 } from './expiry.ts'
-import type { End, Generations } from './expiry.ts'
+import type { KeyTtl, Generations } from './expiry.ts'
 import { isVisible, kindOf } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
-import { MEMORY_MS } from '../counter/shards.ts'
+import { RETENTION_MS } from '../counter/shards.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
-/** A value that is written to a key expires with the key. If the key has expired, a new generation begins. */
+/** The expiry of a value that is written to a key. If the key has expired, this begins a new generation. */
 export function ttlForWrite(
   txn: WriteTransaction,
   key: string,
@@ -33,8 +33,8 @@ export function ttlForWrite(
   const isNew = isOver(txn, key, txn.wall)
   if (isNew) beginGeneration(txn, key)
   // Only the tombstone of an earlier generation is left.
-  else if (hasEnd(txn, key) && keyTtlOf(txn, key) === undefined) {
-    writeEnd(txn, key, { until: 0, goesOn: [], over: generationsOf(txn, key).over })
+  else if (hasTtlCell(txn, key) && keyTtlOf(txn, key) === undefined) {
+    writeTtlCell(txn, key, { until: 0, goesOn: [], over: generationsOf(txn, key).over })
   }
   return { expiry: keyTtlOf(txn, key)?.item.expiry ?? 0, isNew }
 }
@@ -47,14 +47,14 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = generationsOf(txn, key)
   if (over.length > GENERATIONS_MAX) {
     sweep(txn, key, true)
-    return writeEnd(txn, key, { until: 0, goesOn: [], over: [] })
+    return writeTtlCell(txn, key, { until: 0, goesOn: [], over: [] })
   }
   const keyTtl = over[0] ?? lastMoment(txn.siblings(cellName(key, 't')))
   const names = namesOf([...over, keyTtl])
-  const expiry = momentFor(txn.wall + MEMORY_MS, keyTtl, over)
+  const expiry = momentFor(txn.wall + RETENTION_MS, keyTtl, over)
   const generations = new Set(over)
   const isUnaware = (item: Item): boolean =>
-    isVisible(item, txn.wall) && !withName(item, names) && !isTombstone(item)
+    isVisible(item, txn.wall) && !isInGenerations(item, names) && !isTombstone(item)
   for (const name of cellsAfter(txn, key, undefined, isUnaware)) {
     for (const item of txn.siblings(name).filter(isUnaware)) {
       txn.step.yieldIfFull()
@@ -62,7 +62,7 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
       generations.add(expiry)
     }
   }
-  writeEnd(txn, key, { until: 0, goesOn: [], over: [...generations] })
+  writeTtlCell(txn, key, { until: 0, goesOn: [], over: [...generations] })
 }
 
 /**
@@ -75,18 +75,18 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   const old = txn.siblings(name)
   const expiry = Math.min(lastMoment(old), tombstoneExpiry(txn, old))
   if (expiry === 0) return void txn.mutate(name, old)
-  const value = encodeEnd({ goesOn: [], over: generationsOf(txn, key).over }, expiry)
+  const value = encodeKeyTtl({ goesOn: [], over: generationsOf(txn, key).over }, expiry)
   txn.mutate(name, old, { kind: KIND_PART, value, expiry })
 }
 
-/** Without its last value, field or member a key does not exist any more. */
+/** Removes the TTL of a key that has lost its last value, field or member. */
 export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
   // What an expired key has left may be alive elsewhere (K9).
-  if (!hasEnd(txn, key) || isOver(txn, key, txn.wall)) return
+  if (!hasTtlCell(txn, key) || isOver(txn, key, txn.wall)) return
   if (kindOf(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
 
-export function hasEnd(txn: WriteTransaction, key: string): boolean {
+export function hasTtlCell(txn: WriteTransaction, key: string): boolean {
   return txn.hasKinds && txn.siblings(cellName(key, 't')).length > 0
 }
 
@@ -94,14 +94,14 @@ export function generationsOf(txn: WriteTransaction, key: string): Generations {
   return generationsIn(txn.siblings(cellName(key, 't')), txn.wall)
 }
 
-/** `expiry` is that of the cells. */
-export function writeEnd(txn: WriteTransaction, key: string, end: End, expiry = 0): void {
+/** Replaces the TTL cell of a key. `expiry` is that of the key's cells. */
+export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, expiry = 0): void {
   const name = cellName(key, 't')
   const old = txn.siblings(name)
   // Without an expiry, it still says how long its tombstone must stay.
   const last = expiry === 0 ? lastMoment(old) : 0
   const over = last > Math.max(0, ...end.over) ? [...end.over, last] : end.over
-  txn.mutate(name, old, { value: encodeEnd({ ...end, over }, expiry), expiry })
+  txn.mutate(name, old, { value: encodeKeyTtl({ ...end, over }, expiry), expiry })
 }
 
 /**
@@ -113,7 +113,7 @@ export function sweep(txn: WriteTransaction, key: string, all = false): void {
   const names = namesOf([...goesOn, ...over])
   const isLeft = (item: Item): boolean =>
     item.generation === undefined &&
-    (all || (isVisible(item, txn.wall) && !withName(item, names))) &&
+    (all || (isVisible(item, txn.wall) && !isInGenerations(item, names))) &&
     !isTombstone(item)
   for (const name of cellsAfter(txn, key, undefined, isLeft)) {
     const left = txn.siblings(name).filter(isLeft)
@@ -127,12 +127,12 @@ export function sweep(txn: WriteTransaction, key: string, all = false): void {
  * The cells of the generation that an end was made for have expired. If the end also says that longer generations are over, only this is
  * left of it, because elsewhere one of them may go on. What else the key has is deleted first.
  */
-export function endEnd(txn: WriteTransaction, key: string, end: Item): void {
+export function retireTtlCell(txn: WriteTransaction, key: string, end: Item): void {
   if (isOver(txn, key, txn.wall)) sweep(txn, key)
   const name = cellName(key, 't')
   const { over } = generationsIn([end], txn.wall)
   if (over.length === 0 || !txn.siblings(name).includes(end)) return
   const expiry = Math.max(...over)
-  const value = encodeEnd({ goesOn: [], over }, expiry)
+  const value = encodeKeyTtl({ goesOn: [], over }, expiry)
   txn.mutate(name, [end], { kind: KIND_PART, value, expiry })
 }

@@ -18,14 +18,14 @@ import type { MapView } from '../cells/map-view.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
 const NAMES = 10_000
-/** With more earlier generations, a key loses them. What several daemons know of them together must fit into a text. */
+/** How many earlier generations a key keeps. What several daemons know of them together must fit into the text of its TTL. */
 export const GENERATIONS_MAX = 64
-/** Peers may send anything. A longer text, or another one, is an end that never comes. */
+/** The longest text of a TTL. Peers may send anything: a longer or malformed text is a TTL that never ends. */
 const TEXT_BYTES_MAX = 4_096
 const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
 const NONE: ReadonlySet<number> = new Set()
-const WITHOUT_END = { isOver: false, hidden: NONE }
-/** A later one cannot be encoded, whatever name it gets. */
+const WITHOUT_TTL = { isOver: false, hidden: NONE }
+/** The latest expiry that can be encoded, whatever name its generation gets. */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
 /** The latest moment at which cells of each generation expire, wall-clock milliseconds. */
@@ -34,7 +34,7 @@ export interface Generations {
   over: readonly number[]
 }
 
-export interface End extends Generations {
+export interface KeyTtl extends Generations {
   /** When the key expires, wall-clock milliseconds; 0 for never. Absent if no command has said so in this generation. */
   until?: number
 }
@@ -50,7 +50,7 @@ export function keyTtlOf(view: MapView, key: string): { item: Item; until: numbe
 function latestIn(ends: readonly Item[]): { item: Item; until: number } | undefined {
   let latest: { item: Item; until: number } | undefined
   for (const item of ends) {
-    const { until } = decodeEnd(item)
+    const { until } = decodeKeyTtl(item)
     if (until === undefined) continue
     if (latest === undefined || (until || Infinity) > (latest.until || Infinity)) {
       latest = { item, until }
@@ -60,7 +60,7 @@ function latestIn(ends: readonly Item[]): { item: Item; until: number } | undefi
 }
 
 export function isOver(view: MapView, key: string, wallMs: number): boolean {
-  return stateOf(view, key, wallMs).isOver
+  return keyTtlState(view, key, wallMs).isOver
 }
 
 /** Whether the key has expired, and the names of its earlier generations. */
@@ -69,15 +69,15 @@ interface TtlState {
   hidden: ReadonlySet<number>
 }
 
-/** Of an item of format 1. A tombstone stays: what it says is true in every generation. */
+/** Whether the TTL of its key hides an item of format 1. A tombstone stays: what it says is true in every generation. */
 export function isHiddenBy({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
-  return (hasEnded || withName(item, hidden)) && !isTombstone(item)
+  return (hasEnded || isInGenerations(item, hidden)) && !isTombstone(item)
 }
 
-export function stateOf(view: MapView, key: string, wallMs: number): TtlState {
-  if (!view.hasKinds) return WITHOUT_END
+export function keyTtlState(view: MapView, key: string, wallMs: number): TtlState {
+  if (!view.hasKinds) return WITHOUT_TTL
   const ends = view.siblings(cellName(key, 't'))
-  if (ends.length === 0) return WITHOUT_END
+  if (ends.length === 0) return WITHOUT_TTL
   const { until = 0 } = latestIn(ends) ?? {}
   const { over } = generationsIn(ends, wallMs)
   const hidden = over.length === 0 ? NONE : namesOf(over)
@@ -88,7 +88,7 @@ export function stateOf(view: MapView, key: string, wallMs: number): TtlState {
 export function generationsIn(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []
   const over: number[] = []
-  for (const end of ends.map(decodeEnd)) {
+  for (const end of ends.map(decodeKeyTtl)) {
     const { until = 0 } = end
     const isPast = until !== 0 && until <= wallMs
     ;(isPast ? over : goesOn).push(...end.goesOn)
@@ -105,7 +105,7 @@ export function generationsIn(ends: readonly Item[], wallMs: number): Generation
 /** Until when another daemon may have one of these ends, or one that they replaced; 0 if there was none with an expiry. */
 export function lastMoment(ends: readonly Item[]): number {
   const moments = ends.flatMap((item) => {
-    const { goesOn, over } = decodeEnd(item)
+    const { goesOn, over } = decodeKeyTtl(item)
     return [item.expiry, ...goesOn, ...over]
   })
   return Math.max(0, ...moments)
@@ -117,15 +117,15 @@ export function ofThisGeneration(
   hidden: ReadonlySet<number>,
 ): readonly Item[] {
   if (hidden.size === 0 || items.length === 0) return items
-  return items.filter((item) => !withName(item, hidden) || isTombstone(item))
+  return items.filter((item) => !isInGenerations(item, hidden) || isTombstone(item))
 }
 
 /** Whether an item belongs to one of these generations. */
-export function withName({ expiry }: Item, names: ReadonlySet<number>): boolean {
-  return isNamed(expiry, names)
+export function isInGenerations({ expiry }: Item, names: ReadonlySet<number>): boolean {
+  return isExpiryOfGenerations(expiry, names)
 }
 
-export function isNamed(expiry: number, names: ReadonlySet<number>): boolean {
+export function isExpiryOfGenerations(expiry: number, names: ReadonlySet<number>): boolean {
   return names.size > 0 && expiry !== 0 && names.has(nameOf(expiry))
 }
 
@@ -157,8 +157,8 @@ function latestOfEach(expiries: readonly number[]): number[] {
   return [...latest.values()]
 }
 
-/** `expiry` is that of the item, with which the cells of the generation expire; 0 for never. */
-export function encodeEnd({ until, goesOn, over }: End, expiry: number): Uint8Array {
+/** The value of a TTL cell. `expiry` is that of its item, with which the cells of the generation expire; 0 for never. */
+export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): Uint8Array {
   const others = latestOfEach(goesOn).filter(
     (one) => expiry === 0 || nameOf(one) !== nameOf(expiry),
   )
@@ -167,7 +167,7 @@ export function encodeEnd({ until, goesOn, over }: End, expiry: number): Uint8Ar
   return new TextEncoder().encode(text)
 }
 
-function decodeEnd(item: Item): End {
+function decodeKeyTtl(item: Item): KeyTtl {
   const value = item.value()
   const text = value.length > TEXT_BYTES_MAX ? null : TEXT.exec(String.fromCharCode(...value))
   const [, until, goesOn, over] = text ?? ['', '0']

@@ -13,32 +13,32 @@ import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { kindOf, readCell } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
-import { NO_SHARDS, together } from '../counter/shards.ts'
+import { NO_SHARDS, mergeCounts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import {
   removeKeyTtl,
   removeOrphanTtl,
-  hasEnd,
+  hasTtlCell,
   ttlForWrite,
   generationsOf,
-  writeEnd,
+  writeTtlCell,
 } from './expiry-writes.ts'
 import {
   EXPIRY_MAX,
-  isNamed,
+  isExpiryOfGenerations,
   isOver,
   keyTtlOf,
   GENERATIONS_MAX,
   momentFor,
   namesOf,
   ofThisGeneration,
-  stateOf,
+  keyTtlState,
 } from './expiry.ts'
 import type { Format1Progress } from './progress.ts'
 
 /** The held items of a cell, without those of earlier generations of its key. */
 export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
-  return ofThisGeneration(txn.siblings(name), stateOf(txn, keyOfCell(name), txn.wall).hidden)
+  return ofThisGeneration(txn.siblings(name), keyTtlState(txn, keyOfCell(name), txn.wall).hidden)
 }
 
 function visible(txn: WriteTransaction, name: string, items = itemsOf(txn, name)): Item[] {
@@ -53,7 +53,7 @@ export function beginIncrement(
 ): { items: Item[]; expiry: number } {
   const { expiry, isNew } = ttlForWrite(txn, key)
   const items = isNew ? [] : visible(txn, name)
-  return { items, expiry: keyTtlOf(txn, key) === undefined ? endOf(items) : expiry }
+  return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegister(items) : expiry }
 }
 
 /** Puts a string in the place of some of the values that the key has as a string. It says how much had been counted (K1). Returns its dot. */
@@ -71,18 +71,18 @@ export function replaceString(
   }
   const shown = isOver(txn, key, txn.wall) ? [] : visible(txn, key)
   const items = observed ?? itemsOf(txn, key)
-  const minus = together(shown.map(countsOf)).plus
+  const minus = mergeCounts(shown.map(countsOf)).plus
   const counts = { plus: NO_SHARDS, minus }
-  const hasTtl = hasEnd(txn, key)
+  const hasTtl = hasTtlCell(txn, key)
   const { over } = generationsOf(txn, key)
   if (until === 0 || (minus.size === 0 && !hasTtl)) {
     txn.mutate(key, items, { value, expiry: until, isFixed, counts })
-    if (hasTtl) writeEnd(txn, key, { until, goesOn: [], over })
+    if (hasTtl) writeTtlCell(txn, key, { until, goesOn: [], over })
     return dot
   }
-  const expiry = momentFor(cellEnd(txn, until), undefined, over)
+  const expiry = momentFor(cellExpiry(txn, until), undefined, over)
   txn.mutate(key, items, { value, expiry, isFixed, counts })
-  writeEnd(txn, key, { until, goesOn: [], over }, expiry)
+  writeTtlCell(txn, key, { until, goesOn: [], over }, expiry)
   return dot
 }
 
@@ -96,7 +96,7 @@ export function setField(
   const { expiry } = ttlForWrite(txn, key)
   const shown = visible(txn, name)
   const isNew = readCell(shown, txn.wall) === undefined
-  const minus = together(shown.map(countsOf)).plus
+  const minus = mergeCounts(shown.map(countsOf)).plus
   const counts = { plus: NO_SHARDS, minus }
   txn.mutate(name, itemsOf(txn, name), { value, expiry, counts })
   return isNew
@@ -136,7 +136,7 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 }
 
 export function clearFields(txn: WriteTransaction, key: string): void {
-  const { hidden } = stateOf(txn, key, txn.wall)
+  const { hidden } = keyTtlState(txn, key, txn.wall)
   for (const tag of PART_TAGS) {
     for (const name of txn.cells(key, tag)) {
       const items = ofThisGeneration(txn.siblings(name), hidden)
@@ -148,14 +148,14 @@ export function clearFields(txn: WriteTransaction, key: string): void {
   }
 }
 
-/** If something was counted, a tombstone stays for a while and then expires. */
+/** Removes items of a cell. If something was counted, a tombstone stays for a while and then expires. */
 export function clearCell(
   txn: WriteTransaction,
   name: string,
   items: readonly Item[] = itemsOf(txn, name),
 ): void {
   const shown = isOver(txn, keyOfCell(name), txn.wall) ? [] : visible(txn, name)
-  const minus = together(shown.map(countsOf)).plus
+  const minus = mergeCounts(shown.map(countsOf)).plus
   if (minus.size === 0) return void txn.mutate(name, items)
   const counts = { plus: NO_SHARDS, minus }
   txn.mutate(name, items, { kind: KIND_PART, counts, expiry: tombstoneExpiry(txn, items) })
@@ -183,16 +183,17 @@ export function setExpiry(
   }
   const { goesOn, over } = generationsOf(txn, key)
   // The end is there until the last cell has expired.
-  const later = Math.max(progress.expiry ?? cellEnd(txn, until), ...goesOn)
+  const later = Math.max(progress.expiry ?? cellExpiry(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : momentFor(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = namesOf([...goesOn, expiry])
   // A new generation leaves only cells alone that are known to be of an earlier one.
-  const isRight = (held: number): boolean => held >= until && held <= expiry && isNamed(held, names)
+  const isRight = (held: number): boolean =>
+    held >= until && held <= expiry && isExpiryOfGenerations(held, names)
   if (progress.isRenewed !== true) {
     const generations = (progress.generations ??= new Set())
     const writeTtl = (): void => {
-      writeEnd(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
+      writeTtlCell(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
       progress.generationsNamed = generations.size
     }
     const beforeYield = (): void => {
@@ -224,8 +225,9 @@ function renewCells(
   beforeYield?: () => void,
 ): void {
   const { expiry = 0, generations = new Set() } = progress
-  const { hidden } = stateOf(txn, key, txn.wall)
-  const isWanted = ({ expiry: held }: Item): boolean => !isRight(held) && !isNamed(held, hidden)
+  const { hidden } = keyTtlState(txn, key, txn.wall)
+  const isWanted = ({ expiry: held }: Item): boolean =>
+    !isRight(held) && !isExpiryOfGenerations(held, hidden)
   for (const name of cellsAfter(txn, key, progress.cell, isWanted)) {
     for (const item of visible(txn, name, ofThisGeneration(txn.siblings(name), hidden))) {
       if (isTombstone(item) || isRight(item.expiry)) continue
@@ -239,9 +241,9 @@ function renewCells(
   }
 }
 
-/** A string that was never counted has its expiry in its own items. */
+/** Whether the key is a string that was never counted. Such a key has its expiry in its own items. */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
-  if (hasEnd(txn, key) || !visible(txn, key).every(isPlainRegister)) return false
+  if (hasTtlCell(txn, key) || !visible(txn, key).every(isPlainRegister)) return false
   return kindOf(txn, key, txn.wall) === 'string'
 }
 
@@ -253,11 +255,11 @@ function isPlainRegister(item: Item): boolean {
  * The expiry of a string without an end for the whole key: an increment takes that of the register that is shown. It does
  * not take that of other increments: they may have it from a TTL of the key that has not arrived here yet.
  */
-function endOf(items: readonly Item[]): number {
+function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
 }
 
-function cellEnd(txn: WriteTransaction, until: number): number {
+function cellExpiry(txn: WriteTransaction, until: number): number {
   const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }

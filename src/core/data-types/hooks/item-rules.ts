@@ -3,7 +3,7 @@ import { compareStamps, KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/
 import type { Item } from '../../map/item.ts'
 import { isOfKinds, isRecordName } from '../cells/cells.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { includes, together } from '../counter/shards.ts'
+import { includes, mergeCounts } from '../counter/shards.ts'
 
 /** Whether no index counts the item as a part of a counter or a collection. */
 export function isPlainString(item: Item): boolean {
@@ -32,7 +32,7 @@ export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Ite
  */
 export function isReplaced(own: Item, shown: readonly Item[]): boolean {
   if (own.kind === KIND_PART) {
-    const known = together(shown.map(countsOf))
+    const known = mergeCounts(shown.map(countsOf))
     const { plus, minus } = countsOf(own)
     return includes(known.plus, plus) && includes(known.minus, minus)
   }

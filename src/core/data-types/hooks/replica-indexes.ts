@@ -145,7 +145,7 @@ export class ReplicaIndexes {
     if (!isCell(name)) return
     const hasTombstones = this.#tombstonesByName.has(name)
     if (hasTombstones || isTombstone(item))
-      this.cellCounts.doubt(name, hasTombstones && !this.hasOnlyTombstones(name))
+      this.cellCounts.setDoubtful(name, hasTombstones && !this.hasOnlyTombstones(name))
   }
 
   /** Whether a key has an item under its own name that is no tombstone. */

@@ -7,7 +7,7 @@ import type { MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { expiryOf, isTombstone, kindOf } from './reading.ts'
 
-/** After a commit and after loading. */
+/** Updates when the touched keys stop being visible. It runs after a commit and after loading. */
 export function updateKeyEnds(replica: Replica, wallMs: number): void {
   const { keyCounts } = replica
   if (keyCounts.touched.size === 0) return
@@ -35,7 +35,7 @@ function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: 
   return ended <= wallMs ? ended : 0
 }
 
-/** `from` itself if the key is hidden then. When the value that is shown expires, a concurrent one may follow it. */
+/** When a key stops being visible; `from` itself if it is hidden then. When the value that is shown expires, a concurrent one may follow it. */
 function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
   while (kindOf(view, key, moment) !== undefined) {

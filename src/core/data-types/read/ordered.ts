@@ -58,7 +58,7 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
   return order
 }
 
-/** Undefined if the cell shows nothing. */
+/** The score by which a cell is ranked; undefined if it shows nothing. */
 function scoreIn(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
   const cell = readCell(items, wallMs)
   return cell && (BY_TAG[tag].order === 'score' ? scoreOf(cell) : 0)
@@ -78,7 +78,7 @@ function differ(before: ReadonlyMap<string, boolean>, now: ReadonlyMap<string, b
   return false
 }
 
-/** Logs only grow. So of one that the index includes, only the rest is new. */
+/** Marks the cells as stale in which a view differs from the index. Logs only grow, so of one that the index includes only the rest is new. */
 function markChanged({ stale, included }: Order, logs: readonly (readonly string[])[]): void {
   for (const { log, length } of included) {
     if (!logs.includes(log)) for (let at = 0; at < length; at++) stale.add(log[at]!)
@@ -89,7 +89,7 @@ function markChanged({ stale, included }: Order, logs: readonly (readonly string
   }
 }
 
-/** After a commit and after loading. So no reader has to build an index, and none is kept for a key that is gone. */
+/** Updates the touched indexes after a commit and after loading. So no reader has to build one, and none is kept for a key that is gone. */
 export function updateOrders(replica: Replica, wallMs: number): void {
   const { kept, touched } = replica.orders
   if (touched.size === 0) return

@@ -9,7 +9,7 @@ import type { Item } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
 import { cellGenerations, deadlineOfItem, unexpired, unexpiredIn } from '../../expiry/expiring.ts'
 import type { CellGeneration } from '../../expiry/expiring.ts'
-import { keyTtlOf, stateOf } from '../format1/expiry.ts'
+import { keyTtlOf, keyTtlState } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import { cellsInOrder, cellsWith } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
@@ -19,7 +19,7 @@ import {
   shownDecimal,
   sumOfDecimals,
 } from '../counter/decimals.ts'
-import { clamp, decimalOf, isCounted, NO_COUNTS, together, valueOf } from '../counter/shards.ts'
+import { clamp, decimalOf, isCounted, NO_COUNTS, mergeCounts, valueOf } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../../../api/data-types.ts'
@@ -35,10 +35,10 @@ export type KeyKind = 'string' | 'counter' | Collection
 export interface CellValue {
   /** The register that is shown; absent if there are only increments. */
   register: Item | undefined
-  /** All visible ones, the winner first. */
+  /** All visible registers, the winner first. */
   registers: readonly Item[]
   counts: Counts
-  /** For a counter: as text unless it is a whole number of 64 bits. Absent if nothing was counted, or if the register is not a number. */
+  /** The value of a counter, as text unless it is a whole number of 64 bits. Absent if nothing was counted, or if the register is not a number. */
   number: bigint | string | undefined
 }
 
@@ -48,7 +48,7 @@ export function isVisible({ expiry }: Item, wallMs: number): boolean {
   return expiry === 0 || expiry > wallMs
 }
 
-/** `items`: those that no TTL of the key hides. Absent if nothing of them is visible. */
+/** The value of a cell, from its items that no TTL of the key hides. Undefined if none of them is visible. */
 export function readCell(items: readonly Item[], wallMs: number): CellValue | undefined {
   const [only] = items
   if (only === undefined) return undefined
@@ -62,7 +62,7 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   const [register] = visible.filter(({ kind }) => kind === KIND_REGISTER)
   if (visible.every(({ kind }) => kind === KIND_REGISTER) && register === undefined)
     return undefined
-  const counts = together(visible.map(countsOf))
+  const counts = mergeCounts(visible.map(countsOf))
   const isCounter = isCounted(counts)
   if (register === undefined && !isCounter) return undefined
   const isFormat1 = visible.every(
@@ -131,13 +131,15 @@ export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean
   return readCellOf(view, key, key, wallMs)?.register?.isFixed === true
 }
 
-/** `undefined` if the key does not exist. */
+/** The type that a key shows; undefined if it does not exist. */
 export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | undefined {
   const string = readCellOf(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
   const generations = cellGenerations(view, key)
-  return COLLECTION_TYPES.find(({ tag }) => hasShown(view, { key, tag, generations }, wallMs))?.kind
+  return COLLECTION_TYPES.find(({ tag }) =>
+    hasVisibleParts(view, { key, tag, generations }, wallMs),
+  )?.kind
 }
 
 /** The generations of which a key shows something, and their deadlines. Only for a key that exists. */
@@ -165,7 +167,7 @@ export function shownGenerations(view: MapView, key: string, wallMs: number): Ma
 }
 
 function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | undefined {
-  if (stateOf(view, key, wallMs).isOver) return undefined
+  if (keyTtlState(view, key, wallMs).isOver) return undefined
   const isUnexpired = unexpired(view, key, wallMs)
   const isWanted = (item: Item): boolean =>
     item.generation === undefined &&
@@ -184,7 +186,7 @@ function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | unde
 /** When a key expires, wall-clock milliseconds: the latest deadline that it shows. 0 for never, and if it does not exist. */
 export function expiryOf(view: MapView, key: string, wallMs: number): number {
   if (view.format === 1) {
-    if (stateOf(view, key, wallMs).isOver) return 0
+    if (keyTtlState(view, key, wallMs).isOver) return 0
     return keyTtlOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
   }
   if (kindOf(view, key, wallMs) === undefined) return 0
@@ -202,7 +204,7 @@ interface CellsOfKey {
  * Whether a collection has anything to show. This is asked for every command, so it reads as few cells as possible: a
  * hash can have very many that have expired, or only say what was deleted.
  */
-export function hasShown(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
+export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
   const { key, tag, generations } = collection
   const isLive = ({ deadline, counts }: CellGeneration): boolean =>
     deadline > wallMs && counts.byTag[tag] > 0
@@ -213,11 +215,11 @@ export function hasShown(view: MapView, collection: CellsOfKey, wallMs: number):
   } else {
     const mayShowOld = ({ deadline, counts }: CellGeneration): boolean =>
       counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
-    if (!generations.some(mayShowOld) || stateOf(view, key, wallMs).isOver) return false
+    if (!generations.some(mayShowOld) || keyTtlState(view, key, wallMs).isOver) return false
   }
   const prefix = cellPrefix(key, tag)
   if (view.empty?.[tag] === prefix) return false
-  if (searchShown(view, collection, wallMs)) return true
+  if (findVisiblePart(view, collection, wallMs)) return true
   if (view.empty !== undefined) view.empty[tag] = prefix
   return false
 }
@@ -229,13 +231,13 @@ export function hidesNoCell(
   wallMs: number,
   generations: readonly CellGeneration[] = cellGenerations(view, key),
 ): boolean {
-  const { isOver, hidden } = stateOf(view, key, wallMs)
+  const { isOver, hidden } = keyTtlState(view, key, wallMs)
   const endsFrom = view.committed.cellCounts.of(key)?.endsFrom ?? 0
   if (isOver || hidden.size > 0 || wallMs >= endsFrom) return false
   return generations.every(({ deadline }) => deadline > wallMs)
 }
 
-function searchShown(
+function findVisiblePart(
   view: MapView,
   { key, tag, generations }: CellsOfKey,
   wallMs: number,
@@ -252,7 +254,7 @@ function searchShown(
   const isShown = (name: string): boolean =>
     hasValue(view.siblings(name).filter(isUnexpired), wallMs)
   const shows = (name: string | undefined): boolean => {
-    if (name !== undefined) cellCounts.shows(key, name)
+    if (name !== undefined) cellCounts.rememberVisible(key, name)
     return name !== undefined
   }
   const nextAfter = (after?: string): string | undefined => {
@@ -275,7 +277,7 @@ function searchShown(
 /** The parts of a collection, after the given one. Those that are not on the disk yet come last, in any order. */
 export const entriesOf = entriesBy(cellsWith)
 
-/** The same, all in the order of their bytes, as a scan needs them. */
+/** The parts of a collection, after the given one, in the order of their bytes, as a scan needs them. */
 export const entriesInOrder = entriesBy(cellsInOrder)
 
 function entriesBy(cells: typeof cellsWith) {

@@ -7,12 +7,12 @@ import { toBinary } from '../../dots/bytes.ts'
 import { KIND_PART } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
 import { countsOf } from '../counter/item-counts.ts'
-import { counted } from '../counter/own-counts.ts'
+import { withIncrement } from '../counter/own-counts.ts'
 import type { Increment } from '../counter/own-counts.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
-import { isWithinBounds, OWN_SHARDS_MAX, together } from '../counter/shards.ts'
+import { isWithinBounds, OWN_SHARDS_MAX, mergeCounts } from '../counter/shards.ts'
 import { bytesOf, decimalIn, integerOf, readCellOf } from '../read/reading.ts'
-import { needKind, needLooseTtl } from '../write/key-writes.ts'
+import { checkKind, refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { needFormat2, RefusedWrite } from '../write/refusals.ts'
 import type { Target } from '../write/format-rules.ts'
@@ -25,7 +25,7 @@ export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
 
 /** Adds to a number in a string or in a field of a hash. Returns the sum as this daemon knows it. */
 export function increment(txn: WriteTransaction, key: string, by: bigint, field?: string): bigint {
-  const exists = needKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
+  const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
   const current = shown === undefined ? 0n : (shown.number ?? integerOf(bytesOf(shown)))
@@ -42,14 +42,14 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
   return value
 }
 
-/** The same with a number in decimal or scientific notation. The sum is exact, and shown with at most 17 decimal places. */
+/** Adds a number in decimal or scientific notation. The sum is exact, and shown with at most 17 decimal places. */
 export function incrementFloat(
   txn: WriteTransaction,
   key: string,
   by: string,
   field?: string,
 ): string {
-  const exists = needKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
+  const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
   const [current, decimal] = [
@@ -74,9 +74,9 @@ export function incrementFloat(
 /** Writes the shards of this daemon again, with one more increment. */
 export function addToCell(txn: WriteTransaction, target: Target, by: Increment): void {
   const { key, name } = target
-  if (name === key) needLooseTtl(txn, key)
+  if (name === key) refuseIfFixedTtl(txn, key)
   const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)
-  const counts = counted(txn, name, together(items.map(countsOf)), by)
+  const counts = withIncrement(txn, name, mergeCounts(items.map(countsOf)), by)
   // A new key has no shards, so nothing was written before this refusal.
   if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyStarts()
   txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })

@@ -7,7 +7,7 @@ import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
 import { bytesOf, countsOf, readCellOf } from '../read/reading.ts'
-import { needKind, removeCell } from '../write/key-writes.ts'
+import { checkKind, removePart } from '../write/key-writes.ts'
 import { lifetimeOf } from '../write/renewing.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { RefusedWrite } from '../write/refusals.ts'
@@ -24,7 +24,7 @@ export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat
       ? addToField(txn, key, toBinary(field), { value, anySiblings })
       : setField(txn, key, toBinary(field), value),
   }),
-  hdel: (txn, key, { field }) => ({ foundNothing: !removeCell(txn, key, 'f', toBinary(field)) }),
+  hdel: (txn, key, { field }) => ({ foundNothing: !removePart(txn, key, 'f', toBinary(field)) }),
   hincr: (txn, key, { field, by = 1n }) => ({
     value: String(increment(txn, key, by, toBinary(field))),
   }),
@@ -40,7 +40,7 @@ export function setField(
   field: string,
   value: Uint8Array,
 ): boolean {
-  const exists = needKind(txn, key, ['hash'])
+  const exists = checkKind(txn, key, ['hash'])
   return txn.rules.addPart(txn, { key, name: cellName(key, 'f', field), exists }, 'hash', value)
 }
 
@@ -60,14 +60,14 @@ function addToField(
   const isNew = setField(txn, key, field, value)
   for (const item of kept) {
     const { expiry } = item
-    const again = { value: item.value(), expiry, counts: countsOf(item), after: before(item) }
+    const again = { value: item.value(), expiry, counts: countsOf(item), after: stampBefore(item) }
     const lifetime = lifetimeOf(txn, item)
     txn.mutate(name, [], { ...again, ...(lifetime && { lifetime }) })
   }
   return isNew
 }
 
-/** What is written after this moment has the time of the item. */
-function before({ ms, tick }: Item): Stamp {
+/** The timestamp whose successor is that of the item. */
+function stampBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }
 }

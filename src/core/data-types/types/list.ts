@@ -16,10 +16,10 @@ import type { MapView } from '../cells/map-view.ts'
 import type { Ranked, Ranks } from '../cells/orders.ts'
 import { rankRange, ranksOf } from '../read/ordered.ts'
 import { bytesOf, readCellOf } from '../read/reading.ts'
-import { needKind, removeRanked } from '../write/key-writes.ts'
+import { checkKind, removeRanked } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, needFormat2 } from '../write/refusals.ts'
-import { clearCell, joined } from '../write/format2.ts'
+import { clearCell, lifetimeToJoin } from '../write/format2.ts'
 import type { Progress } from '../write/progress.ts'
 import type { CollectionModule, Operations, Outcome } from './module.ts'
 
@@ -27,11 +27,11 @@ export type End = 'left' | 'right'
 
 /** Positions in one millisecond. With more pushes than that, they run ahead of the clock. */
 const POSITIONS_PER_MS = 2n ** 16n
-/** Leaves half of the positions for pushes after a clock that was far ahead. */
+/** The latest time in a position. It leaves half of the positions for pushes after a clock that was far ahead. */
 const MS_MAX = 2 ** 46
 /** An end that is further ahead of the clock comes from a wrong one. Up to here, pushes are ordered by their count for a moment. */
 const AHEAD_MAX = 10_000n * POSITIONS_PER_MS
-/** Of a name that has a time beside its position. The others have one byte more. */
+/** The length of a name that has a time beside its position. The others have one byte more. */
 const TIMED_NAME_BYTES = 31
 const ZERO = 2n ** 63n
 const UINT64_MAX = 2n ** 64n - 1n
@@ -78,16 +78,16 @@ export function pushElements(
   end: End,
   values: readonly Uint8Array[],
 ): number {
-  const exists = needKind(txn, key, ['list'])
+  const exists = checkKind(txn, key, ['list'])
   needFormat2(txn, 'lists')
   for (const value of values) checkValueSize(value, txn.limits)
   const ranks = exists ? ranksOf(txn, key, 'list', txn.wall) : undefined
   const before = ranks?.size ?? 0
   const { start, isTimed } = startOfNames(txn, end, ranks && endOf(ranks, end)?.field)
-  let lifetime = joined(txn, key, exists)
+  let lifetime = lifetimeToJoin(txn, key, exists)
   for (const [at, value] of values.entries()) {
     // The first element of a new list has begun its generation.
-    if (at === 1 && !exists) lifetime = joined(txn, key, true)
+    if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.next) : UINT64_MAX - BigInt(txn.next)
     const name = start + uint64(counter).slice(isTimed ? 1 : 0)
     txn.mutate(cellName(key, 'list', name), [], { value, lifetime })
@@ -145,7 +145,7 @@ function uint64(number: bigint): string {
 
 /** LPOP and RPOP of one element. Undefined if there is none. */
 export function popElement(txn: WriteTransaction, key: string, end: End): Uint8Array | undefined {
-  if (!needKind(txn, key, ['list'])) return undefined
+  if (!checkKind(txn, key, ['list'])) return undefined
   const part = endOf(ranksOf(txn, key, 'list', txn.wall), end)!
   const value = elementAt(txn, key, part, txn.wall)
   clearCell(txn, key, cellName(key, 'list', part.field))

@@ -5,13 +5,13 @@ import type { WriteTransaction } from '../write/transaction.ts'
 import type { Progress } from '../write/progress.ts'
 
 export interface Outcome extends KindWritten {
-  /** A removal found nothing visible. It may still have removed what had expired. */
+  /** Whether a removal found nothing visible. It may still have removed what had expired. */
   foundNothing?: boolean
   /** What a pop has taken. */
   element?: Uint8Array
 }
 
-/** Its rows of `OPERATIONS`. `progress` is the same object when an operation continues in the next commit. */
+/** The writes of a data type, by their names in `OPERATIONS`. `progress` is the same object when a write continues in the next commit. */
 export type Operations<Op extends OperationName> = {
   [One in Op]: (
     txn: WriteTransaction,

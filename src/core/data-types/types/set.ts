@@ -5,7 +5,7 @@
  */
 import { toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
-import { needKind, removeCell } from '../write/key-writes.ts'
+import { checkKind, removePart } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -13,11 +13,11 @@ export const SET: CollectionModule = { copy: addMember }
 
 export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
   sadd: (txn, key, { member }) => ({ added: addMember(txn, key, toBinary(member)) }),
-  srem: (txn, key, { member }) => ({ foundNothing: !removeCell(txn, key, 'm', toBinary(member)) }),
+  srem: (txn, key, { member }) => ({ foundNothing: !removePart(txn, key, 'm', toBinary(member)) }),
 }
 
 /** SADD of one member. It gets a new dot even if it is there already (K8). Returns whether it is new. */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
-  const exists = needKind(txn, key, ['set'])
+  const exists = checkKind(txn, key, ['set'])
   return txn.rules.addPart(txn, { key, name: cellName(key, 'm', member), exists }, 'set')
 }

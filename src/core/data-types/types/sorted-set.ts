@@ -13,7 +13,7 @@ import { readCellOf } from '../read/reading.ts'
 import { encodeScore, scoreOf } from '../read/scores.ts'
 import type { Keep } from '../read/scores.ts'
 import { scoreText } from '../../../api/data-types.ts'
-import { needKind, removeCell } from '../write/key-writes.ts'
+import { checkKind, removePart } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { needFormat2, RefusedWrite } from '../write/refusals.ts'
 import { putPart } from '../write/format2.ts'
@@ -36,7 +36,7 @@ export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
     value: scoreText(incrementScore(txn, key, toBinary(member), by)),
   }),
   zrem: (txn, key, { member }) => ({
-    foundNothing: !removeCell(txn, key, 'score', toBinary(member)),
+    foundNothing: !removePart(txn, key, 'score', toBinary(member)),
   }),
 }
 
@@ -58,7 +58,7 @@ export function setScore(
   score: number,
   keep?: Keep,
 ): { before: number | undefined; after: number } {
-  const exists = begin(txn, key)
+  const exists = checkSortedSet(txn, key)
   const before = scoreAt(txn, key, member, txn.wall)
   if (before !== undefined && keep !== undefined) {
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
@@ -75,7 +75,7 @@ export function incrementScore(
   member: string,
   by: number,
 ): number {
-  const exists = begin(txn, key)
+  const exists = checkSortedSet(txn, key)
   const sum = (scoreAt(txn, key, member, txn.wall) ?? 0) + by
   if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
   // Only a register can be infinite.
@@ -88,9 +88,9 @@ export function incrementScore(
   return scoreAt(txn, key, member, txn.wall)!
 }
 
-/** Returns whether the key exists. */
-function begin(txn: WriteTransaction, key: string): boolean {
-  const exists = needKind(txn, key, ['zset'])
+/** Refuses a key of another type, and a store of format 1. Returns whether the key exists. */
+function checkSortedSet(txn: WriteTransaction, key: string): boolean {
+  const exists = checkKind(txn, key, ['zset'])
   needFormat2(txn, 'sorted sets')
   return exists
 }

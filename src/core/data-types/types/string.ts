@@ -4,7 +4,7 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import type { Dot, Item } from '../../map/item.ts'
-import { needLooseTtl } from '../write/key-writes.ts'
+import { refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize } from '../write/refusals.ts'
 import type { Progress } from '../write/progress.ts'
@@ -45,7 +45,7 @@ export function replaceString(
 ): Dot {
   const { rules } = txn
   if (typeof until === 'object') return rules.putFixedString(txn, key, value, until.fixed, observed)
-  if (until === 'keep') needLooseTtl(txn, key)
+  if (until === 'keep') refuseIfFixedTtl(txn, key)
   else if (until !== 0 && hasFixedPrefix(txn, key)) {
     return rules.putFixedString(txn, key, value, until, observed)
   }

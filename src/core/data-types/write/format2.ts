@@ -14,9 +14,9 @@ import { cellsWith } from '../cells/map-view.ts'
 import { currentItems, isPartOf } from '../cells/cell-items.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { leaveTombstones } from '../counter/resets.ts'
-import { takenOver } from '../counter/own-counts.ts'
+import { itemsToMerge } from '../counter/own-counts.ts'
 import { convertTimed } from '../format1/converting.ts'
-import { generationsOf, hasEnd, removeKeyTtl } from '../format1/expiry-writes.ts'
+import { generationsOf, hasTtlCell, removeKeyTtl } from '../format1/expiry-writes.ts'
 import { momentFor } from '../format1/expiry.ts'
 import { hasValue, kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
@@ -58,11 +58,11 @@ function putString(
 ): Dot {
   const lifetime =
     until === 'keep'
-      ? joined(txn, key, kindOf(txn, key, txn.wall) !== undefined)
+      ? lifetimeToJoin(txn, key, kindOf(txn, key, txn.wall) !== undefined)
       : newLifetime(until)
   // A plain string is the same in both formats, unless a TTL of format 1 could hide it.
   const isPlain =
-    lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasEnd(txn, key)
+    lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasTtlCell(txn, key)
   return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
 }
 
@@ -75,7 +75,7 @@ function putFixedString(
   observed?: readonly Item[],
 ): Dot {
   // What is left of a TTL of format 1 hides items by the last digits of their expiry.
-  const expiry = hasEnd(txn, key)
+  const expiry = hasTtlCell(txn, key)
     ? momentFor(until, undefined, generationsOf(txn, key).over)
     : until
   return put(txn, key, { value, expiry, isFixed: true }, observed)
@@ -105,8 +105,8 @@ function addPart(
   return isNew
 }
 
-/** A write joins the visible generation with the latest deadline. If the key shows nothing, it begins one (E1). */
-export function joined(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
+/** The generation that a write joins: the visible one with the latest deadline. If the key shows nothing, it begins one (E1). */
+export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
   let best = { generation: OWN_GENERATION, deadline: 0 }
   for (const [generation, deadline] of exists ? shownGenerations(txn, key, txn.wall) : []) {
     const isLater =
@@ -117,7 +117,7 @@ export function joined(txn: WriteTransaction, key: string, exists: boolean): Lif
 }
 
 /** The items of a cell that a new part replaces. Those that have expired stay: elsewhere, their TTL may have been extended (E1). */
-function replaced(txn: WriteTransaction, key: string, name: string): readonly Item[] {
+function unexpiredItems(txn: WriteTransaction, key: string, name: string): readonly Item[] {
   const items = txn.siblings(name)
   return items.length === 0 ? items : items.filter(unexpired(txn, key, txn.wall))
 }
@@ -129,15 +129,15 @@ export function putPart(
   kind: Collection,
   value?: Uint8Array,
 ): void {
-  const lifetime = latestPart(txn, key)?.lifetime ?? joined(txn, key, exists)
-  const gone = leaveTombstones(txn, key, name, replaced(txn, key, name))
+  const lifetime = latestPart(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
+  const gone = leaveTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
   // The deadline of generation zero depends on which of its items are left.
   if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
   txn.latestPart = { key, kind, lifetime, next: txn.next }
 }
 
-/** A part changes neither the type of its key nor the generation that the next one joins. So a run of parts looks these up once. */
+/** What the part before this one has looked up. A part changes neither the type of its key nor the generation that the next one joins. */
 export function latestPart(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
   const latest = txn.latestPart
   return latest?.key === key && latest.next === txn.next ? latest : undefined
@@ -156,8 +156,8 @@ function putResult(
 }
 
 function beginIncrement(txn: WriteTransaction, { key, name, exists }: Target): IncrementBase {
-  const lifetime = joined(txn, key, exists)
-  const items = takenOver(txn, currentItems(txn, key, name), lifetime.generation)
+  const lifetime = lifetimeToJoin(txn, key, exists)
+  const items = itemsToMerge(txn, currentItems(txn, key, name), lifetime.generation)
   // A reset must outlive the generation of this increment (E5).
   const gone = items.filter((item) => isPartOf(item, txn.peer) && !isTombstone(item))
   return { items, gone, ttl: { lifetime } }
@@ -177,6 +177,7 @@ function removeKey(txn: WriteTransaction, key: string): boolean {
   return wasThere
 }
 
+/** Removes all parts of a key, and its TTL of format 1. It may yield. */
 function clearCells(txn: WriteTransaction, key: string): void {
   const hasCells = cellGenerations(txn, key).length > 0
   for (const tag of hasCells ? PART_TAGS : []) {
@@ -190,6 +191,7 @@ function clearCells(txn: WriteTransaction, key: string): void {
   removeKeyTtl(txn, key)
 }
 
+/** Removes the parts with one tag, after the cell `after`. It may yield. */
 function clearAfter(
   txn: WriteTransaction,
   key: string,

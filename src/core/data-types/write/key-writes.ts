@@ -20,13 +20,13 @@ import { clearCell, latestPart } from './format2.ts'
 import type { Progress } from './progress.ts'
 
 /** Removes one part of a collection, also if it has expired (E4). Returns whether it was there. */
-export function removeCell(
+export function removePart(
   txn: WriteTransaction,
   key: string,
   tag: PartTag,
   field: string,
 ): boolean {
-  needKind(txn, key, [BY_TAG[tag].kind])
+  checkKind(txn, key, [BY_TAG[tag].kind])
   return txn.rules.removePart(txn, key, cellName(key, tag, field))
 }
 
@@ -41,7 +41,7 @@ export function removeRanked(
   progress: Progress,
   choose: (ranks: Ranks) => readonly Ranked[],
 ): number {
-  if (progress.ranked === undefined && !needKind(txn, key, [BY_TAG[tag].kind])) return 0
+  if (progress.ranked === undefined && !checkKind(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = ranksOf(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
   // Only then: a pipeline that is interrupted takes one commit for each of its commands.
@@ -72,19 +72,19 @@ export function setExpiry(
   until: number,
   progress: Progress,
 ): boolean {
-  if (until === 0 || until > txn.wall) needLooseTtl(txn, key)
+  if (until === 0 || until > txn.wall) refuseIfFixedTtl(txn, key)
   else if (hasFixedTtl(txn, key, txn.wall)) return removeKey(txn, key)
   return txn.rules.setExpiry(txn, key, until, progress)
 }
 
-/** For a write that changes the TTL of a key, or keeps it for another value (E18). */
-export function needLooseTtl(txn: WriteTransaction, key: string): void {
+/** Refuses to change a fixed TTL, or to keep it for another value (E18). */
+export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
   if (!hasFixedTtl(txn, key, txn.wall)) return
   throw new RefusedWrite('FIXED_TTL', 'the key has a fixed TTL: it can only be replaced or deleted')
 }
 
-/** Returns whether the key exists. */
-export function needKind(txn: WriteTransaction, key: string, kinds: readonly KeyKind[]): boolean {
+/** Refuses a key of another type. Returns whether the key exists. */
+export function checkKind(txn: WriteTransaction, key: string, kinds: readonly KeyKind[]): boolean {
   const kind = latestPart(txn, key)?.kind ?? kindOf(txn, key, txn.wall)
   if (kind === undefined || kinds.includes(kind)) return kind !== undefined
   throw new RefusedWrite(

@@ -20,10 +20,10 @@ import type { Progress } from './progress.ts'
 export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
 
 export interface LocalResult extends Mutated {
-  /** Of a put, its value; otherwise its last mutation. Absent if a removal found nothing. */
+  /** The dot of a put's value, or of the last mutation of another write. Absent if a removal found nothing. */
   dot: Dot | undefined
   superseded: number
-  /** After a put or a delete, the values of the key. Otherwise its earlier mutations. */
+  /** The dots of the key's values after a put or a delete; those of the earlier mutations for another write. */
   held: Dot[]
   /** What an operation of a data type answers. */
   outcome: Outcome | undefined
@@ -33,11 +33,11 @@ interface Done {
   progress: Progress
   held: Dot[] | undefined
   outcome: Outcome | undefined
-  /** Only for one of several. */
+  /** Its own mutations, if it is one of several operations. */
   mutated: Mutated | undefined
 }
 
-/** Several are atomic: if one of them is refused, all are. One alone may take several commits. */
+/** Operations as one command. Several are atomic: if one of them is refused, all are. One alone may take several commits. */
 export class Operations {
   readonly #all: readonly LocalOperation[]
   readonly #done: Done[] = []
@@ -47,7 +47,7 @@ export class Operations {
     this.#all = all
   }
 
-  /** For the queue of local writes. */
+  /** The request for the queue of local writes. */
   request(stream?: object): WriteRequest<void> {
     const all = this.#all
     let bytes = (all.length - 1) * MUTATION_OVERHEAD_BYTES
@@ -101,7 +101,7 @@ export class Operations {
     this.#progress = {}
   }
 
-  /** `all`: what the command has done in all its commits. */
+  /** The result of each operation. `all` is what the command has done in all its commits. */
   results(all: Mutated): LocalResult[] {
     return this.#done.map(({ progress, held, outcome, mutated = all }) => {
       const { dots, removed } = mutated

@@ -12,7 +12,7 @@ import { unexpired, unexpiredIn } from '../../expiry/expiring.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
-import { isCounted, together } from '../counter/shards.ts'
+import { isCounted, mergeCounts } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/expiry-writes.ts'
 import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
@@ -28,15 +28,15 @@ const NO_BYTES = new Uint8Array(0)
 export interface LocalMutation {
   op: 'put' | 'delete'
   key: string
-  /** Only for puts. */
+  /** The value of a put. */
   value?: Uint8Array
   /** Wall-clock milliseconds; 0 for none. */
   expiry?: number
-  /** `expiry` is a fixed TTL. */
+  /** Whether `expiry` is a fixed TTL. */
   isFixed?: boolean
   /** The items that the writer had seen, if they are not those that are held now. */
   observed?: readonly Dot[] | undefined
-  /** For a key that is restored unchanged: `limits.siblings` does not apply. */
+  /** Lifts `limits.siblings`, for a key that is restored unchanged. */
   anySiblings?: boolean
 }
 
@@ -62,12 +62,12 @@ function untilOf({ expiry = 0, isFixed = false }: LocalMutation): Until {
   return isFixed && expiry !== 0 ? { fixed: expiry } : expiry
 }
 
-/** No release writes this field of an envelope. A later one may, for a part of a key: that stays unless a token names it. */
+/** Whether an item has a field that no release writes. A later one may, for a part of a key: that stays unless a token names it. */
 function isOfLaterVersion({ field }: Item): boolean {
   return field !== ''
 }
 
-/** If the key was a counter before, what was reset of that goes on in the new value (K1). */
+/** Replaces or deletes the strings that a version token names. The new value inherits the counter's reset tombstones (K1). */
 function writeObserved(
   txn: WriteTransaction,
   mutation: LocalMutation,
@@ -119,5 +119,5 @@ function isOnlyString(txn: WriteTransaction, key: string): boolean {
     if (entriesOf(txn, key, tag, txn.wall).next().done !== true) return false
   }
   const visible = unexpiredIn(txn, key, key, txn.wall).filter((item) => isVisible(item, txn.wall))
-  return !isCounted(together(visible.map(countsOf)))
+  return !isCounted(mergeCounts(visible.map(countsOf)))
 }

@@ -36,7 +36,7 @@ export function renewedIn(change: Changing): ReadonlySet<string> {
   return renewed
 }
 
-/** Otherwise some of them may have expired. */
+/** Whether the items share one generation. Otherwise some of them may have expired. */
 function isOfOneGeneration(items: readonly Item[]): boolean {
   const named = items.filter(({ generation }) => generation !== undefined)
   return new Set(named.map(generationOf)).size <= 1

@@ -8,7 +8,7 @@ import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
-import { stateOf, withName } from '../format1/expiry.ts'
+import { keyTtlState, isInGenerations } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf } from '../counter/item-counts.ts'
@@ -56,15 +56,18 @@ export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefi
   return isImplied ? undefined : { generation: generationOf(item), deadline: item.deadline() }
 }
 
-/** With the item itself. One of an earlier generation is no copy, because it may go on elsewhere. */
+/** An item and its copies. One of an earlier generation is no copy, because it may go on elsewhere. */
 function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
-  const { hidden } = stateOf(txn, keyOfCell(item.key), txn.wall)
+  const { hidden } = keyTtlState(txn, keyOfCell(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()
   return held.filter((one) => {
     if (one === item) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
     if (txn.rules.generationOf(one) !== txn.rules.generationOf(item)) return false
-    if (one.deadline() !== item.deadline() || withName(one, hidden) !== withName(item, hidden))
+    if (
+      one.deadline() !== item.deadline() ||
+      isInGenerations(one, hidden) !== isInGenerations(item, hidden)
+    )
       return false
     const content = one.content()
     return sameBytes(content.value, value) && sameBytes(content.tallies ?? NO_BYTES, tallies)

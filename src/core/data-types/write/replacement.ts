@@ -78,7 +78,7 @@ class Replacement {
   readonly #removeRest = this.#removing(() => false)
   #isOld: ((item: Item) => boolean) | undefined
   #lifetime = newLifetime(0)
-  /** Only a large one may stop between two removals. */
+  /** Whether it may yield between two mutations. A small replacement is atomic. */
   #isLarge: boolean
 
   /** `names`: all members of the result, where memory is short. The others are then removed first. */
@@ -128,7 +128,7 @@ class Replacement {
       let visited = 0
       for (; at < PART_TAGS.length; at++, after = undefined) {
         const tag = PART_TAGS[at]!
-        if (!this.#hasOthers(txn, tag)) continue
+        if (!this.#hasOldParts(txn, tag)) continue
         const start = cellPrefix(key, tag).length
         for (const name of cellsInOrder(txn, { key, tag, after }, () => true)) {
           if (this.#isLarge) txn.step.yieldIfFull()
@@ -142,7 +142,7 @@ class Replacement {
     }
   }
 
-  #hasOthers(txn: WriteTransaction, tag: PartTag): boolean {
+  #hasOldParts(txn: WriteTransaction, tag: PartTag): boolean {
     return cellGenerations(txn, this.#key).some(
       ({ id, counts }) => id !== this.#lifetime.generation && counts.byTag[tag] + counts.old > 0,
     )

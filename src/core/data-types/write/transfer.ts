@@ -19,7 +19,7 @@ import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { MODULES } from '../types/all.ts'
 import { setString } from '../types/string.ts'
-import { removeCell, removeKey, setExpiry } from './key-writes.ts'
+import { removePart, removeKey, setExpiry } from './key-writes.ts'
 import { allowMove, needRoomForTransfer, withRoomToFinish } from './map-room.ts'
 import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
@@ -85,7 +85,7 @@ function transferringParts(
         if (needsTtl) setExpiry(txn, to, until, progress)
         needsTtl = false
         if (isMove) {
-          removeCell(txn, from, tag, field)
+          removePart(txn, from, tag, field)
           allowMove(txn, first)
         }
         after = field
