@@ -75,6 +75,15 @@ describe('a daemon that is still syncing', function () {
     assert.deepEqual([isReady, await map.get('blocked')], [true, 'secret-value'])
   })
 
+  it('takes SETNX by default although it cannot reach its fleet, and loses no value', async () => {
+    const { sync } = await start()
+    const client = world.client(redisSocket())
+    assert.equal(await client.say('SETNX blocked mine'), ':1')
+    await sync()
+    await connect({ socket: socket(), waitForReady: true })
+    assert.equal(await client.say('HEARSAY.SIBLINGS blocked'), '*["secret-value" "mine"]')
+  })
+
   it('gives a client with waitForReady no answer, also after its disk was replaced', async () => {
     const { daemon, sync } = await start()
     const options = { socket: socket(), waitForReady: true, retryTimeoutMs: 0 }
