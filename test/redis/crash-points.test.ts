@@ -2,8 +2,20 @@
 import assert from 'node:assert/strict'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import { COLLECTIONS, isCollection } from '../../src/api/data-types.ts'
-import { bytesOf, entriesOf, kindOf, readCellOf, viewOf } from '../../src/core/data-types/index.ts'
+import {
+  bytesOf,
+  entriesOf,
+  kindOf,
+  readCellOf,
+  runStep,
+  shownOf,
+  UNFINISHED,
+  viewOf,
+} from '../../src/core/data-types/index.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
+import { Arguments } from '../../src/redis/commands/arguments.ts'
+import type { WriteCommand } from '../../src/redis/commands/command.ts'
+import { COMMANDS } from '../../src/redis/commands/table.ts'
 
 const words = (each: (at: number) => string, from = 0, to = 2_400): string =>
   Array.from({ length: to - from }, (_, at) => each(from + at)).join(' ')
@@ -154,3 +166,57 @@ for (const [format, cases] of [
     })
   })
 }
+
+describe('Redis: a large RENAME that is repeated after a crash', () => {
+  const redis = MemoryRedis.forEachTest()
+  const say = (line: string): Promise<string> => redis.client().say(line)
+
+  /** Commits the steps of `RENAME a b` until `b` has some parts of `a`, and then forgets the command. */
+  async function crashInRename(size: string): Promise<void> {
+    const args = new Arguments(
+      ['rename', 'a', 'b'].map((word) => Buffer.from(word)),
+      0,
+    )
+    const rename = (COMMANDS['rename'] as WriteCommand).prepare(args, () => undefined)
+    while ((await say(`${size} a`)) === ':2400') {
+      await redis.driver.command((txn) => assert.equal(runStep(rename, txn), UNFINISHED))
+    }
+    assert.equal(await say('EXISTS a b; DBSIZE'), ':2; :2')
+  }
+
+  for (const [fill, size, read] of [
+    [set('a'), 'SCARD', 'SMEMBERS #'],
+    [HASH, 'HLEN', 'HGETALL #'],
+    [zset('a'), 'ZCARD', 'ZRANGE # 0 -1 WITHSCORES'],
+    [LIST, 'LLEN', 'LRANGE # 0 -1'],
+  ] as const) {
+    it(`keeps the part that was moved: ${read}`, async () => {
+      await say(`${fill}; EXPIRE a 100; ${set('b', 3_000, 4_500)}`)
+      const before = await say(read.replace('#', 'a'))
+      await crashInRename(size)
+      assert.equal(await say(`RENAME a b; ${size} b; TTL b; DBSIZE`), '+OK; :2400; :100; :1')
+      assert.equal(await say(read.replace('#', 'b')), before)
+      assert.deepEqual(redis.driver.map.siblings('a'), [])
+    })
+  }
+
+  it('replaces the new key if the old one was filled anew', async () => {
+    await say(set('a'))
+    await crashInRename('SCARD')
+    assert.equal(await say('DEL a; SADD a x; RENAME a b; SMEMBERS b'), ':1; :1; +OK; *["x"]')
+  })
+
+  it('replaces the new key if that was filled anew', async () => {
+    await say(set('a'))
+    await crashInRename('SCARD')
+    assert.equal(await say('DEL b; SADD b x; RENAME a b; SISMEMBER b x'), ':1; :1; +OK; :0')
+  })
+
+  it('leaves nothing to see of the old key when that is deleted instead', async () => {
+    await say(set('a'))
+    await crashInRename('SCARD')
+    assert.equal(await say('DEL a; KEYS *; DBSIZE'), ':1; *["b"]; :1')
+    assert.deepEqual(shownOf(redis.driver.map, 'a', Date.now()), [])
+    assert.equal(await say('INCR a; INCR a; GET a'), ':1; :2; "2"')
+  })
+})

@@ -21,10 +21,11 @@ const PART_BYTES = ITEM_BYTES + 100
 /** An item has its name twice: as text, and in its envelope. */
 const NAME_COPIES = 2
 
-/** Refuses to copy or move a collection that would not fit. */
+/** Refuses to copy or move a collection that would not fit. `clearsTarget`: whether what `to` has now is freed. */
 export function needRoomForTransfer(
   txn: WriteTransaction,
   { from, to, isMove }: { from: string; to: string; isMove: boolean },
+  clearsTarget: boolean,
 ): void {
   const kind = kindOf(txn, from, txn.wall)
   if (txn.step.isAtomic || !isCollection(kind)) return
@@ -33,7 +34,7 @@ export function needRoomForTransfer(
   const names = NAME_COPIES * count * (to.length - from.length)
   txn.budget.needRoom(
     names + (isMove ? 0 : committed.bytes),
-    () => names + (isMove ? 0 : memoryOf(txn, from)) - memoryOf(txn, to),
+    () => names + (isMove ? 0 : memoryOf(txn, from)) - (clearsTarget ? memoryOf(txn, to) : 0),
   )
 }
 

@@ -23,6 +23,7 @@ import { removePart, removeKey, setExpiry } from './key-writes.ts'
 import { allowMove, needRoomForTransfer, withRoomToFinish } from './map-room.ts'
 import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
+import { isHalfRenamed, markHalfRenamed, removeRenameMarkers } from './rename-marker.ts'
 
 interface Transfer {
   from: string
@@ -32,20 +33,23 @@ interface Transfer {
 }
 
 export function transferring(transfer: Transfer): Command<void> {
-  let hasRoom = false
-  let isCleared = false
+  const { from, to, isMove } = transfer
+  let mustClear: boolean | undefined
   let transferParts: Command<void> | undefined
   return withRoomToFinish((txn) => {
-    if (!hasRoom) needRoomForTransfer(txn, transfer)
-    hasRoom = true
-    if (!isCleared) removeKey(txn, transfer.to)
-    isCleared = true
+    if (mustClear === undefined) {
+      mustClear = !(isMove && isHalfRenamed(txn, from, to))
+      needRoomForTransfer(txn, transfer, mustClear)
+    }
+    if (mustClear) removeKey(txn, to)
+    mustClear = false
     if (transferParts === undefined) {
-      const kind = kindOf(txn, transfer.from, txn.wall)
+      const kind = kindOf(txn, from, txn.wall)
       if (!isCollection(kind)) return transferString(txn, transfer)
       transferParts = transferringParts(txn, transfer, kind)
     }
     transferParts(txn)
+    if (isMove) removeRenameMarkers(txn, from)
   })
 }
 
@@ -78,6 +82,7 @@ function transferringParts(
       const page = take(entriesInOrder(txn, from, tag, txn.wall, after), size)
       for (const { field, value } of page) {
         if (field > last) return
+        if (isMove && txn.step.isFull) markHalfRenamed(txn, from, to)
         txn.step.yieldIfFull()
         const first = txn.mutations.length
         MODULES[kind].copy(txn, to, field, value)
