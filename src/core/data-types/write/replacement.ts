@@ -13,11 +13,12 @@ import { cellName, cellPrefix } from '../cells/cells.ts'
 import { cellsInOrder } from '../cells/map-view.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { kindOf } from '../read/reading.ts'
-import { PART_TAGS } from '../../../api/data-types.ts'
+import { BY_TAG, PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
 import { needRoomForMembers, withRoomToFinish } from './map-room.ts'
+import { needFormat2 } from './refusals.ts'
 
 /** Cells that one commit looks at. */
 const VISITED_MAX = 5_000
@@ -54,6 +55,8 @@ export function replacing<T>(
       })
       rest = parts[Symbol.iterator]()
       page = take(rest, STEP_MUTATIONS_MAX + 1)
+      const { label, format } = BY_TAG[tag]
+      if (format > 1 && page.length > 0) needFormat2(txn, `${label}s`)
       outcome.existed = kindOf(txn, key, txn.wall) !== undefined
       const isLarge = page.length > STEP_MUTATIONS_MAX
       replacement = new Replacement(txn, { key, tag, isLarge }, names)

@@ -1,5 +1,5 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
-import { encodeScore, needFormat2 } from '../../../core/data-types/index.ts'
+import { encodeScore } from '../../../core/data-types/index.ts'
 import type { NewCollection, Ranked } from '../../../core/data-types/index.ts'
 import { scoreOfText, scoreText } from '../../../api/data-types.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
@@ -39,11 +39,7 @@ export function storingScores(
   notify: Notify,
 ): Write {
   const result: NewCollection<Ranked> = {
-    read: (txn) => {
-      const members = choose(txn)
-      if (txn.format === 1 && [...members].length > 0) needFormat2(txn, 'sorted sets')
-      return members
-    },
+    read: choose,
     tag: 'score',
     name: ({ field }) => field,
     value: ({ score }) => encodeScore(score),
