@@ -56,7 +56,7 @@ REVIVE: after values were deleted by mistake. They are written again as new
 values, for the whole fleet, with their expiry and concurrent values. Keys that
 exist are skipped, unless you add --overwrite. Expired values are skipped.
 Of a key with several types, only the one that "get" shows is written.
---revive needs a running daemon. It waits for a daemon
+--revive needs a running daemon, which --data can name. It waits for a daemon
 that is syncing, and refuses one that is cut off and older than the backup: a
 key that is missing there may not be deleted. The exit code is then 5.
 
