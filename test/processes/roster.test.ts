@@ -158,7 +158,7 @@ describe(`hearsay fleet${lack}`, function () {
     )
     await clientOf('machine1').invite({ name: 'pump-7' })
 
-    const waited = await type('machine1', `${advised![1]} --wait 1`).end
+    const waited = await type('machine1', `${advised![1]} --timeout 1s`).end
     assert.deepEqual([waited.code, waited.out], [5, 'revoked 1 ticket of pump-7\nremoved pump-7\n'])
     assert.match(waited.err, /not confirmed yet by router,/)
     for (const command of ['members', 'doctor']) {
