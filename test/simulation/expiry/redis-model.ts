@@ -40,7 +40,7 @@ export type Keeps = 'GT' | 'LT' | undefined
 export const NO_KEY: View = { cells: new Map(), deadline: Infinity }
 export const REFUSED = '-'
 /** `expiry.fixedPrefixes`: a SET with a TTL gives such a key a fixed one. */
-export const FIXED_PREFIX = 'reading'
+export const FIXED_PREFIX = 'sensor'
 const NOTHING: Effect = { does: 'nothing' }
 const NEEDS_FORMAT_2 = /^(?:ZADD|ZINCRBY|[LR]PUSH|H?INCRBYFLOAT)$/
 
