@@ -372,7 +372,7 @@ describe('daemons with a roster', function () {
   it('says on a removed machine that it was removed, also when it has forgotten the others', async () => {
     const a = await found()
     const b = await add(a, 'b', { ...BEHIND_NAT, members: { forgetAfter: 1_000 } })
-    await until('a link', () => isLinked(b, a))
+    await until('a copy of the map', () => b.completeness().state === 'complete')
     await rosterOf(a).remove({ member: 'b', timeoutMs: 0 })
     await until('the log', () => /REMOVED_FROM_FLEET.*was removed/.test(warnings.join()))
     await until('a to be forgotten', () => b.membership.members().length === 1)
