@@ -1,4 +1,8 @@
-/** Format 1 behind the interface of `write/format-rules.ts`. `writing.ts` has the longer of its writes. */
+/**
+ * Format 1 behind the interface of `write/format-rules.ts`. `writing.ts` has the longer of its writes.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
 import { GENERATION_ZERO } from '../../expiry/generation.ts'
 import { isPartOf } from '../cells/cell-items.ts'
 import { expiryOf, kindOf } from '../read/reading.ts'

@@ -1,4 +1,8 @@
-/** What the data types keep about one uncommitted change (`map/change.ts`), which reports each item that it adds or removes. */
+/**
+ * What the data types keep about one uncommitted change (`map/change.ts`), which reports each item that it adds or removes.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
 import { CountChanges } from '../../expiry/generation.ts'
 import type { Item } from '../../map/item.ts'
 import type { Removal } from '../../map/removal-log.ts'

@@ -1,4 +1,8 @@
-/** The questions that replication asks about single items, and that only the data types can answer. */
+/**
+ * The questions that replication asks about single items, and that only the data types can answer.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
 import { compareStamps, KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { isOfKinds, isRecordName } from '../cells/cells.ts'

@@ -3,6 +3,8 @@
  * `format1/rules.ts` those of a fleet that still has a daemon of 0.2.0 or earlier.
  *
  * The caller has checked the type of the key. A method that can be large may yield (`step-limit.ts`), and is then called again.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Collection } from '../../../api/data-types.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'

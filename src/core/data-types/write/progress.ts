@@ -1,3 +1,8 @@
+/**
+ * The state of a write that takes several commits.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
 import type { Dot } from '../../map/item.ts'
 import type { Ranked } from '../cells/orders.ts'
 import type { Format1Progress } from '../format1/progress.ts'

@@ -4,6 +4,8 @@
  * A command reads the map through the transaction (`overlay.ts`), decides what a key becomes, and calls `mutate`. It sees everything
  * that was written before it, also what is not on disk yet. The transaction gives each mutation its dot and timestamp. `budget.ts`
  * limits its memory, and `step-limit.ts` its time.
+ *
+ * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { dotOf, peerOf } from '../../dots/dot.ts'
