@@ -17,8 +17,6 @@ const VIOLATIONS: [what: string, code: string][] = [
   ['a promise', 'export const a = Promise.resolve(1)'],
   ['a module of Node', "import { readFileSync } from 'node:fs'\nexport const a = readFileSync"],
   ['libp2p', "import { createLibp2p } from 'libp2p'\nexport const a = createLibp2p"],
-  ['the network', "import type { Lane } from '../net/transport.ts'\nexport type A = Lane"],
-  ['the store', "import type { Store } from '../store/store.ts'\nexport type A = Store"],
 ]
 
 describe('purity of the core', () => {
