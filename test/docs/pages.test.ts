@@ -57,6 +57,13 @@ describe('pages', () => {
     assert.deepEqual(missing, [])
   })
 
+  it('name each function on the path of a write as its file does', () => {
+    const rows = /^\| \d+ +\| `(?:\w+\.)?([#\w]+)` +\| `(src\/\S+)`/gm
+    const steps = [...read('docs/internals/architecture.md').matchAll(rows)]
+    assert.ok(steps.length > 10)
+    for (const [, name, file] of steps) assert.ok(read(file!).includes(name!), `${name} in ${file}`)
+  })
+
   it('there is an entry for every rule that the code cites', () => {
     const entries = new Set(
       ['protocol', 'data-types', 'expiry', 'order'].flatMap((page) => [
