@@ -1,5 +1,5 @@
 /**
- * The result types of client queries. Many files import them, and they import nothing.
+ * The result types of client queries.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -48,7 +48,7 @@ export class CommitQueue {
     added?.run(change)
     if (added !== undefined) works.push(added)
     this.#current = { change, works }
-    return works.some((work) => work.durable)
+    return works.some((work) => work.needsSync)
   }
 
   #takeBatch(): Work[] {

@@ -24,12 +24,12 @@ export class EngineHost {
   }
 
   /** Sets the time for the events that follow. */
-  begin(now: Now): void {
+  setNow(now: Now): void {
     this.#now = now
   }
 
-  /** Returns the effects since `begin`. */
-  end(): CoreEffect[] {
+  /** Returns the effects since `setNow`. */
+  takeEffects(): CoreEffect[] {
     const effects = this.#effects
     this.#effects = []
     return effects

@@ -72,7 +72,7 @@ export function connectParts(
     ...shared,
     settings,
     holdBack,
-    hasPeers: () => links.peers.size > 0 && !format.isProvisional,
+    mayPublish: () => links.peers.size > 0 && !format.isProvisional,
     commitMs: () => commits.latestMs,
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
   })
@@ -139,7 +139,7 @@ export function connectParts(
     complete: wasComplete,
     lossAt: () => loss.since,
     storeFailed: () => commits.failure !== undefined,
-    retireActor: (reason) => writes.retire(reason),
+    retireActor: (reason) => writes.retireActor(reason),
   })
   const loss = new LossTracker(meta.lossAt, { replica, peers: links.peers, hasPeers })
   const stored = { replica, clock, completeness, loss, identity }

@@ -52,7 +52,11 @@ export class EngineView {
         dotsLost: links.dotsLost(),
         catchingUp: links.isCatchingUp(),
       },
-      order: { ...this.order(now), waitingWrites: holdBack.writes, waitingBytes: staging.bytes },
+      order: {
+        ...this.order(now),
+        waitingWrites: holdBack.waitingWrites,
+        waitingBytes: staging.bytes,
+      },
       lossAt: this.lossAt,
       rolledBack: links.sessions.rollback.found,
       doubts: this.doubts(),

@@ -8,7 +8,7 @@ export interface Work {
   /** Its size for the queue and the batch, bytes. */
   bytes: number
   /** Whether a caller waits until it is on disk. This is so for local writes, but not for changes of peers. */
-  durable: boolean
+  needsSync: boolean
   /** Adds its part to the change. It must not fail, so everything that can be wrong was checked before. */
   run(change: Change): void
   /** Called when the batch is stored and applied, or has failed. */
@@ -17,5 +17,5 @@ export interface Work {
 
 /** A commit that does not change the map. When it is done, everything that this replica has now is on disk. */
 export function barrier(done: (committed: boolean) => void): Work {
-  return { bytes: 0, durable: true, run: (change) => change.touch(), done }
+  return { bytes: 0, needsSync: true, run: (change) => change.forceCommit(), done }
 }

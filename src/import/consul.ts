@@ -47,7 +47,7 @@ export const consul: JsonForm = {
   },
 }
 
-/** A file for `consul kv import` may leave out flags and values. */
+/** The form of Consul with defaults for missing flags and values, as `consul kv import` allows. */
 export const namedConsul: JsonForm = {
   ...consul,
   read(object, leftOut) {

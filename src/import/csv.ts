@@ -37,7 +37,7 @@ interface Row {
   line: number
   cells: string[]
   /** A quoted cell has several lines, and each of them could as well be a row. */
-  mayBeSeveral: boolean
+  mayBeSeveralRows: boolean
 }
 
 export function looksLikeCsv(line: string): boolean {
@@ -48,7 +48,7 @@ export function isSeparatorLine(line: string): boolean {
   return SEPARATOR_LINE.test(line)
 }
 
-/** Whether a title stands above a header with key and value. */
+/** Whether one of the first lines is a header with key and value columns. */
 export function hasCsvHeader(text: string): boolean {
   return headersOf(text).some(({ names }) => pairColumns(names) !== undefined)
 }
@@ -68,7 +68,7 @@ export function readCsv(
   if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
   const rows = rowsOf(text, header)
   const keys = keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
-  const doubtful = rows.find(({ mayBeSeveral }) => mayBeSeveral)
+  const doubtful = rows.find(({ mayBeSeveralRows: mayBeSeveral }) => mayBeSeveral)
   if (doubtful === undefined) return { keys }
   const warning = `the quotation marks that begin on line ${doubtful.line} make one cell of lines that look like rows. If the marks are text, put each such cell in quotation marks, and double the ones inside`
   return { keys, warning }
@@ -234,7 +234,7 @@ function rowsOf(text: string, { at, line: first, separator, isPadded, names }: H
     const lines = written.split(/\r\n?|\n/)
     // Many programs write TSV without any quoting. With another separator, they quote.
     const mayBeSeveral = separator === '\t' && areRows(lines, names)
-    if (from > 0 && !isBlank) rows.push({ line, cells, mayBeSeveral })
+    if (from > 0 && !isBlank) rows.push({ line, cells, mayBeSeveralRows: mayBeSeveral })
     // The library counts a CRLF inside a cell as two lines.
     line += lines.length - 1
     from = to

@@ -11,7 +11,7 @@ import type { FileKey, LeftOut } from './file-key.ts'
 const ASSIGNMENT = /[ \t]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=\s|$))([ \t]*)/y
 const COMMENT = /[ \t]*(?:#[^\n]*)?(?:\n|$)/y
 const REST_OF_LINE = /[^\n]*/y
-/** Other uses of $$, as in `pa$$`, are kept as dotenv keeps them: scripts rely on that. */
+/** Matches what may be a variable. Other uses of $$, as in `pa$$`, are kept as dotenv keeps them: scripts rely on that. */
 const VARIABLE = /\$(?:[A-Za-z_{]|\$[\d(])/
 /** Compose expands these inside double quotes, and dotenv does not. Both expand \n and \r, and keep all others. */
 const DISPUTED_ESCAPE = /\\(?:[abftv0\\"$]|$)/
@@ -56,7 +56,7 @@ interface Value {
   text: string
   /** Where the next line begins. */
   end: number
-  /** What the programs read differently. */
+  /** Why dotenv and Compose would read this value differently; undefined if they agree. */
   dispute: string | undefined
 }
 

@@ -28,7 +28,7 @@ export const etcd: JsonForm = {
   },
 }
 
-/** The whole answer; the keys are in a list. */
+/** Whether the object is a whole response of etcd, and not a single key. */
 export function isEtcdAnswer(object: JsonObject): boolean {
   const { header } = object
   if (typeof header !== 'object' || header === null) return false

@@ -88,7 +88,7 @@ function formOfObjects(objects: readonly JsonObject[], alone: boolean): JsonForm
   return form === hearsay && objects.some((one) => consul.matches(one)) ? consul : form
 }
 
-/** {"Key":"a","Val":"b"} is one key with a value, not two keys. */
+/** Whether the field names resemble `key` and `value`. {"Key":"a","Val":"b"} is one key with a value, not two keys. */
 function isMisspelt(object: JsonObject): boolean {
   const meant = Object.keys(object).map((name) => nearest(name, ['key', 'value']))
   return meant.includes('key') && meant.includes('value')

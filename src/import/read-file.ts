@@ -49,7 +49,7 @@ const FIRST_CONTENT = /^(?:\s|#[^\r\n]*(?=[\r\n]))*([^\r\n]*)(\n|\r[^])?/
 /** The names of the first two fields, in a line that is too long to be read completely. */
 const FIELDS = /^\{\s*"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|\d+)\s*,\s*"(\w+)"/
 
-/** Throws BAD_IMPORT_LINE. */
+/** Detects the format of a stream, and returns its keys. Throws BAD_IMPORT_LINE. */
 export async function readKeys(
   input: Chunks,
   leftOut: LeftOut,

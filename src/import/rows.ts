@@ -18,7 +18,7 @@ export function keyColumns(names: readonly string[], option: string): number[] |
   return positions.includes(-1) ? undefined : positions
 }
 
-/** A name in the same case wins. */
+/** The index of a column, or -1. Case is ignored, unless a name matches exactly. */
 export function indexOf(names: readonly string[], wanted: string): number {
   if (names.includes(wanted)) return names.indexOf(wanted)
   return names.findIndex((name) => name.toLowerCase() === wanted.toLowerCase())

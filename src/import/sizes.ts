@@ -17,7 +17,7 @@ export function cellBytes(key: string, { tag, name }: CollectionType): number {
   return countedLength(cellName(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
 }
 
-/** Throws a `BadLine`. */
+/** Throws a `BadLine` if a key or one of its values exceeds a size limit. */
 export function checkSizes({ line, key }: FileKey): void {
   const reason = excessOf(key)
   if (reason !== undefined) throw new BadLine(line, reason)

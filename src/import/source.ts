@@ -51,7 +51,7 @@ export class Source {
       this.#read = await read()
       this.#checkSizes()
     } catch (error) {
-      throw this.explained(error, 'nothing was imported')
+      throw this.withLocation(error, 'nothing was imported')
     }
     if (this.#read.warning !== undefined)
       this.#options.onWarning?.(`${this.name}: ${this.#read.warning}`)
@@ -109,7 +109,7 @@ export class Source {
   }
 
   /** Adds the place to an error, and `rest` after it. */
-  explained(error: unknown, rest: string): unknown {
+  withLocation(error: unknown, rest: string): unknown {
     if (!(error instanceof HearsayError)) {
       if (codeOf(error) === undefined) return error
       return new HearsayError('BAD_REQUEST', `${this.name}: ${reasonOf(error)}; ${rest}`, {
@@ -161,7 +161,7 @@ export class Source {
     try {
       manifest = manifestIn(this.#argument)
     } catch (error) {
-      throw this.explained(error, 'nothing was imported')
+      throw this.withLocation(error, 'nothing was imported')
     }
     if (manifest !== undefined) return manifest
     throw new HearsayError('BAD_REQUEST', `${this.name}: is a directory`)

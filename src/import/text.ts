@@ -25,7 +25,7 @@ export async function* utf8Of(input: Chunks, encoding?: string): Chunks {
   const { head, all } = await peek(input, (bytes) => bytes.length >= MARK_BYTES)
   const begins = (...mark: number[]): boolean => mark.every((byte, i) => head[i] === byte)
   if (begins(0x1f, 0x8b)) yield* utf8Of(unzipped(all), encoding)
-  else if (begins(0xef, 0xbb, 0xbf)) yield* without(3, all)
+  else if (begins(0xef, 0xbb, 0xbf)) yield* skipBytes(3, all)
   else if (begins(0xff, 0xfe) || (head[0] !== 0 && head[1] === 0 && head[3] === 0)) {
     yield* converted(all, 'utf-16le')
   } else if (begins(0xfe, 0xff) || (head[0] === 0 && head[1] !== 0 && head[2] === 0)) {
@@ -82,7 +82,7 @@ async function* unzipped(packed: Chunks): Chunks {
   }
 }
 
-async function* without(bytes: number, chunks: Chunks): Chunks {
+async function* skipBytes(bytes: number, chunks: Chunks): Chunks {
   let left = bytes
   for await (const chunk of chunks) {
     yield chunk.subarray(left)

@@ -65,7 +65,7 @@ export async function exchange(
     } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') offer.proof = proof
     const { revision, label: admin } = roster
     const { both: digests, buckets } = roster.digests()
-    const summary = { digests, have: roster.landmarks(), buckets: withReceipts ? buckets : [] }
+    const summary = { digests, have: roster.sampledHashes(), buckets: withReceipts ? buckets : [] }
     channel.send({ admin, you, ...summary, ...offer } satisfies Message)
     const theirs = decodeMessage(await channel.receive())
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])

@@ -157,7 +157,7 @@ export class Roster {
   }
 
   /** The latest records, and ever fewer of the older ones, as in a fetch of git. A peer sends what these do not cover. */
-  landmarks(): string[] {
+  sampledHashes(): string[] {
     const all = [...this.#records.keys()]
     const older: string[] = []
     for (let back = 2; back <= all.length; back *= 2) older.push(all[all.length - back]!)

@@ -28,7 +28,7 @@ export async function damageOf(directory: string): Promise<string[]> {
   }
   const listener = (name: string, fault: string): number => damage.push(`${name}: ${fault}`)
   for await (const _bytes of readRawFiles(directory, { unreadable, damaged: listener })) continue
-  const death = damage.length === 0 ? undefined : await deadly(directory)
+  const death = damage.length === 0 ? undefined : await crashOfTrialOpen(directory)
   if (death === undefined) return damage
   throw damaged(
     directory,
@@ -76,7 +76,7 @@ async function beginChain(directory: string, level: Level): Promise<Opened> {
 }
 
 async function openOrSalvage(directory: string): Promise<{ level: Level; damage: string[] }> {
-  const reason = await headless(directory)
+  const reason = await missingCurrentDamage(directory)
   try {
     if (reason === undefined) return { level: await openLevel(directory), damage: [] }
   } catch (error) {
@@ -88,7 +88,7 @@ async function openOrSalvage(directory: string): Promise<{ level: Level; damage:
 }
 
 /** If CURRENT is missing, LevelDB begins an empty store, and removes the files that it does not know. */
-async function headless(directory: string): Promise<string | undefined> {
+async function missingCurrentDamage(directory: string): Promise<string | undefined> {
   const names = await readdir(directory)
   if (names.includes('CURRENT')) return undefined
   const orphan = names.find((name) => /\.(ldb|sst|log)$/.test(name))
@@ -114,7 +114,7 @@ const PROGRAM = fileURLToPath(new URL('level-trial.js', import.meta.url))
 const TEXT_CHARACTERS_MAX = 500
 
 /** Describes the signal that killed the process. Undefined if the process survived, or could not be started. */
-function deadly(directory: string): Promise<string | undefined> {
+function crashOfTrialOpen(directory: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const child = fork(PROGRAM, [directory], {
       execArgv: [],

@@ -78,9 +78,9 @@ type Batch = ChainedBatch<Level, Uint8Array, Uint8Array>
 const KiB = 1024
 const MiB = 1024 * KiB
 
-/** The fastest of the sizes from 256 KiB to 16 MiB. */
+/** The most records in one slice of `load`. */
 const LOAD_SLICE_RECORDS_MAX = 1024
-/** A slice ends with the record that exceeds this, so it may be longer by one record. */
+/** A slice ends with the record that exceeds this. It is the fastest of the sizes from 256 KiB to 16 MiB. */
 const LOAD_SLICE_BYTES_MAX = 256 * KiB
 
 /** Opening a store again takes some milliseconds. It is not worth it for less memory than this. */
@@ -145,7 +145,7 @@ class LevelStore implements Store {
   #tail: Promise<void> = Promise.resolve()
   #failure: HearsayError | undefined
   /** When the directory had last changed before its names were synced. Undefined if there may be a later change. */
-  #namesOf: number | undefined
+  #syncedDirectoryMtime: number | undefined
   #closing: Promise<void> | undefined
 
   constructor(directory: string, { level, head, damage }: Opened, release: () => void) {
@@ -171,7 +171,7 @@ class LevelStore implements Store {
       try {
         for await (const entries of this.#read(LOAD_SLICE_RECORDS_MAX, last)) {
           last = entries.at(-1)?.[0]
-          yield this.#wholeOf(entries, onDamage)
+          yield this.#intactRecords(entries, onDamage)
           if (++slices === slicesMax) break
         }
       } catch (error) {
@@ -194,7 +194,7 @@ class LevelStore implements Store {
     onDamage: (what: string) => void,
   ): AsyncIterable<StoreRecord[]> {
     try {
-      for await (const entries of this.#read(1, last)) yield this.#wholeOf(entries, onDamage)
+      for await (const entries of this.#read(1, last)) yield this.#intactRecords(entries, onDamage)
     } catch {
       this.#refuseClosed()
     }
@@ -222,7 +222,10 @@ class LevelStore implements Store {
     }
   }
 
-  #wholeOf(entries: [Uint8Array, Uint8Array][], report: (what: string) => void): StoreRecord[] {
+  #intactRecords(
+    entries: [Uint8Array, Uint8Array][],
+    report: (what: string) => void,
+  ): StoreRecord[] {
     const records: StoreRecord[] = []
     for (const [key, sealed] of entries) {
       if (sealed.length >= CRC_BYTES && checksum(key, sealed) === CRC_RESIDUE) {
@@ -285,18 +288,18 @@ class LevelStore implements Store {
     if (prepared === undefined) return
     try {
       await prepared.write({ sync: true })
-      await this.#syncNames()
+      await this.#syncDirectoryIfChanged()
     } catch (error) {
       this.#failure = commitFailed(this.#directory, error)
       throw this.#failure
     }
   }
 
-  async #syncNames(): Promise<void> {
+  async #syncDirectoryIfChanged(): Promise<void> {
     const { mtimeMs } = statSync(this.#directory)
-    if (mtimeMs === this.#namesOf) return
+    if (mtimeMs === this.#syncedDirectoryMtime) return
     await syncDirectory(this.#directory)
-    this.#namesOf = Math.abs(Date.now() - mtimeMs) > TICK_MS ? mtimeMs : undefined
+    this.#syncedDirectoryMtime = Math.abs(Date.now() - mtimeMs) > TICK_MS ? mtimeMs : undefined
   }
 
   #prepare({ puts, deletes }: StoreBatch): Batch {

@@ -123,7 +123,7 @@ describe('a driver over time', () => {
     data.lose(ITEM)
     const log = new CollectedLog()
     const reread = mock.fn()
-    const driver = await drivers.open({ data, reread, log: log.logger })
+    const driver = await drivers.open({ data, onEngineReplaced: reread, log: log.logger })
     data.disk.full = true
     await assert.rejects(put(driver, 'c'), { code: 'STORE_FAILED' })
     const { err } = log.take('error', /the store failed/)

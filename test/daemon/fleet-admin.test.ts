@@ -121,7 +121,7 @@ describe('the membership of a daemon with one link', () => {
       {
         handle: () => undefined,
         peers: () => new Map([['b', state as PeerState]]),
-        dots: 10,
+        dotCount: 10,
       },
       { timesOf: () => ({ aheadMs: 9_000, behindMs: 4_000 }) },
     )

@@ -146,7 +146,7 @@ describe('the watch over the memory', () => {
 
   it('says "nearly full" after a refused write until a scrape has seen it, but not forever', () => {
     start()
-    watch.full()
+    watch.onWriteRefused()
     time.tick(30_000)
     assert.ok(watch.room().nearlyFull)
     time.tick(5 * 60_000)
@@ -156,15 +156,15 @@ describe('the watch over the memory', () => {
   it('does not stall for each of many refused writes, but finds the room that is freed', () => {
     start()
     for (let second = 0; second < 600; second++) {
-      watch.full()
+      watch.onWriteRefused()
       time.tick(1_000)
     }
     const { collections } = memory
     assert.ok(collections > 1 && collections <= 20, `${collections} collections in ten minutes`)
-    watch.full()
+    watch.onWriteRefused()
     const before = memory.collections
     map.bytes /= 2
-    watch.full()
+    watch.onWriteRefused()
     assert.equal(memory.collections, before + 1, 'after half of the keys were deleted')
   })
 

@@ -14,7 +14,7 @@ function world(): { requests: Requests; asked: Asked[]; questions: CoreEvent[] }
   const questions: CoreEvent[] = []
   const requests = new Requests({
     handle: (event) => void questions.push(event),
-    write: (event) => void asked.push(event as Asked),
+    queue: (event) => void asked.push(event as Asked),
     refused: ({ code, message }) => new HearsayError(code, message),
   })
   return { requests, asked, questions }
@@ -22,7 +22,7 @@ function world(): { requests: Requests; asked: Asked[]; questions: CoreEvent[] }
 
 function answer(requests: Requests, id: number, value: unknown): void {
   const outcome: CommandOutcome = { ok: true, value, dots: [], removed: [] }
-  requests.done({ type: 'commanded', id, outcome })
+  requests.settleWrite({ type: 'commanded', id, outcome })
 }
 
 describe('requests to the core', () => {
@@ -64,12 +64,12 @@ describe('requests to the core', () => {
       id: ids[number]!,
       peers: [{ peer: 'b', ageMs }],
     })
-    requests.answered(answerOf(1, 20))
-    requests.answered(answerOf(0, 10))
+    requests.settleQuestion(answerOf(1, 20))
+    requests.settleQuestion(answerOf(0, 10))
     assert.deepEqual([await first, await second], [answerOf(0, 10), answerOf(1, 20)])
     requests.failQuestions(new HearsayError('STORE_FAILED', 'read again'))
     await assert.rejects(late, { code: 'STORE_FAILED' })
-    requests.answered(answerOf(2, 30))
+    requests.settleQuestion(answerOf(2, 30))
     requests.end(new HearsayError('STOPPING', 'stopped'))
     await assert.rejects(ask(4), { code: 'STOPPING' })
     assert.equal(questions.length, 3)

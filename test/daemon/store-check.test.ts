@@ -53,7 +53,7 @@ describe('the check of a running store', () => {
     const nothing = (): void => undefined
     const never = (): never => assert.fail('not expected')
     driver = new CoreDriver(
-      { ...host, changed: nothing, reread: nothing, fatal: never },
+      { ...host, changed: nothing, onEngineReplaced: nothing, fatal: never },
       await loadEngine(data, host.options, silent),
     )
   }

@@ -155,7 +155,7 @@ describe('writes of clients', () => {
       message: /^write 1 of 2: /,
     })
     await assert.rejects(write(nameless), { code: 'EMPTY_KEY', message: /^(?!write 1)/ })
-    assert.equal(driver.dots, 0, 'a part was written')
+    assert.equal(driver.dotCount, 0, 'a part was written')
   })
 
   it('may be any number of puts and deletes at once, but only so many other changes', async () => {

@@ -232,7 +232,7 @@ class LinkUse {
     if (!this.#keyStates(wire.actors, wire.keys)) return false
     const change = new Change(this.#replica)
     for (const state of lone) applyKeyState(change, state, BELIEVER)
-    for (const { actor, from, to } of ranges) change.see(actor, from, to)
+    for (const { actor, from, to } of ranges) change.markSeen(actor, from, to)
     return true
   }
 

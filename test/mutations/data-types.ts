@@ -12,7 +12,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     find: `    const minus = mergeCounts(shown.map(countsOf)).plus;
     const counts = { plus: NO_SHARDS, minus };
     const hasTtl`,
-    replace: `    const minus = NO_SHARDS;
+    replace: `    const minus = new Map();
     const counts = { plus: NO_SHARDS, minus };
     const hasTtl`,
   },
@@ -40,7 +40,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/counter/own-counts.js',
     find: `const minus = shardsOfPeer(counts.minus, peer);`,
-    replace: `const minus = NO_SHARDS;`,
+    replace: `const minus = new Map();`,
   },
   {
     name: 'K3 tidy',
@@ -76,11 +76,11 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
       {
         file: 'data-types/counter/own-counts.js',
         find: `        actor,
-        start: isOpen ? known.start : next,
-        at: next,`,
+        start: isOpen ? known.start : nextCounter,
+        at: nextCounter,`,
         replace: `        actor: isOpen ? known.actor : actor,
-        start: isOpen ? known.start : next,
-        at: isOpen ? known.at + 1 : next,`,
+        start: isOpen ? known.start : nextCounter,
+        at: isOpen ? known.at + 1 : nextCounter,`,
       },
     ],
   },

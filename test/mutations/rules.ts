@@ -29,7 +29,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'a delta is taken for all that its actor wrote before',
     file: 'map/delta.js',
     find: `    // Also when the delta's own dot was covered already`,
-    replace: `    change.see(dot.actor, 1, dot.counter);
+    replace: `    change.markSeen(dot.actor, 1, dot.counter);
     // Also when the delta's own dot was covered already`,
   },
   {
@@ -48,7 +48,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
         this.#channel.commit(0, (change) => {
             for (const [actor, set] of open)
                 for (let i = 0; i < set.length; i += 2)
-                    change.see(actor, set[i], set[i + 1]);
+                    change.markSeen(actor, set[i], set[i + 1]);
         });`,
   },
   {
@@ -168,7 +168,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
         file: 'gossip/broadcasts.js',
         find: `        this.#outbox.add(deltas);`,
         replace: `        this.#outbox.add(deltas);
-        for (const bytes of this.unsent())
+        for (const bytes of this.takeUnsent())
             this.#host.emit({ type: 'publish', bytes });`,
       },
     ],

@@ -143,7 +143,7 @@ describe('a stream with payloads of its author', () => {
       const taken: string[] = []
       direct.take = (_author, { data }) => taken.push(decode(data!)) > 0
       const stream = new EventTarget() as unknown as Stream
-      await direct.before(() => undefined)(stream, { remotePeer: author } as Connection)
+      await direct.wrapHandler(() => undefined)(stream, { remotePeer: author } as Connection)
       const passed: Uint8Array[] = []
       stream.addEventListener('message', ({ data }) => passed.push(data.subarray()))
 
@@ -202,7 +202,7 @@ describe('a stream with payloads of its author', () => {
       direct.take = () => takes
       const passed: unknown[] = []
       const stream = new EventTarget() as unknown as Stream
-      const handler = direct.before(() =>
+      const handler = direct.wrapHandler(() =>
         stream.addEventListener('message', ({ data }) => passed.push(data)),
       )
       void handler(stream, { remotePeer: author } as Connection)

@@ -220,6 +220,10 @@ describe('writes of a Redis client', () => {
       '-MISCONF the store failed (no space); whether this write is on disk is not known'
     assert.deepEqual(await client.received(), [failure, failure])
     assert.deepEqual(await listener.received(), [])
+    assert.equal(
+      await client.say('SET b 1'),
+      '-MISCONF the store failed (no space); this write was not made',
+    )
   })
 
   for (const [command, fill] of [

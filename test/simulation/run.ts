@@ -131,7 +131,7 @@ export class Run {
     for (let i = 0; i < this.#scenario.world.closedActors; i++) {
       const actor = toBinary(random.bytes(16))
       const head = random.int(1, 9)
-      change.see(actor, 1, head)
+      change.markSeen(actor, 1, head)
       this.checks.facts.close(actor, head)
     }
     const batch = encodeBatch(change, { completeAsOf: 0, clock: 0, lossAt: 0 }, hash)

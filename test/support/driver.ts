@@ -76,7 +76,7 @@ export class Drivers {
       transport: liveNetwork().transport('a'),
       log: this.#log,
       changed: () => undefined,
-      reread: () => undefined,
+      onEngineReplaced: () => undefined,
       fatal: (error) => assert.fail(error),
       ...parts,
     }

@@ -29,7 +29,7 @@ export function applyWrite(
   limits: WriteLimits,
 ): { results: LocalResult[]; deltas: readonly Delta[] } | Refusal {
   const operations = new Operations(mutations)
-  const clock = { wall, latest: wall, clockInDoubt: false }
+  const clock = { wall, latestWall: wall, clockInDoubt: false }
   const done = attempt(
     { ...clock, change, writer, hash, limits, isWhole: true },
     operations.request().run,

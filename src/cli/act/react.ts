@@ -91,7 +91,7 @@ class Changes {
     try {
       const result = await read()
       // Nothing has reported the changes before a new watch began.
-      if (await this.#cover(view.prefixes)) this.#changedAt = -Infinity
+      if (await this.#ensureWatched(view.prefixes)) this.#changedAt = -Infinity
       this.#view = view
       if ([...early.values()].some((event) => view.isOutdatedBy(event))) this.#changed()
       return result
@@ -131,7 +131,7 @@ class Changes {
    * Watches these prefixes, and returns whether a new watch began. Watches only widen, so a template that reads other keys
    * each time comes to rest.
    */
-  async #cover(prefixes: string[]): Promise<boolean> {
+  async #ensureWatched(prefixes: string[]): Promise<boolean> {
     const watched = [...this.#watches.keys()]
     let missing = outermost([...watched, ...prefixes]).filter((one) => !this.#watches.has(one))
     if (watched.length + missing.length > WATCHES_MAX) {

@@ -222,7 +222,7 @@ async function show(source: Source, { json = false, values = false }: Options): 
       if (!json && !values) await lines.write(formatKey(key.key, 'text'))
     }
   } catch (error) {
-    throw source.explained(error, `before it: ${count(found, 'key')}`)
+    throw source.withLocation(error, `before it: ${count(found, 'key')}`)
   } finally {
     await lines.flush()
   }

@@ -161,7 +161,7 @@ export function reachAll({ bootstrap, peers }: Status): Promise<Probes['reach']>
     bootstrap
       .filter((address) => !peers.some((peer) => isAt(peer, address)))
       .slice(0, REACH_MAX)
-      .map(async (address) => ({ address, failure: await reach(address) })),
+      .map(async (address) => ({ address, failure: await unreachableReason(address) })),
   )
 }
 
@@ -211,7 +211,7 @@ const NO_ZONE =
   'a link-local address needs a zone, which hearsay does not support; use another address of that machine'
 
 /** Why nothing listens at a multiaddr. Undefined if something does, or if TCP cannot tell. */
-function reach(address: string): Promise<string | undefined> {
+function unreachableReason(address: string): Promise<string | undefined> {
   const { host, port } = placeOf(address)
   if (host === undefined || port === undefined) return Promise.resolve(undefined)
   if (LINK_LOCAL.test(host)) return Promise.resolve(NO_ZONE)

@@ -29,9 +29,11 @@ export function welcome(
     ],
   ]
   const next = [
-    ['write', `${hearsay(config)} put greeting hello`],
-    ['look', `${hearsay(config)} status`],
-    ...(status.roster === undefined ? [['a second one', second(config, status.addresses[0])]] : []),
+    ['write', `${cliCommandFor(config)} put greeting hello`],
+    ['look', `${cliCommandFor(config)} status`],
+    ...(status.roster === undefined
+      ? [['a second one', secondDaemonCommand(config, status.addresses[0])]]
+      : []),
     ['stop', 'Ctrl-C'],
   ]
   return [
@@ -53,7 +55,7 @@ export function welcome(
 }
 
 /** The command that reaches this daemon from a new terminal, where the variables of this one are not set. */
-function hearsay(config: DaemonConfig): string {
+function cliCommandFor(config: DaemonConfig): string {
   const { HEARSAY_SOCKET: _socket, HEARSAY_DATA: _data, ...env } = process.env
   const found = findSocket({ ...surroundings(), env }, undefined).path === config.socket.path
   const command = invocationOf('hearsay')
@@ -62,10 +64,10 @@ function hearsay(config: DaemonConfig): string {
 
 function invitation(config: DaemonConfig, isAdmin: boolean): string[] {
   if (!isAdmin) return ['This daemon is on the roster. From now on it starts without a ticket.']
-  return ['To add a machine:', '', `  ${hearsay(config)} fleet invite NAME`]
+  return ['To add a machine:', '', `  ${cliCommandFor(config)} fleet invite NAME`]
 }
 
-function second(config: DaemonConfig, address: string | undefined): string {
+function secondDaemonCommand(config: DaemonConfig, address: string | undefined): string {
   const key = config.networkKey === undefined ? '' : ` --network-key ${quote(config.networkKey)}`
   const data = quote(`${config.data}-2`)
   return `${invocationOf('hearsayd')} --data ${data}${key} --bootstrap ${address ?? 'MULTIADDR'}`

@@ -19,7 +19,10 @@ export class Guard {
   readonly #single = new Set<string>()
 
   /** Why a request comes from elsewhere; undefined if it does not. */
-  foreign({ method, headers }: Pick<IncomingMessage, 'method' | 'headers'>): string | undefined {
+  crossOriginReason({
+    method,
+    headers,
+  }: Pick<IncomingMessage, 'method' | 'headers'>): string | undefined {
     const { host = '', origin } = headers
     if (!LOOPBACK.test(host)) return 'the web UI is served only at 127.0.0.1 and localhost'
     if (origin === undefined) {

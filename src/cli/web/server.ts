@@ -117,7 +117,7 @@ async function answer(
   response: ServerResponse,
 ): Promise<void> {
   const { guard } = context
-  const foreign = guard.foreign(request)
+  const foreign = guard.crossOriginReason(request)
   if (foreign !== undefined) return refuse(response, foreign)
   const { method = '', url = '' } = request
   if (!url.startsWith('/') || !URL.canParse(url, ORIGIN)) return refuse(response, 'no such address')

@@ -9,7 +9,7 @@
  */
 import { isReplaced } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
-import { outlasts } from '../map/dropped.ts'
+import { winsDotConflict } from '../map/dropped.ts'
 import { compareDots, dotText, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { KeyState } from './key-state.ts'
@@ -114,7 +114,7 @@ function removeGone(change: Change, gone: readonly Item[], comparison: KeyCompar
     if (mutation === undefined) dropOnHearsay(change, own)
     else {
       change.remove(own)
-      change.log(mutation, own)
+      change.logRemoval(mutation, own)
     }
   }
   if (bare.length === 0) return
@@ -164,9 +164,11 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: Appl
 
 /** A dot that is dead here arrives with another content than the removed one. One of the two is held from now on (R14). */
 function resolveDroppedConflict(change: Change, item: Item, applied: Applied): void {
-  const dropped = change.replica.dropped.other(item, hashPrefix(item))
+  const dropped = change.replica.dropped.withOtherContent(item, hashPrefix(item))
   if (dropped === undefined) return
-  const [kept, lost] = outlasts(dropped, hashPrefix(item)) ? [dropped, item] : [item, dropped]
+  const [kept, lost] = winsDotConflict(dropped, hashPrefix(item))
+    ? [dropped, item]
+    : [item, dropped]
   change.readmit(kept)
   applied.conflicts.push({ kept, lost })
   applied.itemsAdded++

@@ -50,7 +50,7 @@ export class SessionChannel {
     this.#commitsUnderWay++
     this.host.submit({
       bytes,
-      durable: false,
+      needsSync: false,
       run,
       done: (committed) => {
         this.#commitsUnderWay--

@@ -121,7 +121,7 @@ export class Converge {
     if (!this.#queries.has(query.id) || query.rows.some((row) => row.here === undefined)) return
     if (query.spreading) return this.#endIfAnswered(query)
     query.spreading = true
-    this.#durably((committed) => {
+    this.#afterSyncedCommit((committed) => {
       query.storeFailed = !committed
       for (const [index, row] of query.rows.entries()) this.#askPeer(query, index, row)
       this.#endIfAnswered(query)
@@ -201,7 +201,9 @@ export class Converge {
     const by = this.#host.now().mono + Math.min(withinMs, WITHIN_MS_MAX)
     this.#host.proofs.want(peer, by, (outcome) => {
       if (outcome !== 'has-all') return this.#reply(peer, id, outcome)
-      this.#durably((committed) => this.#reply(peer, id, committed ? outcome : 'store-failed'))
+      this.#afterSyncedCommit((committed) =>
+        this.#reply(peer, id, committed ? outcome : 'store-failed'),
+      )
     })
   }
 
@@ -240,7 +242,7 @@ export class Converge {
   }
 
   /** Calls back when everything that this replica has now would survive a power loss. */
-  #durably(done: (committed: boolean) => void): void {
+  #afterSyncedCommit(done: (committed: boolean) => void): void {
     this.#host.submit(barrier(done))
   }
 }

@@ -19,12 +19,12 @@ import type { LinkBodies } from '../wire/link.ts'
 import { sideOf } from './converge.ts'
 import type { ConvergeHost } from './converge.ts'
 
-/** Pause after a no. */
+/** The wait before a peer that lacks something is asked again. */
 const ASK_AGAIN_MS = 250
 /** A peer that had everything at the last comparison need not answer. It gets this long to say that it stops, too. */
 const SILENT_PEER_MS = 500
 /** Share of the remaining time that a peer gets. Its no must arrive before the limit, to say how much it lacks. */
-const ANSWER_PART = 0.9
+const ANSWER_TIME_SHARE = 0.9
 /** The ids of questions count down from here, and those of `converge.ts` count up from 0. */
 const FIRST_ID = 0xffff_ffff
 
@@ -195,7 +195,7 @@ export class Drain {
     const { dots } = this.#host.replica.context
     run.asks.set(peer, { id, dots, againAt: Infinity, answer: run.asks.get(peer)?.answer })
     const leftMs = this.#isPartialCopy() ? 0 : run.by - this.#host.now().mono
-    const withinMs = Math.ceil(leftMs * ANSWER_PART)
+    const withinMs = Math.ceil(leftMs * ANSWER_TIME_SHARE)
     this.#host.send(peer, 'convergeAsk', { id, withinMs })
   }
 

@@ -123,7 +123,7 @@ export class FleetConverge {
     const { mono } = this.#host.now()
     question.by = Math.min(question.by, mono + wire.withinMs)
     this.#prove(question, peer, mono + (question.by - mono) * LEVEL_PART, () =>
-      this.#durably(question, () => this.#spread(question)),
+      this.#afterSyncedCommit(question, () => this.#spread(question)),
     )
   }
 
@@ -195,7 +195,7 @@ export class FleetConverge {
       },
       abandon: (peer, why) => this.#abandon(question, peer, why),
       finish: () =>
-        this.#durably(question, () => {
+        this.#afterSyncedCommit(question, () => {
           if (parent === undefined) this.#spread(question)
           else this.#report(parent, id, STEP.gathered)
         }),
@@ -244,7 +244,7 @@ export class FleetConverge {
   }
 
   /** Calls `next` after a synced commit, unless the question has ended by then. */
-  #durably(question: Question, next: () => void): void {
+  #afterSyncedCommit(question: Question, next: () => void): void {
     const done = (committed: boolean): void => {
       if (!committed) this.#addLaggard(question, { ...this.#host.self, why: 'store-failed' })
       if (this.#questions.get(question.id) === question) next()

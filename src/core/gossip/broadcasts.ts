@@ -18,8 +18,8 @@ import { RecentDots } from './recent-dots.ts'
 export interface BroadcastsHost extends Load {
   settings: CoreSettings
   now(): Now
-  /** Whether any peer is linked. */
-  hasPeers(): boolean
+  /** Whether a peer is linked, and the format is not provisional. */
+  mayPublish(): boolean
   holdBack: HoldBack
   submit(work: Work): void
   emit(effect: CoreEffect): void
@@ -46,7 +46,7 @@ export class Broadcasts {
 
   /** Queues the deltas of a committed local write. A peer that connects later gets them by pull. */
   add(deltas: readonly Delta[]): void {
-    if (!this.#host.hasPeers()) return
+    if (!this.#host.mayPublish()) return
     this.recent.add(dotsOf(deltas), this.#host.now().mono)
     this.#outbox.add(deltas)
   }
@@ -58,8 +58,8 @@ export class Broadcasts {
     }
   }
 
-  /** Payloads that still wait for more deltas. */
-  unsent(): Uint8Array[] {
+  /** Empties the outbox, and returns its payloads. */
+  takeUnsent(): Uint8Array[] {
     return this.#outbox.flush(this.#host.now().mono)
   }
 
@@ -74,7 +74,7 @@ export class Broadcasts {
     this.#inboxBytes += bytes
     this.#host.submit({
       bytes,
-      durable: false,
+      needsSync: false,
       run: (change) => this.#host.holdBack.receive(change, author, deltas),
       done: (committed) => {
         this.#inboxBytes -= bytes
@@ -92,7 +92,7 @@ export class Broadcasts {
  * is there (R5).
  */
 function dotsOf(deltas: readonly Delta[]): Dot[] {
-  // First, because they follow each other, and so make one run.
+  // The deltas' own dots come first: they are consecutive, and so form one interval.
   const dots = deltas.map(({ dot }) => dot)
   for (const { supersedes } of deltas) for (const gone of supersedes) dots.push(gone)
   return dots

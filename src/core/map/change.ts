@@ -72,7 +72,7 @@ export class Change {
   }
 
   /** Asks for a batch although the map does not change: every batch has the meta record of the replica. */
-  touch(): void {
+  forceCommit(): void {
     this.#touched = true
   }
 
@@ -107,7 +107,7 @@ export class Change {
 
   /** Whether memory has room for an item of a peer; `replaced` are the items that it replaces. */
   admits(item: Item, replaced: () => readonly Item[]): boolean {
-    return this.#hasRoom || this.replica.memory.takes(this, item, replaced)
+    return this.#hasRoom || this.replica.memory.admits(this, item, replaced)
   }
 
   /** `take` adds items of a peer that belong together. If they fit as a whole, none is skipped for the order in which they come. */
@@ -119,7 +119,7 @@ export class Change {
   }
 
   /** Marks dots as seen. This alone removes nothing (R3). */
-  see(actor: ActorId, from: number, to = from): void {
+  markSeen(actor: ActorId, from: number, to = from): void {
     this.#seen.addRange(actor, from, to)
   }
 
@@ -146,7 +146,7 @@ export class Change {
   add(item: Item): void {
     invariant(!this.covers(item.actor, item.counter), 'R3', 'a dot that was seen is added')
     this.#insert(item)
-    this.see(item.actor, item.counter)
+    this.markSeen(item.actor, item.counter)
   }
 
   #insert(item: Item): void {
@@ -204,7 +204,7 @@ export class Change {
   }
 
   /** Remembers the key of a delete. */
-  log(mutation: Dot, item: Item): void {
+  logRemoval(mutation: Dot, item: Item): void {
     this.#removals.push({
       actor: mutation.actor,
       counter: mutation.counter,

@@ -61,7 +61,7 @@ export function applyDelta(change: Change, delta: Delta): number {
   let removed = 0
   let missed = 0
   if (!wasSeen) {
-    if (item === undefined) change.see(dot.actor, dot.counter)
+    if (item === undefined) change.markSeen(dot.actor, dot.counter)
     else change.add(item)
   }
   // Also when the delta's own dot was covered already: a mark that arrived some other way says nothing of these.
@@ -70,10 +70,10 @@ export function applyDelta(change: Change, delta: Delta): number {
     if (held !== undefined) {
       change.remove(held)
       change.removers.set(held, delta.isCollected === true ? 'collector' : 'command')
-      if (item === undefined) change.log(dot, held)
+      if (item === undefined) change.logRemoval(dot, held)
       removed++
     } else if (!change.covers(gone.actor, gone.counter)) missed++
-    change.see(gone.actor, gone.counter)
+    change.markSeen(gone.actor, gone.counter)
   }
   return wasSeen && removed + missed > 0 ? missed - 1 : missed
 }

@@ -38,7 +38,7 @@ export class Dropped {
   }
 
   /** The removed item with this dot, unless its content has this hash. */
-  other(dot: Dot, prefix: string): Item | undefined {
+  withOtherContent(dot: Dot, prefix: string): Item | undefined {
     const item = this.#byDot.get(dotText(dot))
     return item === undefined || hashPrefix(item) === prefix ? undefined : item
   }
@@ -49,6 +49,6 @@ export class Dropped {
  * would stay when both were held. Otherwise each could replace the next around a ring of replicas, forever. An item that
  * expires loses, because it disappears by itself.
  */
-export function outlasts(dropped: Item, prefix: string): boolean {
+export function winsDotConflict(dropped: Item, prefix: string): boolean {
   return dropped.expiry === 0 && hashPrefix(dropped) > prefix
 }

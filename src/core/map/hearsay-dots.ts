@@ -44,7 +44,7 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
 
   /** The intervals of an actor after these dots were added. */
   with(actor: ActorId, dots: Intervals): Intervals {
-    return coarse(intervals.union(this.get(actor), dots))
+    return mergeClosestIntervals(intervals.union(this.get(actor), dots))
   }
 
   add(actor: ActorId, dots: Intervals): void {
@@ -71,7 +71,7 @@ function bitOf(actor: ActorId): number {
 }
 
 /** Joins the closest intervals until few enough are left. */
-function coarse(set: Intervals): Intervals {
+function mergeClosestIntervals(set: Intervals): Intervals {
   const excess = set.length / 2 - INTERVALS_MAX
   if (excess <= 0) return set
   const gaps: number[] = []

@@ -84,7 +84,7 @@ export class MemoryBound {
   }
 
   /** The refusal of a local write, if it does not fit. `growth`, the exact number, needs a lookup of every key. So it is calculated only near the limit. */
-  refuse(change: Sized, growthAtMost: number, growth: () => number): Refusal | undefined {
+  refusalFor(change: Sized, growthAtMost: number, growth: () => number): Refusal | undefined {
     if (change.bytes + growthAtMost <= this.#bounds.writes) return undefined
     const bytes = growth()
     if (bytes <= 0 || change.bytes + bytes <= this.#bounds.writes) return undefined
@@ -100,7 +100,7 @@ export class MemoryBound {
   }
 
   /** Whether an item of a peer may be accepted; `replaced` are the items that it replaces. */
-  takes(change: Sized, item: Item, replaced: () => readonly Item[]): boolean {
+  admits(change: Sized, item: Item, replaced: () => readonly Item[]): boolean {
     if (this.#fits(change, sizeOf(item), replaced) || isExemptFromMemoryLimit(item, replaced))
       return true
     this.itemsLeftOut++

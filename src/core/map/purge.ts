@@ -88,7 +88,7 @@ export class Purge {
     const due = purgeable.filter((item) => isDue(item) && !host.keeps(item))
     host.submit({
       bytes: 0,
-      durable: false,
+      needsSync: false,
       run: (change) => {
         for (const item of due) {
           if (change.held(item.actor, item.counter) === item) change.purge(item)

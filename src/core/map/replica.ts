@@ -9,7 +9,7 @@
  *   answer to a peer contains only durable local mutations (R6), and items and context of the same moment (R2, R4).
  * - The dot of every held item is in the context. If a dot is in the context and its item is not held, the item was
  *   removed.
- * - Removed items leave no tombstones; only the context tells removed from never seen.
+ * - A removal leaves only its dot in the context, which tells removed from never seen. The tombstones of counters are ordinary items.
  */
 import { toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'

@@ -111,7 +111,7 @@ export class MemberGossip {
   }
 
   /** Sends changes without delay from now on, because this daemon is about to stop. */
-  hurry(): void {
+  sendWithoutDelay(): void {
     this.#delayMs = 0
     this.#dueAt = -Infinity
     this.advance()

@@ -65,7 +65,7 @@ interface Queue {
   /** Pub/Sub messages, by the id of their question. */
   messages: Map<number, { counter: number; since: number }>
   /** The greatest counter that is known to exist. The queue ends when it is applied. */
-  awaited: number
+  highestKnown: number
   /** `applied` of the actor when the queue was last released. */
   applied: number
   bytes: number
@@ -88,7 +88,7 @@ export class HoldBack {
   }
 
   /** Whole writes that readers do not see yet. */
-  get writes(): number {
+  get waitingWrites(): number {
     let count = 0
     for (const { hidden } of this.#queues.values()) count += hidden.size
     return count
@@ -99,7 +99,7 @@ export class HoldBack {
     const { watermarks } = change
     for (const delta of deltas) {
       const { write: span, dot } = delta
-      if (span === undefined) watermarks.distrust()
+      if (span === undefined) watermarks.markUnverified()
       if (span === undefined || !watermarks.isVerified || this.#isApplied(change, dot)) {
         this.#countUnexplained(applyDelta(change, delta))
         continue
@@ -120,7 +120,7 @@ export class HoldBack {
     // The message goes through the commit queue, so that it stays behind the gossip that came before it.
     this.#host.submit({
       bytes: 0,
-      durable: false,
+      needsSync: false,
       run: (change) => {
         const queue = this.#queueOf(change, author, dot)
         queue.messages.set(id, { counter: dot.counter, since: this.#host.now().mono })
@@ -154,11 +154,11 @@ export class HoldBack {
       const { applied } = change.watermarks.of(actor)
       const waiting = { writes: new Map(), hidden: new Map(), messages: new Map(), bytes: 0 }
       const times = { heardAt: this.#host.now().mono, isOverdue: false, pullAt: 0, pulls: 0 }
-      queue = { author, awaited: 0, applied, ...waiting, ...times }
+      queue = { author, highestKnown: 0, applied, ...waiting, ...times }
       this.#restartPullTimer(queue)
       this.#queues.set(actor, queue)
     }
-    queue.awaited = Math.max(queue.awaited, counter)
+    queue.highestKnown = Math.max(queue.highestKnown, counter)
     return queue
   }
 
@@ -167,7 +167,7 @@ export class HoldBack {
     queue.pulls = 0
   }
 
-  /** The last step of each commit: applies what is next now, and what may pass. */
+  /** Runs after the queued work of each commit: applies the held writes that are now next in their order, or overdue. */
   release(change: Change): void {
     // A write can wait for one of another actor.
     for (let hasMoved = this.#queues.size > 0; hasMoved;) {
@@ -268,7 +268,7 @@ export class HoldBack {
         queue.messages.delete(id)
         this.#host.emit({ type: 'awaited', id, missing: 0 })
       }
-      const isOver = isVerified ? applied >= queue.awaited : queue.hidden.size === 0
+      const isOver = isVerified ? applied >= queue.highestKnown : queue.hidden.size === 0
       if (isOver) this.#closeQueue(actor, queue)
     }
   }
@@ -302,7 +302,7 @@ export class HoldBack {
   /** Lets the writes of a queue pass in the next commit, and starts that commit. */
   #markOverdue(queue: Queue): void {
     queue.isOverdue = true
-    this.#host.submit({ bytes: 0, durable: false, run: () => undefined, done: () => undefined })
+    this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => undefined })
   }
 
   tick(): void {
@@ -354,7 +354,7 @@ function deltasOf({ span, deltas }: HeldWrite): Delta[] {
 function isNext({ watermarks }: Change, { first }: WriteSpan, deltas: readonly Delta[]): boolean {
   const { dot, follows } = deltas[0]!
   if (watermarks.of(dot.actor).applied !== first - 1) return false
-  if (follows !== undefined && !watermarks.passes(follows)) return false
-  const isReady = (gone: Dot): boolean => gone.actor === dot.actor || watermarks.passes(gone)
+  if (follows !== undefined && !watermarks.needsNoWait(follows)) return false
+  const isReady = (gone: Dot): boolean => gone.actor === dot.actor || watermarks.needsNoWait(gone)
   return deltas.every(({ supersedes }) => supersedes.every(isReady))
 }

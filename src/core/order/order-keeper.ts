@@ -98,7 +98,7 @@ export class OrderKeeper {
     if (this.#isCommitting) return
     const { isVerified } = watermarks.state
     if (watermarks.isOff) {
-      if (isVerified) this.#commit((change) => change.watermarks.distrust())
+      if (isVerified) this.#commit((change) => change.watermarks.markUnverified())
     } else if (isVerified) this.#writeOffLost()
     else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
       this.#commit((change) => change.watermarks.verify(presumedMarks(change.replica.context)))
@@ -170,7 +170,7 @@ export class OrderKeeper {
   #commit(run: (change: Change) => void): void {
     this.#isCommitting = true
     const done = (committed: boolean): void => void (this.#isCommitting = !committed)
-    this.#host.submit({ bytes: 0, durable: false, run, done })
+    this.#host.submit({ bytes: 0, needsSync: false, run, done })
   }
 
   #hashOf(peer: string): string | undefined {

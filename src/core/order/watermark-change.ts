@@ -19,7 +19,7 @@ import type { Mark, Marks, OrderState, Watermarks, WriteSpan } from './watermark
 interface Commit {
   readonly seenAfter: ReadonlyMap<ActorId, Intervals>
   head(actor: ActorId): number
-  touch(): void
+  forceCommit(): void
 }
 
 interface Mutation {
@@ -65,7 +65,7 @@ export class WatermarkChange {
   }
 
   /** Whether what depends on a dot need not wait for it: it is applied, or its actor is out of order already. */
-  passes({ actor, counter }: Dot): boolean {
+  needsNoWait({ actor, counter }: Dot): boolean {
     const mark = this.of(actor)
     return !this.#isVerified || counter <= mark.applied || !isInOrder(mark)
   }
@@ -108,7 +108,7 @@ export class WatermarkChange {
     if (!this.#isVerified || applied <= mark.applied) return
     this.#marks.set(actor, { applied, exposed: mark.exposed })
     this.#isRecorded ||= this.#before.state.marks.has(actor)
-    this.#commit.touch()
+    this.#commit.forceCommit()
   }
 
   /** Raises `exposed`: the effect of a mutation up to this dot may be visible. */
@@ -117,12 +117,12 @@ export class WatermarkChange {
     if (!this.#isVerified || counter <= mark.exposed) return
     this.#marks.set(actor, { applied: mark.applied, exposed: counter })
     this.#isRecorded = true
-    this.#commit.touch()
+    this.#commit.forceCommit()
   }
 
   /** Makes the replica unverified, because it has merged data that belongs to unknown writes. */
-  distrust(): void {
-    if (this.#isVerified) this.#commit.touch()
+  markUnverified(): void {
+    if (this.#isVerified) this.#commit.forceCommit()
     this.#isVerified = false
   }
 
@@ -135,7 +135,7 @@ export class WatermarkChange {
     }
     for (const [actor, mark] of marks) this.#marks.set(actor, mark)
     this.#isRecorded = true
-    this.#commit.touch()
+    this.#commit.forceCommit()
   }
 
   #log(actor: ActorId, from: number, to: number): void {

@@ -38,7 +38,7 @@ export class GapTracker {
   }
 
   /** Dots that are lost. The argument says when each linked peer last gave everything it had (monotonic; undefined for never). */
-  lost(pulls: readonly (number | undefined)[]): number {
+  lostDotCount(pulls: readonly (number | undefined)[]): number {
     const since = this.#since
     if (since === undefined || pulls.length === 0) return 0
     return pulls.every((at) => at !== undefined && at > since) ? this.#count : 0

@@ -52,7 +52,7 @@ export class Schedule {
 
   /** Dots in gaps for which every linked peer was asked, and which none had. They were lost with the disk that made them. */
   dotsLost(): number {
-    return this.#gaps.lost([...this.#peers.values()].map((peer) => peer.pulledAt))
+    return this.#gaps.lostDotCount([...this.#peers.values()].map((peer) => peer.pulledAt))
   }
 
   /** A peer that must be asked at once for what is missing in a gap. */

@@ -62,19 +62,19 @@ export class CompletenessTracker {
     this.#claim = claims ? 'waits' : 'none'
     this.#isSearched = !hasPeers || searches !== true
     if (begins && !isNew) this.confirm(wall, mono)
-    if (this.mayClaim) this.claim(wall, mono)
+    if (this.mayAssumeComplete) this.assumeComplete(wall, mono)
   }
 
-  searched(): void {
+  markPeerSearchDone(): void {
     this.#isSearched = true
   }
 
   /** Whether this replica may call itself complete if no other daemon can confirm it. */
-  get mayClaim(): boolean {
+  get mayAssumeComplete(): boolean {
     return this.#claim === 'waits' && this.#isSearched
   }
 
-  claim(wall: number, mono: number): void {
+  assumeComplete(wall: number, mono: number): void {
     this.confirm(wall, mono)
     this.#claim = 'holds'
   }

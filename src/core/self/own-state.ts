@@ -81,7 +81,7 @@ export class OwnState {
     const isTakenBack = completeness.asOf === 0 && this.#meta.completeAsOf > 0
     if (!isTakenBack && behind < (this.#meta.completeAsOf === 0 ? 1 : COMPLETENESS_KEPT_MS)) return
     this.#meta.completeAsOf = Math.floor(completeness.asOf)
-    this.commit()
+    this.requestCommit()
   }
 
   #endLoss(): void {
@@ -89,15 +89,15 @@ export class OwnState {
     const message = 'connected peers have sent back the lost records that they had'
     this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
     this.#meta.lossAt = 0
-    this.commit()
+    this.requestCommit()
   }
 
-  /** Asks for a batch. */
-  commit(): void {
+  /** Queues a commit that stores only this state. */
+  requestCommit(): void {
     this.#host.submit({
       bytes: 0,
-      durable: false,
-      run: (change) => change.touch(),
+      needsSync: false,
+      run: (change) => change.forceCommit(),
       done: () => undefined,
     })
   }

@@ -26,7 +26,7 @@ export function applyRemovals(keys: readonly HeldBackKey[], submit: (work: Work)
 function removalWork(keys: readonly HeldBackKey[]): Omit<Work, 'done'> {
   return {
     bytes: 0,
-    durable: true,
+    needsSync: true,
     run: (change) => {
       for (const { items } of keys) {
         for (const item of items) {

@@ -9,14 +9,14 @@ type CommandDone = Extract<CoreEffect, { type: 'commanded' }>
 type Refusal = Extract<WriteOutcome, { ok: false }>['refusal']
 
 /** The result of a command. */
-export interface Commanded<T> extends Mutated {
+export interface CommandResult<T> extends Mutated {
   value: T
 }
 
 export interface RequestsHost {
   handle(event: CoreEvent): void
-  /** The same for a write, which may wait for others. */
-  write(event: CoreEvent): void
+  /** Gives an event to the core at the end of this turn, so that writes share a commit. */
+  queue(event: CoreEvent): void
   refused(refusal: Refusal): HearsayError
 }
 
@@ -35,7 +35,7 @@ export class Requests {
   #allWritten: (() => void) | undefined
   #nextQuestion = 1
   /**
-   * By their numbers. A number that is free again is used again. A Map that is filled and emptied with every write would leave
+   * Pending writes by their request id. A free id is used again. A Map that is filled and emptied with every write would leave
    * old tables behind: with all that was in them, they stay in memory until the next major garbage collection.
    */
   readonly #writes: (Waiting<CommandDone> | undefined)[] = []
@@ -48,14 +48,14 @@ export class Requests {
   command<T>(
     run: Command<T>,
     { bytes = 0, isWhole = false, stream, keys }: CommandOptions,
-  ): Promise<Commanded<T>> {
+  ): Promise<CommandResult<T>> {
     return new Promise((resolve, reject) => {
       if (this.#endOfWrites !== undefined) return reject(this.#endOfWrites)
-      let mistake: Error | undefined
+      let unexpectedError: Error | undefined
       const take = ({ outcome }: CommandDone): void => {
         // Its value is what `run` has returned.
-        if (outcome.ok) resolve(outcome as Commanded<T>)
-        else reject(mistake ?? this.#host.refused(outcome.refusal))
+        if (outcome.ok) resolve(outcome as CommandResult<T>)
+        else reject(unexpectedError ?? this.#host.refused(outcome.refusal))
       }
       // Others share the commit. To them a mistake in this command is one more refusal.
       const refusing: Command<T> = (txn) => {
@@ -63,12 +63,12 @@ export class Requests {
           return run(txn)
         } catch (error) {
           if (error instanceof RefusedWrite || error instanceof Yield) throw error
-          mistake = error instanceof Error ? error : new Error(String(error))
-          throw new RefusedWrite('BAD_ARGUMENT', mistake.message)
+          unexpectedError = error instanceof Error ? error : new Error(String(error))
+          throw new RefusedWrite('BAD_ARGUMENT', unexpectedError.message)
         }
       }
-      const id = this.#waitForWrite({ take, fail: reject })
-      this.#host.write({ type: 'command', id, run: refusing, bytes, isWhole, stream, keys })
+      const id = this.#registerWrite({ take, fail: reject })
+      this.#host.queue({ type: 'command', id, run: refusing, bytes, isWhole, stream, keys })
     })
   }
 
@@ -82,13 +82,13 @@ export class Requests {
     })
   }
 
-  #waitForWrite(waiting: Waiting<CommandDone>): number {
+  #registerWrite(waiting: Waiting<CommandDone>): number {
     const id = this.#free.pop() ?? this.#writes.length
     this.#writes[id] = waiting
     return id
   }
 
-  done(reply: CommandDone): void {
+  settleWrite(reply: CommandDone): void {
     const waiting = this.#writes[reply.id]
     if (waiting === undefined) return
     this.#writes[reply.id] = undefined
@@ -108,7 +108,7 @@ export class Requests {
     await new Promise<void>((resolve) => (this.#allWritten = resolve))
   }
 
-  answered(reply: Answer): void {
+  settleQuestion(reply: Answer): void {
     this.#questions.get(reply.id)?.take(reply)
     this.#questions.delete(reply.id)
   }

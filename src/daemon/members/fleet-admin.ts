@@ -60,7 +60,7 @@ export class FleetAdmin implements Membership {
   /** Begins to track the members. The transport must run until `stop`. */
   start(
     bootstrap: readonly string[],
-    driver: Pick<CoreDriver, 'peers' | 'dots' | 'handle'>,
+    driver: Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>,
     health: Pick<Health, 'timesOf'>,
   ): void {
     const { members, allow, transport } = this.#parts
@@ -77,7 +77,7 @@ export class FleetAdmin implements Membership {
           .neighbours()
           .flatMap((one) => linkedMember(one, peers.get(one.peer), health.timesOf(one.peer)))
       },
-      dots: () => driver.dots,
+      dots: () => driver.dotCount,
       changed: this.#changed,
       last: (isLast) => driver.handle({ type: 'last', isLast }),
     })

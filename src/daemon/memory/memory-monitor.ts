@@ -117,7 +117,7 @@ export class MemoryMonitor {
   }
 
   /** A write was refused because memory is short. Checks whether a garbage collection would make room. */
-  full(): void {
+  onWriteRefused(): void {
     this.#refusedAt = performance.now()
     this.#collect()
   }

@@ -88,7 +88,7 @@ export class Converter {
 
   *convert(redisKey: RedisKey, line: number): Generator<FileKey> {
     const { database, name, expiresAt } = redisKey
-    const value = this.#obstacle(redisKey) ?? redisKey.value
+    const value = this.#reasonToSkip(redisKey) ?? redisKey.value
     if (value.type === 'skipped') return this.#leftOut.add(value.one, value.why)
     const key = bytesOfLatin1(prefixOf(database) + name)
     const expiry = expiresAt === undefined ? {} : { expiresAt: Math.min(expiresAt, EXPIRES_AT_MAX) }
@@ -114,7 +114,7 @@ export class Converter {
     return prefixOf(database) + this.#prefix + name
   }
 
-  #obstacle(key: RedisKey): Skipped | undefined {
+  #reasonToSkip(key: RedisKey): Skipped | undefined {
     const { database, name, value } = key
     if (value.type === 'skipped') return value
     if (this.#isFormat1 && value.type !== 'string' && COLLECTIONS[value.type].format > 1) {

@@ -73,7 +73,7 @@ export async function loadFiles(
   const { size, commandsFrom } =
     snapshot === undefined
       ? { size: 0, commandsFrom: 0 }
-      : await within(snapshot, 0, () => check(snapshot, leftOut, options))
+      : await withErrorLocation(snapshot, 0, () => check(snapshot, leftOut, options))
   const logs = files.map((file, at) => ({ file, from: at === 0 ? commandsFrom : 0 }))
   const named = new Set<string>()
   const replay = new Replay()
@@ -149,7 +149,7 @@ async function readLogs(
   let unfinished: Unfinished | undefined
   for (const [at, { file, from }] of logs.entries()) {
     run({ is: 'select', database: 0 }, 0)
-    await within(file, from, async () => {
+    await withErrorLocation(file, from, async () => {
       unfinished = await readCommands(whileMemoryLasts(chunksOf(file, from)), IN_PROTOCOL, run)
       if (unfinished === undefined || at === logs.length - 1) return
       const reason = `the file ends inside this ${unfinished.what}, but more files follow`
@@ -165,7 +165,11 @@ function countUnfinished(unfinished: Unfinished | undefined, leftOut: LeftOut): 
 }
 
 /** Adds the place to an error. Lines count from the byte `from`. */
-async function within<T>({ name }: RedisFile, from: number, task: () => Promise<T>): Promise<T> {
+async function withErrorLocation<T>(
+  { name }: RedisFile,
+  from: number,
+  task: () => Promise<T>,
+): Promise<T> {
   try {
     return await task()
   } catch (error) {

@@ -46,7 +46,7 @@ export class MemoryMap {
         change,
         writer: this.#writer,
         wall: 0,
-        latest: 0,
+        latestWall: 0,
         clockInDoubt: false,
         hash,
         limits: { valueBytes: VALUE_BYTES_MAX, siblings: 1 },

@@ -169,7 +169,7 @@ export class Replay {
     return keyPositions(one).map((at) => this.#slot(one.words[at]!))
   }
 
-  /** A key keeps its first reason. */
+  /** Deletes a key, and marks it as skipped. An earlier reason stays. */
   #skip(slot: Slot, value: Skipped): void {
     if (slot.skipped === undefined) this.#delete(slot)
     slot.skipped ??= value
@@ -318,7 +318,7 @@ function firstSkipped(slots: readonly Slot[]): Skipped | undefined {
 
 const LONG_MEMBER = skipped('sorted set', ` with a member of more than ${NAME_BYTES_MAX} bytes`)
 
-/** A member of a sorted set gets no alias, because its name decides its rank. */
+/** The reason to skip a member of a sorted set that is too long. It gets no alias, because its name decides its rank. */
 function longMember({ name, words }: Call): Skipped | undefined {
   const isAdded = name === 'zadd' || name === 'zincrby'
   return isAdded && words.slice(2).some(({ length }) => length > NAME_BYTES_MAX)

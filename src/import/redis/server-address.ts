@@ -94,7 +94,7 @@ function readPassword(content: string): string {
   return password
 }
 
-/** The message has no path, because people give the password in its place. */
+/** Reads the file of a flag. An error omits the path, because people give the password in its place. */
 function read(file: string, flag: string): string {
   try {
     return readFileSync(file, 'utf8')

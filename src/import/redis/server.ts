@@ -172,7 +172,7 @@ class Server {
     } while (cursor !== '0')
   }
 
-  /** Asks without arguments: a server that has the command complains about that. */
+  /** Whether the server has a command. It is sent without arguments, so the server only complains. */
   #knows(command: string): Promise<boolean> {
     return this.#client.call(command).then(
       () => true,

@@ -3,7 +3,7 @@
  * rest only the keys that they write are known, and these keys are left out.
  */
 import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
-import { Arguments, SYNTAX, wrongNumber } from '../../redis/commands/arguments.ts'
+import { Arguments, SYNTAX, wrongArity } from '../../redis/commands/arguments.ts'
 import { copyOptions } from '../../redis/commands/copying.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
@@ -77,7 +77,7 @@ export function stepOf(words: readonly Uint8Array[], now: number): Step | undefi
   const name = args.text(0).toLowerCase()
   const rule = RULES.get(name)
   if (rule !== undefined) {
-    if (words.length < rule.wordsMin) throw wrongNumber(name)
+    if (words.length < rule.wordsMin) throw wrongArity(name)
     return rule.step(args, now)
   }
   if (name === 'reset') return { is: 'select', database: 0 }
@@ -92,10 +92,10 @@ export function stepOf(words: readonly Uint8Array[], now: number): Step | undefi
   const found = commandOf(words)
   if (found instanceof Failure) return undefined
   const { arity, does } = found.command
-  if (words.length < Math.abs(arity)) throw wrongNumber(name)
+  if (words.length < Math.abs(arity)) throw wrongArity(name)
   if (does === 'read' || does === 'scan') return NOTHING
   if (does !== 'write') return isHarmless(name, args) ? NOTHING : undefined
-  if (arity > 0 && words.length > arity) throw wrongNumber(name)
+  if (arity > 0 && words.length > arity) throw wrongArity(name)
   return { is: 'write', calls: [withAbsoluteTtl({ name, words }, now)] }
 }
 
@@ -111,7 +111,7 @@ const HARMLESS_SEARCH =
   /^ft\._?(?:create|alter|alias|config|dict|syn|dropindex|dropifx|internal|search|aggregate|explain|info|list)/
 
 function isHarmless(name: string, args: Arguments): boolean {
-  return name === 'cluster' ? HARMLESS_CLUSTER.test(args.word(1)) : HARMLESS.has(name)
+  return name === 'cluster' ? HARMLESS_CLUSTER.test(args.upperCase(1)) : HARMLESS.has(name)
 }
 
 function skip(value: Skipped, keys: readonly Uint8Array[]): Step {
@@ -119,7 +119,7 @@ function skip(value: Skipped, keys: readonly Uint8Array[]): Step {
 }
 
 function writtenBy(args: Arguments): Skipped {
-  return skipped('key', ` written by ${args.word(0)}`)
+  return skipped('key', ` written by ${args.upperCase(0)}`)
 }
 
 const MS_PER_UNIT: Readonly<Record<string, bigint>> = {
@@ -148,7 +148,7 @@ function withAbsoluteTtl(original: Call, now: number): Call {
   if (name !== 'set' && name !== 'getex') return original
   const changed = [...words]
   for (let at = name === 'set' ? 3 : 2; at < words.length - 1; at++) {
-    const unit = args.word(at)
+    const unit = args.upperCase(at)
     const time = unit === 'EX' || unit === 'PX' ? moment(at + 1, unit) : undefined
     if (time !== undefined) changed.splice(at, 2, bytesOfLatin1('PXAT'), bytesOfLatin1(time))
   }
@@ -157,7 +157,7 @@ function withAbsoluteTtl(original: Call, now: number): Call {
 
 /** The position of the first of these options at or after `from`; -1 if there is none. */
 function optionAt(args: Arguments, from: number, options: readonly string[]): number {
-  for (let at = from; at < args.length; at++) if (options.includes(args.word(at))) return at
+  for (let at = from; at < args.length; at++) if (options.includes(args.upperCase(at))) return at
   return -1
 }
 
@@ -176,7 +176,7 @@ function set(args: Arguments, now: number): Step {
   const words = at === -1 ? args.all : args.all.toSpliced(at, 2)
   const write = withAbsoluteTtl({ name: 'set', words }, now)
   if (at === -1) return { is: 'write', calls: [write] }
-  return comparing(args, args.word(at), args.all[at + 1], write)
+  return comparing(args, args.upperCase(at), args.all[at + 1], write)
 }
 
 /** MSETEX count key value ... [NX | XX] [TTL] */
@@ -191,7 +191,7 @@ function msetex(args: Arguments, now: number): Step {
     withAbsoluteTtl(call('set', key, args.bytes(3 + 2 * index), ...ttl), now),
   )
   if (conditionAt === -1) return { is: 'write', calls }
-  const needed = args.word(conditionAt) === 'NX' ? 0 : count
+  const needed = args.upperCase(conditionAt) === 'NX' ? 0 : count
   const exists = { name: 'exists', words: [bytesOfLatin1('exists'), ...keys] }
   return { is: 'write', calls, condition: { ...exists, holds: (found) => found === needed } }
 }
@@ -238,7 +238,7 @@ function copy(args: Arguments): Step {
 
 /** The keys that follow STORE. */
 function stored(args: Arguments): Step {
-  const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.word(at - 1))
+  const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.upperCase(at - 1))
   return skip(
     writtenBy(args),
     args.all.filter((_, at) => isTarget(at)),
@@ -252,7 +252,7 @@ function countedKeys(at: number): Rule['step'] {
 
 /** The script is not run, so the keys that it declares are unknown afterwards. */
 function script(args: Arguments): Step {
-  const declares = /^(?:EVAL|FCALL)/.test(args.word(0)) && args.length > 2
+  const declares = /^(?:EVAL|FCALL)/.test(args.upperCase(0)) && args.length > 2
   const keys = declares ? args.all.slice(3, 3 + args.integer(2)) : []
   return { is: 'skip', keys, value: skipped('key', ' written by a script'), isScript: true }
 }
@@ -307,7 +307,7 @@ const RULES = new Map<string, Rule>([
   ...rules('delex', 2, (args) => {
     const del = call('del', args.bytes(1))
     if (args.length === 2) return { is: 'write', calls: [del] }
-    return comparing(args, args.word(2), args.all[3], del)
+    return comparing(args, args.upperCase(2), args.all[3], del)
   }),
 
   ...skipping('setbit bitfield incrbyfloat hincrbyfloat increx spop restore restore-asking'),

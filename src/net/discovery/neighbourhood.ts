@@ -30,7 +30,7 @@ const RING_LINKS_PER_SIDE = 2
  */
 const PRUNED_AT_ONCE_MAX = 2
 /** A peer with at most this share of the wanted links is not pruned. */
-const FEW_PART = 2 / 3
+const UNPRUNED_LINK_SHARE = 2 / 3
 
 const POSITION_BYTES = 6
 const CIRCLE = 2 ** (8 * POSITION_BYTES)
@@ -112,7 +112,7 @@ export function surplus(
   random: () => number,
 ): PeerId[] {
   if (links.length <= bounds.max) return []
-  const few = Math.ceil(bounds.wanted * FEW_PART)
+  const few = Math.ceil(bounds.wanted * UNPRUNED_LINK_SHARE)
   const ring = ringNeighbours(
     self,
     links.map(({ peer }) => peer),

@@ -1,6 +1,6 @@
 /** Commands for operators and monitors: CONFIG, SLOWLOG, LATENCY and MODULE LIST. */
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
-import { Arguments, wrongNumber } from './arguments.ts'
+import { Arguments, wrongArity } from './arguments.ts'
 import { connectionCommand } from './command.ts'
 import type { Caller, Commands, Shared } from './command.ts'
 import { globOf } from '../resp/glob.ts'
@@ -89,7 +89,7 @@ function configSet({ shared }: Caller, args: Arguments): Reply {
 }
 
 function slowlogGet({ shared }: Caller, args: Arguments): Reply {
-  if (args.length > 3) throw wrongNumber('slowlog|get')
+  if (args.length > 3) throw wrongArity('slowlog|get')
   const wrong = 'ERR count should be greater than or equal to -1'
   const count = args.length === 2 ? 10 : args.integer(2, wrong)
   if (count < -1) throw new Failure(wrong)

@@ -9,7 +9,7 @@ export const SYNTAX = 'ERR syntax error'
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range'
 export const NOT_A_FLOAT = 'ERR value is not a valid float'
 
-export function wrongNumber(command: string): Failure {
+export function wrongArity(command: string): Failure {
   return new Failure(`ERR wrong number of arguments for '${command}' command`)
 }
 
@@ -44,7 +44,7 @@ export class Arguments {
   }
 
   /** An option, in capitals. */
-  word(at: number): string {
+  upperCase(at: number): string {
     return this.text(at).toUpperCase()
   }
 
@@ -54,7 +54,7 @@ export class Arguments {
   }
 
   /** The core's name of a key, for writing. */
-  target(at: number): string {
+  keyToWrite(at: number): string {
     if (this.all[at]!.length === 0)
       throw new Refusal('ERR the key is empty: give at least one byte')
     return this.key(at)
@@ -65,7 +65,7 @@ export class Arguments {
   }
 
   targets(from = 1): string[] {
-    return this.#rest(from, (at) => this.target(at))
+    return this.#rest(from, (at) => this.keyToWrite(at))
   }
 
   texts(from: number): string[] {

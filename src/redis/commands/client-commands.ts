@@ -62,8 +62,9 @@ function ofType(type: string): Filter {
 
 function list({ shared }: Caller, args: Arguments): Reply {
   let clients = [...shared.clients.values()]
-  if (args.length === 4 && args.word(2) === 'TYPE') clients = clients.filter(ofType(args.text(3)))
-  else if (args.length > 3 && args.word(2) === 'ID') {
+  if (args.length === 4 && args.upperCase(2) === 'TYPE')
+    clients = clients.filter(ofType(args.text(3)))
+  else if (args.length > 3 && args.upperCase(2) === 'ID') {
     const ids = args.texts(3).map((_, at) => args.integer(3 + at, 'ERR Invalid client ID'))
     clients = ids.flatMap((id) => shared.clients.get(id) ?? [])
   } else if (args.length !== 2) throw new Failure(SYNTAX)
@@ -71,7 +72,7 @@ function list({ shared }: Caller, args: Arguments): Reply {
 }
 
 function filterAt(args: Arguments, at: number): Filter {
-  const [word, value] = [args.word(at), args.text(at + 1)]
+  const [word, value] = [args.upperCase(at), args.text(at + 1)]
   if (word === 'ADDR') return ({ address }) => address === value
   if (word === 'LADDR') return ({ localAddress }) => localAddress === value
   if (word === 'TYPE') return ofType(value)
@@ -92,8 +93,9 @@ function kill(caller: Caller, args: Arguments): Reply {
   const filters: Filter[] = isOldForm ? [({ address }) => address === args.text(2)] : []
   let skipsCaller = !isOldForm
   for (let at = 2; at + 1 < args.length; at += 2) {
-    if (args.word(at) !== 'SKIPME') filters.push(filterAt(args, at))
-    else if (['YES', 'NO'].includes(args.word(at + 1))) skipsCaller = args.word(at + 1) === 'YES'
+    if (args.upperCase(at) !== 'SKIPME') filters.push(filterAt(args, at))
+    else if (['YES', 'NO'].includes(args.upperCase(at + 1)))
+      skipsCaller = args.upperCase(at + 1) === 'YES'
     else throw new Failure(SYNTAX)
   }
   const killed = [...caller.shared.clients.values()].filter(
@@ -108,7 +110,7 @@ function kill(caller: Caller, args: Arguments): Reply {
 }
 
 function reply(client: Caller, args: Arguments): Reply {
-  const mode = args.word(2)
+  const mode = args.upperCase(2)
   if (mode !== 'ON' && mode !== 'OFF' && mode !== 'SKIP') throw new Failure(SYNTAX)
   client.setReplies(mode)
   return OK

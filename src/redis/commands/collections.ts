@@ -25,7 +25,7 @@ export function sizeAt(view: ReadView, key: string, tag: PartTag): number {
 /** HDEL and SREM. */
 export function removing(tag: PartTag, event: string): WriteCommand {
   return write(-3, (args, notify) => {
-    const key = args.target(1)
+    const key = args.keyToWrite(1)
     const fields = args.texts(2)
     return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
@@ -49,7 +49,7 @@ export interface ScanOptions {
 export function scanOptions(args: Arguments, from: number, { hasType = false } = {}): ScanOptions {
   const options: ScanOptions = { count: 10, matches: () => true, pattern: '', type: undefined }
   for (let at = from; at < args.length; at += 2) {
-    const word = args.word(at)
+    const word = args.upperCase(at)
     if (at + 1 >= args.length) throw new Failure(SYNTAX)
     if (word === 'COUNT') {
       options.count = args.integer(at + 1)

@@ -27,7 +27,7 @@ export function storing<T>(
 }
 
 function renaming(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {
-  const [from, to] = [args.target(1), args.target(2)]
+  const [from, to] = [args.keyToWrite(1), args.keyToWrite(2)]
   let transfer: Command<void> | undefined
   return (txn) => {
     if (transfer === undefined) {
@@ -51,7 +51,7 @@ export function copyOptions(
   let { database } = args
   let replaces = false
   for (let at = 3; at < args.length; at++) {
-    const word = args.word(at)
+    const word = args.upperCase(at)
     if (word === 'REPLACE') replaces = true
     else if (word === 'DB' && at + 1 < args.length) database = databaseAt(++at)
     else throw new Failure(SYNTAX)
@@ -61,8 +61,8 @@ export function copyOptions(
 
 function copying(args: Arguments, notify: Notify): Write {
   const { database, replaces } = copyOptions(args, (at) => args.databaseAt(at))
-  args.target(2)
-  const [from, to] = [args.target(1), coreKey(database, args.text(2))]
+  args.keyToWrite(2)
+  const [from, to] = [args.keyToWrite(1), coreKey(database, args.text(2))]
   if (from === to) throw new Failure('ERR source and destination objects are the same')
   let transfer: Command<void> | undefined
   return (txn) => {

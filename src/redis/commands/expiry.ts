@@ -66,7 +66,7 @@ const CONDITIONS = new Set(['NX', 'XX', 'GT', 'LT'])
 function conditionsOf(args: Arguments): Set<string> {
   const conditions = new Set<string>()
   for (let at = 3; at < args.length; at++) {
-    const word = args.word(at)
+    const word = args.upperCase(at)
     if (!CONDITIONS.has(word)) throw new Failure(`ERR Unsupported option ${args.text(at)}`)
     conditions.add(word)
   }
@@ -107,7 +107,7 @@ export function readExpire(
 
 function expire(name: string, unit: Unit): WriteCommand {
   return write(-3, (args, notify) => {
-    const key = args.target(1)
+    const key = args.keyToWrite(1)
     const expiryFor = readExpire(args, name, unit)
     let continuation: Write | undefined
     return (txn) => {
@@ -176,7 +176,7 @@ export const EXPIRY: Commands = {
   expiretime: ttlCommand((end) => Math.floor((end + 500) / 1000)),
   pexpiretime: ttlCommand((end) => end),
   persist: write(2, (args, notify) => {
-    const key = args.target(1)
+    const key = args.keyToWrite(1)
     const persist = changeExpiry(key, undefined, notify)
     return (txn: WriteTransaction) => (keyExists(txn, key) ? persist(txn) : 0)
   }),

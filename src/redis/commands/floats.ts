@@ -23,7 +23,7 @@ function add(txn: WriteTransaction, key: string, by: string, field?: string): st
 
 export const FLOATS: Commands = {
   incrbyfloat: write(3, (args, notify) => {
-    const [key, by] = [args.target(1), args.text(2)]
+    const [key, by] = [args.keyToWrite(1), args.text(2)]
     return (txn) => {
       if (INFINITE.test(by)) {
         // Only for WRONGTYPE, which Redis reports first.
@@ -36,7 +36,7 @@ export const FLOATS: Commands = {
     }
   }),
   hincrbyfloat: write(4, (args, notify) => {
-    const [key, field, by] = [args.target(1), args.text(2), args.text(3)]
+    const [key, field, by] = [args.keyToWrite(1), args.text(2), args.text(3)]
     if (INFINITE.test(by)) throw new Failure('ERR value is NaN or Infinity')
     if (parseDecimal(by) === undefined) throw new Failure(NOT_A_FLOAT)
     return (txn) => {

@@ -9,7 +9,7 @@ import {
 } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
-import { SYNTAX, wrongNumber } from './arguments.ts'
+import { SYNTAX, wrongArity } from './arguments.ts'
 import { choosing, removing, scanEntries, sizeAt } from './collections.ts'
 import type { Entry } from './collections.ts'
 import { read, scanCommand, write } from './command.ts'
@@ -28,8 +28,8 @@ function fieldAt(view: ReadView, key: string, field: string): Uint8Array | null 
 }
 
 function setFields(args: Arguments, notify: Notify, name: string, reply?: Reply): Write {
-  if (args.length % 2 !== 0) throw wrongNumber(name)
-  const key = args.target(1)
+  if (args.length % 2 !== 0) throw wrongArity(name)
+  const key = args.keyToWrite(1)
   let at = 2
   let added = 0
   return (txn) => {
@@ -56,7 +56,7 @@ export const HASHES: Commands = {
   hset: write(-4, (args, notify) => setFields(args, notify, 'hset')),
   hmset: write(-4, (args, notify) => setFields(args, notify, 'hmset', OK)),
   hsetnx: write(4, (args, notify) => {
-    const [key, field, value] = [args.target(1), args.text(2), args.bytes(3)]
+    const [key, field, value] = [args.keyToWrite(1), args.text(2), args.bytes(3)]
     return (txn) => {
       if (fieldAt(txn, key, field) !== null) return 0
       setField(txn, key, field, value)
@@ -65,7 +65,7 @@ export const HASHES: Commands = {
     }
   }),
   hincrby: write(4, (args, notify) => {
-    const [key, field, by] = [args.target(1), args.text(2), args.bigint(3)]
+    const [key, field, by] = [args.keyToWrite(1), args.text(2), args.bigint(3)]
     return (txn) => {
       const sum = incrementField(txn, key, by, field)
       notify('hincrby', key)
@@ -96,7 +96,7 @@ export const HASHES: Commands = {
     'f',
     (chosen, args) => {
       if (args.length === 3) return chosen.map(({ field }) => field)
-      if (args.word(3) !== 'WITHVALUES') throw new Failure(SYNTAX)
+      if (args.upperCase(3) !== 'WITHVALUES') throw new Failure(SYNTAX)
       return aggregate('pairs', chosen.flatMap(pair))
     },
     4,

@@ -119,7 +119,7 @@ function listing(databases: readonly number[], found: string[]): (txn: WriteTran
 const DATABASES = Array.from({ length: DATABASE_COUNT }, (_, database) => database)
 
 function flush(args: Arguments, notify: Notify, databases = [args.database]): Write {
-  const mode = args.length === 1 ? 'SYNC' : args.word(1)
+  const mode = args.length === 1 ? 'SYNC' : args.upperCase(1)
   if (args.length > 2 || (mode !== 'SYNC' && mode !== 'ASYNC')) throw new Failure(SYNTAX)
   const found: string[] = []
   const list = listing(databases, found)

@@ -1,6 +1,6 @@
 /** What a client reports about itself, and asks about the daemon. */
 import type { Arguments } from './arguments.ts'
-import { SYNTAX, wrongNumber } from './arguments.ts'
+import { SYNTAX, wrongArity } from './arguments.ts'
 import { checkedName } from './client-commands.ts'
 import { ALL_KEYS, IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, Command, Commands } from './command.ts'
@@ -42,7 +42,7 @@ function hello(client: Caller, args: Arguments): Reply {
   let name: string | undefined
   let login: [string, string] | undefined
   for (let at = 2; at < args.length; at++) {
-    const word = args.word(at)
+    const word = args.upperCase(at)
     if (word === 'AUTH' && at + 2 < args.length) login = [args.text(++at), args.text(++at)]
     else if (word === 'SETNAME' && at + 1 < args.length) name = checkedName(args.text(++at))
     else throw new Failure(`ERR Syntax error in HELLO option '${args.text(at)}'`)
@@ -110,7 +110,7 @@ export const SESSION: Commands = {
   ping: connectionCommand(
     -1,
     (client, args) => {
-      if (args.length > 2) throw wrongNumber('ping')
+      if (args.length > 2) throw wrongArity('ping')
       if (client.subscriptionCount > 0 && client.protocol === 2) {
         return ['pong', args.length === 2 ? args.bytes(1) : '']
       }

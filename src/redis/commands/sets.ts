@@ -60,7 +60,7 @@ function storing(combine: Combine, event: string): WriteCommand {
   return write(
     -3,
     (args, notify) => {
-      const [target, keys] = [args.target(1), args.keys(2)]
+      const [target, keys] = [args.keyToWrite(1), args.keys(2)]
       const result: NewCollection<string> = {
         read: (txn) => combine(txn, setsAt(txn, keys)),
         tag: 'm',
@@ -101,7 +101,7 @@ function countCommon(view: ReadView, args: Arguments): Reply {
   }
   let limit = 0
   for (let at = 2 + count; at < args.length; at += 2) {
-    if (args.word(at) !== 'LIMIT' || at + 1 === args.length) throw new Failure(SYNTAX)
+    if (args.upperCase(at) !== 'LIMIT' || at + 1 === args.length) throw new Failure(SYNTAX)
     limit = args.integer(at + 1, "ERR LIMIT can't be negative")
     if (limit < 0) throw new Failure("ERR LIMIT can't be negative")
   }
@@ -111,7 +111,7 @@ function countCommon(view: ReadView, args: Arguments): Reply {
 }
 
 function smove(args: Arguments, notify: Notify): Write {
-  const [from, to, member] = [args.target(1), args.target(2), args.text(3)]
+  const [from, to, member] = [args.keyToWrite(1), args.keyToWrite(2), args.text(3)]
   return (txn) => {
     if (!keyExists(txn, from)) return 0
     for (const key of [from, to]) existsAs(txn, key, 'set')
@@ -131,7 +131,7 @@ const POSITIVE = 'ERR value is out of range, must be positive'
 
 function spop(args: Arguments, notify: Notify): Write {
   if (args.length > 3) throw new Failure(SYNTAX)
-  const key = args.target(1)
+  const key = args.keyToWrite(1)
   const count = args.length === 3 ? args.integer(2, POSITIVE) : undefined
   if (count !== undefined && count < 0) throw new Failure(POSITIVE)
   return (txn) => {
@@ -146,7 +146,7 @@ function spop(args: Arguments, notify: Notify): Write {
 
 export const SETS: Commands = {
   sadd: write(-3, (args, notify) => {
-    const key = args.target(1)
+    const key = args.keyToWrite(1)
     const members = args.texts(2)
     let at = 0
     let added = 0

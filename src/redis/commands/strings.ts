@@ -3,7 +3,7 @@ import { increment, removeKey, setString } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { Arguments } from './arguments.ts'
-import { SYNTAX, wrongNumber } from './arguments.ts'
+import { SYNTAX, wrongArity } from './arguments.ts'
 import { ALL_KEYS, read, write } from './command.ts'
 import type { Commands, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
@@ -19,12 +19,12 @@ const NOTHING = new Uint8Array(0)
 const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
 
 export interface SetOptions {
-  end?: Deadline
+  deadline?: Deadline
   keepsTtl?: boolean
   /** XX sets only if the key exists, and NX only if it does not. */
-  needs?: 'key' | 'no key'
+  onlyIf?: 'key' | 'no key'
   /** GET: the reply is the old value. */
-  gets?: boolean
+  returnsOld?: boolean
 }
 
 /** Parses the options of SET. */
@@ -32,56 +32,56 @@ export function setOptions(args: Arguments): SetOptions {
   const options: SetOptions = {}
   let end: ExpiryOption | undefined
   for (let at = 3; at < args.length; at++) {
-    const word = args.word(at)
+    const word = args.upperCase(at)
     const unit = UNITS[word]
     // As in Redis, an option may be repeated, and the last one counts.
     const hasOtherExpiry = (end !== undefined && end.unit !== unit) || options.keepsTtl === true
-    if (word === 'NX' && options.needs !== 'key') options.needs = 'no key'
-    else if (word === 'XX' && options.needs !== 'no key') options.needs = 'key'
-    else if (word === 'GET') options.gets = true
+    if (word === 'NX' && options.onlyIf !== 'key') options.onlyIf = 'no key'
+    else if (word === 'XX' && options.onlyIf !== 'no key') options.onlyIf = 'key'
+    else if (word === 'GET') options.returnsOld = true
     else if (word === 'KEEPTTL' && end === undefined) options.keepsTtl = true
     else if (unit !== undefined && !hasOtherExpiry && at + 1 < args.length) {
       end = { unit, at: ++at }
     } else throw new Failure(SYNTAX)
   }
-  if (end !== undefined) options.end = parseDeadline(args, end, 'set')
+  if (end !== undefined) options.deadline = parseDeadline(args, end, 'set')
   return options
 }
 
-/** SET with all its options. The other commands that set a string are special cases. It decides once, also if it takes several steps. */
+/** Prepares SET and its variants. NX, XX, GET and the deadline are evaluated only in the first step. */
 function setCommand(
   key: string,
   value: Uint8Array,
-  { end, keepsTtl, needs, gets }: SetOptions,
+  { deadline, keepsTtl, onlyIf, returnsOld }: SetOptions,
   notify: Notify,
 ): Write {
   const progress = {}
   let decided: { until: number | 'keep'; reply: Reply } | undefined
   return (txn) => {
     if (decided === undefined) {
-      const before = gets === true ? bytesAt(txn, key) : null
-      const isMet = needs === undefined || keyExists(txn, key) === (needs === 'key')
+      const before = returnsOld === true ? bytesAt(txn, key) : null
+      const isMet = onlyIf === undefined || keyExists(txn, key) === (onlyIf === 'key')
       if (!isMet) return before
-      const until = end?.(txn.wall) ?? (keepsTtl === true ? 'keep' : 0)
-      decided = { until, reply: gets === true ? before : OK }
+      const until = deadline?.(txn.wall) ?? (keepsTtl === true ? 'keep' : 0)
+      decided = { until, reply: returnsOld === true ? before : OK }
     }
     const { until, reply } = decided
     if (until !== 'keep' && until !== 0 && until <= txn.wall) removeKey(txn, key)
     else setString(txn, key, value, until, progress)
     notify('set', key)
-    if (end !== undefined) notify('expire', key)
+    if (deadline !== undefined) notify('expire', key)
     return reply
   }
 }
 
 function setWithExpiry(name: string, unit: 'EX' | 'PX'): WriteCommand {
   return write(4, (args, notify) => {
-    const end = parseDeadline(args, { unit: UNITS[unit]!, at: 2 }, name)
-    return setCommand(args.target(1), args.bytes(3), { end }, notify)
+    const deadline = parseDeadline(args, { unit: UNITS[unit]!, at: 2 }, name)
+    return setCommand(args.keyToWrite(1), args.bytes(3), { deadline }, notify)
   })
 }
 
-function count(txn: WriteTransaction, key: string, by: bigint, notify: Notify): Reply {
+function incrementAndNotify(txn: WriteTransaction, key: string, by: bigint, notify: Notify): Reply {
   const sum = increment(txn, key, by)
   notify('incrby', key)
   return sum
@@ -89,9 +89,9 @@ function count(txn: WriteTransaction, key: string, by: bigint, notify: Notify): 
 
 function incrCommand(by: (args: Arguments) => bigint, arity: number): WriteCommand {
   return write(arity, (args, notify) => {
-    const key = args.target(1)
+    const key = args.keyToWrite(1)
     const step = by(args)
-    return (txn) => count(txn, key, step, notify)
+    return (txn) => incrementAndNotify(txn, key, step, notify)
   })
 }
 
@@ -116,10 +116,10 @@ function decrement(args: Arguments): bigint {
 }
 
 function mset(args: Arguments, notify: Notify, name = 'mset'): Write {
-  if (args.length % 2 === 0) throw wrongNumber(name)
+  if (args.length % 2 === 0) throw wrongArity(name)
   const writes: Write[] = []
   for (let at = 1; at < args.length; at += 2) {
-    writes.push(setCommand(args.target(at), args.bytes(at + 1), {}, notify))
+    writes.push(setCommand(args.keyToWrite(at), args.bytes(at + 1), {}, notify))
   }
   let at = 0
   return (txn) => {
@@ -178,17 +178,17 @@ function editCommand(
 }
 
 function setrange(args: Arguments, notify: Notify): Write {
-  const [key, from, part] = [args.target(1), offsetAt(args, 2), args.bytes(3)]
+  const [key, from, part] = [args.keyToWrite(1), offsetAt(args, 2), args.bytes(3)]
   return editCommand(key, (old) => overwritten(old, from, part), 'setrange', notify)
 }
 
 function getex(args: Arguments, notify: Notify): Write {
-  const key = args.target(1)
-  const word = args.length > 2 ? args.word(2) : undefined
+  const key = args.keyToWrite(1)
+  const word = args.length > 2 ? args.upperCase(2) : undefined
   const unit = word === undefined ? undefined : UNITS[word]
   const [option, words] = unit === undefined ? ['PERSIST', 1] : [word, 2]
   for (let at = 2; at < args.length; at += words) {
-    if (args.word(at) !== option || at + words > args.length) throw new Failure(SYNTAX)
+    if (args.upperCase(at) !== option || at + words > args.length) throw new Failure(SYNTAX)
   }
   let value: Uint8Array | null | undefined
   let change: Write | undefined
@@ -225,19 +225,19 @@ export const STRINGS: Commands = {
   getrange: read(4, getrange),
   substr: read(4, getrange),
   set: write(-3, (args, notify) =>
-    setCommand(args.target(1), args.bytes(2), setOptions(args), notify),
+    setCommand(args.keyToWrite(1), args.bytes(2), setOptions(args), notify),
   ),
   setex: setWithExpiry('setex', 'EX'),
   psetex: setWithExpiry('psetex', 'PX'),
   setnx: write(3, (args, notify) => {
-    const set = setCommand(args.target(1), args.bytes(2), { needs: 'no key' }, notify)
+    const set = setCommand(args.keyToWrite(1), args.bytes(2), { onlyIf: 'no key' }, notify)
     return (txn) => (set(txn) === OK ? 1 : 0)
   }),
   getset: write(3, (args, notify) =>
-    setCommand(args.target(1), args.bytes(2), { gets: true }, notify),
+    setCommand(args.keyToWrite(1), args.bytes(2), { returnsOld: true }, notify),
   ),
   getdel: write(2, (args, notify) => {
-    const key = args.target(1)
+    const key = args.keyToWrite(1)
     let value: Uint8Array | null | undefined
     return (txn) => {
       value ??= bytesAt(txn, key)
@@ -253,7 +253,7 @@ export const STRINGS: Commands = {
   msetnx: write(-3, msetnx, [1, -1, 2]),
   append: write(3, (args, notify) => {
     const more = args.bytes(2)
-    return editCommand(args.target(1), (old) => Buffer.concat([old, more]), 'append', notify)
+    return editCommand(args.keyToWrite(1), (old) => Buffer.concat([old, more]), 'append', notify)
   }),
   setrange: write(4, setrange),
   incr: incrCommand(() => 1n, 2),

@@ -2,7 +2,7 @@
 import { toBinary } from '../../core/dots/bytes.ts'
 import { latin1Of } from '../../latin1.ts'
 import { ADMINISTRATION } from './administration.ts'
-import { wrongNumber } from './arguments.ts'
+import { wrongArity } from './arguments.ts'
 import { CLIENT_COMMANDS } from './client-commands.ts'
 import type { Command, Commands } from './command.ts'
 import { COPYING } from './copying.ts'
@@ -68,7 +68,7 @@ export function commandOf(args: readonly Uint8Array[]): Found | Failure {
   if (!CONTAINERS.has(name) || (found !== undefined && args.length === 1)) {
     return found ?? unknown(typed, args)
   }
-  if (args.length === 1) return wrongNumber(name)
+  if (args.length === 1) return wrongArity(name)
   const sub = latin1Of(args[1]!)
   const whole = `${name}|${sub.toLowerCase()}`
   return (

@@ -1,13 +1,13 @@
 /**
  * Runs the commands of one client.
  *
- * Writes are sent to the core without waiting for each other. A command that reads after one of them runs in the same
- * commit, so it sees the write. Nothing else begins before everything that it must see is on the disk. Until then the
+ * Writes are sent to the core without waiting for each other. A read behind a pending write goes through the commit
+ * queue too, so it sees the write. Nothing else begins before everything that it must see is on the disk. Until then the
  * client is `isBusy`, and its connection reads no further.
  */
 import { noMemoryFor, SMALL_BYTES } from '../../core/map/request-memory.ts'
 import { loadingRefusal, readOnlyRefusal } from './access.ts'
-import { Arguments, wrongNumber } from '../commands/arguments.ts'
+import { Arguments, wrongArity } from '../commands/arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
 import type { Call } from '../monitoring/command-stats.ts'
@@ -56,7 +56,7 @@ export class Execution {
   readonly #serverState: ServerState
   readonly #wake: () => void
   #view: CommittedReadView | undefined
-  /** The heap of the client's commands that wait for their replies. */
+  /** Heap bytes of the arguments of unanswered commands. */
   #heldBytes = 0
   /** The latest command, until its latency is counted or left to its later reply. */
   #call: Call | undefined
@@ -65,7 +65,7 @@ export class Execution {
   /** The command that begins when everything before it is answered. */
   #whenIdle: (() => Promise<Reply> | Reply | undefined) | undefined
 
-  /** `wake` is also called when the client can continue. */
+  /** `host.wake` is called when there is a reply to send, and when `isBusy` may have ended. */
   constructor(serverState: ServerState, host: Omit<ClientHost, 'exec' | 'onReplyReady'>) {
     this.#serverState = serverState
     this.#wake = () => host.wake()
@@ -88,7 +88,7 @@ export class Execution {
     const { client } = this
     client.beginCommand()
     const found = commandOf(args)
-    const refusal = lacksMemory ? noMemory('command') : this.#refusal(found, args, tooLarge)
+    const refusal = lacksMemory ? noMemory('command') : this.#reasonToRefuse(found, args, tooLarge)
     if (refusal !== undefined) return this.#refuse(refusal, found)
     const { name, command } = found as Found
     client.lastCommand = name
@@ -117,7 +117,7 @@ export class Execution {
   }
 
   /** Why a command must not begin, if it must not. */
-  #refusal(
+  #reasonToRefuse(
     found: Failure | Found,
     args: readonly Uint8Array[],
     tooLarge: number | undefined,
@@ -130,7 +130,7 @@ export class Execution {
     if (found instanceof Failure) return found
     const { client } = this
     const { name, command } = found
-    if (!hasArity(command, args.length)) return wrongNumber(name)
+    if (!hasArity(command, args.length)) return wrongArity(name)
     if (!client.isAuthenticated && !BEFORE_AUTH.has(name))
       return new Refusal('NOAUTH Authentication required.')
     const denied = this.#accessRefusal(found)
@@ -171,7 +171,7 @@ export class Execution {
       const { isIdle } = client
       if (command.does === 'write') {
         const write = new PendingWrite(command, args, this.#serverState)
-        return client.writes.add(write.answeredBy(this.#deferReply()))
+        return client.writes.add(write.setReplyCallback(this.#deferReply()))
       }
       if (command.does === 'script') {
         return void runScript(client, command, args).then(this.#deferReply())

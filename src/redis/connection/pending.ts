@@ -39,7 +39,7 @@ export class PendingWrite implements Pending {
   }
 
   /** Sets where the reply goes. That is known only after the constructor has accepted the arguments. */
-  answeredBy(answer: Answer): this {
+  setReplyCallback(answer: Answer): this {
     this.#answer = answer
     return this
   }

@@ -9,7 +9,7 @@ import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
 import type { Dot } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
 import { failureOf, failureOrThrow } from './failures.ts'
-import type { Commands } from '../db/port.ts'
+import type { WritePort } from '../db/port.ts'
 import type { Failure, Reply } from '../resp/reply.ts'
 
 /** A command that waits for a commit: a write, or a read that must see the writes before it. */
@@ -27,12 +27,15 @@ export interface Pending {
 const BATCH_COMMANDS_MAX = 128
 
 export class Writes {
-  readonly #map: Commands
+  readonly #port: WritePort
   readonly #onCommitted: (dots: readonly Dot[], removed: readonly Dot[]) => void
   #pending: Pending[] = []
 
-  constructor(map: Commands, onCommitted: (dots: readonly Dot[], removed: readonly Dot[]) => void) {
-    this.#map = map
+  constructor(
+    map: WritePort,
+    onCommitted: (dots: readonly Dot[], removed: readonly Dot[]) => void,
+  ) {
+    this.#port = map
     this.#onCommitted = onCommitted
   }
 
@@ -64,7 +67,7 @@ export class Writes {
     run: Command<unknown>,
     { bytes, isWhole, keys }: Omit<WriteRequest, 'run'>,
   ): Promise<Failure | undefined> {
-    return this.#map.command(run, { bytes, isWhole, keys, stream: this }).then(
+    return this.#port.command(run, { bytes, isWhole, keys, stream: this }).then(
       ({ dots, removed }) => {
         this.#onCommitted(dots, removed)
         return undefined

@@ -7,10 +7,10 @@ import { keyExists } from '../db/values.ts'
 
 type Host = Pick<Shared, 'accessEvents' | 'claims'>
 
-function isClaim(command: WriteCommand, args: Arguments): boolean {
+function isSetIfAbsent(command: WriteCommand, args: Arguments): boolean {
   if (command !== STRINGS['set'])
     return command === STRINGS['setnx'] || command === STRINGS['msetnx']
-  for (let at = 3; at < args.length; at++) if (args.word(at) === 'NX') return true
+  for (let at = 3; at < args.length; at++) if (args.upperCase(at) === 'NX') return true
   return false
 }
 
@@ -24,7 +24,7 @@ export class CreatedKeys {
 
   /** Wraps a write so that it records the keys that it creates. It returns the write itself if nobody needs them. */
   observe(command: WriteCommand, args: Arguments, write: Write): Write {
-    const claims = isClaim(command, args)
+    const claims = isSetIfAbsent(command, args)
     if (!claims && !this.#host.accessEvents.wants('new')) return write
     let absent: number[] | undefined
     return (txn) => {

@@ -10,7 +10,7 @@ function script(given: ScriptCommand['given'], { isReadOnly = false } = {}): Scr
 }
 
 function flush({ shared }: Caller, args: Arguments): Reply {
-  const mode = args.length === 2 ? 'SYNC' : args.word(2)
+  const mode = args.length === 2 ? 'SYNC' : args.upperCase(2)
   if (args.length > 3 || (mode !== 'SYNC' && mode !== 'ASYNC')) {
     throw new Failure('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
   }

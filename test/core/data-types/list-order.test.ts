@@ -29,7 +29,7 @@ for (const end of ['left', 'right'] as const) {
       run(ms: number, command: Command<unknown>): void {
         const wall = START_WALL_MS + ms
         const change = new Change(this.replica, wall)
-        const clock = { wall, latest: wall, clockInDoubt: false }
+        const clock = { wall, latestWall: wall, clockInDoubt: false }
         const host = { change, writer: this.#writer, hash, limits: SETTINGS.limits, isWhole: false }
         assert.ok('isDone' in attempt({ ...host, ...clock }, command))
         change.apply()

@@ -77,7 +77,7 @@ describe('ranks', () => {
           change,
           writer,
           wall,
-          latest: wall,
+          latestWall: wall,
           clockInDoubt: false,
           hash,
           limits,

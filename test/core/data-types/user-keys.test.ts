@@ -39,7 +39,7 @@ class World {
 
   do(command: (txn: WriteTransaction) => unknown, wall = NOW): void {
     const change = new Change(this.replica)
-    const clock = { wall, clockInDoubt: false, latest: wall }
+    const clock = { wall, clockInDoubt: false, latestWall: wall }
     const writer = this.#writers.reverse()[0]!
     const host = { change, writer, ...clock, hash: quickHash, limits: LIMITS }
     const txn = beginTransaction({ ...host, isWhole: false })

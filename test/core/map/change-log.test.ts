@@ -61,7 +61,7 @@ class Written {
 
   commit(run: (change: Change) => void, renewed = new Set<string>()): void {
     const change = new Change(this.replica)
-    change.touch()
+    change.forceCommit()
     run(change)
     this.#meta.clock++
     const batch = encodeBatch(change, this.#meta, hash)
@@ -243,7 +243,7 @@ describe('the change log', () => {
     map.put('a')
     const before = map.state
     const change = new Change(map.replica)
-    change.touch()
+    change.forceCommit()
     map.disk.write(encodeBatch(change, { completeAsOf: 0, clock: 99, lossAt: 0 }, hash))
     map.restart()
     assert.equal(map.since(before), undefined)

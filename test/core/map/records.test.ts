@@ -38,7 +38,7 @@ const commits = fc.array(fc.array(step, { maxLength: 4 }), { minLength: 1, maxLe
 function take(change: Change, { actor, counter, key, op }: Step): void {
   const held = change.held(actor, counter)
   if (op === 'remove' && held !== undefined) change.remove(held)
-  else if (op === 'see' && held === undefined) change.see(actor, counter)
+  else if (op === 'see' && held === undefined) change.markSeen(actor, counter)
   else if (op === 'add' && !change.covers(actor, counter)) {
     const value = Uint8Array.of(counter)
     change.add(makeRegister({ actor, counter, key, value, ms: 5, tick: 0, expiry: 0 }, hash))
@@ -56,7 +56,7 @@ function write(steps: readonly (readonly Step[])[], onBatch?: (written: Written)
   written.disk.sync()
   for (const [index, batch] of steps.entries()) {
     const change = new Change(written.replica)
-    change.touch()
+    change.forceCommit()
     for (const one of batch) take(change, one)
     written.disk.write(
       encodeBatch(change, { completeAsOf: index, clock: 1000 + index, lossAt: 0 }, hash),
@@ -134,7 +134,7 @@ describe('records', function () {
     disk.write(encodeBirth(MAP, hash, ACTORS[0]))
     assert.equal(named(), ACTORS[0])
     const change = new Change(replica)
-    change.touch()
+    change.forceCommit()
     const batch = encodeBatch(change, NO_META, hash)
     encodeIdentity(batch, ACTORS[0], ACTORS[1])
     disk.write(batch)

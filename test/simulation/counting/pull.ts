@@ -36,7 +36,7 @@ export function* pull({ asker, answerer, random, mayBreak }: Pull): Generator<vo
     yield
     asker.change((change) => {
       for (const { key, held } of lists) take(change, key, held, isKnown)
-      for (const { actor, counter } of range) change.see(actor, counter)
+      for (const { actor, counter } of range) change.markSeen(actor, counter)
     })
     if (mayBreak && random.chance(0.05)) return
     yield

@@ -107,7 +107,7 @@ export class Site {
       writer: this.writer,
       wall: this.wall,
       clockInDoubt: this.skew !== 0,
-      latest: Math.max(this.wall, this.#committedAt),
+      latestWall: Math.max(this.wall, this.#committedAt),
       hash: quickHash,
       limits: LIMITS,
       isWhole,

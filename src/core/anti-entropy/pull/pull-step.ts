@@ -36,7 +36,7 @@ interface ReceivedChunk {
 export class PullStep {
   /** The answerer's watermarks; absent if it keeps no order. */
   order: PullOrder | undefined
-  /** Whether it has an `order`, and all of `ctx0` has arrived. */
+  /** Whether the answerer sent its watermarks, and all dots that it had at the opening have arrived. */
   isCovered = false
   /** Whether `applied` can advance only after a search has found the removals (O9). */
   needsProof = false
@@ -194,7 +194,7 @@ export class PullStep {
   }
 
   #applyChunk(change: Change, pull: PullAsk, { states, ranges }: ReceivedChunk): void {
-    if (this.order === undefined) change.watermarks.distrust()
+    if (this.order === undefined) change.watermarks.markUnverified()
     else this.order.expose(change)
     this.#progress.receivedChanges = true
     const judge = this.#progress.withPlausibilityCheck(change, {
@@ -222,7 +222,7 @@ export class PullStep {
         // The delete of a write does not tell what that write had replaced.
         unexplained += intervals.count(dead)
         change.addHearsay(actor, heard)
-        change.see(actor, from, to)
+        change.markSeen(actor, from, to)
       }
     }
     // A delete that is reported with what it removed is dead itself.

@@ -199,7 +199,7 @@ function compareLists(
       if (isInOtherPart) continue
       // Held at another place of the order, or dropped: one dot with two contents (R14). If ours is covered and dead, the
       // peer learns it when it asks. Theirs are named for `resolve`.
-      const isDropped = replica.dropped.other(dot, hash) !== undefined
+      const isDropped = replica.dropped.withOtherContent(dot, hash) !== undefined
       if (other !== undefined) found.keys.add(other.key)
       else if (isDropped || !replica.context.covers(dot.actor, dot.counter)) found.dots.push(dot)
       continue

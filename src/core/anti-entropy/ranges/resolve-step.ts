@@ -81,7 +81,7 @@ export class ResolveStep {
       const before = this.#progress.changes
       this.#applyKeys(change, accepted, wire.catchingUp)
       if (this.#progress.changes === before) return
-      if (order === undefined) change.watermarks.distrust()
+      if (order === undefined) change.watermarks.markUnverified()
       else order.expose(change)
     })
     this.#channel.whenCommitted(() => this.begin(pull))

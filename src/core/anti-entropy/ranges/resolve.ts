@@ -20,7 +20,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, fromBinary } from '../../dots/bytes.ts'
-import { outlasts } from '../../map/dropped.ts'
+import { winsDotConflict } from '../../map/dropped.ts'
 import { dotText, HASH_PREFIX_BYTES, hashPrefix, NAME_BYTES_MAX } from '../../map/item.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import type { Dot, Item } from '../../map/item.ts'
@@ -137,8 +137,8 @@ class AnswerBuilder {
         continue
       }
       if (this.#state.isRemovedLater(dot)) continue
-      const other = this.#replica.dropped.other(dot, dot.hash)
-      if (other !== undefined && outlasts(other, dot.hash)) {
+      const other = this.#replica.dropped.withOtherContent(dot, dot.hash)
+      if (other !== undefined && winsDotConflict(other, dot.hash)) {
         this.#addItem(other)
         continue
       }

@@ -43,6 +43,6 @@ export function isPartOf(item: Item, peer: string): boolean {
 }
 
 /** When a new tombstone expires, by the latest time that this daemon knows. With a slow clock, it would end at once for all others. */
-export function tombstoneExpiry({ latest }: WriteTransaction, items: readonly Item[]): number {
-  return Math.floor(Math.max(latest, ...items.map(({ ms }) => ms))) + RETENTION_MS
+export function tombstoneExpiry({ latestWall }: WriteTransaction, items: readonly Item[]): number {
+  return Math.floor(Math.max(latestWall, ...items.map(({ ms }) => ms))) + RETENTION_MS
 }

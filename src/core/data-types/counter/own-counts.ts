@@ -42,7 +42,7 @@ export function withIncrement(
   counts: Counts,
   by: Increment,
 ): Counts {
-  const { actor, peer, next, wall, clockInDoubt } = txn
+  const { actor, peer, nextCounter, wall, clockInDoubt } = txn
   // Not before the known past, because anything older counts as part of it (K6).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
   const known = ownShard(txn, name, counts.plus)
@@ -53,8 +53,8 @@ export function withIncrement(
   const decimal = sumOfDecimals([isOpen ? known.decimal : undefined, by.decimal])
   const shard: Shard = {
     actor,
-    start: isOpen ? known.start : next,
-    at: next,
+    start: isOpen ? known.start : nextCounter,
+    at: nextCounter,
     sum: isOpen ? known.sum + by.sum : by.sum,
     ...(decimal && { decimal }),
     // Without a time, a shard never becomes part of the past.

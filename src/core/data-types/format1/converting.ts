@@ -158,6 +158,6 @@ function revert(txn: WriteTransaction, item: Item, deadline: number): void {
     value: item.value(),
     expiry,
     counts: countsOf(item),
-    after: item,
+    stampAfter: item,
   })
 }

@@ -64,7 +64,7 @@ export function replaceString(
   { until, isFixed }: { until: number; isFixed: boolean },
   observed?: readonly Item[],
 ): Dot {
-  const dot = { actor: txn.actor, counter: txn.next }
+  const dot = { actor: txn.actor, counter: txn.nextCounter }
   if (!txn.hasKinds) {
     txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until, isFixed })
     return dot

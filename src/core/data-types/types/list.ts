@@ -88,7 +88,7 @@ export function pushElements(
   for (const [at, value] of values.entries()) {
     // The first element of a new list has begun its generation.
     if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
-    const counter = end === 'right' ? BigInt(txn.next) : UINT64_MAX - BigInt(txn.next)
+    const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
     const name = start + uint64(counter).slice(isTimed ? 1 : 0)
     txn.mutate(cellName(key, 'list', name), [], { value, lifetime })
   }

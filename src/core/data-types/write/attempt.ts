@@ -9,7 +9,7 @@ import type { Command, TransactionHost } from './transaction.ts'
 import { FORMAT_2 } from './format2.ts'
 import { FORMAT_1 } from '../format1/rules.ts'
 
-/** If it is not done, the command continues in the next commit. */
+/** The result of one step: refused, done, or to be continued in the next commit. */
 export type Attempt<T> =
   { refusal: Refusal } | ({ isDone: true; value: T } & Written) | ({ isDone: false } & Written)
 

@@ -86,7 +86,7 @@ export class WriteBudget {
   needRoom(moreAtMost: number, more: () => number): void {
     const growth = (): number => growthOf(this.#mutations) - this.#exemptGrowth + more()
     const { memory } = this.#change.replica
-    const refusal = memory.refuse(this.#change, this.itemBytes + moreAtMost, growth)
+    const refusal = memory.refusalFor(this.#change, this.itemBytes + moreAtMost, growth)
     if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
   }
 

@@ -134,13 +134,13 @@ export function putPart(
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
   // The deadline of generation zero depends on which of its items are left.
   if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
-  txn.latestPart = { key, kind, lifetime, next: txn.next }
+  txn.latestPart = { key, kind, lifetime, next: txn.nextCounter }
 }
 
 /** What the part before this one has looked up. A part changes neither the type of its key nor the generation that the next one joins. */
 export function latestPart(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
   const latest = txn.latestPart
-  return latest?.key === key && latest.next === txn.next ? latest : undefined
+  return latest?.key === key && latest.next === txn.nextCounter ? latest : undefined
 }
 
 function putResult(

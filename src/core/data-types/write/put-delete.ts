@@ -101,7 +101,7 @@ function checkToken(txn: WriteTransaction, key: string, observed: readonly Dot[]
   }
   for (const dot of observed) {
     const { actor, counter } = dot
-    if (actor === txn.actor && counter >= txn.next) {
+    if (actor === txn.actor && counter >= txn.nextCounter) {
       const message = 'the version token names a write that was never made: read the key again'
       throw new RefusedWrite('BAD_TOKEN', message)
     }

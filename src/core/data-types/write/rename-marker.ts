@@ -36,7 +36,13 @@ export function markHalfRenamed(txn: WriteTransaction, from: string, to: string)
   const value = fromBinary([target, ...shownGenerations(txn, from, txn.wall).keys()].join(''))
   if (value.length > txn.limits.valueBytes) return
   // Without a shard, readers would take the item for a value of a later version.
-  const shard = { actor: txn.actor, start: txn.next, at: txn.next, sum: 0n, ms: Infinity }
+  const shard = {
+    actor: txn.actor,
+    start: txn.nextCounter,
+    at: txn.nextCounter,
+    sum: 0n,
+    ms: Infinity,
+  }
   const counts = { plus: NO_SHARDS, minus: new Map([[shardId(shard), shard]]) }
   txn.mutate(from, [], { kind: KIND_PART, value, counts, expiry: tombstoneExpiry(txn, []) })
 }

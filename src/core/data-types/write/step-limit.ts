@@ -39,7 +39,7 @@ export function runStep<Txn, T>(command: (txn: Txn) => T, txn: Txn): T | typeof 
 }
 
 export class StepLimit {
-  /** Whether the write takes one commit, however large it is. */
+  /** Whether the write must fit in one commit. If it is too large for that, it is refused. */
   readonly isAtomic: boolean
   readonly #change: Change
   readonly #mutations: readonly Mutation[]
@@ -73,7 +73,7 @@ export class StepLimit {
   /** For a command that has read much. It continues after a commit, even an empty one, so that other clients get their turn. */
   yieldNow(): void {
     if (this.isAtomic) return
-    this.#change.touch()
+    this.#change.forceCommit()
     throw new Yield()
   }
 

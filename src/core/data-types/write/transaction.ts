@@ -37,7 +37,7 @@ export interface WriteRequest<T = unknown> {
   run: Command<T>
   /** What its keys and values take while it waits. */
   bytes: number
-  /** Whether it is atomic: it takes one commit, however large it is. */
+  /** Whether it must fit in one commit. If it is too large for that, it is refused. */
   isWhole: boolean
   /** Requests of one stream apply in their order, even if one takes several commits. */
   stream?: object | undefined
@@ -53,12 +53,12 @@ export interface TransactionHost {
   /** Whether the wall clock may be wrong. */
   clockInDoubt: boolean
   /** The latest wall clock that is known. It differs from the current one if the clock was set back. */
-  latest: number
+  latestWall: number
   hash: Hash
   limits: WriteLimits
   /** `expiry.fixedPrefixes`, as binary strings. */
   fixedPrefixes?: readonly string[]
-  /** As in `WriteRequest`. */
+  /** Whether the write must fit in one commit. */
   isWhole: boolean
 }
 
@@ -74,8 +74,8 @@ export interface NewItem {
   counts?: Counts
   /** Whether `counts` has a new increment of this run (K7). */
   isIncrement?: boolean
-  /** The timestamp of an item that is written again. Without it, the new item gets the current time. */
-  after?: Stamp
+  /** Gives the new item the timestamp just after this one, instead of the current time. */
+  stampAfter?: Stamp
 }
 
 /** The dots of some mutations, and the items that these replaced. */
@@ -90,7 +90,7 @@ export class WriteTransaction extends Overlay {
   readonly actor: ActorId
   readonly wall: number
   readonly clockInDoubt: boolean
-  readonly latest: number
+  readonly latestWall: number
   readonly limits: WriteLimits
   readonly fixedPrefixes: readonly string[] | undefined
   /** How the store's format writes. */
@@ -114,7 +114,7 @@ export class WriteTransaction extends Overlay {
     this.actor = host.writer.actor
     this.wall = host.wall
     this.clockInDoubt = host.clockInDoubt
-    this.latest = host.latest
+    this.latestWall = host.latestWall
     this.limits = host.limits
     this.fixedPrefixes = host.fixedPrefixes
     this.rules = rules
@@ -130,7 +130,7 @@ export class WriteTransaction extends Overlay {
   }
 
   /** The counter of the next dot. */
-  get next(): number {
+  get nextCounter(): number {
     return this.#head + 1
   }
 
@@ -187,12 +187,12 @@ export class WriteTransaction extends Overlay {
     const removed: Dot[] = []
     for (const { dot: made, item, gone } of this.mutations) {
       const dot = dotOf(made)
-      if (item === undefined) change.see(dot.actor, dot.counter)
+      if (item === undefined) change.markSeen(dot.actor, dot.counter)
       else change.add(item)
       const supersedes = gone.map(dotOf)
       for (let at = 0; at < gone.length; at++) {
         const one = gone[at]!
-        if (item === undefined) change.log(dot, one)
+        if (item === undefined) change.logRemoval(dot, one)
         change.remove(one)
         change.removers.set(one, 'command')
         removed.push(supersedes[at]!)
@@ -208,12 +208,13 @@ export class WriteTransaction extends Overlay {
 
   #makeItem(name: string, gone: readonly Item[], contents: NewItem): Item {
     const { kind = KIND_REGISTER, value = NO_BYTES, expiry = 0 } = contents
-    const { isFixed, lifetime, counts, after } = contents
+    const { isFixed, lifetime, counts, stampAfter } = contents
     const { actor, wall } = this
     const { hash } = this.#host
     checkValueSize(value, this.limits)
     const counter = ++this.#head
-    const { ms, tick } = after === undefined ? nextStamp(wall, gone) : nextStamp(0, [after])
+    const { ms, tick } =
+      stampAfter === undefined ? nextStamp(wall, gone) : nextStamp(0, [stampAfter])
     const fields = { actor, counter, ms, tick, key: name, value, expiry, lifetime, isFixed }
     if (counts === undefined || counts.plus.size + counts.minus.size === 0) {
       return makeItem(kind, fields, hash)

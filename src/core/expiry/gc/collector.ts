@@ -102,7 +102,7 @@ export class Collector {
       self: () => this.#self(),
       leavesOut: () => replica.memory.leavesOut,
       idleMs: (peer) => this.#idleMs([peer]),
-      onOtherRound: () => this.#yield(),
+      onOtherRound: () => this.#deferToOtherCollector(),
       onFence: (round, members, since) => {
         if (members.includes(options.peerId)) this.#fence.set(round, members, since, host.lastDot())
       },
@@ -308,7 +308,7 @@ export class Collector {
   }
 
   /** Another daemon collects. This one takes over if that stops. */
-  #yield(): void {
+  #deferToOtherCollector(): void {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
     const interval = Math.max(options.settings.expiry.purgeInterval, this.#idleMs())
@@ -369,7 +369,7 @@ export class Collector {
       const idleMs = Math.max(0, ...participants.map((one) => one.idleMs))
       if (present[0]?.peer !== options.peerId || clock.jumps !== jumps)
         return this.#end(0, idleMs, false)
-      const { attendance, isEveryone } = this.#attendance(present, version)
+      const { attendance, isEveryone } = this.#recordConfirmations(present, version)
       if (!isEveryone && fenceOf(present) === undefined)
         this.#rounds.fence(
           id,
@@ -386,7 +386,7 @@ export class Collector {
   }
 
   /** Notes the confirmations of a round that began at `version`. */
-  #attendance(
+  #recordConfirmations(
     present: readonly Participant[],
     version: number,
   ): { attendance: Attendance; isEveryone: boolean } {

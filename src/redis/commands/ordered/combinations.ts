@@ -134,12 +134,12 @@ function combined(
   let withScores = false
   let limit = 0
   for (let at = countAt + count + 1; at < args.length; at++) {
-    const word = options.find((option) => option === args.word(at))
+    const word = options.find((option) => option === args.upperCase(at))
     const left = args.length - at - 1
     if (word === 'WEIGHTS' && left >= count) {
       for (const input of inputs)
         input.weight = scoreArgument(args, ++at, 'ERR weight value is not a float')
-    } else if (word === 'AGGREGATE' && left > 0) aggregate = AGGREGATES.get(args.word(++at))
+    } else if (word === 'AGGREGATE' && left > 0) aggregate = AGGREGATES.get(args.upperCase(++at))
     else if (word === 'LIMIT' && left > 0)
       limit = args.atLeast(++at, 0, "ERR LIMIT can't be negative")
     else if (word === 'WITHSCORES') withScores = true
@@ -163,7 +163,7 @@ function combining(name: string, combine: Combine, options: readonly Option[]): 
   )
   const storing = write(-4, (args, notify) =>
     storingScores(
-      args.target(1),
+      args.keyToWrite(1),
       (txn) => combined(txn, args, stored).members,
       stored.name,
       notify,

@@ -13,7 +13,7 @@ import { existsAs } from '../../db/values.ts'
 import { sliceOf } from '../../db/results.ts'
 import { aggregate, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
-import { SYNTAX, wrongNumber } from '../arguments.ts'
+import { SYNTAX, wrongArity } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { read, write } from '../command.ts'
 import type { Commands, WriteCommand } from '../command.ts'
@@ -28,7 +28,7 @@ const TAIL: PopEnd<Uint8Array> = { kind: 'list', isLast: true, event: 'rpop', re
 
 function push(end: End, { needsKey = false } = {}): WriteCommand {
   return write(-3, (args, notify) => {
-    const key = args.target(1)
+    const key = args.keyToWrite(1)
     return (txn) => {
       if (needsKey && !existsAs(txn, key, 'list')) return 0
       const length = pushElements(txn, key, end, args.all.slice(2))
@@ -40,8 +40,8 @@ function push(end: End, { needsKey = false } = {}): WriteCommand {
 
 function pop(end: PopEnd<Uint8Array>): WriteCommand {
   return write(-2, (args, notify) => {
-    if (args.length > 3) throw wrongNumber(end.event)
-    const [key, count] = [args.target(1), popCount(args)]
+    if (args.length > 3) throw wrongArity(end.event)
+    const [key, count] = [args.keyToWrite(1), popCount(args)]
     const take = popping(end, key, count ?? 1, notify)
     return (txn) => {
       const values = take(txn)
@@ -57,7 +57,7 @@ const ZERO_RANK =
 function lposOptions(args: Arguments): { rank: number; count?: number; maxLength: number } {
   const options: ReturnType<typeof lposOptions> = { rank: 1, maxLength: 0 }
   for (let at = 3; at < args.length; at += 2) {
-    const word = at + 1 < args.length ? args.word(at) : ''
+    const word = at + 1 < args.length ? args.upperCase(at) : ''
     if (word === 'RANK') options.rank = args.integer(at + 1)
     else if (word === 'COUNT')
       options.count = args.atLeast(at + 1, 0, "ERR COUNT can't be negative")
@@ -111,7 +111,7 @@ export const LISTS: Commands = {
     return rank >= 0 && rank < ranks.size ? valueOf(view, key, ranks.at(rank)!) : null
   }),
   ltrim: write(4, (args, notify) => {
-    const [key, start, stop] = [args.target(1), args.integer(2), args.integer(3)]
+    const [key, start, stop] = [args.keyToWrite(1), args.integer(2), args.integer(3)]
     const progress = {}
     let wasThere: boolean | undefined
     return (txn) => {
@@ -122,7 +122,7 @@ export const LISTS: Commands = {
     }
   }),
   lrem: write(4, (args, notify) => {
-    const [key, count] = [args.target(1), args.integer(2)]
+    const [key, count] = [args.keyToWrite(1), args.integer(2)]
     const progress = {}
     return (txn) => {
       const removed = removeElements(txn, key, args.bytes(3), count, progress)

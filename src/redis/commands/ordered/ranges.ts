@@ -71,7 +71,7 @@ function queryOf(args: Arguments, { by, isReverse, stores = false }: Form): Quer
   let withScores = false
   let [offset, limit] = [0, -1]
   for (let at = keyAt + 3; at < args.length; at++) {
-    const word = args.word(at)
+    const word = args.upperCase(at)
     if (word === 'WITHSCORES' && !stores) withScores = true
     else if (word === 'LIMIT' && at + 2 < args.length) {
       offset = args.integer(++at)
@@ -121,7 +121,7 @@ function counting(by: By): ReadCommand {
 
 function removing(by: By): WriteCommand {
   return write(4, (args, notify) => {
-    const [key, range] = [args.target(1), rangeAt(args, 2, by)]
+    const [key, range] = [args.keyToWrite(1), rangeAt(args, 2, by)]
     const progress = {}
     return (txn) => {
       const removed = removeRanked(txn, key, 'score', progress, (ranks) =>
@@ -143,7 +143,12 @@ export const RANGES: Commands = {
   zrangestore: write(
     -5,
     (args, notify) =>
-      storingScores(args.target(1), queryOf(args, { stores: true }).members, 'zrangestore', notify),
+      storingScores(
+        args.keyToWrite(1),
+        queryOf(args, { stores: true }).members,
+        'zrangestore',
+        notify,
+      ),
     [1, 2, 1],
   ),
   zcount: counting('score'),

@@ -101,9 +101,9 @@ export function poppingFirst(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCom
     -4,
     (args, notify) => {
       const endAt = 2 + args.atLeast(1, 1, 'ERR numkeys should be greater than 0')
-      const end = endAt < args.length ? ends.get(args.word(endAt)) : undefined
+      const end = endAt < args.length ? ends.get(args.upperCase(endAt)) : undefined
       if (end === undefined) throw new Failure(SYNTAX)
-      const hasCount = endAt + 2 < args.length && args.word(endAt + 1) === 'COUNT'
+      const hasCount = endAt + 2 < args.length && args.upperCase(endAt + 1) === 'COUNT'
       const count = hasCount ? args.atLeast(endAt + 2, 1, 'ERR count should be greater than 0') : 1
       if (args.length !== endAt + (hasCount ? 3 : 1)) throw new Failure(SYNTAX)
       let at = 2

@@ -33,7 +33,7 @@ interface Addition {
 function additionOf(args: Arguments, ...implied: string[]): Addition {
   const flags = new Set(implied)
   let at = 2
-  for (; at < args.length && FLAGS.has(args.word(at)); at++) flags.add(args.word(at))
+  for (; at < args.length && FLAGS.has(args.upperCase(at)); at++) flags.add(args.upperCase(at))
   const words = args.length - at
   if (words === 0 || words % 2 !== 0) throw new Failure(SYNTAX)
   if (flags.has('NX') && flags.has('XX')) {
@@ -91,13 +91,13 @@ function incrementing(key: string, { flags, members }: Addition, notify: Notify)
 
 function zadd(arity: number, ...implied: string[]): WriteCommand {
   return write(arity, (args, notify) => {
-    const [key, addition] = [args.target(1), additionOf(args, ...implied)]
+    const [key, addition] = [args.keyToWrite(1), additionOf(args, ...implied)]
     return (addition.flags.has('INCR') ? incrementing : adding)(key, addition, notify)
   })
 }
 
 function zrem(args: Arguments, notify: Notify): Write {
-  const key = args.target(1)
+  const key = args.keyToWrite(1)
   const members = args.texts(2)
   return (txn) => {
     let removed = 0
@@ -123,7 +123,7 @@ const MAX: PopEnd<Reply[]> = { kind: 'zset', isLast: true, event: 'zpopmax', rea
 function pop(end: PopEnd<Reply[]>): WriteCommand {
   return write(-2, (args, notify) => {
     if (args.length > 3) throw new Failure(SYNTAX)
-    const [key, count] = [args.target(1), popCount(args)]
+    const [key, count] = [args.keyToWrite(1), popCount(args)]
     const take = popping(end, key, count ?? 1, notify)
     return (txn) => {
       // `flat` takes several times as long.
@@ -137,7 +137,8 @@ function pop(end: PopEnd<Reply[]>): WriteCommand {
 function zrandmember(view: ReadView, args: Arguments): Reply {
   const count = args.length > 2 ? args.integer(2) : undefined
   const withScores = args.length > 3
-  if (args.length > 4 || (withScores && args.word(3) !== 'WITHSCORES')) throw new Failure(SYNTAX)
+  if (args.length > 4 || (withScores && args.upperCase(3) !== 'WITHSCORES'))
+    throw new Failure(SYNTAX)
   const chosen = randomRanked(view, ranksAt(view, args.key(1), 'zset'), count ?? 1)
   return count === undefined ? (chosen[0]?.field ?? null) : membersReply(chosen, withScores)
 }
