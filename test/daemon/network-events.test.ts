@@ -23,10 +23,10 @@ describe('what comes from the network', () => {
     told = []
   })
 
-  function handlers(gossips = true): Required<TransportHandlers> {
+  function handlers(isGossipEnabled = true): Required<TransportHandlers> {
     const host = {
       hash,
-      gossips,
+      isGossipEnabled,
       driver: {
         handle: (event: CoreEvent) => void events.push(event),
         queue: (event: CoreEvent) => void events.push(event),
@@ -36,7 +36,7 @@ describe('what comes from the network', () => {
         },
       },
       transport: { self: 'me', neighbours: () => [{ ...linkedPeer, peer: 'b' }] },
-      met: (peer: string) => void told.push(`met ${peer}`),
+      onPeerConnected: (peer: string) => void told.push(`met ${peer}`),
       redis: () => ({
         peerConnected: () => void told.push('Redis met one'),
         receive: (author: string, bytes: Uint8Array) => {
