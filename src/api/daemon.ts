@@ -173,6 +173,10 @@ export interface RangeOptions {
   stop?: number
   /** Rank 0 is the greatest score, or the last element. */
   reverse?: boolean
+  /** Of a sorted set: only this score and greater ones. The ranks count within the range of scores. */
+  from?: number
+  /** Of a sorted set: only lesser scores. */
+  before?: number
 }
 
 export interface PartsOptions {
@@ -199,10 +203,20 @@ export interface Kinds {
   has(key: Uint8Array, member: Uint8Array): boolean
 }
 
-export interface ScanOptions {
-  prefix?: Uint8Array
-  /** Only keys after this one. */
-  after?: Uint8Array
+/** A range of keys in the order of their bytes. */
+export interface KeyRange {
+  prefix?: Uint8Array | undefined
+  /** Only this key and greater ones. */
+  from?: Uint8Array | undefined
+  /** Only lesser keys. */
+  before?: Uint8Array | undefined
+}
+
+export interface ScanOptions extends KeyRange {
+  /** The greatest key first. */
+  reverse?: boolean | undefined
+  /** Only keys that follow this one in the order of the scan: the last key of the previous page. */
+  after?: Uint8Array | undefined
   limit: number
 }
 

@@ -2,7 +2,7 @@
  * An argument is obeyed or refused, also in a program without types. Only an unknown option is let pass, with a warning,
  * because released programs may give one.
  */
-import { HearsayError, wrongType } from '../errors.ts'
+import { wrongType } from '../errors.ts'
 import { nearest } from '../nearest.ts'
 
 /** Returns the value as the client needs it. Throws if it cannot be obeyed. */
@@ -48,13 +48,9 @@ const as: Reader = (value) => {
   if (value === 'text' || value === 'bytes') return value
   throw new TypeError("as must be 'text' or 'bytes'")
 }
-const noReverse: Reader = (value, name) => {
-  if (flag(value, name) === false) return false
-  throw new HearsayError(
-    'BAD_REQUEST',
-    'list cannot reverse: keys come in the order of their bytes',
-  )
-}
+const conditions = accepting('a string or an array of strings', (value) =>
+  [value].flat().every((one) => typeof one === 'string'),
+)
 
 const CONFIRM = { wait: number, timeoutMs: number }
 const GET: Signature = {
@@ -66,6 +62,16 @@ const RANGE: Signature = {
   before: 1,
   options: { as, start: number, stop: number, reverse: flag },
   isStrict: true,
+}
+const QUERY = {
+  from: text,
+  before: text,
+  reverse: flag,
+  after: text,
+  limit: number,
+  delimiter: text,
+  where: conditions,
+  onScanned: listener,
 }
 const VARIADIC: Signature = { before: Infinity }
 
@@ -87,11 +93,8 @@ export const METHODS = {
   put: { before: 2, options: { ...CONFIRM, ttlMs: number, fixed: flag }, isStrict: true },
   lease: { before: 2, options: { ttlMs: number, onStatus: listener }, isStrict: true },
   delete: { before: 1, options: { ...CONFIRM, token: text } },
-  list: {
-    before: 1,
-    options: { as, after: text, limit: number, reverse: noReverse },
-    streams: true,
-  },
+  list: { before: 1, options: { as, ...QUERY, fields: flag }, streams: true },
+  count: { before: 1, options: QUERY },
   watch: { before: 1, options: { as, changesOnly: flag, signal }, streams: true },
   batch: { before: 1, options: CONFIRM },
   incr: { before: 2 },
@@ -112,7 +115,7 @@ export const METHODS = {
   zincr: { before: 3 },
   zrem: VARIADIC,
   zscore: { before: 2 },
-  zrange: RANGE,
+  zrange: { ...RANGE, options: { ...RANGE.options, from: number, before: number } },
   lpush: VARIADIC,
   rpush: VARIADIC,
   lrange: RANGE,

@@ -3,7 +3,7 @@ import { partOfJson } from '../control/format/parts.ts'
 import { COLLECTIONS, isCollection, scoreOfText } from '../api/data-types.ts'
 import type { Collection, Part } from '../api/data-types.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
-import type { ControlClient } from '../control/client/client.ts'
+import type { ControlClient, FolderOptions } from '../control/client/client.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { SiblingView, Written } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
@@ -33,6 +33,10 @@ export interface Entry<V = string> {
   value: V
   /** Absent for a string. */
   kind?: Kind
+  /** The fields of a hash, with the option `fields`. */
+  fields?: Record<string, V>
+  /** With the option `delimiter`: it stands for all keys that begin with `key`, and its value is empty. */
+  folder?: true
 }
 
 /** `value` is undefined if the key no longer exists: it was deleted or has expired. */
@@ -67,11 +71,29 @@ export interface PutOptions extends ConfirmOptions {
   fixed?: boolean
 }
 
-export interface ListOptions {
-  as?: 'text' | 'bytes'
-  /** Only keys after this one. */
+/** Chooses among the keys with a prefix. `from` and `before` are whole keys, so they begin with the prefix. */
+export interface QueryOptions {
+  /** Only this key and greater ones. */
+  from?: string
+  /** Only lesser keys. */
+  before?: string
+  /** The greatest key first. */
+  reverse?: boolean
+  /** The last key or folder of the previous page. */
   after?: string
   limit?: number
+  /** Keys that have it after the prefix are listed as one folder. */
+  delimiter?: string
+  /** Only hashes that meet all these conditions, such as `category=shoes` and `price<50`. */
+  where?: string | readonly string[]
+  /** Gets the number of keys that the daemon read, at the end of a count or of a listing with `where`. */
+  onScanned?: (keys: number) => void
+}
+
+export interface ListOptions extends QueryOptions {
+  as?: 'text' | 'bytes'
+  /** With the fields of hashes. */
+  fields?: boolean
 }
 
 /** Indexes from 0, with `stop` included. Negative ones count from the end. All if absent. */
@@ -81,6 +103,14 @@ export interface RangeOptions {
   stop?: number
   /** Index 0 is the greatest score, or the last element. */
   reverse?: boolean
+}
+
+/** The indexes count within the range of scores. */
+export interface ScoreRangeOptions extends RangeOptions {
+  /** Only this score and greater ones. */
+  from?: number
+  /** Only lesser scores. */
+  before?: number
 }
 
 export interface Scored<V = string> {
@@ -193,22 +223,29 @@ export class Client {
   /** The keys with `prefix`, with their values, in the order of their bytes. */
   list(prefix: string, options: ListOptions & AsBytes): AsyncGenerator<Entry<Uint8Array>, void>
   list(prefix?: string, options?: ListOptions & { as?: 'text' }): AsyncGenerator<Entry, void>
-  async *list(
-    prefix = '',
-    { as, after, limit }: ListOptions = {},
-  ): AsyncGenerator<Entry<Value>, void> {
-    const options = {
-      prefix: bytesOfKey(prefix, 'the prefix'),
-      values: true,
-      ...(after === undefined ? {} : { after: bytesOfKey(after, 'after') }),
-      ...(limit === undefined ? {} : { limit }),
+  async *list(prefix = '', options: ListOptions = {}): AsyncGenerator<Entry<Value>, void> {
+    const { as } = options
+    const query = { ...listingOf(prefix, options), values: true, fields: options.fields ?? false }
+    const listing = await this.#retryRead(() => this.#control.list(query))
+    for await (const listed of listing) {
+      const key = textOfKey('folder' in listed ? listed.folder : listed.key)
+      if (key === undefined) continue
+      if ('folder' in listed) {
+        yield { key, value: valueAs(new Uint8Array(), as), folder: true }
+      } else if (listed.value !== undefined) {
+        const fields = listed.fields && { fields: recordOf(listed.fields, as) }
+        yield { key, value: valueAs(listed.value, as), ...kindOf(listed.kind), ...fields }
+      }
     }
-    const listed = await this.#retryRead(() => this.#control.list(options))
-    for await (const { key, value, kind } of listed) {
-      const name = textOfKey(key)
-      if (name === undefined || value === undefined) continue
-      yield { key: name, value: valueAs(value, as), ...kindOf(kind) }
-    }
+    if (listing.summary !== undefined) options.onScanned?.(listing.summary.scanned)
+  }
+
+  /** How many keys and folders a listing has, with those that are not UTF-8. The daemon reads each of them. */
+  async count(prefix = '', options: QueryOptions = {}): Promise<number> {
+    const query = listingOf(prefix, options)
+    const { count, scanned } = await this.#retryRead(() => this.#control.count(query))
+    options.onScanned?.(scanned)
+    return count
   }
 
   /**
@@ -286,7 +323,7 @@ export class Client {
   async hgetall(key: string, { as }: As = {}): Promise<Record<string, Value>> {
     const name = bytesOfKey(key)
     const fields = await this.#parts(() => this.#control.kinds.fields(name))
-    return Object.fromEntries(fields.map(({ field, value }) => [textOf(field), valueAs(value, as)]))
+    return recordOf(fields, as)
   }
 
   /** Deletes a field of a hash. Returns whether it was there. */
@@ -369,9 +406,9 @@ export class Client {
   }
 
   /** Members of a sorted set by score; empty if there is none. */
-  zrange(key: string, options: RangeOptions & AsBytes): Promise<Scored<Uint8Array>[]>
-  zrange(key: string, options?: RangeOptions & { as?: 'text' }): Promise<Scored[]>
-  async zrange(key: string, { as, ...range }: RangeOptions = {}): Promise<Scored<Value>[]> {
+  zrange(key: string, options: ScoreRangeOptions & AsBytes): Promise<Scored<Uint8Array>[]>
+  zrange(key: string, options?: ScoreRangeOptions & { as?: 'text' }): Promise<Scored[]>
+  async zrange(key: string, { as, ...range }: ScoreRangeOptions = {}): Promise<Scored<Value>[]> {
     const parts = await this.#range(key, 'zset', range)
     return parts.map(({ member, score }) => ({ member: valueAs(member!, as), score: score! }))
   }
@@ -456,6 +493,28 @@ export class Client {
 
 function valueAs(bytes: Uint8Array, as: 'text' | 'bytes' | undefined): Value {
   return as === 'bytes' ? bytes : textOf(bytes)
+}
+
+function recordOf(
+  fields: readonly { field: Uint8Array; value: Uint8Array }[],
+  as: As['as'],
+): Record<string, Value> {
+  return Object.fromEntries(fields.map(({ field, value }) => [textOf(field), valueAs(value, as)]))
+}
+
+function listingOf(prefix: string, options: QueryOptions): FolderOptions {
+  const bytes = (name: 'from' | 'before' | 'after' | 'delimiter'): Uint8Array | undefined =>
+    options[name] === undefined ? undefined : bytesOfKey(options[name], name)
+  return {
+    prefix: bytesOfKey(prefix, 'the prefix'),
+    from: bytes('from'),
+    before: bytes('before'),
+    after: bytes('after'),
+    delimiter: bytes('delimiter'),
+    reverse: options.reverse ?? false,
+    limit: options.limit,
+    where: [options.where ?? []].flat().map((condition) => bytesOfKey(condition, 'where')),
+  }
 }
 
 function popped({ value, valueBase64 }: Written, as: As['as']): Value | undefined {

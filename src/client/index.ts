@@ -10,9 +10,11 @@ export type {
   Kind,
   ListOptions,
   PutOptions,
+  QueryOptions,
   RangeOptions,
   ReadyOptions,
   Scored,
+  ScoreRangeOptions,
   WatchOptions,
 } from './client.ts'
 export type { HealthCheck } from './health-check.ts'

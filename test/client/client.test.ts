@@ -90,7 +90,7 @@ describe('the small client', () => {
     it('refuses a path as the options of connect, and what list and lrange cannot do', async () => {
       await assert.rejects(connect(world.socketPath as never), TypeError)
       await assert.rejects(collect(map.list('', 10 as never)), TypeError)
-      await assert.rejects(collect(map.list('', { reverse: true } as object)), /cannot reverse/)
+      await assert.rejects(collect(map.list('', { where: { a: 1 } } as object)), TypeError)
       await assert.rejects(loose().lrange('loose', { count: 1 }), { code: 'BAD_REQUEST' })
     })
 

@@ -128,7 +128,8 @@ describe('control: JSON', () => {
           ...(kind === 'unknown' ? { unknownKind: true } : {}),
         }))
         assert.deepEqual(plain(imported.siblings), plain(contents))
-        const listed = entryJson.listedOfJson(entryJson.listedJson(given, { values: true }))
+        const listed = entryJson.listingLineOfJson(entryJson.listedJson(given, { values: true }))
+        assert.ok('key' in listed)
         assert.equal(listed.token, token)
         assert.equal(listed.siblingCount, siblings.length)
         assert.ok(same(listed.value ?? Buffer.from('none'), siblings[0]?.value ?? Buffer.alloc(0)))

@@ -172,11 +172,9 @@ describe('control: requests', () => {
       assert.deepEqual(await refused('POST', target, { body: line }), { status: 400, message })
     }
     assert.equal(textOf('quick'), undefined)
-    for (const name of ['prefix', 'after', 'limit']) {
+    for (const name of ['where', 'after', 'limit']) {
       const { message } = await refused('GET', `/v1/export?${name}=1`)
-      assert(
-        message.startsWith(`/v1/export does not take ${name}: an export always has the whole map`),
-      )
+      assert(message.startsWith(`/v1/export does not take ${name}: an export takes only prefix`))
     }
   })
 

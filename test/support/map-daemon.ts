@@ -191,7 +191,9 @@ export class MapDaemon implements Daemon {
     return { key: bytesOf(key), siblings, token: tokenOf(held) }
   }
 
-  scan({ prefix, after, limit }: ScanOptions): EntryView[] {
+  scan({ prefix, after, limit, from, before, reverse }: ScanOptions): EntryView[] {
+    if ((from ?? before) !== undefined || reverse === true)
+      throw new Error('use a real daemon for ranges')
     const keys = (this.#sortedKeys ??= [...this.#held.keys()].sort())
     const start = prefix === undefined ? '' : binary(prefix)
     const behind = after === undefined ? undefined : binary(after)

@@ -7,11 +7,13 @@ import { LiquidError, toValue } from 'liquidjs'
 import { COLLECTIONS, columnsOf, isCollection } from '../../api/data-types.ts'
 import { textOf } from '../../client/text.ts'
 import { reasonOf } from '../../config/yaml-file.ts'
+import type { FolderOptions } from '../../control/client/client.ts'
 import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { say } from '../output/output.ts'
 import { fieldOf, strictLiquid } from './strict-liquid.ts'
+import { listingOf, scoreRangeOf } from './template-queries.ts'
 import { booleanOf, Decimal, decimalOf, Flag, likeDefault } from './template-values.ts'
 import type { Item, View } from './view.ts'
 
@@ -29,11 +31,20 @@ export async function loadTemplate(file: string): Promise<Template> {
   let view: View
   let counters: Counters
   const warned = new Set<string>()
-  const liquid = strictLiquid((message) => {
+  const warn = (message: string): void => {
     if (!warned.has(message)) say(`warning: ${file}: ${message}`)
     warned.add(message)
-  })
-  liquid.registerFilter('list', (prefix: unknown) => list(view, bytesOf(prefix, 'list'), counters))
+  }
+  const liquid = strictLiquid(warn)
+  liquid.registerFilter('list', (prefix: unknown, ...args: unknown[]) =>
+    list(view, bytesOf(prefix, 'list'), listingOf(args, warn), counters),
+  )
+  liquid.registerFilter('count', (prefix: unknown, ...args: unknown[]) =>
+    view.count(bytesOf(prefix, 'count'), listingOf(args, warn)),
+  )
+  liquid.registerFilter('zrange', async (key: unknown, ...args: unknown[]) =>
+    valueOf(await view.zrange(bytesOf(key, 'zrange'), scoreRangeOf(args)), counters),
+  )
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
     get(view, bytesOf(key, 'get'), fallback, counters),
   )
@@ -80,13 +91,19 @@ function bytesOf(input: unknown, filter: string): Uint8Array {
   throw new Error(`${filter} needs a text before it, as in "services/" | ${filter}`)
 }
 
-async function list(view: View, prefix: Uint8Array, counters: Counters): Promise<object[]> {
-  const items = await view.list(prefix)
+async function list(
+  view: View,
+  prefix: Uint8Array,
+  query: FolderOptions | undefined,
+  counters: Counters,
+): Promise<object[]> {
+  const items = await (query === undefined ? view.list(prefix) : view.query(prefix, query))
   return items
     .filter(({ key }) => isUtf8(key))
     .map((item) => ({
       key: textOf(item.key),
       name: textOf(item.key.subarray(prefix.length)),
+      ...(query?.delimiter && { folder: item.isFolder === true }),
       // A binary value is an error only where it is used.
       get value() {
         return valueOf(item, counters)

@@ -1,17 +1,23 @@
 /** One reading of parts of the map. It remembers what was read, so it can tell a change from the renewal of a TTL. */
-import type { ControlClient } from '../../control/client/client.ts'
+import type {
+  ControlClient,
+  FolderOptions,
+  ListedFolder,
+  ListedKey,
+} from '../../control/client/client.ts'
 import type { Stream } from '../../control/client/requests.ts'
 import type { JsonObject } from '../../control/format/json.ts'
 import { partOfJson } from '../../control/format/parts.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
-import type { Part } from '../../api/data-types.ts'
-import type { Completeness, SiblingView, WatchEvent } from '../../api/daemon.ts'
+import type { Collection, Part } from '../../api/data-types.ts'
+import type { Completeness, RangeOptions, SiblingView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
 import { bytesInWords } from '../../text/quantities.ts'
 
 /** A view is held in memory as a whole. */
 const VIEW_BYTES_MAX = 256 * 1024 * 1024
+const NO_BYTES = new Uint8Array()
 
 /** A key with the value that `get` shows. */
 export interface Item {
@@ -20,6 +26,8 @@ export interface Item {
   /** Empty for a collection. */
   value: Uint8Array
   parts?: Part[]
+  /** It stands for all keys that begin with `key`. */
+  isFolder?: true
 }
 
 /** Reads throw NOT_HERE_YET while the daemon is syncing. In the maps, keys are bytes as Latin-1. */
@@ -27,6 +35,8 @@ export class View {
   readonly #client: ControlClient
   readonly #lists = new Map<string, Map<string, Item>>()
   readonly #keys = new Map<string, Item | undefined>()
+  /** The prefixes of queries. Any change under one may change its result, also that of a key that it left out. */
+  readonly #queried = new Set<string>()
   #bytes = 0
   #name: string | undefined
 
@@ -36,7 +46,7 @@ export class View {
 
   /** Watches of these prefixes see every change of what was read. */
   get prefixes(): string[] {
-    return [...this.#lists.keys(), ...this.#keys.keys()]
+    return [...this.#lists.keys(), ...this.#keys.keys(), ...this.#queried]
   }
 
   /** The keys with a prefix, in their order. */
@@ -44,17 +54,49 @@ export class View {
     let items = this.#lists.get(latin1Of(prefix))
     if (items === undefined) {
       items = new Map()
-      const listed = await this.#all(
-        this.#client.list({ prefix, values: true }),
-        ({ key, value }) => key.length + (value?.length ?? 0),
-      )
-      for (const { key, kind = 'register', value = new Uint8Array() } of listed) {
+      const listed = await this.#all(this.#client.list({ prefix, values: true }), sizeOfListed)
+      for (const { key, kind = 'register', value = NO_BYTES } of listed) {
         const item = await this.#withParts({ key, kind, value })
         if (item !== undefined) items.set(latin1Of(key), item)
       }
       this.#lists.set(latin1Of(prefix), items)
     }
     return [...items.values()]
+  }
+
+  /** Some of the keys with a prefix, or their folders. */
+  async query(prefix: Uint8Array, options: FolderOptions): Promise<Item[]> {
+    this.#queried.add(latin1Of(prefix))
+    const asked = this.#client.list({ ...options, prefix, values: true, fields: true })
+    const items: Item[] = []
+    for (const listed of await this.#all(asked, sizeOfListed)) {
+      if ('folder' in listed) {
+        items.push({ key: listed.folder, kind: 'register', value: NO_BYTES, isFolder: true })
+        continue
+      }
+      const { key, kind = 'register', value = NO_BYTES, fields: parts } = listed
+      const item = parts ? { key, kind, value, parts } : await this.#withParts({ key, kind, value })
+      if (item !== undefined) items.push(item)
+    }
+    return items
+  }
+
+  async count(prefix: Uint8Array, options?: FolderOptions): Promise<number> {
+    this.#queried.add(latin1Of(prefix))
+    const { completeness, count } = await this.#client.count({ ...options, prefix })
+    refuseSyncing(completeness)
+    return count
+  }
+
+  /** A range of a sorted set; empty if the key is absent. Throws WRONG_KIND. */
+  async zrange(key: Uint8Array, range: RangeOptions): Promise<Item> {
+    this.#queried.add(latin1Of(key))
+    const parts = await this.#parts(key, 'zset', range).catch(async (error: unknown) => {
+      if (!(error instanceof HearsayError && error.code === 'NOT_FOUND')) throw error
+      refuseSyncing((await this.#client.ready()).completeness)
+      return []
+    })
+    return { key, kind: 'zset', value: NO_BYTES, parts }
   }
 
   async get(key: Uint8Array): Promise<Item | undefined> {
@@ -87,22 +129,25 @@ export class View {
     for (const [prefix, items] of this.#lists) {
       if (name.startsWith(prefix) && mayDiffer(items.get(name), now)) return true
     }
-    return false
+    return [...this.#queried].some((prefix) => name.startsWith(prefix))
   }
 
   /** Undefined if the key was deleted or replaced meanwhile; a watch reports that. */
   async #withParts(item: Item): Promise<Item | undefined> {
     if (!isCollection(item.kind)) return item
-    const type = COLLECTIONS[item.kind]
     try {
-      const lines = this.#client.kinds.lines(item.key, type)
-      const parts = (await this.#all(lines, sizeOfLine)).map((line) => partOfJson(type, line))
-      return { ...item, parts }
+      return { ...item, parts: await this.#parts(item.key, item.kind) }
     } catch (error) {
       const code = error instanceof HearsayError ? error.code : undefined
       if (code === 'NOT_FOUND' || code === 'WRONG_KIND') return undefined
       throw error
     }
+  }
+
+  async #parts(key: Uint8Array, kind: Collection, range?: RangeOptions): Promise<Part[]> {
+    const type = COLLECTIONS[kind]
+    const lines = await this.#all(this.#client.kinds.lines(key, type, range), sizeOfLine)
+    return lines.map((line) => partOfJson(type, line))
   }
 
   async #all<T>(asked: Promise<Stream<T>>, bytesOf: (one: T) => number): Promise<T[]> {
@@ -126,6 +171,13 @@ export class View {
       `the keys and values have more than ${bytesInWords(VIEW_BYTES_MAX)}: choose a longer prefix`,
     )
   }
+}
+
+function sizeOfListed(listed: ListedKey | ListedFolder): number {
+  if ('folder' in listed) return listed.folder.length
+  const { key, value = NO_BYTES, fields = [] } = listed
+  const own = key.length + value.length
+  return fields.reduce((sum, one) => sum + one.field.length + one.value.length, own)
 }
 
 function sizeOfLine(line: JsonObject): number {

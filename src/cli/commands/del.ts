@@ -2,20 +2,21 @@ import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
 import { bytesField } from '../../control/format/json.ts'
-import type { Written } from '../../api/daemon.ts'
+import type { KeyRange, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { awaitedBy, confirmOptions, withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
 import { formatKey, formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
+import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
+import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { LineWriter, printJson, say, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { count } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, FormOptions, WaitOptions {
-  prefix?: string
+interface Options extends GlobalOptions, FormOptions, WaitOptions, KeyRangeOptions {
   dryRun?: boolean
   versionToken?: string
 }
@@ -23,43 +24,46 @@ interface Options extends GlobalOptions, FormOptions, WaitOptions {
 /** Deletes in flight at once, so that they share a commit. */
 const DELETES_IN_FLIGHT = 16
 
-/** Keys of a prefix that are listed, and then deleted, at a time. */
+/** Keys of a range that are listed, and then deleted, at a time. */
 const PAGE_KEYS = 1000
 
 /** How many keys one message names. */
 const SHOWN_MAX = 10
+
+const RANGE_FLAGS = ['prefix', 'from', 'before'] as const
 
 export function delCommand(): Command {
   const command = new Command('del')
     .aliases(['rm', 'delete'])
     .description('delete keys; exit code 3 when there was nothing to delete')
     .argument('[key...]')
+    .option('--prefix <prefix>', 'instead: all keys that "list PREFIX" shows')
+  withBoundOptions(command)
+    .option('--dry-run', 'with a range: print the keys, but delete nothing')
     .addOption(
-      new Option('--prefix <prefix>', 'instead: all keys that "list PREFIX" shows').conflicts(
-        'versionToken',
-      ),
-    )
-    .option('--dry-run', 'with --prefix: print the keys, but delete nothing')
-    .option(
-      '--version-token <token>',
-      'delete only the values that this token names, and keep later ones',
+      new Option(
+        '--version-token <token>',
+        'delete only the values that this token names, and keep later ones',
+      ).conflicts([...RANGE_FLAGS]),
     )
     .action(async (keys: string[], _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
-      if (options.prefix !== undefined) return delPrefix(options.prefix, keys, options)
+      if (RANGE_FLAGS.some((name) => options[name] !== undefined)) return delRange(keys, options)
       if (keys.length === 0) self.error("error: missing required argument 'key'")
       return del(keys, options)
     })
   return withExamples(withWaitOptions(withFormOptions(command)), [
     'hearsay del greeting',
     'hearsay del --prefix old/ --dry-run',
+    'hearsay del --prefix log/ --before log/2026-01-01',
     'hearsay del --base64 AP8=',
     'hearsay del greeting || test $? -eq 3     # also fine when it was gone already',
   ])
 }
 
 async function del(texts: string[], options: Options): Promise<void> {
-  if (options.dryRun === true) throw new HearsayError('BAD_ARGUMENT', '--dry-run needs --prefix')
+  if (options.dryRun === true)
+    throw new HearsayError('BAD_ARGUMENT', '--dry-run needs --prefix, --from or --before')
   const form = formOf(options)
   const keys = texts.map((text) => parseKey(text, form, 'KEY'))
   if (options.versionToken !== undefined && keys.length > 1) {
@@ -71,30 +75,31 @@ async function del(texts: string[], options: Options): Promise<void> {
   await withClient(options, (client) => deleteAll(client, keys, options), awaitedBy(options))
 }
 
-async function delPrefix(text: string, keys: string[], options: Options): Promise<void> {
-  if (keys.length > 0) throw new HearsayError('BAD_ARGUMENT', 'give keys or --prefix, not both')
-  const prefix = parseKey(text, formOf(options), '--prefix')
-  if (prefix.length === 0) {
-    throw new HearsayError('BAD_ARGUMENT', '--prefix is empty, which would delete every key')
+async function delRange(keys: string[], options: Options): Promise<void> {
+  const range = parseKeyRange(options, formOf(options))
+  for (const name of RANGE_FLAGS) {
+    if (range[name] === undefined) continue
+    if (keys.length > 0) throw new HearsayError('BAD_ARGUMENT', `give keys or --${name}, not both`)
+    // An unset variable of a script must not widen the range.
+    if (range[name].length === 0) throw new HearsayError('BAD_ARGUMENT', `--${name} is empty`)
   }
   const task = async (client: ControlClient): Promise<void> => {
     warnIfIncomplete((await client.ready()).completeness)
-    const found = await (options.dryRun === true ? showPrefix : deletePrefix)(
-      client,
-      prefix,
-      options,
-    )
+    const found = await (options.dryRun === true ? showRange : deleteRange)(client, range, options)
     if (found > 0) return
-    const shown = formatKey(prefix, formOf(options))
-    throw new HearsayError('NOT_FOUND', `nothing to delete: no key has the prefix ${shown}`)
+    const what =
+      (range.from ?? range.before) === undefined
+        ? `has the prefix ${formatKey(range.prefix!, formOf(options))}`
+        : 'is in this range'
+    throw new HearsayError('NOT_FOUND', `nothing to delete: no key ${what}`)
   }
   await withClient(options, task, awaitedBy(options))
 }
 
-async function showPrefix(client: ControlClient, prefix: Uint8Array, options: Options) {
+async function showRange(client: ControlClient, range: KeyRange, options: Options) {
   const lines = new LineWriter()
   let found = 0
-  for await (const { key } of await client.list({ prefix })) {
+  for await (const { key } of await client.list(range)) {
     found++
     await lines.write(
       options.json === true ? `{${bytesField('key', key)}}` : formatKey(key, formOf(options)),
@@ -106,11 +111,11 @@ async function showPrefix(client: ControlClient, prefix: Uint8Array, options: Op
 }
 
 /** Deletes page by page. It is not atomic: a key that is written behind the current page stays. */
-async function deletePrefix(client: ControlClient, prefix: Uint8Array, options: Options) {
+async function deleteRange(client: ControlClient, range: KeyRange, options: Options) {
   let deleted = 0
   for (let position = {}; ;) {
     const keys: Uint8Array[] = []
-    for await (const { key } of await client.list({ prefix, limit: PAGE_KEYS, ...position }))
+    for await (const { key } of await client.list({ ...range, limit: PAGE_KEYS, ...position }))
       keys.push(key)
     if (keys.length === 0) break
     deleted += keys.length - (await deleteEach(client, keys, options)).missing.length

@@ -1,19 +1,21 @@
 import { Command } from 'commander'
 
-import type { ControlClient } from '../../control/client/client.ts'
-import { KEY_BYTES_MAX } from '../../api/limits.ts'
-import { parseKey } from '../options/bytes.ts'
+import type { ControlClient, Stream } from '../../control/client/client.ts'
+import { isPartial } from '../../control/format/headers.ts'
+import type { KeyRange } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
+import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
+import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, say, warnIfIncomplete } from '../output/output.ts'
+import { linesWithPrefix } from '../output/export-filter.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import type { Write } from '../output/output-file.ts'
 import { Progress } from '../output/progress.ts'
 import { count } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions {
-  prefix?: string
-}
+type Options = GlobalOptions & KeyRangeOptions
 
 const LINE_FEED = 0x0a
 
@@ -24,8 +26,8 @@ export function exportCommand(): Command {
     .option('--prefix <prefix>', 'only the keys that "list PREFIX" shows')
     .action(async (file: string, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
-      const prefix = parseKey(options.prefix ?? '', 'text', '--prefix')
-      await withClient(options, (client) => runExport(client, file, prefix))
+      const range = parseKeyRange(options, 'text')
+      await withClient(options, (client) => runExport(client, file, range))
     })
     .addHelpText(
       'after',
@@ -38,7 +40,7 @@ that changes meanwhile is written with its value at that time.
 If concurrent writes gave a key several types, only the type that "get" shows is
 written. "get --all" shows the others, and "hearsay backup" keeps them.`,
     )
-  return withExamples(command, [
+  return withExamples(withBoundOptions(command), [
     'hearsay export backup.ndjson',
     'hearsay export --prefix shop/ shop.ndjson',
     'hearsay export | gzip > backup.ndjson.gz',
@@ -46,24 +48,24 @@ written. "get --all" shows the others, and "hearsay backup" keeps them.`,
   ])
 }
 
-async function runExport(client: ControlClient, file: string, prefix: Uint8Array): Promise<void> {
+async function runExport(client: ControlClient, file: string, range: KeyRange): Promise<void> {
   if (file === '-') {
-    await writeKeys(client, print, prefix)
+    await writeKeys(client, print, range)
     return
   }
-  const keys = await writeOutputFile(file, (write) => writeKeys(client, write, prefix))
+  const keys = await writeOutputFile(file, (write) => writeKeys(client, write, range))
   say(`exported ${count(keys, 'key')} to ${file}`)
 }
 
-async function writeKeys(client: ControlClient, write: Write, prefix: Uint8Array): Promise<number> {
-  const bytes = await client.exportBytes()
+async function writeKeys(client: ControlClient, write: Write, range: KeyRange): Promise<number> {
+  const bytes = await exportOf(client, range)
   warnIfIncomplete(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY
-  const total = bar && prefix.length === 0 ? (await client.status()).keys : undefined
+  const total = bar && !isPartial(range) ? (await client.status()).keys : undefined
   const progress = bar ? new Progress('exporting', total) : undefined
   const counter = new KeyCounter()
   try {
-    for await (const chunk of prefix.length === 0 ? bytes : linesWithPrefix(bytes, prefix)) {
+    for await (const chunk of bytes) {
       await write(chunk)
       counter.add(chunk)
       progress?.at(counter.keys, counter.keys)
@@ -74,41 +76,16 @@ async function writeKeys(client: ControlClient, write: Write, prefix: Uint8Array
   return counter.keys
 }
 
-/** Each line begins with its key. */
-const LINE_KEY = /^\{"key(Base64)?":("(?:[^"\\]|\\.)*")/
-/** Holds the longest key, with each byte escaped as \u0000. */
-const HEAD_BYTES = 6 * KEY_BYTES_MAX + 32
-
-/** The daemon exports only the whole map. A line can be longer than a string, so only its beginning is held. */
-async function* linesWithPrefix(
-  chunks: AsyncIterable<Uint8Array>,
-  prefix: Uint8Array,
-): AsyncGenerator<Uint8Array> {
-  let head: Uint8Array = new Uint8Array(0)
-  /** Undefined until the key of the current line is known. */
-  let isWanted: boolean | undefined
-  for await (const chunk of chunks) {
-    const wanted: Uint8Array[] = []
-    for (let at = 0; at < chunk.length;) {
-      const end = chunk.indexOf(LINE_FEED, at) + 1
-      let part = chunk.subarray(at, (at = end === 0 ? chunk.length : end))
-      if (isWanted === undefined) {
-        part = head = Buffer.concat([head, part])
-        if (end === 0 && head.length < HEAD_BYTES) continue
-        isWanted = Buffer.compare(keyOfLine(head).subarray(0, prefix.length), prefix) === 0
-        head = new Uint8Array(0)
-      }
-      if (isWanted) wanted.push(part)
-      if (end !== 0) isWanted = undefined
-    }
-    if (wanted.length > 0) yield Buffer.concat(wanted)
+async function exportOf(client: ControlClient, range: KeyRange): Promise<Stream<Uint8Array>> {
+  try {
+    return await client.exportBytes(range)
+  } catch (error) {
+    const isRefused = error instanceof HearsayError && error.code === 'BAD_REQUEST'
+    const { prefix, from, before } = range
+    if (!isRefused || prefix === undefined || (from ?? before) !== undefined) throw error
+    const whole = await client.exportBytes()
+    return { ...whole, [Symbol.asyncIterator]: () => linesWithPrefix(whole, prefix) }
   }
-}
-
-function keyOfLine(head: Uint8Array): Buffer {
-  const [, base64, json = '""'] =
-    LINE_KEY.exec(Buffer.from(head.subarray(0, HEAD_BYTES)).toString()) ?? []
-  return Buffer.from(JSON.parse(json) as string, base64 === undefined ? 'utf8' : 'base64')
 }
 
 /** How the lines of a large collection end, except its first. */

@@ -1,10 +1,12 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 
 import { bytesField } from '../../control/format/json.ts'
+import { partJson } from '../../control/format/parts.ts'
+import { COLLECTIONS } from '../../api/data-types.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
-import type { ListedKey } from '../../control/client/client.ts'
+import type { ControlClient, FolderOptions, ListedKey } from '../../control/client/client.ts'
 import {
   formatKey,
   formatValue,
@@ -14,15 +16,30 @@ import {
   withFormOptions,
 } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
+import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
+import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
-import { LineWriter, styleFor, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
+import {
+  LineWriter,
+  printJson,
+  printLine,
+  say,
+  styleFor,
+  sayOnTerminal,
+  warnIfIncomplete,
+} from '../output/output.ts'
 import { valueText } from '../output/printed-value.ts'
-import { bytesInWords } from '../../text/quantities.ts'
+import { bytesInWords, count } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, FormOptions {
+interface Options extends GlobalOptions, FormOptions, KeyRangeOptions {
   values?: boolean
+  fields?: boolean
+  count?: boolean
+  reverse?: boolean
+  delimiter?: string
+  where?: string[]
   limit?: string
   after?: string
   database?: string
@@ -36,9 +53,19 @@ export function listCommand(): Command {
     .aliases(['ls', 'keys'])
     .description('list keys in byte order, one per line')
     .argument('[prefix]', 'only keys with this prefix')
-    .option('--values', 'with the value, after a tab')
+  withBoundOptions(command)
+    .option('--reverse', 'the greatest key first')
     .option('--limit <n>', 'at most this many')
-    .option('--after <key>', 'only keys after this one')
+    .option('--after <key>', 'the next page: only what follows this key or folder')
+    .option('--delimiter <text>', 'show folders, which end with this text')
+    .option(
+      '--where <condition>',
+      'only hashes with FIELD=VALUE, or < <= > >= a number; repeatable',
+      (condition: string, others: string[] = []) => [...others, condition],
+    )
+    .option('--values', 'with the value, after a tab')
+    .option('--fields', 'with each FIELD=VALUE of a hash, after a tab')
+    .addOption(new Option('--count', 'print only how many').conflicts(['values', 'fields']))
     .option('--database <n>', 'keys that Redis clients wrote after SELECT n')
     .action(async (prefix: string | undefined, _options: unknown, self: Command) =>
       list(prefix ?? '', self.optsWithGlobals<Options>()),
@@ -48,39 +75,69 @@ export function listCommand(): Command {
     'hearsay list',
     'hearsay list services/ --values',
     'hearsay list --limit 100 --after services/api',
+    'hearsay list log/ --reverse --limit 10 --values    # the latest ten',
+    'hearsay list --delimiter /',
+    "hearsay list products/ --where category=shoes --where 'price<50' --fields",
     'hearsay list services/ --values --json | jq -r .value',
   ])
 }
 
 async function list(prefix: string, options: Options): Promise<void> {
   const form = formOf(options)
-  const { after, limit } = options
+  const { after, limit, delimiter, reverse, where, values, fields } = options
   const start = databaseOf(options.database)
-  const inDatabase = (key: Uint8Array): Uint8Array => Buffer.concat([start, key])
+  const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
   const begin = parseKey(prefix, form, 'PREFIX')
-  const listOptions = {
+  const { from, before } = parseKeyRange(options, form)
+  const query: FolderOptions = {
     prefix: inDatabase(begin),
-    values: options.values === true,
-    ...(limit === undefined ? {} : { limit: parseCount(limit, '--limit') }),
-    ...(after === undefined ? {} : { after: inDatabase(parseKey(after, form, '--after')) }),
+    from: inDatabase(from),
+    before: inDatabase(before),
+    after: after === undefined ? undefined : inDatabase(parseKey(after, form, '--after')),
+    limit: limit === undefined ? undefined : parseCount(limit, '--limit'),
+    delimiter: delimiter === undefined ? undefined : parseKey(delimiter, form, '--delimiter'),
+    reverse,
+    where,
+    values,
+    fields,
   }
   await withClient(options, async (client) => {
-    const keys = await client.list(listOptions)
-    warnIfIncomplete(keys.completeness)
+    if (options.count === true) return printCount(client, query, options)
+    const listing = await client.list(query)
+    warnIfIncomplete(listing.completeness)
     const lines = new LineWriter()
     let isEmpty = true
-    for await (const listed of keys) {
+    for await (const listed of listing) {
       isEmpty = false
-      const one = { ...listed, key: listed.key.subarray(start.length) }
-      await lines.write(options.json === true ? jsonOf(one) : textOf(one, form))
+      if ('folder' in listed) {
+        const folder = listed.folder.subarray(start.length)
+        await lines.write(
+          options.json === true ? `{${bytesField('folder', folder)}}` : formatKey(folder, form),
+        )
+      } else {
+        const one = { ...listed, key: listed.key.subarray(start.length) }
+        await lines.write(options.json === true ? jsonOf(one) : textOf(one, form))
+      }
     }
     await lines.flush()
-    if (isEmpty && options.json !== true) {
+    const { summary } = listing
+    if (summary !== undefined) say(`read ${count(summary.scanned, 'key')}, found ${summary.count}`)
+    else if (isEmpty && options.json !== true) {
       const like = prefix === '' ? '' : ` with the prefix ${formatKey(begin, form)}`
+      const range = (from ?? before) === undefined ? '' : ' in this range'
+      const page = after === undefined ? '' : ' after that one'
       const star = prefix.endsWith('*') ? '; "list" takes a prefix, without a star' : ''
-      sayOnTerminal(`there is no key${like}${after === undefined ? '' : ' after that one'}${star}`)
+      sayOnTerminal(`there is no key${like}${range}${page}${star}`)
     }
   })
+}
+
+async function printCount(client: ControlClient, query: FolderOptions, options: Options) {
+  const { completeness, ...summary } = await client.count(query)
+  warnIfIncomplete(completeness)
+  if (options.json === true) return printJson(summary)
+  await printLine(String(summary.count))
+  if (query.where !== undefined) say(`read ${count(summary.scanned, 'key')}`)
 }
 
 /** The prefix of the keys in a Redis database. */
@@ -94,15 +151,21 @@ function databaseOf(text = '0'): Uint8Array {
 
 /** A listed key in the JSON of the HTTP API. */
 function jsonOf(listed: ListedKey): string {
-  const { key, value, ...rest } = listed
-  const fields = [bytesField('key', key), JSON.stringify(rest).slice(1, -1)]
-  if (value !== undefined) fields.push(bytesField('value', value))
-  return `{${fields.join(',')}}`
+  const { key, value, fields, ...rest } = listed
+  const all = [bytesField('key', key), JSON.stringify(rest).slice(1, -1)]
+  if (value !== undefined) all.push(bytesField('value', value))
+  if (fields !== undefined) {
+    all.push(`"fields":[${fields.map((one) => partJson(COLLECTIONS.hash, one)).join(',')}]`)
+  }
+  return `{${all.join(',')}}`
 }
 
 function textOf(listed: ListedKey, form: Form): string {
   const key = formatKey(listed.key, form)
-  const value = listed.value === undefined ? '' : `\t${shown(listed, listed.value, form)}`
+  const columns =
+    listed.fields?.map((one) => `${formatKey(one.field, form)}=${shorten(one.value, form)}`) ??
+    (listed.value === undefined ? [] : [shown(listed, listed.value, form)])
+  const value = columns.map((column) => `\t${column}`).join('')
   if (!process.stdout.isTTY || listed.siblingCount === 1) return key + value
   const mark = `(${listed.siblingCount} concurrent values)`
   return `${key}${value}  ${styleFor(process.stdout)('yellow', mark)}`

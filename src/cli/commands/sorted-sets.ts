@@ -82,7 +82,16 @@ the same time stays.`,
   rangeCommand('zset', {
     name: 'zrange',
     description: 'print the members of a sorted set by score',
-    examples: ['hearsay zrange scores', 'hearsay zrange scores 0 9 --reverse    # the top ten'],
+    options: [
+      ['--from <score>', 'only this score and greater ones'],
+      ['--before <score>', 'only lesser scores'],
+    ],
+    notes: 'With --from or --before, the indexes count within that range.',
+    examples: [
+      'hearsay zrange scores',
+      'hearsay zrange scores 0 9 --reverse    # the top ten',
+      'hearsay zrange scores --from 100 --before 200',
+    ],
   }),
 ]
 

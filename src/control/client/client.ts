@@ -15,22 +15,24 @@
 import type {
   Completeness,
   EntryView,
+  KeyRange,
   Operation,
   SiblingView,
   WatchEvent,
   WriteOptions,
   Written,
 } from '../../api/daemon.ts'
+import { HearsayError } from '../../errors.ts'
 import { DaemonClient } from './daemon-client.ts'
-import { readBody } from './http.ts'
+import { bodyLines, readBody } from './http.ts'
 import type { Answer } from './http.ts'
 import { KindsClient } from './data-types-client.ts'
 import { completenessOf, parseAnswer, Requests } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
 import { streamWrites } from './streaming-writes.ts'
 import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
-import { entryOfJson, listedOfJson } from '../format/entry-json.ts'
-import type { ListedKey } from '../format/entry-json.ts'
+import { entryOfJson, listingLineOfJson } from '../format/entry-json.ts'
+import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 import { exportedBytes } from './exported-bytes.ts'
 import { follow } from './follow.ts'
 import type { FollowEvent, FollowOptions } from './follow.ts'
@@ -44,15 +46,31 @@ export type { Stream } from './requests.ts'
 export type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
 export type { FollowEvent, FollowOptions } from './follow.ts'
 export type { Found } from './requests.ts'
-export type { ListedKey } from '../format/entry-json.ts'
+export type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 
-export interface ListOptions {
-  prefix?: Uint8Array
-  /** Only keys after this one. */
-  after?: Uint8Array
+/** docs/queries.md explains the options. A daemon of an earlier release refuses those that it does not know, with BAD_REQUEST. */
+export interface ListOptions extends KeyRange {
+  /** The greatest key first. */
+  reverse?: boolean | undefined
+  /** The last key or folder of the previous page. */
+  after?: Uint8Array | undefined
   /** All if absent. */
-  limit?: number
-  values?: boolean
+  limit?: number | undefined
+  /** Only hashes that meet all these conditions, such as `category=shoes` and `price<50`. */
+  where?: readonly (string | Uint8Array)[] | undefined
+  values?: boolean | undefined
+  /** With the fields of hashes. */
+  fields?: boolean | undefined
+}
+
+export interface FolderOptions extends ListOptions {
+  /** Keys that have it after the prefix are listed as one folder. */
+  delimiter: Uint8Array | undefined
+}
+
+export interface Listing<T> extends Stream<T> {
+  /** With `where`, once the listing was read to its end. */
+  summary?: ListingSummary
 }
 
 export interface ConfirmOptions {
@@ -185,24 +203,71 @@ export class ControlClient extends DaemonClient {
   }
 
   /** Visible keys in the order of their bytes. */
-  async list(options: ListOptions = {}): Promise<Stream<ListedKey>> {
-    const { prefix, after, limit, values } = options
-    const path = `/v1/keys${queryOf({ prefix, after, limit, values })}`
-    return this.#requests.stream({ method: 'GET', path }, listedOfJson)
+  list(options: FolderOptions): Promise<Listing<ListedKey | ListedFolder>>
+  list(options?: ListOptions): Promise<Listing<ListedKey>>
+  list(options: Partial<FolderOptions> = {}): Promise<Listing<ListedKey | ListedFolder>> {
+    return this.#list(options, false)
+  }
+
+  /** How many keys and folders `list` would give. The daemon reads each of them. */
+  async count(
+    options: Partial<FolderOptions> = {},
+  ): Promise<ListingSummary & { completeness: Completeness }> {
+    const listing = await this.#list(options, true)
+    const { done } = await listing[Symbol.asyncIterator]().next()
+    if (done !== true || listing.summary === undefined) {
+      throw new HearsayError('DAEMON_FAILED', "the daemon's answer is no count")
+    }
+    return { ...listing.summary, completeness: listing.completeness }
+  }
+
+  async #list(
+    options: Partial<FolderOptions>,
+    count: boolean,
+  ): Promise<Listing<ListedKey | ListedFolder>> {
+    const { prefix, from, before, reverse, after, limit, delimiter, where, values, fields } =
+      options
+    const page = { prefix, from, before, reverse, after, limit }
+    const path = `/v1/keys${queryOf({ ...page, delimiter, where, values, fields, count })}`
+    const lines = await this.#requests.stream({ method: 'GET', path }, listingLineOfJson)
+    const listing: Listing<ListedKey | ListedFolder> = {
+      completeness: lines.completeness,
+      async *[Symbol.asyncIterator]() {
+        for await (const line of lines) {
+          if ('scanned' in line) listing.summary = line
+          else yield line
+        }
+      },
+    }
+    return listing
   }
 
   /** Every key with all its siblings, as lines of JSON without line feeds, ready to be written to a file. */
-  async export(): Promise<Stream<string>> {
-    return this.#requests.stream({ method: 'GET', path: '/v1/export' }, (text) => text)
+  async export(range: KeyRange = {}): Promise<Stream<string>> {
+    const answer = await this.#export(range)
+    return { completeness: completenessOf(answer), [Symbol.asyncIterator]: () => bodyLines(answer) }
   }
 
   /** The export as the bytes of its file. Unlike `export`, it also has keys whose line is longer than a string can be. */
-  async exportBytes(): Promise<Stream<Uint8Array>> {
-    const answer = await this.#requests.open({ method: 'GET', path: '/v1/export', stream: true })
+  async exportBytes(range: KeyRange = {}): Promise<Stream<Uint8Array>> {
+    const answer = await this.#export(range)
     return {
       completeness: completenessOf(answer),
       [Symbol.asyncIterator]: () => exportedBytes(answer.message),
     }
+  }
+
+  async #export(range: KeyRange): Promise<Answer> {
+    const { prefix, from, before } = range
+    const isPartial = header.isPartial(range)
+    const path = `/v1/export${isPartial ? queryOf({ prefix, from, before }) : ''}`
+    const answer = await this.#requests.open({ method: 'GET', path, stream: true })
+    if (!isPartial || answer.header(header.PARTIAL_HEADER) === 'true') return answer
+    answer.message.destroy()
+    throw new HearsayError(
+      'BAD_REQUEST',
+      `hearsayd still runs version ${answer.header(header.VERSION_HEADER)}, which exports only the whole map: restart hearsayd to run the installed version`,
+    )
   }
 
   /**

@@ -6,7 +6,10 @@
  *                "expiresAt":E,"fixed":true}; a counter has its digits as value; a collection has an empty value and "size":N
  *     change    an entry, and "cursor":C; "siblings":[] and no token if nothing of the key is visible any more
  *     notice    {"key":"","siblings":[],"notice":"caught-up","cursor":C}
- *     listed    {"key":K,"siblingCount":1,"token":T,"time":…,"dot":…,"writer":W,"expiresAt":E,"value":V}
+ *     listed    {"key":K,"siblingCount":1,"token":T,"time":…,"dot":…,"writer":W,"expiresAt":E,"value":V,
+ *                "fields":[{"field":F,"value":V}, …]}
+ *     folder    {"folder":K}
+ *     summary   {"count":3,"scanned":1000}              the last line of a listing that counts or filters
  */
 import type { DotView, EntryView, SiblingView, WatchEvent } from '../../api/daemon.ts'
 import type { FollowEvent } from '../client/follow.ts'
@@ -37,6 +40,20 @@ export interface ListedKey {
   /** The number of parts of a collection. */
   size?: number
   value?: Uint8Array
+  /** The fields of a hash, if the caller asked for them. */
+  fields?: { field: Uint8Array; value: Uint8Array }[]
+}
+
+/** Stands for all keys of a listing that begin with it. It ends with the delimiter. */
+export interface ListedFolder {
+  folder: Uint8Array
+}
+
+export interface ListingSummary {
+  /** How many keys and folders the listing has. */
+  count: number
+  /** How many keys the daemon read for it. */
+  scanned: number
 }
 
 function kindFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string {
@@ -125,8 +142,18 @@ export function entryOfJson(object: JsonObject): WatchEvent {
   }
 }
 
-export function listedOfJson(text: string): ListedKey {
+export function listingLineOfJson(text: string): ListedKey | ListedFolder | ListingSummary {
   const object = parseObject(text)
+  if ('scanned' in object) return object as unknown as ListingSummary
+  const folder = bytesOf(object, 'folder')
+  return folder === undefined ? listedOfJson(object) : { folder }
+}
+
+function listedOfJson(object: JsonObject): ListedKey {
+  const fields = (object.fields as JsonObject[] | undefined)?.map((one) => ({
+    field: requiredBytes(one, 'field'),
+    value: requiredBytes(one, 'value'),
+  }))
   const { siblingCount, token, dot, time, writer, kind, size } = object as unknown as ListedKey
   const value = bytesOf(object, 'value')
   return {
@@ -141,5 +168,6 @@ export function listedOfJson(text: string): ListedKey {
     ...(kind === undefined ? {} : { kind }),
     ...(size === undefined ? {} : { size }),
     ...(value === undefined ? {} : { value }),
+    ...(fields === undefined ? {} : { fields }),
   }
 }

@@ -1,6 +1,6 @@
 /** Names and values of headers that the server and the client share. */
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Completeness, Daemon } from '../../api/daemon.ts'
+import type { Completeness, Daemon, KeyRange } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 
 /** On every response: the version of this program. A response without it does not come from hearsay. */
@@ -22,6 +22,8 @@ export const KIND_HEADER = 'hearsay-kind'
 export const RANK_HEADER = 'hearsay-rank'
 /** How many parts a collection has. */
 export const SIZE_HEADER = 'hearsay-size'
+/** On an export: whether it is that of a range. Earlier releases ignore a range and send the whole map, without this header. */
+export const PARTIAL_HEADER = 'hearsay-partial'
 export const WRITER_HEADER = 'hearsay-writer'
 export const EXPIRES_HEADER = 'hearsay-expires-at'
 
@@ -51,6 +53,11 @@ export function completenessOfHeader(text: string | undefined): Completeness | u
   if (text?.startsWith(AS_OF) !== true) return undefined
   const asOf = Number(text.slice(AS_OF.length))
   return Number.isSafeInteger(asOf) ? { state: 'complete-as-of', asOf } : undefined
+}
+
+/** Whether the export of this range is less than the whole map. */
+export function isPartial({ prefix, from, before }: KeyRange): boolean {
+  return (prefix?.length ?? 0) > 0 || (from ?? before) !== undefined
 }
 
 export function etag(token: string): string {

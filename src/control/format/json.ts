@@ -20,7 +20,7 @@ const CONTROL_CHARACTER = /[\u0000-\u0008\u000b\u000c\u000e-\u001f]/
 const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** The names of fields that contain bytes. */
-export type BytesName = 'key' | 'value' | 'field' | 'member'
+export type BytesName = 'key' | 'value' | 'field' | 'member' | 'folder'
 
 /** A field of bytes with its name, as it is written in an object. */
 export function bytesField(name: BytesName, bytes: Uint8Array): string {

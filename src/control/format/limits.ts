@@ -13,7 +13,7 @@ export const LINE_BYTES_MAX = 2 * VALUE_BYTES_MAX + 64 * 1024
 /** Largest JSON body, bytes. An address or a peer id is far smaller. */
 export const JSON_BODY_BYTES_MAX = 16 * 1024
 
-/** Request line and headers together, bytes. A key of 1 KiB needs 3 KiB when it is percent-encoded, and a listing names two. */
+/** Request line and headers together, bytes. A key of 1 KiB needs 3 KiB when it is percent-encoded, and a listing names five. */
 export const HEADER_BYTES_MAX = 32 * 1024
 
 /** Connections at once. Further ones are closed without an answer, so the limit is far above REQUESTS_MAX. */
@@ -45,6 +45,9 @@ export const CHUNK_BYTES = 64 * 1024
 
 /** Keys that one step of a listing visits, so that a listing does not delay everything else. */
 export const SCAN_KEYS_MAX = 256
+
+/** Conditions of one listing. Each reads a field of each key in a step. */
+export const CONDITIONS_MAX = 16
 
 /**
  * After this time without a change a watch sends a heartbeat, milliseconds. Proxies and pools usually close idle

@@ -9,7 +9,7 @@
  * S is as in `entry-json.ts`. They are read in steps, like a listing: each is shown as it is at that moment.
  */
 import { setImmediate } from 'node:timers/promises'
-import { scoreOfText } from '../../api/data-types.ts'
+import { COLLECTIONS, scoreOfText } from '../../api/data-types.ts'
 import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { Daemon, PartView, SiblingView } from '../../api/daemon.ts'
 import { failureLine } from './http-errors.ts'
@@ -80,6 +80,26 @@ export function* partPages(
     page = kinds.parts(key, kind, { limit: SCAN_KEYS_MAX, after: page.at(-1)!.name })
     yield page
   }
+}
+
+/** Adds the fields of the hash `key` to its line in a listing, in pieces of about one chunk. */
+export function* withFields(
+  line: string,
+  kinds: Pick<Daemon['kinds'], 'parts'>,
+  key: Uint8Array,
+): Generator<string> {
+  let text = `${line.slice(0, -1)},"fields":[`
+  let comma = ''
+  for (const page of partPages(kinds, key, COLLECTIONS.hash)) {
+    for (const { name, siblings } of page) {
+      text += comma + partJson(COLLECTIONS.hash, { field: name, value: siblings[0]!.value })
+      comma = ','
+      if (text.length < CHUNK_BYTES) continue
+      yield text
+      text = ''
+    }
+  }
+  yield `${text}]}`
 }
 
 export async function* partLines(

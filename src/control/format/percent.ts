@@ -49,6 +49,11 @@ export function percentDecode(text: string, what: string): Uint8Array {
 
 /** The bytes of one parameter in a query string. `+` is a space, as in forms. */
 export function queryBytes(url: string, name: string): Uint8Array | undefined {
+  return queryValues(url, name).next().value
+}
+
+/** The bytes of each value of a parameter that may be repeated. */
+export function* queryValues(url: string, name: string): Generator<Uint8Array, undefined> {
   const start = url.indexOf('?')
   if (start === -1) return undefined
   for (const part of url.slice(start + 1).split('&')) {
@@ -56,7 +61,7 @@ export function queryBytes(url: string, name: string): Uint8Array | undefined {
     // The name may be escaped as well. If it was ignored, the answer would list everything.
     const decoded = formDecode(equals === -1 ? part : part.slice(0, equals), 'query parameter')
     if (Buffer.from(decoded).toString('latin1') !== name) continue
-    return formDecode(equals === -1 ? '' : part.slice(equals + 1), `query parameter ${name}`)
+    yield formDecode(equals === -1 ? '' : part.slice(equals + 1), `query parameter ${name}`)
   }
   return undefined
 }
@@ -65,15 +70,17 @@ function formDecode(text: string, what: string): Uint8Array {
   return percentDecode(text.replaceAll('+', ' '), what)
 }
 
-/** A query string with its question mark; empty without parameters. `undefined` and `false` are left out. */
-export function queryOf(
-  parameters: Record<string, Uint8Array | number | boolean | string | undefined>,
-): string {
+type QueryValue = Uint8Array | number | boolean | string | undefined
+
+/** A query string with its question mark; empty without parameters. `undefined` and `false` are left out, and a list repeats its name. */
+export function queryOf(parameters: Record<string, QueryValue | readonly QueryValue[]>): string {
   const parts: string[] = []
-  for (const [name, value] of Object.entries(parameters)) {
-    if (value === undefined || value === false) continue
-    const text = value instanceof Uint8Array ? percentEncode(value) : encodeURIComponent(value)
-    parts.push(`${name}=${text}`)
+  for (const [name, given] of Object.entries(parameters)) {
+    for (const value of [given].flat()) {
+      if (value === undefined || value === false) continue
+      const text = value instanceof Uint8Array ? percentEncode(value) : encodeURIComponent(value)
+      parts.push(`${name}=${text}`)
+    }
   }
   return parts.length === 0 ? '' : `?${parts.join('&')}`
 }

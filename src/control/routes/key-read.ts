@@ -17,6 +17,7 @@ import {
   COLLECTIONS,
   isCollection,
   labelOf,
+  scoreOfText,
   scoreText,
   VALUE_KINDS,
 } from '../../api/data-types.ts'
@@ -82,6 +83,10 @@ export function keyReadRoute(app: App, context: ControlContext): void {
           reverse: flag
             .describe('rank 0 is the greatest score, or the last element')
             .exactOptional(),
+          from: text
+            .describe('of a sorted set: only this score and greater ones; ranks count within them')
+            .exactOptional(),
+          before: text.describe('of a sorted set: only lesser scores').exactOptional(),
           after: text
             .describe(
               'first wait until the write that gave this token has arrived here; Hearsay-Awaited counts its changes, and is 0 if nothing was awaited',
@@ -115,6 +120,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const { all, after, timeout: timeoutMs = WAIT_TIMEOUT_MS } = request.query
       const staleMs = request.query['max-staleness']
       const name = keyOf(request)
+      const scores = scoresOf(request.query)
       if (after !== undefined) {
         const awaited = await daemon.waits.arrival(name, after, { timeoutMs })
         void reply.header(header.AWAITED_HEADER, awaited)
@@ -142,11 +148,16 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         const message = `start, stop and reverse are for a sorted set or a list, and the key is a ${labelOf(kind)}`
         throw new HearsayError('WRONG_KIND', message)
       }
+      if (type?.order !== 'score' && (scores.from ?? scores.before) !== undefined) {
+        const message = `from and before are for a sorted set, and the key is a ${labelOf(kind)}`
+        throw new HearsayError('WRONG_KIND', message)
+      }
       if (type !== undefined) {
+        const { from: _from, before: _before, ...ranks } = request.query
         const pages =
           type.order === undefined
             ? partPages(daemon.kinds, name, type)
-            : daemon.kinds.range(name, type.kind, request.query)
+            : daemon.kinds.range(name, type.kind, { ...ranks, ...scores })
         const signal = context.streamSignal(reply)
         sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
@@ -156,6 +167,23 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       return reply
     },
   )
+}
+
+function scoresOf(query: { from?: string; before?: string }): { from?: number; before?: number } {
+  const scores: { from?: number; before?: number } = {}
+  for (const name of ['from', 'before'] as const) {
+    const given = query[name]
+    if (given === undefined) continue
+    const score = scoreOfText(given)
+    if (score === undefined) {
+      throw new HearsayError(
+        'BAD_REQUEST',
+        `${name}: expected a score, found ${given || 'nothing'}`,
+      )
+    }
+    scores[name] = score
+  }
+  return scores
 }
 
 function sendField(

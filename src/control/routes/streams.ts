@@ -2,20 +2,24 @@
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { EntryView } from '../../api/daemon.ts'
-import { count, flag, text } from '../../api/fields.ts'
+import type { EntryView, KeyRange } from '../../api/daemon.ts'
+import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES, prefixOf } from '../../core/data-types/index.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { listedJson } from '../format/entry-json.ts'
 import { exportedLines, isLong } from '../format/export-lines.ts'
-import { NDJSON } from '../format/headers.ts'
-import { CHUNK_BYTES } from '../format/limits.ts'
-import { queryBytes } from '../format/percent.ts'
+import { isPartial, NDJSON, PARTIAL_HEADER } from '../format/headers.ts'
+import { badRequest, bytesField } from '../format/json.ts'
+import { CHUNK_BYTES, CONDITIONS_MAX } from '../format/limits.ts'
+import { withFields } from '../format/parts.ts'
+import { queryBytes, queryValues } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
 import { COMPLETENESS_HEADERS, lines, orFailure } from '../schemas/responses.ts'
+import { filterOf } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
 import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
 import { listingBody, watchBody } from '../server/streams.ts'
+import type { Pages } from '../server/streams.ts'
 
 const prefixBytes = text.describe('percent-encoded bytes').exactOptional()
 
@@ -29,7 +33,82 @@ export function sendNdjson(
   void reply.type(type).send(body)
 }
 
-const WHOLE = 'an export always has the whole map; /v1/keys lists a part of it'
+const RANGE = {
+  prefix: prefixBytes,
+  from: text.describe('percent-encoded bytes; only this key and greater ones').exactOptional(),
+  before: text.describe('percent-encoded bytes; only lesser keys').exactOptional(),
+}
+
+const ListQuery = z.strictObject({
+  ...RANGE,
+  reverse: flag.describe('the greatest key first').exactOptional(),
+  after: text
+    .describe('percent-encoded bytes; the last key or folder of the previous page')
+    .exactOptional(),
+  limit: z.int().min(1).exactOptional(),
+  delimiter: text
+    .describe('percent-encoded bytes; keys that have them after the prefix are listed as folders')
+    .exactOptional(),
+  where: texts
+    .describe('only hashes that meet all these conditions, such as category=shoes or price<50')
+    .exactOptional(),
+  values: flag.describe("whether to send the winners' values").exactOptional(),
+  fields: flag.describe('whether to send the fields of hashes').exactOptional(),
+  count: flag.describe('send only the summary').exactOptional(),
+  database: count
+    .max(DATABASE_COUNT - 1)
+    .describe('keys that Redis clients wrote after SELECT; 0 has all others')
+    .exactOptional(),
+})
+
+/** A bound outside of the prefix is refused: it would select all or nothing, and was probably meant to follow the prefix. */
+function rangeOf(url: string): KeyRange & { prefix: Uint8Array } {
+  const prefix = queryBytes(url, 'prefix') ?? new Uint8Array()
+  const bound = (name: string): Uint8Array | undefined => {
+    const key = queryBytes(url, name)
+    if (key === undefined || Buffer.compare(key.subarray(0, prefix.length), prefix) === 0)
+      return key
+    throw badRequest(`${name} must be a whole key, which begins with the prefix`)
+  }
+  return { prefix, from: bound('from'), before: bound('before') }
+}
+
+function listingOf(
+  { kinds }: ControlContext['daemon'],
+  url: string,
+  query: z.infer<typeof ListQuery>,
+): Omit<Pages, 'signal'> {
+  const { limit, reverse, values = false, fields = false, count: countsOnly = false } = query
+  const start = fromBinary(prefixOf(query.database ?? 0))
+  const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
+  const { prefix, from, before } = rangeOf(url)
+  const delimiter = queryBytes(url, 'delimiter')
+  if (delimiter?.length === 0) throw badRequest('delimiter is empty')
+  const where = [...queryValues(url, 'where')]
+  if (where.length > CONDITIONS_MAX) throw badRequest(`where: at most ${CONDITIONS_MAX} conditions`)
+  const hasFields = (entry: EntryView): boolean => fields && entry.siblings[0]?.kind === 'hash'
+  return {
+    prefix: inDatabase(prefix),
+    from: inDatabase(from),
+    before: inDatabase(before),
+    after: inDatabase(queryBytes(url, 'after')),
+    limit,
+    reverse,
+    countsOnly,
+    filter: where.length === 0 ? undefined : filterOf(kinds, where),
+    folders: delimiter && {
+      delimiter,
+      line: (folder) => `{${bytesField('folder', folder.subarray(start.length))}}`,
+    },
+    line: (entry) => {
+      const line = listedJson({ ...entry, key: entry.key.subarray(start.length) }, { values })
+      return hasFields(entry) ? withFields(line, kinds, entry.key) : [line]
+    },
+    isLong: (entry) => hasFields(entry) && isLong(entry),
+  }
+}
+
+const ONLY_RANGE = 'an export takes only prefix, from and before; /v1/keys has pages and filters'
 
 export function streamRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
@@ -39,51 +118,43 @@ export function streamRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Keys in byte order, one line each; not a snapshot',
-        querystring: z.strictObject({
-          prefix: prefixBytes,
-          after: text.describe('percent-encoded bytes; only keys after this one').exactOptional(),
-          limit: z.int().min(1).exactOptional(),
-          values: flag.describe("whether to send the winners' values").exactOptional(),
-          database: count
-            .max(DATABASE_COUNT - 1)
-            .describe('keys that Redis clients wrote after SELECT; 0 has all others')
-            .exactOptional(),
-        }),
-        response: lines('one line for each key', orFailure('ListedKey'), COMPLETENESS_HEADERS),
+        querystring: ListQuery,
+        response: lines(
+          'one line for each key',
+          orFailure('ListedKey', 'ListedFolder', 'ListingSummary'),
+          COMPLETENESS_HEADERS,
+        ),
       },
     },
     (request, reply) => {
-      const prefix = queryBytes(request.originalUrl, 'prefix')
-      const after = queryBytes(request.originalUrl, 'after')
-      const { limit, values = false, database = 0 } = request.query
-      const start = fromBinary(prefixOf(database))
-      const inDatabase = (key: Uint8Array): Uint8Array => Buffer.concat([start, key])
-      const pages = {
-        signal: context.streamSignal(reply),
-        line: (entry: EntryView) => {
-          const key = entry.key.subarray(start.length)
-          return [listedJson({ ...entry, key }, { values })]
-        },
-        prefix: inDatabase(prefix ?? new Uint8Array()),
-        ...(after === undefined ? {} : { after: inDatabase(after) }),
-        ...(limit === undefined ? {} : { limit }),
+      const pages = listingOf(daemon, request.originalUrl, request.query)
+      // A scan may find its first line later than a client waits for the headers.
+      if (pages.countsOnly === true || pages.filter !== undefined) {
+        reply.raw.once('pipe', () => reply.raw.flushHeaders())
       }
-      sendNdjson(reply, listingBody(daemon, pages))
+      sendNdjson(reply, listingBody(daemon, { ...pages, signal: context.streamSignal(reply) }))
     },
   )
 
   app.get(
     '/v1/export',
     {
-      onRequest: refuseWithoutEffect({ prefix: WHOLE, after: WHOLE, limit: WHOLE }),
+      onRequest: refuseWithoutEffect({ after: ONLY_RANGE, limit: ONLY_RANGE, where: ONLY_RANGE }),
       schema: {
         summary: 'Every key with all its siblings and their expiry; not a snapshot',
-        response: lines('one line for each key', orFailure('ExportedKey'), COMPLETENESS_HEADERS),
+        querystring: z.looseObject(RANGE),
+        response: lines('one line for each key', orFailure('ExportedKey'), {
+          ...COMPLETENESS_HEADERS,
+          'Hearsay-Partial': z.enum(['true', 'false']).describe('whether a range was applied'),
+        }),
       },
     },
-    (_request, reply) => {
+    (request, reply) => {
+      const range = rangeOf(request.originalUrl)
       const line = (entry: EntryView): Iterable<string> => exportedLines(daemon, entry)
       const pages = { signal: context.streamSignal(reply), line, isLong }
+      void reply.header(PARTIAL_HEADER, String(isPartial(range)))
+      if (isPartial(range)) return sendNdjson(reply, listingBody(daemon, { ...pages, ...range }))
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
       sendNdjson(reply, listingBody(daemon, pages, { ...pages, prefix: fromBinary(DATABASES) }))
     },

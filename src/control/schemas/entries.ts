@@ -129,9 +129,24 @@ export const ListedKey = withBytes(['key'], {
   kind: kind.exactOptional(),
   size: size.exactOptional(),
   ...bytesFields('value'),
+  fields: z
+    .array(withBytes(['field', 'value']))
+    .describe('of a hash, if fields=true')
+    .exactOptional(),
 }).describe(
   "the key's winner; its value, or valueBase64, if values=true; its kind if it is not a plain string",
 )
+
+export const ListedFolder = withBytes(['folder']).describe(
+  'with delimiter: all keys that begin with this',
+)
+
+export const ListingSummary = z
+  .strictObject({
+    count: count.describe('how many keys and folders the listing has'),
+    scanned: count.describe('how many keys were read for it'),
+  })
+  .describe('with where or count: the last line')
 
 export const Part = z
   .union([

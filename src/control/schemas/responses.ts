@@ -51,6 +51,6 @@ export function lines(description: string, line: Deferred, headers?: Headers): o
 }
 
 /** A line of a stream that may break off. */
-export function orFailure(name: keyof Components): Deferred {
-  return (all) => z.union([all[name], all.Failure])
+export function orFailure(...names: (keyof Components)[]): Deferred {
+  return (all) => z.union([...names.map((name) => all[name]), all.Failure])
 }

@@ -6,13 +6,15 @@ export { CommittedView, viewOf } from './cells/map-view.ts'
 export type { MapView } from './cells/map-view.ts'
 export { compareRanked } from './cells/orders.ts'
 export type { Ranked, Ranks } from './cells/orders.ts'
-export { keysFrom, mergedNames, sizeOfKey, snapshotOfSet } from './cells/user-keys.ts'
+export { keysFrom, keysIn, mergedNames, sizeOfKey, snapshotOfSet } from './cells/user-keys.ts'
+export type { KeyInterval } from './cells/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
 export { isOver, keyTtlOf, keyTtlState, isInGenerations } from './format1/expiry.ts'
 export { rankRange, ranksOf } from './read/ordered.ts'
 export {
   bytesOf,
+  decimalIn,
   entriesInOrder,
   entriesOf,
   expiryOf,

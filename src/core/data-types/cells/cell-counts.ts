@@ -7,6 +7,7 @@
 import type { Dot, Item } from '../../map/item.ts'
 import { isCell, keyOfCell, parseCell, sumByTag, zeroByTag } from './cells.ts'
 import type { ByTag } from './cells.ts'
+import { DATABASES } from './databases.ts'
 
 /** Actors whose latest change of one key is remembered. Those that changed it longest ago are forgotten. */
 const WRITERS_MAX = 16
@@ -30,7 +31,7 @@ export class CellCounter {
   readonly #keys = new Map<string, CellCounts>()
   /** Cells, without those that have the name of a key. */
   #cells = 0
-  /** Plain names that look like the name of a cell. */
+  /** Plain names that look like the name of a cell. Keys of other databases do not count: they sort before all cells. */
   #lookalikes = 0
 
   get keys(): number {
@@ -61,7 +62,7 @@ export class CellCounter {
     if (!isCell(item.key)) return undefined
     const cell = parseCell(item.key)
     if (cell === undefined) {
-      if (isFirst) this.#lookalikes++
+      if (isFirst && !item.key.startsWith(DATABASES)) this.#lookalikes++
       return undefined
     }
     if (cell.tag === 'e') return undefined
@@ -94,7 +95,7 @@ export class CellCounter {
     if (!isCell(item.key)) return undefined
     const cell = parseCell(item.key)
     if (cell === undefined) {
-      if (isLast) this.#lookalikes--
+      if (isLast && !item.key.startsWith(DATABASES)) this.#lookalikes--
       return undefined
     }
     if (!isLast || cell.tag === 'e') return undefined

@@ -34,15 +34,50 @@ export function keysFrom(replica: Replica, from: string): Generator<string, unde
   return mergedNames(plainNames(replica, from), keysWithCells(replica, from))
 }
 
+/** The keys with a prefix, from `from` up to `before`, without that one. */
+export interface KeyInterval {
+  prefix: string
+  from: string
+  before: string
+}
+
+/** Keys with held items in an interval. Keys of other databases only if the prefix names them. */
+export function* keysIn(
+  replica: Replica,
+  interval: KeyInterval,
+  isReverse: boolean,
+): Generator<string, undefined> {
+  const { prefix } = interval
+  const hidden = hiddenFrom(prefix)
+  // Names have one byte in each character, so this sorts after all with the prefix.
+  const end = `${prefix}\u0100`
+  const before = interval.before < end ? interval.before : end
+  let from = interval.from > prefix ? interval.from : prefix
+  if (hidden !== undefined && from.startsWith(hidden)) from = AFTER_DATABASES
+  const keys = isReverse
+    ? mergedNames(
+        plainNamesBefore(replica, before, hidden),
+        keysWithCellsBefore(replica, before, hidden),
+        true,
+      )
+    : keysFrom(replica, from)
+  for (const key of keys) {
+    if (key < from || key >= before) break
+    yield key
+  }
+  return undefined
+}
+
 /** Merges two sorted sequences, with each name once. */
 export function* mergedNames(
   some: Iterator<string, undefined>,
   others: Iterator<string, undefined>,
+  isReverse = false,
 ): Generator<string, undefined> {
   let name = some.next().value
   let key = others.next().value
   while (name !== undefined || key !== undefined) {
-    if (key === undefined || (name !== undefined && name < key)) {
+    if (key === undefined || (name !== undefined && (isReverse ? name > key : name < key))) {
       yield name!
       name = some.next().value
     } else {
@@ -103,6 +138,47 @@ function* keysWithCells(replica: Replica, from: string): Generator<string, undef
         start = cellPrefix(cell.key, 'u')
       }
       break
+    }
+  }
+  return undefined
+}
+
+function nameBefore(replica: Replica, name: string): string | undefined {
+  return replica.nameAtRank(replica.rankOfName(name) - 1)
+}
+
+/** `plainNames` in descending order. */
+function* plainNamesBefore(
+  replica: Replica,
+  before: string,
+  hidden: string | undefined,
+): Generator<string, undefined> {
+  let end = before
+  for (let name; (name = nameBefore(replica, end)) !== undefined;) {
+    const cell = parseCell(name)
+    if (cell !== undefined) {
+      end = replica.cellCounts.hasLookalikes ? cellPrefix(cell.key, cell.tag) : AFTER_DATABASES
+    } else if (hidden !== undefined && name.startsWith(hidden)) end = hidden
+    else yield (end = name)
+  }
+  return undefined
+}
+
+/** `keysWithCells` in descending order. */
+function* keysWithCellsBefore(
+  replica: Replica,
+  before: string,
+  hidden: string | undefined,
+): Generator<string, undefined> {
+  if (replica.cellCounts.keys === 0) return undefined
+  let end = beforeCells(before)
+  for (let name; (name = nameBefore(replica, end)) !== undefined && name >= AFTER_DATABASES;) {
+    const key = parseCell(name)?.key
+    if (key === undefined) end = name
+    else if (hidden !== undefined && key.startsWith(hidden)) end = beforeCells(hidden)
+    else {
+      yield key
+      end = beforeCells(key)
     }
   }
   return undefined

@@ -1,0 +1,60 @@
+/** The named arguments of the filters `list`, `count` and `zrange`, as in `list: reverse: true, limit: 10`. */
+import { toValue } from 'liquidjs'
+
+import { scoreOfText } from '../../api/data-types.ts'
+import type { RangeOptions } from '../../api/daemon.ts'
+import type { FolderOptions } from '../../control/client/client.ts'
+import type { Warn } from './strict-liquid.ts'
+import { booleanOf, Compared } from './template-values.ts'
+
+/** Undefined if there is no argument. An unknown one is only a warning, because earlier releases ignored all. */
+export function listingOf(args: unknown[], warn: Warn): FolderOptions | undefined {
+  const query: Partial<FolderOptions> = {}
+  for (const [name, value] of args.map(named)) {
+    if (name === 'from' || name === 'before' || name === 'after' || name === 'delimiter') {
+      query[name] = Buffer.from(textOf(name, value))
+    } else if (name === 'where') query.where = [...(query.where ?? []), textOf(name, value)]
+    else if (name === 'limit') query.limit = numberOf(name, value)
+    else if (name === 'reverse') query.reverse = flagOf(name, value)
+    else
+      warn(
+        `${name} is ignored; a listing takes from, before, reverse, after, limit, delimiter and where`,
+      )
+  }
+  return Object.keys(query).length === 0 ? undefined : { delimiter: undefined, ...query }
+}
+
+export function scoreRangeOf(args: unknown[]): RangeOptions {
+  const range: RangeOptions = {}
+  for (const [name, value] of args.map(named)) {
+    if (name === 'from' || name === 'before' || name === 'start' || name === 'stop') {
+      range[name] = numberOf(name, value)
+    } else if (name === 'reverse') range.reverse = flagOf(name, value)
+    else throw new Error(`zrange takes from, before, reverse, start and stop, not ${name}`)
+  }
+  return range
+}
+
+/** Liquid passes a named argument as a pair. */
+function named(argument: unknown): [name: string, value: unknown] {
+  if (Array.isArray(argument) && argument.length === 2) return [String(argument[0]), argument[1]]
+  return ['an argument without a name', argument]
+}
+
+function textOf(name: string, given: unknown): string {
+  const value: unknown = given instanceof Compared ? String(given) : toValue(given)
+  if (['string', 'number', 'boolean'].includes(typeof value)) return String(value)
+  throw new Error(`${name} needs a text or a number`)
+}
+
+function numberOf(name: string, given: unknown): number {
+  const number = scoreOfText(textOf(name, given))
+  if (number === undefined) throw new Error(`${name} needs a number`)
+  return number
+}
+
+function flagOf(name: string, given: unknown): boolean {
+  const flag = booleanOf(textOf(name, given))
+  if (flag === undefined) throw new Error(`${name} needs true or false`)
+  return flag
+}
