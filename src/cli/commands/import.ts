@@ -42,7 +42,7 @@ export function importCommand(): Command {
     .option('--dry-run', 'print the keys of the file, but write nothing')
     .option('--values', 'with --dry-run: print the values, too')
     .option('--prefix <prefix>', 'add this prefix to each key')
-    .option('--from-line <n>', 'start at this line, to resume an import')
+    .option('--from-line <n>', 'write from this line on, to resume an import')
     .addOption(new Option('--format <format>', 'instead of recognising it').choices(FORMATS))
     .option('--encoding <name>', 'of text that is not UTF-8, such as windows-1252')
     .option(

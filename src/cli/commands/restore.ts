@@ -133,14 +133,18 @@ const KEYS_SHOWN = 20
 function forecastText(found: Forecast): string {
   const { items, held, replaced, deleted, unknown, newer } = found
   const more = deleted.length - KEYS_SHOWN
+  // `deleted` names a collection once, however many of its entries are gone.
+  const gone = items - held - replaced - unknown
   return [
     `of ${count(items, 'value')} in the backup`,
     `  ${count(held, 'value')} ${held === 1 ? 'is' : 'are'} in the map now`,
     `  ${count(replaced, 'value')} ${replaced === 1 ? 'was' : 'were'} replaced since: the newer value stays`,
-    `  ${count(deleted.length, 'value')} ${deleted.length === 1 ? 'was' : 'were'} deleted since: the fleet would delete ${deleted.length === 1 ? 'it' : 'them'} again`,
+    `  ${count(gone, 'value')} ${gone === 1 ? 'was' : 'were'} deleted since: the fleet would delete ${gone === 1 ? 'it' : 'them'} again`,
     `  ${count(unknown, 'value')} ${unknown === 1 ? 'is' : 'are'} new to this daemon: the fleet would get ${unknown === 1 ? 'it' : 'them'}`,
     `and ${count(newer, 'value')} of the map ${newer === 1 ? 'is' : 'are'} not in the backup: ${newer === 1 ? 'it stays' : 'they stay'}`,
-    ...(deleted.length === 0 ? [] : ['', 'deleted since (--revive writes them again):']),
+    ...(deleted.length === 0
+      ? []
+      : ['', 'deleted since (--revive writes them again, with --overwrite if a part is left):']),
     ...deleted.slice(0, KEYS_SHOWN).map((key) => `  ${key}`),
     ...(more > 0 ? [`  and ${count(more, 'more', 'more')}; --json lists all`] : []),
   ].join('\n')

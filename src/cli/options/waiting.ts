@@ -17,7 +17,7 @@ export interface WaitOptions {
 export function withWaitOptions(command: Command): Command {
   return command
     .option('--wait <peers>', 'wait until this many other daemons have the change on disk')
-    .option('--timeout <duration>', 'how long to wait for them (10s); exit code 5 after that')
+    .option('--timeout <duration>', 'how long to wait for them (10s, at most 1m); then exit code 5')
 }
 
 /** `--wait` and `--timeout` as the client takes them. Throws BAD_ARGUMENT. */

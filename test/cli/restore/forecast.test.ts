@@ -28,7 +28,7 @@ describe('hearsay restore --dry-run', () => {
   1 value is new to this daemon: the fleet would get it
 and 1 value of the map is not in the backup: it stays
 
-deleted since (--revive writes them again):
+deleted since (--revive writes them again, with --overwrite if a part is left):
   gone
 `,
     )
@@ -69,6 +69,11 @@ and 3 values of the map are not in the backup: they stay
       JSON.parse(await compare(backup, ['a', null, null, null, null, null], ' --json')),
       { items: 6, held: 1, replaced: 1, deleted: ['b', 'b', 'h'], unknown: 0, newer: 0 },
     )
+  })
+
+  it('counts each deleted field of a hash', async () => {
+    const backup = [cellName('h', 'f', 'x'), cellName('h', 'f', 'y')]
+    assert.match(await compare(backup, [null, null]), /2 values were deleted since[^]*:\n {2}h\n$/)
   })
 
   it('warns of a daemon that is syncing, and refuses the backup of another fleet', async () => {
