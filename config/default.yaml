@@ -33,6 +33,24 @@ socket:
 #     mode: 0660         # Default: 0660
 extraSockets: []
 
+# The HTTP API for other machines and containers (docs/remote.md). Administration stays on the unix socket.
+http:
+  # TCP address, such as 0.0.0.0:7480. It needs tokens, and TLS unless it is on loopback. Default: none.
+  listen:
+  # Files with bearer tokens, at most 16. Each has one token per line, and is as private as redis.passwordFile. A change works
+  # within a second. In a variable, use JSON.
+  #   - file: /etc/hearsay/write.token
+  #     access: write      # or read
+  tokens: []
+  # Certificate chain in PEM. With it, http.listen accepts only TLS. A renewed file is used from the next connection on.
+  tlsCertFile:
+  # Its unencrypted private key in PEM, as private as the tokens.
+  tlsKeyFile:
+  # true: a proxy ends TLS, so listen needs no certificate on any address. Only the proxy should be able to reach it.
+  behindTlsProxy: false
+  # Origins of browser pages that may use the port, such as https://app.example. They need a token too.
+  allowOrigins: []
+
 # Clients that speak the Redis protocol (docs/redis.md).
 redis:
   # Their unix socket, with the mode and the group of the socket above. off: none.

@@ -37,6 +37,8 @@ export const ERROR_CODES = [
   'RESERVED_KEY',
   'NOT_FOUND',
   'READ_ONLY',
+  'UNAUTHORIZED',
+  'NEEDS_SOCKET',
   // What this daemon cannot do now.
   'OVERLOADED',
   'STOPPING',
@@ -59,6 +61,7 @@ export const ERROR_CODES = [
   'SOCKET_UNUSABLE',
   'NO_DAEMON',
   'DAEMON_FAILED',
+  'TLS_FAILED',
   // Peers.
   'LISTEN_FAILED',
   'CONNECT_FAILED',

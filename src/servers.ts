@@ -1,7 +1,8 @@
 /** Starts the servers in front of a daemon: the Redis protocol, the metrics port and HTTP. */
+import type { HttpPort } from './control/port/port.ts'
 import { startControlServer } from './control/server/server.ts'
 import { memoryLimit } from './daemon/memory/memory-monitor.ts'
-import type { RedisPort, Server, ServerHost, Servers } from './daemon/server-ports.ts'
+import type { HttpServers, RedisPort, Server, ServerHost, Servers } from './daemon/server-ports.ts'
 import { extraSocketsOf } from './listeners/extra-sockets.ts'
 import { startMetricsPort } from './listeners/metrics-port.ts'
 import { startRedisServer } from './redis/server.ts'
@@ -27,21 +28,28 @@ async function startMetrics(host: ServerHost): Promise<Server | undefined> {
   return address === undefined ? undefined : startMetricsPort({ ...host, address })
 }
 
-/** The control socket opens after the extra sockets: if it answers, all do. Throws as `startControlServer`. */
-async function startHttp({ daemon, driver, config, log }: ServerHost): Promise<Server> {
+/** The control socket opens last: if it answers, all do. Throws as `startHttpPort` and `startControlServer`. */
+async function startHttp({ daemon, driver, config, log }: ServerHost): Promise<HttpServers> {
+  const { http = {}, limits } = config
   const { path: socketPath, ...rights } = config.socket
-  const memory = () => driver.map.memory.requests
-  const servers: Server[] = []
+  const api = { daemon, version: VERSION, log, memory: () => driver.map.memory.requests }
+  let port: HttpPort | undefined
+  // Tokens or a certificate without an address are a mistake, which the port reports.
+  if ((http.listen ?? http.tokens?.[0] ?? http.tlsCertFile ?? http.tlsKeyFile) !== undefined) {
+    const { startHttpPort } = await import('./control/port/port.ts')
+    port = await startHttpPort({ ...api, http, watchersMax: limits.watchersMax })
+  }
+  const servers: Server[] = port === undefined ? [] : [port]
   const close = async (isWriting?: () => boolean): Promise<void> => {
     await Promise.all(servers.map((server) => server.close(isWriting)))
   }
   try {
     for (const socket of [...extraSocketsOf(config, 'http'), { socketPath, ...rights }]) {
-      servers.push(await startControlServer({ ...socket, daemon, version: VERSION, log, memory }))
+      servers.push(await startControlServer({ ...socket, ...api }))
     }
   } catch (error) {
     await close()
     throw error
   }
-  return { close }
+  return { close, portStatus: () => port?.status() }
 }

@@ -208,6 +208,21 @@ export const RedisStatus = z.strictObject({
 })
 export type RedisStatus = z.infer<typeof RedisStatus>
 
+/** The TCP port of the HTTP API. Its counts are since the start of the daemon. */
+export const HttpStatus = z.strictObject({
+  url: text.describe('The address on which it listens, with https:// if it has TLS.'),
+  tokens: count.describe('How many tokens it accepts.'),
+  tokenFileErrors: z.array(text).describe('For each token file that cannot be used, the reason.'),
+  certificateExpiresAt: wallClock.describe('Absent without TLS.').exactOptional(),
+  clients: count.describe('Connected now.'),
+  connections: count,
+  rejectedConnections: count.describe('Closed because of a limit.'),
+  timeouts: count.describe('Connections that were closed for being slow.'),
+  requests: count,
+  unauthorized: count.describe('Requests without a valid token.'),
+})
+export type HttpStatus = z.infer<typeof HttpStatus>
+
 export const OrderState = z
   .enum(['kept', 'catching-up', 'off'])
   .describe(
@@ -345,6 +360,7 @@ export const Status = z.strictObject({
     'Only with `bootstrapExpect`, while the daemon is syncing.',
   ).exactOptional(),
   roster: RosterSummary.describe('Absent without a roster.').exactOptional(),
+  http: HttpStatus.describe('Absent without `http.listen`.').exactOptional(),
   redis: RedisStatus.describe('Absent for daemons before version 0.3.0.').exactOptional(),
   counters,
   transport: typed<TransportCounters>(counters),

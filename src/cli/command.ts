@@ -8,18 +8,18 @@ import { VERSION } from '../version.ts'
 import { say } from './output/output.ts'
 import { withSlowNotice } from './output/slow-notice.ts'
 import { invocationOf } from './output/shell-words.ts'
-import { findSocket } from '../config/find-socket.ts'
-import type { FoundSocket } from '../config/find-socket.ts'
+import { findDaemon } from '../config/find-daemon.ts'
+import type { AtSocket, DaemonAddress, UrlOptions } from '../config/find-daemon.ts'
 
-export interface GlobalOptions {
+export interface GlobalOptions extends UrlOptions {
   socket?: string
   data?: string
   json?: boolean
 }
 
-/** The socket of the daemon that the global options or the environment name. */
-export function daemonSocket({ socket, data }: GlobalOptions): FoundSocket {
-  return findSocket(surroundings(), socket, data)
+/** The daemon that the global options or the environment name. */
+export function daemonAddress(options: GlobalOptions): DaemonAddress {
+  return findDaemon(surroundings(), options)
 }
 
 export function withExamples(command: Command, examples: readonly string[]): Command {
@@ -41,29 +41,34 @@ export async function withClient<T>(
   task: (client: ControlClient) => Promise<T>,
   awaited?: string | null,
 ): Promise<T> {
-  const socket = daemonSocket(options)
-  const client = new ControlClient({ socketPath: socket.path })
-  const what = awaited ?? `the daemon at ${socket.path}; is it paused, or very busy?`
+  const address = daemonAddress(options)
+  const client = new ControlClient(address)
+  const name = 'url' in address ? address.url : address.socketPath
+  const what = awaited ?? `the daemon at ${name}; is it paused, or very busy?`
   const isSilent = awaited === null || options.json === true || !process.stderr.isTTY
   try {
     return await task(isSilent ? client : withSlowNotice(client, () => say(`waiting for ${what}`)))
   } catch (error) {
     if (!(error instanceof HearsayError)) throw await explainVersionMismatch(error, client)
-    throw error.code === 'NO_DAEMON' ? await withStartHint(error, socket) : error
+    throw error.code === 'NO_DAEMON' && 'socketPath' in address
+      ? await withStartHint(error, address)
+      : error
   }
 }
 
 /** Adds to a NO_DAEMON error how to start the daemon. */
-async function withStartHint(error: HearsayError, socket: FoundSocket): Promise<HearsayError> {
+async function withStartHint(
+  error: HearsayError,
+  { socketPath, others = [] }: AtSocket,
+): Promise<HearsayError> {
   const code = (error.cause as { code?: string } | undefined)?.code
   // There is a daemon, but this user may not connect to it.
   if (code === 'EACCES' || code === 'EPERM') return error
-  const others =
-    socket.others.length === 0 ? '' : `, and there is none at ${socket.others.join(', ')}`
+  const tried = others.length === 0 ? '' : `, and there is none at ${others.join(', ')}`
   // Loaded only here, because it loads everything that reads a daemon's settings.
   const { startHint } = await import('./output/start-hint.ts')
-  const hint = startHint(socket.path, surroundings(), invocationOf('hearsayd'))
-  return new HearsayError('NO_DAEMON', `${error.message}${others}. ${hint}`, { cause: error })
+  const hint = startHint(socketPath, surroundings(), invocationOf('hearsayd'))
+  return new HearsayError('NO_DAEMON', `${error.message}${tried}. ${hint}`, { cause: error })
 }
 
 /**

@@ -96,6 +96,10 @@ export function program(): Command {
     .helpCommand(false)
     .option('--data <dir>', 'use the daemon with this data directory (or HEARSAY_DATA)')
     .option('--socket <path>', 'use the daemon at this socket (or HEARSAY_SOCKET)')
+    .option('--url <url>', 'use the daemon at this HTTP port (or HEARSAY_URL)')
+    .option('--token-file <file>', 'the token for --url (or HEARSAY_TOKEN_FILE)')
+    .option('--ca-file <file>', 'the CA to trust for --url (or HEARSAY_CA_FILE)')
+    .option('--plain-http', 'allow an http:// URL of another machine')
     .option('--json', 'write JSON, for programs')
     .configureHelp({ showGlobalOptions: true, subcommandTerm: shortUsage })
     .addHelpText(

@@ -79,6 +79,10 @@ export const CONNECT: Signature = {
   before: 0,
   options: {
     socket: text,
+    url: text,
+    tokenFile: text,
+    caFile: text,
+    plainHttp: flag,
     retryTimeoutMs: number,
     patienceMs: number,
     waitForReady: flag,

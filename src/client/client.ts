@@ -146,7 +146,7 @@ export class Client {
     checkArgumentsOf(Client.prototype, METHODS)
   }
 
-  /** Path of the daemon's socket. */
+  /** Path of the daemon's socket, or its URL. */
   readonly socket: string
   readonly #control: ControlClient
   readonly #retryTimeoutMs: number

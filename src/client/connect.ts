@@ -1,5 +1,6 @@
 import { surroundings } from '../config/config.ts'
-import { findSocket } from '../config/find-socket.ts'
+import { findDaemon } from '../config/find-daemon.ts'
+import type { UrlOptions } from '../config/find-daemon.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import { notReady } from '../control/client/http.ts'
 import { ControlClient } from '../control/client/client.ts'
@@ -11,8 +12,8 @@ import { retryWrite } from './restarts.ts'
 /** A restart of the daemon takes far less. */
 const RETRY_TIMEOUT_MS = 10_000
 
-export interface ConnectOptions {
-  /** Path of the daemon's socket. If absent, it is found as the command `hearsay` finds it, also by `HEARSAY_SOCKET`. */
+export interface ConnectOptions extends UrlOptions {
+  /** Path of the daemon's socket. If absent, it is found as the command `hearsay` finds it, also by `HEARSAY_URL` or `HEARSAY_SOCKET`. */
   socket?: string
   /**
    * How long each call waits for a daemon that does not run, `connect` itself included. If absent, `connect` fails at once, and later
@@ -30,7 +31,7 @@ export interface ConnectOptions {
   readyTimeoutMs?: number
 }
 
-/** The map of the daemon on this machine. Throws NO_DAEMON if none runs. */
+/** The map of the daemon on this machine, or of the one at a URL. Throws NO_DAEMON if none runs. */
 export function connect(options?: ConnectOptions): Promise<Client>
 export async function connect(...args: unknown[]): Promise<Client> {
   const [options = {}] = checked('connect', CONNECT, args) as [ConnectOptions?]
@@ -39,20 +40,21 @@ export async function connect(...args: unknown[]): Promise<Client> {
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
   }
-  const { path: socket, others } = findSocket(surroundings(), named)
-  const control = new ControlClient({ socketPath: socket, refusesSyncing: waitForReady })
+  const address = findDaemon(surroundings(), options)
+  const control = new ControlClient({ ...address, refusesSyncing: waitForReady })
   try {
     await retryWrite(retryTimeoutMs ?? 0, () => control.id())
     if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()
   } catch (error) {
-    throw error instanceof HearsayError && error.code === 'NO_DAEMON'
-      ? withHint(error, others)
+    throw error instanceof HearsayError && error.code === 'NO_DAEMON' && 'socketPath' in address
+      ? withHint(error, address.others)
       : error
   }
+  const socket = 'url' in address ? address.url : address.socketPath
   return new Client(control, { socket, retryTimeoutMs: retryTimeoutMs ?? RETRY_TIMEOUT_MS })
 }
 
-function withHint(error: HearsayError, others: string[]): HearsayError {
+function withHint(error: HearsayError, others: string[] = []): HearsayError {
   const tried = others.length === 0 ? '' : `, and there is none at ${others.join(', ')}`
   return new HearsayError(
     'NO_DAEMON',

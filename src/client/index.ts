@@ -1,4 +1,4 @@
-/** `hearsay/client`: the map of the daemon on this machine, for programs beside it. Loads none of the daemon. */
+/** `hearsay/client`: the map of a daemon, through its socket or its HTTP port. Loads none of the daemon. */
 export { connect } from './connect.ts'
 export type { ConnectOptions } from './connect.ts'
 export type {

@@ -27,6 +27,12 @@ export interface ExtraSocket {
   group?: string
 }
 
+/** A file of bearer tokens for the HTTP port, and what they allow in the map. */
+export interface TokenFile {
+  file: string
+  access: 'read' | 'write'
+}
+
 export interface DaemonConfig extends CoreSettings {
   /** The data directory: identity, store, address book. Created with mode 0700. */
   data: string
@@ -39,6 +45,19 @@ export interface DaemonConfig extends CoreSettings {
   }
   /** More unix sockets, each with its own rights. */
   extraSockets?: ExtraSocket[]
+  /** The HTTP API on a TCP port, for other machines and containers. */
+  http?: {
+    /** Multiaddr of the port. If absent, there is none. Needs `tokens`, and TLS unless it is on loopback. */
+    listen?: string
+    tokens?: TokenFile[]
+    /** PEM files. With them `listen` accepts only TLS. */
+    tlsCertFile?: string
+    tlsKeyFile?: string
+    /** Whether a proxy ends TLS, so that `listen` needs none. */
+    behindTlsProxy?: boolean
+    /** Origins of browser pages that may use the port, such as `https://app.example`. */
+    allowOrigins?: string[]
+  }
   /** For clients that speak the Redis protocol. */
   redis?: {
     /** Path of their unix socket, or `off`. If absent, it is beside the control socket. Both have the same mode and group. */
@@ -214,6 +233,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     data: dir,
     socket: { path: defaultSocket(at, dir), mode: 0o600 },
     extraSockets: [],
+    http: { tokens: [], behindTlsProxy: false, allowOrigins: [] },
     redis: { allowRemote: false, loadingUntilReady: false, allowFlush: false },
     metrics: {},
     // Loopback: no other machine can connect until the owner has chosen an address and a network key. Port 0: any free

@@ -127,6 +127,7 @@ const plain = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
  */
 function suggest(at: readonly string[], key: string): string {
   if (at[0] === 'extraSockets') return '; known here: path, protocol, access, mode, group'
+  if (at[0] === 'http' && at[1] === 'tokens') return '; known here: file, access'
   const settings = knobPaths()
   const siblings = new Set(
     settings

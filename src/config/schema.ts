@@ -258,6 +258,24 @@ function extraSockets(base: PathBase) {
   return z.preprocess(fromJson, most).optional()
 }
 
+const TOKEN_FILES_MAX = 16
+
+/** The setting `http.tokens`. In a variable the list is JSON. Its messages do not quote the list, because people put tokens there. */
+function tokenFiles(base: PathBase) {
+  const error = 'expected a list of files such as [{"file": "write.token", "access": "write"}]'
+  const shape = { file: file(base).unwrap(), access: oneOf('read', 'write').unwrap() }
+  const files = z.array(z.strictObject(shape, { error }), { error })
+  const most = files.max(TOKEN_FILES_MAX, `expected at most ${TOKEN_FILES_MAX} files`)
+  return z.preprocess(fromJson, most).optional()
+}
+
+/** An origin as a browser sends it. */
+function toOrigin(found: unknown): string | undefined {
+  if (typeof found !== 'string' || found.includes('*') || !URL.canParse(found)) return undefined
+  const { origin, href } = new URL(found)
+  return href === `${origin}/` ? origin : undefined
+}
+
 function fromJson(found: unknown): unknown {
   try {
     return typeof found === 'string' ? JSON.parse(found) : found
@@ -277,6 +295,17 @@ export function settingsSchema(base: PathBase) {
       group: group(),
     }),
     extraSockets: extraSockets(base),
+    http: section({
+      listen: addressWithPort('0.0.0.0:7480'),
+      tokens: tokenFiles(base),
+      tlsCertFile: file(base),
+      tlsKeyFile: file(base),
+      behindTlsProxy: flag(),
+      allowOrigins: list(
+        'origins',
+        setting('an origin such as https://app.example, without a path or a wildcard', toOrigin),
+      ),
+    }),
     redis: section({
       socket: fileOrOff(base),
       listen: setting('an address such as 127.0.0.1:6379', toMultiaddr),

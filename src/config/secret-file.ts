@@ -2,6 +2,7 @@
  * Who may have access to a file with a secret: its owner alone. If that is root, a group of this process may also read it.
  * That is how root gives a secret to a service, and how Kubernetes mounts a Secret with `fsGroup`.
  */
+import { statSync } from 'node:fs'
 import type { Stats } from 'node:fs'
 
 export type Permissions = Pick<Stats, 'uid' | 'gid' | 'mode'>
@@ -32,4 +33,14 @@ export function privacyAdvice(file: string, { uid }: Permissions): string {
   const chmod = `run "chmod 600 ${file}"`
   if (uid !== 0) return chmod
   return `${chmod}. A file of root may also have mode 0440 and a group of the daemon: for a Kubernetes Secret, set defaultMode: 0440 and fsGroup`
+}
+
+/** A text that changes when the file is written, replaced or removed, or gets another mode. */
+export function fileVersion(file: string): string {
+  try {
+    const { ino, ctimeMs, size } = statSync(file)
+    return `${ino} ${ctimeMs} ${size}`
+  } catch {
+    return ''
+  }
 }

@@ -2,7 +2,7 @@
  * What a running daemon knows of the servers in front of it. They use the daemon, so it does not import them: `../servers.ts`
  * implements these interfaces.
  */
-import type { Daemon, RedisStatus } from '../api/daemon.ts'
+import type { Daemon, HttpStatus, RedisStatus } from '../api/daemon.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import type { Log } from '../log.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
@@ -26,6 +26,12 @@ export interface RedisPort extends Server {
   reloadPassword(): void
 }
 
+/** The unix sockets of the HTTP API, and its TCP port. */
+export interface HttpServers extends Server {
+  /** Undefined if the settings name no port. */
+  portStatus(): HttpStatus | undefined
+}
+
 /** What the servers get from the daemon. */
 export interface ServerHost {
   daemon: Daemon
@@ -40,5 +46,5 @@ export interface Servers {
   startRedis(host: ServerHost): Promise<RedisPort>
   /** Undefined if the settings name no port for metrics. */
   startMetrics(host: ServerHost): Promise<Server | undefined>
-  startHttp(host: ServerHost): Promise<Server>
+  startHttp(host: ServerHost): Promise<HttpServers>
 }

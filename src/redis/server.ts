@@ -4,6 +4,7 @@
  */
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
+import { createServer as createTlsServer } from 'node:tls'
 import { redisSocketOf } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import { CLOSE_GRACE_MS } from '../api/limits.ts'
@@ -12,6 +13,7 @@ import { HearsayError } from '../errors.ts'
 import { extraSocketsOf } from '../listeners/extra-sockets.ts'
 import { listenOnPort, tcpAddressOf } from '../listeners/tcp.ts'
 import type { TcpAddress } from '../listeners/tcp.ts'
+import { certificateOf } from '../listeners/tls.ts'
 import type { Log } from '../log.ts'
 import type { RedisStatus } from '../api/status.ts'
 import { Connection } from './connection/connection.ts'
@@ -19,7 +21,6 @@ import { ServerState } from './server-state.ts'
 import type { ServerStateOptions } from './server-state.ts'
 import { committedView } from './db/read-view.ts'
 import { PasswordFile } from './connection/password.ts'
-import { createTlsServer, tlsFilesOf } from './connection/tls.ts'
 import { redisStatusOf } from './monitoring/status.ts'
 
 /** Gossip begins a moment after a connection. */
@@ -65,7 +66,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const { config, log, stallMs, authMs = AUTH_MS } = options
   const { redis = {}, limits } = config
   const tcp = tcpOf(redis)
-  const tls = tlsFilesOf(redis)
+  const tls = certificateOf('redis', redis, log)
   const password =
     redis.passwordFile === undefined ? undefined : new PasswordFile(redis.passwordFile, log)
   const serverState = new ServerState({
@@ -107,7 +108,11 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const wires = new Set<Socket>()
   const tcpServer = (): Server => {
     if (tls === undefined) return serverFor({ needsPassword: true })
-    const server = createTlsServer(tls, log, accepting({ needsPassword: true }))
+    const server = createTlsServer(
+      { ...tls.options, allowHalfOpen: true },
+      accepting({ needsPassword: true }),
+    )
+    tls.serve(server)
     server.maxConnections = 2 * serverState.clientsMax
     return server.on('connection', (wire) => {
       wires.add(wire.once('close', () => wires.delete(wire)))

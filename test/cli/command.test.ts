@@ -11,6 +11,7 @@ import { connectionError } from '../../src/control/client/http.ts'
 import { VERSION_HEADER } from '../../src/control/format/headers.ts'
 import { VERSION } from '../../src/version.ts'
 import { prompt, said } from '../support/prompt.ts'
+import { endpointOf } from '../../src/control/client/endpoint.ts'
 
 describe('a command', () => {
   const { file, replace, type, shows, showsPeople } = prompt()
@@ -118,7 +119,8 @@ describe('a command', () => {
   })
 
   describe('without a daemon', () => {
-    const failing = (code: string) => connectionError('/s', Object.assign(new Error(), { code }))
+    const failing = (code: string) =>
+      connectionError(endpointOf({ socketPath: '/s' }), Object.assign(new Error(), { code }))
 
     it('ends with code 4, and says how to start one', async () => {
       const { err, ...rest } = await type('id')

@@ -11,6 +11,7 @@ import { ANSWER_BYTES_MAX } from '../../src/control/format/limits.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { ScriptedSocket } from '../support/scripted-socket.ts'
 import { turnsUntil } from '../support/turns.ts'
+import { endpointOf } from '../../src/control/client/endpoint.ts'
 
 const [key, value] = [utf8('k'), utf8('v')]
 const BUSY = { code: 'BUSY', message: 'not now' }
@@ -186,7 +187,10 @@ describe('control: a client', () => {
   })
 
   it('says what to do if the socket belongs to another user', () => {
-    const { message } = connectionError('s', Object.assign(new Error('denied'), { code: 'EACCES' }))
+    const { message } = connectionError(
+      endpointOf({ socketPath: 's' }),
+      Object.assign(new Error('denied'), { code: 'EACCES' }),
+    )
     assert.match(
       message,
       /^no access to the socket s: it belongs to another user\. Run as that user/,

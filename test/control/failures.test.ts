@@ -17,7 +17,8 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'EMPTY_KEY',
     'RESERVED_KEY',
   ],
-  403: ['READ_ONLY'],
+  401: ['UNAUTHORIZED'],
+  403: ['READ_ONLY', 'NEEDS_SOCKET'],
   404: ['NOT_FOUND', 'UNKNOWN_PEER'],
   // It does not fit to what is there.
   409: [

@@ -90,7 +90,7 @@ describe('read-only sockets', function () {
 
   it('make the web UI read-only', async () => {
     for (const [socket, readOnly] of Object.entries({ read: true, full: false })) {
-      const web = await startWeb(at(socket), 0)
+      const web = await startWeb({ socketPath: at(socket) }, 0)
       const { origin, searchParams } = new URL(web.link)
       const headers = { authorization: `Bearer ${searchParams.get('token')}` }
       const access = fetch(`${origin}/access`, { headers }).then((answer) => answer.json())

@@ -1,13 +1,13 @@
 /** The Redis port for other containers. The certificates are those of openssl, and the clients real ones. */
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, writeFileSync } from 'node:fs'
 import { createClient } from '@redis/client'
+import { certify, lackOfOpenssl } from '../support/certificates.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { RedisWorld } from '../support/redis.ts'
 import { until } from '../support/waits.ts'
 
-const lack = spawnSync('openssl', ['version']).status === 0 ? '' : ' (skipped: needs openssl)'
+const lack = lackOfOpenssl()
 
 describe('the Redis port', function () {
   this.timeout(60_000)
@@ -27,13 +27,6 @@ describe('the Redis port', function () {
     let files: { tlsCertFile: string; tlsKeyFile: string }
     let settings: typeof files & { listen: string; passwordFile: string }
 
-    function certify(): Buffer {
-      const line = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=hearsay -addext subjectAltName=IP:127.0.0.1`
-      const out = ['-out', files.tlsCertFile, '-keyout', files.tlsKeyFile]
-      execFileSync('openssl', [...line.split(' '), ...out], { stdio: 'ignore' })
-      return readFileSync(files.tlsCertFile)
-    }
-
     async function incr(port: number, ca: Buffer, password = 'secret'): Promise<number> {
       const socket = { host: '127.0.0.1', port, tls: true, ca, reconnectStrategy: false } as const
       const client = createClient({ socket, password }).on('error', () => undefined)
@@ -50,14 +43,14 @@ describe('the Redis port', function () {
 
     it('needs the password too, refuses plain text, and follows a renewed certificate', async () => {
       const log = new CollectedLog()
-      const first = certify()
+      const first = certify(files)
       const { server } = await world.start(settings, { log: log.logger })
       const port = server.port!
       assert.equal(await incr(port, first), 1)
       await assert.rejects(incr(port, first, 'wrong'), /WRONGPASS/)
       await assert.rejects(world.client(port).say('AUTH secret'), /closed the connection/)
       await until('the log names the cause', () => log.has(/failed the TLS handshake/))
-      const second = certify()
+      const second = certify(files)
       assert.equal(await incr(port, second), 2)
       await assert.rejects(incr(port, first), /self-signed/)
       writeFileSync(files.tlsCertFile, '')
@@ -69,8 +62,8 @@ describe('the Redis port', function () {
       const refuses = (redis: object, message: RegExp) =>
         assert.rejects(world.start(redis), { code: 'BAD_CONFIG', message })
       await refuses(settings, /^redis.tlsCertFile: .*ENOENT/)
-      const other = certify()
-      certify()
+      const other = certify(files)
+      certify(files)
       await refuses({ ...settings, tlsKeyFile: undefined }, /TLS needs all of/)
       await refuses(files, /TLS needs all of/)
       writeFileSync(files.tlsCertFile, other)

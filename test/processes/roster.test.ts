@@ -56,7 +56,7 @@ const lack = existsSync(CHROMIUM) ? '' : ` (web UI skipped: there is no ${CHROMI
 
 async function assertPageShows(socket: string): Promise<void> {
   if (lack !== '') return
-  const web = await startWeb(socket, 0)
+  const web = await startWeb({ socketPath: socket }, 0)
   const browser = await chromium.launch({ executablePath: CHROMIUM })
   try {
     const page = await browser.newPage()

@@ -16,6 +16,12 @@ import { deadAddress } from '../support/free-port.ts'
 const ELSEWHERE: Record<string, string> = {
   'discovery.mdns': 'test/processes/discovery.test.ts',
   extraSockets: 'test/listeners/read-only.test.ts',
+  'http.listen': 'test/listeners/http-port.test.ts',
+  'http.tokens': 'test/listeners/http-port.test.ts',
+  'http.tlsCertFile': 'test/listeners/http-port.test.ts',
+  'http.tlsKeyFile': 'test/listeners/http-port.test.ts',
+  'http.behindTlsProxy': 'test/listeners/http-port.test.ts',
+  'http.allowOrigins': 'test/listeners/http-port.test.ts',
   'redis.allowRemote': 'test/listeners/redis-port.test.ts',
   'redis.tlsCertFile': 'test/listeners/redis-port.test.ts',
   'redis.tlsKeyFile': 'test/listeners/redis-port.test.ts',

@@ -37,7 +37,10 @@ export function typingAt(socketPath: string, streams: Streams = {}): Typing {
 }
 
 /** One command at a time: the streams of the process are shared. */
-async function shownBy(command: () => Promise<number>, streams: Streams = {}): Promise<Shown> {
+export async function shownBy(
+  command: () => Promise<number>,
+  streams: Streams = {},
+): Promise<Shown> {
   const { terminals = [], input, slowReader = false } = streams
   const { replace, restore } = replacements()
   const shown = { out: '', err: '' }

@@ -4,7 +4,7 @@ import { Command } from 'commander'
 
 import { awaitReady } from '../../control/client/await-ready.ts'
 import { notReady } from '../../control/client/http.ts'
-import { daemonSocket, withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { olderWaitOption, parseTimeout } from '../options/durations.ts'
 import { printJson, printLine } from '../output/output.ts'
@@ -47,8 +47,8 @@ async function ready(options: Options): Promise<void> {
 async function awaitSocket(options: GlobalOptions, withinMs: number): Promise<number> {
   let leftMs = withinMs
   for (const until = performance.now() + withinMs; leftMs > 0; leftMs = until - performance.now()) {
-    const { path, others } = daemonSocket(options)
-    if (others.length === 0 || existsSync(path)) break
+    const address = daemonAddress(options)
+    if ('url' in address || address.others?.length === 0 || existsSync(address.socketPath)) break
     await setTimeout(Math.min(POLL_MS, leftMs))
   }
   return Math.max(0, leftMs)

@@ -20,7 +20,7 @@ import {
   withFormOptions,
 } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
-import { daemonSocket, withExamples } from '../command.ts'
+import { daemonAddress, withExamples } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
@@ -89,10 +89,10 @@ async function register(self: Command): Promise<void> {
   const form = formOf(options)
   const key = parseKey(own[0]!, form, 'KEY')
   const name = formatKey(key, form)
-  const socketPath = daemonSocket(options).path
-  checkSocketPath(socketPath)
+  const address = daemonAddress(options)
+  if ('socketPath' in address) checkSocketPath(address.socketPath)
   const value = parseBytes(own[1]!, form, 'VALUE')
-  const lease = new LeaseKeeper(new ControlClient({ socketPath }), key, value, {
+  const lease = new LeaseKeeper(new ControlClient(address), key, value, {
     ttlMs: parseDurationFlag('--ttl', options.ttl, { like: '15s or 2m', ...LEASE_TTL_MS }),
     ...(await checkOf(options)),
     onStatus: (status) => report(name, status),

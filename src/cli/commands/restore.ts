@@ -5,7 +5,7 @@ import { Command, Option } from 'commander'
 import { HearsayError } from '../../errors.ts'
 import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
-import { daemonSocket, withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
@@ -98,6 +98,10 @@ async function restore(dir: string, options: Options): Promise<void> {
     })
     return options.json === true ? printJson(found) : printLine(forecastText(found))
   }
+  if (options.url !== undefined) {
+    const message = 'a restore writes the data directory: run it on that machine, without --url'
+    throw new HearsayError('NEEDS_SOCKET', message)
+  }
   const data = dataDirectory(options)
   const { rejoin } = await import('../restore/rejoin.ts')
   const manifest = await rejoin(dir, data, options.withIdentity === true)
@@ -114,7 +118,9 @@ async function restore(dir: string, options: Options): Promise<void> {
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */
 function dryRunDaemon(options: Options): GlobalOptions {
   const { data: _data, ...withoutData } = options
-  return options.data && existsSync(daemonSocket(options).path) ? options : withoutData
+  if (!options.data) return withoutData
+  const address = daemonAddress(options)
+  return 'url' in address || existsSync(address.socketPath) ? options : withoutData
 }
 
 /** The directory to restore into. It has no default: a forgotten flag must not replace the store of the usual one. */

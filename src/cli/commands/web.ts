@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { daemonSocket, withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, say } from '../output/output.ts'
 
@@ -48,7 +48,7 @@ async function web(options: Options): Promise<void> {
   // A wrong socket is an error here, and not in the web UI.
   await withClient(options, (client) => client.id())
   const { startWeb } = await import('../web/server.ts')
-  const page = await startWeb(daemonSocket(options).path, port, options.readOnly)
+  const page = await startWeb(daemonAddress(options), port, options.readOnly)
   if (options.json === true) await printJson({ link: page.link })
   else await printLine(page.link)
   if (options.open === true) openLink(page.singleLink())

@@ -44,7 +44,7 @@ _hearsay() {
   for ((i = 1; i < COMP_CWORD; i++)); do
     word=\${COMP_WORDS[i]}
     case $word in
-      --socket | --data) socket+=("$word" "\${COMP_WORDS[++i]}") ;;
+      --socket | --data | --url | --token-file | --ca-file) socket+=("$word" "\${COMP_WORDS[++i]}") ;;
       ${flags(withOther)} | [:=]) i=$((i + 1)) ;;
       -*) ;;
       *) if [[ -z $command ]]; then command=$word; else place=$((place + 1)); fi ;;

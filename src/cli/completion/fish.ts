@@ -10,7 +10,7 @@ export function fishCompletion(program: CommandWords): string {
 function __hearsay_ask
     set -l words (commandline -opc)
     set -l socket
-    for flag in --socket --data
+    for flag in --socket --data --url --token-file --ca-file
         set -l i (contains -i -- $flag $words); and set -a socket $flag $words[(math $i + 1)]
     end
     command $words[1] $socket $argv 2>/dev/null

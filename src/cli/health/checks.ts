@@ -14,6 +14,7 @@ import { clock, heap, loop } from './machine-checks.ts'
 import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
+import { httpCheck } from './http-check.ts'
 
 /** The most important first. */
 export const CHECKS: readonly Check[] = [
@@ -40,9 +41,9 @@ export const CHECKS: readonly Check[] = [
   format,
 ]
 
-/** A fleet without a roster gets no check of one. */
-export function checksFor({ roster }: Status): readonly Check[] {
-  return roster === undefined ? CHECKS : [...CHECKS, rosterCheck]
+/** A daemon without a roster or an HTTP port gets no check of it. */
+export function checksFor({ roster, http }: Status): readonly Check[] {
+  return [...CHECKS, ...(roster ? [rosterCheck] : []), ...(http ? [httpCheck(http)] : [])]
 }
 
 /** Problems and notes as whole sentences, the most important first. */

@@ -12,6 +12,7 @@ import { peerLines } from '../output/peer-lines.ts'
 import { bytesInWords, count, instant, number, span } from '../../text/quantities.ts'
 import { lag } from './lag-checks.ts'
 import { orderWords } from './order-check.ts'
+import { httpWords } from './http-check.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${span(status.upMs ?? now - status.startedAt)}`
@@ -100,6 +101,7 @@ function facts(status: Status, now: number): string[][] {
     ['memory', memoryWords(status.memory)],
     ...(tombstones === undefined ? [] : [['resets', tombstones]]),
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),
+    ...(status.http === undefined ? [] : [['http', httpWords(status.http)]]),
     ['cluster', cluster.local ? 'local: no network key, this machine only' : cluster.id],
     ['peer id', status.peerId],
     ['actor', status.actor ?? 'none yet: nothing was written since the start'],

@@ -22,6 +22,7 @@ export function welcome(
   const rows = [
     ['data', config.data],
     ['socket', config.socket.path],
+    ...(status.http === undefined ? [] : [['http', status.http.url]]),
     ...status.addresses.map((address, i) => [i === 0 ? 'address' : '', address]),
     [
       'cluster',

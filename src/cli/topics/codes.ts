@@ -50,7 +50,11 @@ const MEANINGS: Record<ErrorCode, string> = {
   NOT_FOUND:
     'The key is not here. While the daemon is syncing, it may still arrive: "hearsay help completeness".',
   READ_ONLY:
-    'This socket or web UI is read-only, and nothing was done. Changes need the main socket of the daemon, or "hearsay web" without --read-only.',
+    'This socket, token or web UI is read-only, and nothing was done. Changes need the main socket of the daemon, a token with write access, or "hearsay web" without --read-only.',
+  UNAUTHORIZED:
+    'The HTTP port got no token, or one that is in none of the files of http.tokens. Nothing was done. "hearsay doctor" on the machine of the daemon says whether it can read them.',
+  NEEDS_SOCKET:
+    'This is administration, which the HTTP port does not offer. Run the command on the machine of the daemon, without --url and HEARSAY_URL.',
   NOT_READY:
     'The daemon is still copying the map for the first time. "hearsay ready --timeout forever" waits for it, and "hearsay status" says what it waits for.',
   OVERLOADED:
@@ -81,9 +85,11 @@ const MEANINGS: Record<ErrorCode, string> = {
     'Another daemon listens on that socket path. Stop it, or give this one its own with --socket.',
   SOCKET_UNUSABLE: 'The socket cannot be created. The message says why.',
   NO_DAEMON:
-    'Nothing answers on the socket. Is hearsayd running (systemctl status hearsayd)? Does it use another socket (--socket, HEARSAY_SOCKET)? May you open it?',
+    'Nothing answers on the socket. Is hearsayd running (systemctl status hearsayd)? Does it use another socket (--socket, HEARSAY_SOCKET)? May you open it? With --url or HEARSAY_URL: does the daemon have http.listen, and can you reach that address?',
   DAEMON_FAILED:
     'The answer was not valid: the daemon crashed or has a bug, or another program uses the socket. Its log says more.',
+  TLS_FAILED:
+    'The port at the URL has no TLS, or its certificate is expired, is for another host, or comes from an unknown authority (--ca-file, HEARSAY_CA_FILE). The token was not sent.',
   LISTEN_FAILED:
     'The daemon cannot listen on this address: it is in use, or it does not belong to this machine.',
   CONNECT_FAILED:

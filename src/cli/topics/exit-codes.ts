@@ -11,7 +11,7 @@ hearsay
   ${EXIT.failed}   refused or failed; "doctor", "ready", "converged": the answer is no
   ${EXIT.usage}   wrong usage
   ${EXIT.notFound}   the key, field or member is not there
-  ${EXIT.noDaemon}   no daemon answers on the socket
+  ${EXIT.noDaemon}   no daemon answers on the socket, or at the URL
   ${EXIT.waited}   other daemons did not confirm in time (--wait, --after,
       --max-staleness, "leave", "remove --revoke"); your write is durable here.
       Or the daemon is still syncing ("render", "import", "restore --revive")

@@ -1,6 +1,7 @@
 /** `hearsay help metrics`: made from the list that the daemon serves. */
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../daemon/metrics/member-metrics.ts'
 import { COUNTERS } from '../../daemon/metrics/counter-list.ts'
+import { HTTP_METRICS } from '../../daemon/metrics/http-metrics.ts'
 import { GAUGES, PEER_GAUGES } from '../../daemon/metrics/metric-list.ts'
 import { REDIS_METRICS } from '../../daemon/metrics/redis-metrics.ts'
 import { definitions } from './layout.ts'
@@ -39,6 +40,10 @@ ${definitions(MEMBER_GAUGES.map(({ name, help }) => [`${name}{peer="12D3KooW..."
 COUNTERS
 
 ${definitions(counters)}
+
+THE HTTP PORT
+
+${definitions(HTTP_METRICS.map(({ name, help }) => [name, help]))}
 
 REDIS CLIENTS
 

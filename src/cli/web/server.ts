@@ -10,8 +10,10 @@ import path from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 
+import type { DaemonAddress } from '../../config/find-daemon.ts'
+import { endpointOf } from '../../control/client/endpoint.ts'
 import { openAnswer } from '../../control/client/http.ts'
-import type { Call } from '../../control/client/http.ts'
+import type { Call, Endpoint } from '../../control/client/http.ts'
 import { ControlClient } from '../../control/client/client.ts'
 import { httpError } from '../../control/format/http-errors.ts'
 import { CLIENT_TIMEOUT_MS, LINE_BYTES_MAX } from '../../control/format/limits.ts'
@@ -70,15 +72,20 @@ export interface Web {
 }
 
 /** `port`: 0 for any free one. Throws LISTEN_FAILED. */
-export async function startWeb(socketPath: string, port: number, readOnly = false): Promise<Web> {
-  const client = new ControlClient({ socketPath })
+export async function startWeb(
+  daemon: DaemonAddress,
+  port: number,
+  readOnly = false,
+): Promise<Web> {
+  const client = new ControlClient(daemon)
+  const endpoint = endpointOf(daemon)
   const server = createServer()
   await listen(server, port)
   const { port: own } = server.address() as AddressInfo
   const guard = new Guard()
   server.on('request', (request, response) => {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value)
-    answer({ client, socketPath, guard, readOnly }, request, response).catch((error: unknown) =>
+    answer({ client, endpoint, guard, readOnly }, request, response).catch((error: unknown) =>
       fail(response, error),
     )
   })
@@ -106,7 +113,7 @@ function listen(server: Server, port: number): Promise<void> {
 
 interface Context {
   client: ControlClient
-  socketPath: string
+  endpoint: Endpoint
   guard: Guard
   readOnly: boolean
 }
@@ -181,7 +188,7 @@ function keyPath(url: string): string {
 }
 
 async function proxy(
-  { socketPath }: Context,
+  { endpoint }: Context,
   request: IncomingMessage,
   response: ServerResponse,
   target: string,
@@ -189,7 +196,7 @@ async function proxy(
   const ended = new AbortController()
   response.once('close', () => ended.abort())
   const body = request.method === 'POST' ? await bodyOf(request) : undefined
-  const { status, message } = await openAnswer(socketPath, {
+  const { status, message } = await openAnswer(endpoint, {
     method: request.method as Call['method'],
     path: target,
     timeoutMs: request.method === 'GET' ? READ_TIMEOUT_MS : CLIENT_TIMEOUT_MS,

@@ -1,5 +1,5 @@
 /**
- * Talks to a daemon over its control socket. The command line uses it, and any program on the machine of a daemon can.
+ * Talks to a daemon over its control socket or its HTTP port. The command line uses it, and any program can.
  *
  * Every method rejects with a `HearsayError`. Its code is the daemon's own if the daemon refused; NO_DAEMON if nothing
  * answers at the socket; DAEMON_FAILED if the answer is not from hearsay, or the connection broke; TIMEOUT if no answer
@@ -99,7 +99,8 @@ export class ControlClient extends DaemonClient {
   /** The contents of collections, and the type of a key. */
   readonly kinds: KindsClient
 
-  constructor(options: ClientOptions) {
+  /** Throws BAD_ARGUMENT for a wrong URL, token file or CA. */
+  constructor(options: ClientOptions = {}) {
     const requests = new Requests(options)
     super(requests)
     this.#requests = requests
@@ -309,7 +310,7 @@ export class ControlClient extends DaemonClient {
   ): AsyncIterable<WriteAnswer> {
     const timeoutMs =
       options.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(options)
-    return streamWrites(this.#requests.socketPath, timeoutMs, mutations, options)
+    return streamWrites(this.#requests.endpoint, timeoutMs, mutations, options)
   }
 
   #keyCall(key: Uint8Array, options: GetOptions, all = false): Call {

@@ -2,7 +2,7 @@
  * An export as the daemon sends it. A key with all its concurrent values can be longer than the longest string, so its line is
  * never held; only the last line is looked at, because it may say why the export could not continue.
  */
-import { errorOfJson, connectionError } from './http.ts'
+import { errorOfJson, connectionBroke } from './http.ts'
 import { parseObject } from '../format/json.ts'
 
 /** Every other line begins with a key, and none has a line feed inside. */
@@ -20,7 +20,7 @@ export async function* exportedBytes(chunks: AsyncIterable<unknown>): AsyncGener
       rest = rest.subarray(ready - 1)
     }
   } catch (error) {
-    throw connectionError('', error as Error)
+    throw connectionBroke(error)
   }
   if (rest.indexOf(FAILURE) === 0) throw errorOfJson(parseObject(rest.toString().trim()).error)
 }

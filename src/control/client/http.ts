@@ -1,14 +1,34 @@
-/** One request over the control socket. Every way in which it can fail becomes a `HearsayError`. */
-import { statSync } from 'node:fs'
-import type { Stats } from 'node:fs'
-import { request, type Agent, type ClientRequest, type IncomingMessage } from 'node:http'
+/** One request to a daemon. Every way in which it can fail becomes a `HearsayError`. */
+import type {
+  Agent,
+  AgentOptions,
+  ClientRequest,
+  IncomingMessage,
+  OutgoingHttpHeaders,
+} from 'node:http'
 import { ERROR_CODES, HearsayError, type ErrorCode } from '../../errors.ts'
 import { COMPLETENESS_HEADER, VERSION_HEADER } from '../format/headers.ts'
 import type { JsonObject } from '../format/json.ts'
 import { ANSWER_BYTES_MAX } from '../format/limits.ts'
 import { LineSplitter, type Line } from '../format/lines.ts'
 import { VERSION } from '../../version.ts'
-import { checkSocketPath } from '../../listeners/socket-file.ts'
+
+export interface Outgoing {
+  method: string
+  path: string
+  headers: OutgoingHttpHeaders
+  agent: Agent | false
+}
+
+/** Where requests are sent. `endpoint.ts` makes one. */
+export interface Endpoint {
+  /** The path of the socket, or the URL. */
+  readonly name: string
+  newAgent(options: AgentOptions): Agent
+  request(outgoing: Outgoing): ClientRequest
+  /** Explains an error after which no daemon has received the request. Undefined for any other error. */
+  unreachable(error: NodeJS.ErrnoException, sent?: ClientRequest): HearsayError | undefined
+}
 
 export interface Call {
   method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE'
@@ -42,18 +62,18 @@ interface Sent {
  * Sends a request, and resolves when the headers of the response have arrived. It reuses a connection of `kept`, if that is
  * given.
  */
-export async function openAnswer(socketPath: string, call: Call, kept?: Agent): Promise<Answer> {
-  const first = sendWithBody(socketPath, call, kept)
+export async function openAnswer(endpoint: Endpoint, call: Call, kept?: Agent): Promise<Answer> {
+  const first = sendWithBody(endpoint, call, kept)
   try {
     return await first.answered
   } catch (error) {
     if (!isSafeToResend(first.sent, call, error)) throw error
   }
-  return sendWithBody(socketPath, call).answered
+  return sendWithBody(endpoint, call).answered
 }
 
-function sendWithBody(socketPath: string, call: Call, kept?: Agent): Sent {
-  const all = send(socketPath, call, kept)
+function sendWithBody(endpoint: Endpoint, call: Call, kept?: Agent): Sent {
+  const all = send(endpoint, call, kept)
   all.sent.end(call.body)
   return all
 }
@@ -73,14 +93,13 @@ function isSafeToResend(
 }
 
 /** Begins a request whose body the caller writes. */
-export function send(socketPath: string, call: Call, kept?: Agent): Sent {
-  checkSocketPath(socketPath)
+export function send(endpoint: Endpoint, call: Call, kept?: Agent): Sent {
   const { method, path, signal } = call
   const body = call.body === undefined ? {} : { 'content-length': Buffer.byteLength(call.body) }
   // The client closes the connection, even if it is for one request only. If a daemon refuses a body before its end and
   // closes the connection while data is unread, the refusal is lost.
   const headers = { connection: 'keep-alive', ...call.headers, ...body }
-  const sent = request({ socketPath, path, method, headers, agent: kept ?? false })
+  const sent = endpoint.request({ path, method, headers, agent: kept ?? false })
   const abort = (): void => void sent.destroy()
   if (signal?.aborted === true) abort()
   signal?.addEventListener('abort', abort)
@@ -89,19 +108,19 @@ export function send(socketPath: string, call: Call, kept?: Agent): Sent {
   // The reader of an answer that has begun does not get the errors of the request.
   let awaited: ClientRequest | IncomingMessage = sent
   sent.once('response', (message) => (awaited = message))
-  sent.setTimeout(timeoutMs, () => awaited.destroy(timedOut(socketPath, timeoutMs)))
+  sent.setTimeout(timeoutMs, () => awaited.destroy(timedOut(endpoint, timeoutMs)))
   if (call.stream === true) sent.once('response', () => sent.setTimeout(0))
   const answered = new Promise<Answer>((resolve, reject) => {
     // Stays until the request ends: a request body may fail after the answer has begun.
-    sent.on('error', (error) => reject(connectionError(socketPath, error)))
-    sent.once('response', (message) => resolve(answerOf(socketPath, message, call)))
+    sent.on('error', (error) => reject(connectionError(endpoint, error, sent)))
+    sent.once('response', (message) => resolve(answerOf(endpoint, message, call)))
   })
   return { sent, answered }
 }
 
 /** Checks that a response comes from hearsay, and turns an error status into a `HearsayError`. */
 async function answerOf(
-  socketPath: string,
+  endpoint: Endpoint,
   message: IncomingMessage,
   { accept = [], refusesSyncing = false }: Call,
 ): Promise<Answer> {
@@ -114,7 +133,7 @@ async function answerOf(
     message.destroy()
     throw new HearsayError(
       'DAEMON_FAILED',
-      `what answers at ${socketPath} is not a hearsay daemon (HTTP ${status} without ${VERSION_HEADER})`,
+      `what answers at ${endpoint.name} is not a hearsay daemon (HTTP ${status} without ${VERSION_HEADER})`,
     )
   }
   if (refusesSyncing && header(COMPLETENESS_HEADER) === 'syncing') {
@@ -184,14 +203,15 @@ async function* body(answer: Answer): AsyncGenerator<Buffer> {
   try {
     for await (const chunk of answer.message) yield chunk as Buffer
   } catch (error) {
-    if (error instanceof HearsayError) throw error
     throw connectionBroke(error)
   } finally {
     answer.message.destroy()
   }
 }
 
-function connectionBroke(cause: unknown): HearsayError {
+/** The error for an answer that broke off. A `HearsayError`, such as a timeout, stays as it is. */
+export function connectionBroke(cause: unknown): HearsayError {
+  if (cause instanceof HearsayError) return cause
   return new HearsayError(
     'DAEMON_FAILED',
     'the daemon closed the connection before the answer was complete; see its log. A write that was not answered may be done or not',
@@ -220,58 +240,23 @@ export function errorOfJson(value: unknown): HearsayError {
   return new HearsayError('DAEMON_FAILED', `${message} (${code})`)
 }
 
-function timedOut(socketPath: string, timeoutMs: number): HearsayError {
+function timedOut(endpoint: Endpoint, timeoutMs: number): HearsayError {
   return new HearsayError(
     'TIMEOUT',
-    `the daemon at ${socketPath} did not answer within ${timeoutMs / 1000} s; is it stopped or overloaded?`,
+    `the daemon at ${endpoint.name} did not answer within ${timeoutMs / 1000} s; is it stopped or overloaded?`,
   )
 }
 
 /** Turns an error of the connection into a `HearsayError`. */
 export function connectionError(
-  socketPath: string,
-  error: Error & { code?: string },
+  endpoint: Endpoint,
+  error: NodeJS.ErrnoException,
+  sent?: ClientRequest,
 ): HearsayError {
   if (error instanceof HearsayError) return error
-  const options = { cause: error }
-  switch (error.code) {
-    case 'ENOENT':
-    case 'ENOTDIR':
-    case 'ECONNREFUSED':
-    case 'ENOTSOCK':
-      return new HearsayError('NO_DAEMON', `no daemon: ${whatIsAt(socketPath)}`, options)
-    case 'EACCES':
-    case 'EPERM':
-      return new HearsayError(
-        'NO_DAEMON',
-        `no access to the socket ${socketPath}: it belongs to another user. Run as that user, or give the daemon a socket group or mode that lets you in`,
-        options,
-      )
-    case undefined:
-    default:
-      return error.code?.startsWith('HPE_') === true
-        ? new HearsayError(
-            'DAEMON_FAILED',
-            `what answers at ${socketPath} does not speak HTTP`,
-            options,
-          )
-        : connectionBroke(error)
+  if (error.code?.startsWith('HPE_') === true) {
+    const message = `what answers at ${endpoint.name} does not speak HTTP`
+    return new HearsayError('DAEMON_FAILED', message, { cause: error })
   }
-}
-
-/** Undefined if nothing is there, also where the path leads through a file. */
-function statOf(file: string): Stats | undefined {
-  try {
-    return statSync(file)
-  } catch {
-    return undefined
-  }
-}
-
-/** Connecting fails in the same way if nobody listens at the socket and if the file is not a socket. */
-function whatIsAt(socketPath: string): string {
-  const found = statOf(socketPath)
-  if (found === undefined) return `there is no socket ${socketPath}`
-  if (found.isSocket()) return `the daemon of the socket ${socketPath} has exited`
-  return `${socketPath} is ${found.isDirectory() ? 'a directory, ' : ''}not a socket`
+  return endpoint.unreachable(error, sent) ?? connectionBroke(error)
 }

@@ -1,17 +1,22 @@
-/** How a client sends a request to the control socket, and reads the answer. */
-import { Agent } from 'node:http'
+/** How a client sends a request to a daemon, and reads the answer. */
+import type { Agent } from 'node:http'
 import type { Completeness, DotView, SiblingView } from '../../api/daemon.ts'
+import { surroundings } from '../../config/config.ts'
+import { findDaemon } from '../../config/find-daemon.ts'
+import type { UrlOptions } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
+import { endpointOf } from './endpoint.ts'
 import { readBody, bodyLines, openAnswer } from './http.ts'
-import type { Answer, Call as HttpCall } from './http.ts'
+import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
 import * as header from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
 import { CLIENT_IDLE_CONNECTIONS_MAX, CLIENT_IDLE_MS, CLIENT_TIMEOUT_MS } from '../format/limits.ts'
 import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 
-export interface ClientOptions {
-  socketPath: string
+export interface ClientOptions extends UrlOptions {
+  /** Without this and `url`, the daemon is found as the command `hearsay` finds it. */
+  socketPath?: string
   /**
    * How long the daemon may be silent; 30,000 if absent. Calls that can wait for other daemons, such as `get`, `put`, `delete`
    * and `batch`, add their own `timeoutMs` to it, which is 10,000 if absent, also if they do not wait.
@@ -24,19 +29,25 @@ export interface ClientOptions {
 export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
 
 export class Requests {
-  readonly socketPath: string
+  readonly endpoint: Endpoint
   readonly #refusesSyncing: boolean
-  readonly #kept = new Agent({
-    keepAlive: true,
-    maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
-    timeout: CLIENT_IDLE_MS,
-  })
+  readonly #kept: Agent
   /** How long to wait for answers that need no other machine. */
   readonly timeoutMs: number
 
-  constructor({ socketPath, timeoutMs = CLIENT_TIMEOUT_MS, refusesSyncing }: ClientOptions) {
+  constructor(options: ClientOptions) {
+    const { socketPath, url, timeoutMs = CLIENT_TIMEOUT_MS, refusesSyncing } = options
+    this.endpoint = endpointOf(
+      socketPath !== undefined && url === undefined
+        ? { socketPath }
+        : findDaemon(surroundings(), { ...options, socket: socketPath }),
+    )
+    this.#kept = this.endpoint.newAgent({
+      keepAlive: true,
+      maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
+      timeout: CLIENT_IDLE_MS,
+    })
     this.#refusesSyncing = refusesSyncing === true
-    this.socketPath = socketPath
     this.timeoutMs = timeoutMs
   }
 
@@ -49,7 +60,7 @@ export class Requests {
   open(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
     const refusesSyncing = this.#refusesSyncing && readsKeys(call)
-    return openAnswer(this.socketPath, { timeoutMs: this.timeoutMs, refusesSyncing, ...call }, kept)
+    return openAnswer(this.endpoint, { timeoutMs: this.timeoutMs, refusesSyncing, ...call }, kept)
   }
 
   /** Sends a request, and reads its whole response. */

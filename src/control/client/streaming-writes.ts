@@ -3,6 +3,7 @@ import type { ClientRequest } from 'node:http'
 import type { Operation, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { errorOfJson, connectionError, bodyLines, send } from './http.ts'
+import type { Endpoint } from './http.ts'
 import { NDJSON } from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
@@ -22,13 +23,13 @@ export interface WritesOptions {
 }
 
 export async function* streamWrites(
-  socketPath: string,
+  endpoint: Endpoint,
   timeoutMs: number,
   mutations: AsyncIterable<Operation> | Iterable<Operation>,
   { anySiblings = false, wait, timeoutMs: timeout }: WritesOptions = {},
 ): AsyncGenerator<WriteAnswer> {
   const headers = { 'content-type': NDJSON, 'transfer-encoding': 'chunked' }
-  const { sent, answered } = send(socketPath, {
+  const { sent, answered } = send(endpoint, {
     method: 'POST',
     path: `/v1/write${queryOf({ 'any-siblings': anySiblings, wait, timeout })}`,
     headers,
@@ -51,7 +52,7 @@ export async function* streamWrites(
   } catch (error) {
     throw (
       sourceError ??
-      (error instanceof HearsayError ? error : connectionError(socketPath, error as Error))
+      (error instanceof HearsayError ? error : connectionError(endpoint, error as Error))
     )
   } finally {
     sent.destroy()

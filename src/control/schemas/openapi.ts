@@ -38,6 +38,12 @@ export type App = FastifyInstance<
   ZodTypes
 >
 
+const BEARER = {
+  type: 'http',
+  scheme: 'bearer',
+  description: 'A token from a file of the setting http.tokens. The TCP port always needs one.',
+} as const
+
 /** Converts a schema. Parts that are in `components` become references, except the one that is being `defined`. */
 function jsonSchema(schema: z.ZodType, components: object = {}, defined?: string): object {
   const names = new Map(Object.entries(components).map(([name, one]) => [one as unknown, name]))
@@ -84,12 +90,15 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
     }),
     openapi: {
       openapi: '3.1.0',
-      components: { schemas },
+      components: { schemas, securitySchemes: { bearer: BEARER } },
+      // A unix socket needs no token.
+      security: [{ bearer: [] }, {}],
       info: {
         title: 'hearsay control socket',
         version,
         description:
           'HTTP/1.1 on a unix socket: curl --unix-socket PATH http://localhost/v1/status. ' +
+          'The TCP port of http.listen serves the same, except administration, and needs a bearer token. ' +
           'Every response carries Hearsay-Version.',
       },
     },

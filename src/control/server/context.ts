@@ -8,14 +8,19 @@ import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
 
 /** Bytes of bodies and lines that have not arrived completely, for all requests together. */
 export class InputBudget {
+  readonly #bytesMax: number
   #reserved = 0
+
+  constructor(bytesMax = INPUT_BYTES_RESERVED_MAX) {
+    this.#bytesMax = bytesMax
+  }
 
   /**
    * Reserves bytes. False, and nothing is reserved, if there is no room. A negative number gives bytes back and always
    * succeeds.
    */
   reserve(bytes: number): boolean {
-    if (bytes > 0 && this.#reserved + bytes > INPUT_BYTES_RESERVED_MAX) return false
+    if (bytes > 0 && this.#reserved + bytes > this.#bytesMax) return false
     this.#reserved += bytes
     return true
   }
@@ -26,7 +31,7 @@ export class ControlContext {
   readonly version: string
   readonly watchHeartbeatMs: number
   readonly snapshotReadTimeoutMs: number
-  readonly input = new InputBudget()
+  readonly input: InputBudget
   readonly #streams = new Set<AbortController>()
   readonly #memory: () => RequestMemory
   closing = false
@@ -37,7 +42,9 @@ export class ControlContext {
       'daemon' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
     >,
     memory = (): RequestMemory => new RequestMemory(),
+    inputBytesMax?: number,
   ) {
+    this.input = new InputBudget(inputBytesMax)
     this.#memory = memory
     this.daemon = options.daemon
     this.version = options.version

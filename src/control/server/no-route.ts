@@ -41,6 +41,15 @@ export function notFound(
   void reply.code(405).header('allow', methods.join(', ')).send({ code: 'BAD_REQUEST', message })
 }
 
+/** The status and the message for errors of Node's parser. */
+const MALFORMED: Record<string, [status: string, message: string]> = {
+  HPE_HEADER_OVERFLOW: [
+    '431 Request Header Fields Too Large',
+    `request line and headers are larger than ${HEADER_BYTES_MAX} bytes`,
+  ],
+  ERR_HTTP_REQUEST_TIMEOUT: ['408 Request Timeout', 'the request headers did not arrive in time'],
+}
+
 /** If the input is not HTTP, there is no request that could be answered, so the answer is written by hand. */
 export function refuseMalformed(
   version: string,
@@ -57,13 +66,10 @@ export function refuseMalformed(
     socket.destroy()
     return
   }
-  const [status, message] =
-    error.code === 'HPE_HEADER_OVERFLOW'
-      ? [
-          '431 Request Header Fields Too Large',
-          `request line and headers are larger than ${HEADER_BYTES_MAX} bytes`,
-        ]
-      : ['400 Bad Request', `not HTTP/1.1: ${error.message}`]
+  const [status, message] = MALFORMED[error.code ?? ''] ?? [
+    '400 Bad Request',
+    `not HTTP/1.1: ${error.message}`,
+  ]
   const body = JSON.stringify(errorBody(new HearsayError('BAD_REQUEST', message)))
   socket.end(
     `HTTP/1.1 ${status}\r\n${VERSION_HEADER}: ${version}\r\ncontent-type: application/json; charset=utf-8\r\n` +

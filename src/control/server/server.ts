@@ -4,11 +4,13 @@
  * - `routes/` has one file for each group of routes. GET /v1/openapi.json describes them all.
  * - Every response has Hearsay-Version, and every answer about the map has Hearsay-Completeness.
  * - Errors are {code, message}. `errors.ts` has the codes, `http-errors.ts` their statuses.
- * - Everybody who can open the socket may do everything, or on a read-only one what `read-only.ts` lists. The mode and group
- *   of its file decide who can (`socket-file.ts`).
+ * - Everybody who can open the socket may do everything, or on a read-only one what `access.ts` lists. The mode and group
+ *   of its file decide who can (`socket-file.ts`). `../port` serves the same API on TCP, with tokens.
  * - No caller can make the daemon keep more in memory than `limits.ts` allows: input is counted before it is kept, and
  *   output is made only as fast as it is read.
  */
+import type { Server, ServerOptions } from 'node:http'
+import type { TlsOptions } from 'node:tls'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Daemon } from '../../api/daemon.ts'
 import type { RequestMemory } from '../../core/map/request-memory.ts'
@@ -33,7 +35,7 @@ import {
   WATCH_HEARTBEAT_MS,
 } from '../format/limits.ts'
 import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { readOnlyRefusal } from './read-only.ts'
+import { readOnlyRefusal } from './access.ts'
 import { BATCH_ROUTE, batchRoute } from '../routes/batch.ts'
 import { convergedRoutes } from '../routes/converged.ts'
 import { keyReadRoute } from '../routes/key-read.ts'
@@ -49,15 +51,19 @@ import { useSchemas } from '../schemas/openapi.ts'
 import { listenOnSocket } from '../../listeners/socket-file.ts'
 import { notFound, refuseMalformed } from './no-route.ts'
 
-export interface ControlServerOptions {
+type Hook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
+
+export interface ApiOptions {
   daemon: Daemon
-  socketPath: string
-  /** Permission bits of the socket file. If absent, 0600. */
-  mode?: number
-  /** Name or number of the socket file's group. */
-  group?: string
   isReadOnly?: boolean
-  isExtra?: boolean
+  /** What a TCP port does differently from a unix socket. */
+  tcp?: {
+    timeouts: Pick<ServerOptions, 'headersTimeout' | 'connectionsCheckingInterval'>
+    tls: TlsOptions | undefined
+    inputBytesMax: number
+    /** Runs before a request is counted or routed to its handler. */
+    admit: Hook
+  }
   version: string
   log: Pick<Log, 'info' | 'error'>
   /** The daemon's budget for the memory of requests. Without it, only the fixed limits apply. */
@@ -65,6 +71,15 @@ export interface ControlServerOptions {
   watchHeartbeatMs?: number
   bodyStallMs?: number
   snapshotReadTimeoutMs?: number
+}
+
+export interface ControlServerOptions extends ApiOptions {
+  socketPath: string
+  /** Permission bits of the socket file. If absent, 0600. */
+  mode?: number
+  /** Name or number of the socket file's group. */
+  group?: string
+  isExtra?: boolean
 }
 
 export interface ControlServer {
@@ -77,7 +92,19 @@ export interface ControlServer {
 
 /** Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
 export async function startControlServer(options: ControlServerOptions): Promise<ControlServer> {
-  const { daemon, socketPath, version, log, memory } = options
+  const { socketPath, group, mode = 0o600, isExtra = false, log } = options
+  const file = { socketPath, mode, isExtra, ...(group === undefined ? {} : { group }) }
+  const server = await serveApi(options, (listener) => listenOnSocket(listener, file))
+  log.info({ socket: socketPath }, `${options.isReadOnly ? 'read-only' : 'control'} socket open`)
+  return server
+}
+
+/** Creates a server of the API, and lets `listen` open it. Throws what `listen` throws. */
+export async function serveApi(
+  options: ApiOptions,
+  listen: (server: Server) => Promise<void>,
+): Promise<ControlServer> {
+  const { daemon, version, memory, tcp } = options
   const {
     watchHeartbeatMs = WATCH_HEARTBEAT_MS,
     snapshotReadTimeoutMs = SNAPSHOT_READ_TIMEOUT_MS,
@@ -85,22 +112,16 @@ export async function startControlServer(options: ControlServerOptions): Promise
   const context = new ControlContext(
     { daemon, version, watchHeartbeatMs, snapshotReadTimeoutMs },
     memory,
+    tcp?.inputBytesMax,
   )
   const app = createApp(context, options)
-  const { group, mode = 0o600, isExtra = false } = options
   try {
     await app.ready()
-    await listenOnSocket(app.server, {
-      socketPath,
-      mode,
-      isExtra,
-      ...(group === undefined ? {} : { group }),
-    })
+    await listen(app.server)
   } catch (error) {
     await app.close()
     throw error
   }
-  log.info({ socket: socketPath }, `${options.isReadOnly ? 'read-only' : 'control'} socket open`)
   return { close: (isWriting) => close(app, context, isWriting) }
 }
 
@@ -122,15 +143,19 @@ async function close(
 
 function createApp(
   context: ControlContext,
-  { log, isReadOnly, bodyStallMs = BODY_STALL_MS }: ControlServerOptions,
+  { log, isReadOnly, tcp, bodyStallMs = BODY_STALL_MS }: ApiOptions,
 ): FastifyInstance {
+  const http = { maxHeaderSize: HEADER_BYTES_MAX, ...tcp?.timeouts }
+  // The routes use nothing in which an HTTPS server differs, so both have the type of an HTTP server.
+  const tls: object = tcp?.tls === undefined ? {} : { https: { ...http, ...tcp.tls } }
   const app = fastify({
     rewriteUrl: rewriteKeyPath,
     bodyLimit: JSON_BODY_BYTES_MAX,
     exposeHeadRoutes: false,
     return503OnClosing: false,
     keepAliveTimeout: CONNECTION_IDLE_MS,
-    http: { maxHeaderSize: HEADER_BYTES_MAX },
+    http,
+    ...tls,
     // The schemas belong to this program. Checking them would take a tenth of the start.
     ajv: { customOptions: { removeAdditional: false, validateSchema: false } },
     frameworkErrors: (error, _request, reply) => {
@@ -145,6 +170,11 @@ function createApp(
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) =>
     parseJson(String(body), done),
   )
+  if (tcp !== undefined) {
+    app.addHook('onRequest', (request, reply, done) =>
+      tcp.admit(request, reply.header(VERSION_HEADER, context.version), done),
+    )
+  }
   app.addHook('onRequest', admission(app, context))
   const methodsByRoute = new Map<string, string[]>()
   app.addHook('onRoute', ({ url, method }) => {
@@ -205,9 +235,9 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
 }
 
 /** Counts the requests in progress, and closes idle connections while the server closes. */
-function admission(app: FastifyInstance, context: ControlContext) {
+function admission(app: FastifyInstance, context: ControlContext): Hook {
   let inFlight = 0
-  return (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void => {
+  return (request, reply, done) => {
     void reply.header(VERSION_HEADER, context.version)
     // Every body is accepted, whatever its content type; the framework would refuse types that it does not know.
     if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = BYTES

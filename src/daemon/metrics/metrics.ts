@@ -5,6 +5,7 @@ import type { Status } from '../../api/daemon.ts'
 import { FLEET_GAUGES, MEMBER_GAUGES } from './member-metrics.ts'
 import { COUNTERS, describedSources } from './counter-list.ts'
 import type { CounterSource } from './counter-list.ts'
+import { HTTP_METRICS } from './http-metrics.ts'
 import { GAUGES, PEER_GAUGES } from './metric-list.ts'
 import { REDIS_METRICS } from './redis-metrics.ts'
 import type { Sample } from './redis-metrics.ts'
@@ -33,7 +34,15 @@ export class Metrics {
       this.#buildInfo(),
       ...this.#gauges(),
       ...this.#counters(),
-      ...this.#redisMetrics(),
+      ...REDIS_METRICS.map((metric) =>
+        this.#sampled(metric, ({ redis }) => (redis === undefined ? [] : metric.read(redis))),
+      ),
+      ...HTTP_METRICS.map((metric) =>
+        this.#sampled(metric, ({ http }) => {
+          const value = http && metric.read(http)
+          return value === undefined ? [] : [{ labels: {}, value }]
+        }),
+      ),
     ]
   }
 
@@ -108,13 +117,14 @@ export class Metrics {
   }
 
   /** The histogram of prom-client takes only single observations. Its registry takes whatever has `get`. */
-  #redisMetrics(): Setter[] {
-    return REDIS_METRICS.map(({ name, help, type, read }): Setter => {
-      let values: Sample[] = []
-      const metric = { name, type, get: () => ({ name, help, type, values }) }
-      this.#registry.registerMetric(metric as unknown as Metric)
-      return ({ redis }) => (values = redis === undefined ? [] : read(redis))
-    })
+  #sampled(
+    { name, help, type }: { name: string; help: string; type: string },
+    read: (status: Status) => Sample[],
+  ): Setter {
+    let values: Sample[] = []
+    const metric = { name, type, get: () => ({ name, help, type, values }) }
+    this.#registry.registerMetric(metric as unknown as Metric)
+    return (status) => (values = read(status))
   }
 
   #setUndescribed(status: Status): void {

@@ -24,7 +24,7 @@ describe('the server of the page', () => {
   let token: string
 
   beforeEach(async () => {
-    web = await startWeb(daemon.socket, 0)
+    web = await startWeb({ socketPath: daemon.socket }, 0)
     link = new URL(web.link)
     token = link.searchParams.get('token')!
     daemon.answers['/v1/members'] = {}
@@ -67,7 +67,7 @@ describe('the server of the page', () => {
   it('with --read-only passes on no request but GET', async () => {
     assert.equal(await ask('GET /access'), '200 {"readOnly":false}')
     await web.close()
-    web = await startWeb(daemon.socket, 0, true)
+    web = await startWeb({ socketPath: daemon.socket }, 0, true)
     link = new URL(web.link)
     token = link.searchParams.get('token')!
     let isPassed = false
@@ -240,7 +240,7 @@ describe('the server of the page', () => {
   })
 
   it('says what to do if its port is taken', async () => {
-    await assert.rejects(startWeb(daemon.socket, Number(link.port)), {
+    await assert.rejects(startWeb({ socketPath: daemon.socket }, Number(link.port)), {
       code: 'LISTEN_FAILED',
       message: /Choose another --port$/,
     })

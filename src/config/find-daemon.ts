@@ -1,0 +1,66 @@
+/** Which daemon a client talks to: one at a URL, or one at a unix socket. Options win over the environment. */
+import { HearsayError } from '../errors.ts'
+import type { Surroundings } from './config.ts'
+import { pathOfVariable } from './environment.ts'
+import { findSocket } from './find-socket.ts'
+
+/** How a client reaches the HTTP port of a daemon. */
+export interface UrlOptions {
+  /** Such as `https://hearsay.example:7480`. If absent, and no socket is named, `HEARSAY_URL`. */
+  url?: string
+  /** The file whose first token is sent. It may be replaced while the client runs. If absent, `HEARSAY_TOKEN_FILE`. */
+  tokenFile?: string
+  /** Certificates in PEM that are trusted instead of the usual authorities. If absent, `HEARSAY_CA_FILE`. */
+  caFile?: string
+  /** Allows an `http://` URL of another machine, although the network can read the token. If absent, `HEARSAY_PLAIN_HTTP`. */
+  plainHttp?: boolean
+}
+
+export interface AtSocket {
+  socketPath: string
+  /** Paths that were tried first, where no socket exists. */
+  others?: string[]
+}
+
+export interface AtUrl extends UrlOptions {
+  url: string
+  tokenFile: string
+}
+
+export type DaemonAddress = AtSocket | AtUrl
+
+/** An application may have `HEARSAY_URL` for its Redis client. */
+const OTHER_SCHEME = /^(?:rediss?|valkeys?|unix|redis\+\w+):/i
+
+/** Throws BAD_ARGUMENT, BAD_CONFIG. */
+export function findDaemon(
+  at: Surroundings,
+  named: UrlOptions & { socket?: string | undefined; data?: string | undefined },
+): DaemonAddress {
+  const { env } = at
+  const { socket, data } = named
+  if (named.url !== undefined && socket !== undefined)
+    throw new HearsayError('BAD_ARGUMENT', 'a URL and a socket are both given; give one')
+  const url = named.url ?? ((socket ?? data) === undefined ? urlOfVariable(at) : undefined)
+  if (url === undefined) {
+    if ((named.tokenFile ?? named.caFile) !== undefined) {
+      const message = 'a token file or a CA is only for a URL: give that too (--url, HEARSAY_URL)'
+      throw new HearsayError('BAD_ARGUMENT', message)
+    }
+    const { path, others } = findSocket(at, socket, data)
+    return { socketPath: path, others }
+  }
+  const tokenFile = named.tokenFile ?? pathOfVariable(env, 'HEARSAY_TOKEN_FILE')
+  if (tokenFile === undefined) {
+    const message = 'a URL needs a file with a token (--token-file, tokenFile, HEARSAY_TOKEN_FILE)'
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  const caFile = named.caFile ?? pathOfVariable(env, 'HEARSAY_CA_FILE')
+  const plainHttp = named.plainHttp ?? /^(?:true|1)$/i.test(env['HEARSAY_PLAIN_HTTP'] ?? '')
+  return { url, tokenFile, plainHttp, ...(caFile === undefined ? {} : { caFile }) }
+}
+
+function urlOfVariable({ env }: Surroundings): string | undefined {
+  const url = env['HEARSAY_URL'] ?? ''
+  return url === '' || OTHER_SCHEME.test(url) ? undefined : url
+}

@@ -1,0 +1,108 @@
+/**
+ * The bearer tokens that the TCP port accepts. Only their hashes are kept.
+ *
+ * Their files can be replaced while the daemon runs. A file that has become missing or wrong grants nothing: its owner may have
+ * meant to revoke a token.
+ */
+import { createHash, timingSafeEqual } from 'node:crypto'
+import { statSync } from 'node:fs'
+import type { TokenFile } from '../../config/config.ts'
+import { fileVersion, isPrivate, privacyAdvice, thisProcess } from '../../config/secret-file.ts'
+import { readTokens, tokenFileFault } from '../../config/token-file.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+
+/** What one token allows. */
+export interface Grant {
+  hash: Buffer
+  access: TokenFile['access']
+}
+
+interface Loaded extends TokenFile {
+  version: string
+  grants: Grant[]
+  fault?: string
+}
+
+export class Tokens {
+  readonly #log: Pick<Log, 'info' | 'warn'>
+  readonly #onChange: () => void
+  readonly #files: Loaded[]
+
+  /** Throws BAD_CONFIG. */
+  constructor(files: readonly TokenFile[], log: Pick<Log, 'info' | 'warn'>, onChange: () => void) {
+    this.#log = log
+    this.#onChange = onChange
+    this.#files = files.map(load)
+    const [fault] = this.faults
+    if (fault !== undefined) throw new HearsayError('BAD_CONFIG', fault)
+  }
+
+  get count(): number {
+    return this.#files.reduce((sum, { grants }) => sum + grants.length, 0)
+  }
+
+  /** For each file that cannot be used, the reason. */
+  get faults(): string[] {
+    return this.#files.flatMap(({ fault }) => fault ?? [])
+  }
+
+  /** Undefined for a wrong token. The files are checked before a token is refused, so a new one works at once. */
+  grantOf(token: string): Grant | undefined {
+    const hash = hashOf(token)
+    const grant = this.#find(hash)
+    if (grant !== undefined) return grant
+    this.reload()
+    return this.#find(hash)
+  }
+
+  /** Whether the token of an earlier grant still allows as much. */
+  isValid({ hash, access }: Grant): boolean {
+    const now = this.#find(hash)?.access
+    return now === access || now === 'write'
+  }
+
+  /** Reads the files that have changed, and those that could not be read. */
+  reload(): void {
+    for (const [index, before] of this.#files.entries()) {
+      if (before.fault === undefined && fileVersion(before.file) === before.version) continue
+      const after = load(before)
+      this.#files[index] = after
+      if (after.fault === undefined) {
+        this.#log.info({ file: after.file, tokens: after.grants.length }, 'HTTP tokens reloaded')
+      } else if (after.fault === before.fault) continue
+      else this.#log.warn({ code: 'BAD_CONFIG' }, `no token of this file works: ${after.fault}`)
+      this.#onChange()
+    }
+  }
+
+  /** Compares with every token, each in constant time. A token that is in several files has the widest access. */
+  #find(hash: Buffer): Grant | undefined {
+    let found: Grant | undefined
+    for (const { grants } of this.#files) {
+      for (const grant of grants) {
+        if (timingSafeEqual(grant.hash, hash) && found?.access !== 'write') found = grant
+      }
+    }
+    return found
+  }
+}
+
+function hashOf(token: string): Buffer {
+  return createHash('sha256').update(token).digest()
+}
+
+function load({ file, access }: TokenFile): Loaded {
+  const version = fileVersion(file)
+  try {
+    const stat = statSync(file)
+    if (!stat.isFile()) throw new Error('it is not a regular file')
+    if (!isPrivate(stat, thisProcess()))
+      throw new Error(`others can read it; ${privacyAdvice(file, stat)}`)
+    const grants = readTokens(file).map((token) => ({ hash: hashOf(token), access }))
+    return { file, access, version, grants }
+  } catch (error) {
+    const fault = `http.tokens: ${tokenFileFault(file, error)}`
+    return { file, access, version, grants: [], fault }
+  }
+}
