@@ -18,6 +18,10 @@ export interface FolderRow {
   folder: string
   /** The name to show, without the part that the whole list has in common. */
   name: string
+  /** How many keys it has, at any depth. Absent if the daemon cannot count. */
+  keys?: number
+  /** It has more than `keys`. */
+  hasMore?: true
 }
 
 export interface KeyRow {

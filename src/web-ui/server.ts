@@ -2,6 +2,7 @@
 import type { Changes, Finding, Rows } from '../api/web-ui.ts'
 import type { Operation } from '../api/daemon.ts'
 import { authorization } from './access.ts'
+import { withoutDatabase } from './map/databases.ts'
 
 export class Refused extends Error {
   override readonly name = 'Refused'
@@ -106,6 +107,7 @@ export interface Change {
   memberBase64?: string
   by?: string
   score?: string
+  beside?: true
   expiresAt?: number
   fixed?: true
   token?: string
@@ -141,7 +143,8 @@ export function bytesOf(encoded: string): Uint8Array {
 }
 
 /** Human-readable. What is no text stays percent-encoded. */
-export function textOf(encoded: string): string {
+export function textOf(key: string): string {
+  const encoded = withoutDatabase(key)
   try {
     return decodeURIComponent(encoded)
   } catch {

@@ -11,6 +11,7 @@ import { createInterface } from 'node:readline'
 import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
 
+import { prefixOf } from '../../src/core/data-types/index.ts'
 import { Stage } from '../demo/stage.ts'
 import { linked, PROJECT_ROOT, until, WAIT_MS } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
@@ -180,7 +181,7 @@ describe('hearsay web', function () {
       await open('#map/')
       await page.getByRole('searchbox').fill('0.1:80')
       await page.getByRole('option', { name: 'services/web/10.0.0.1:8080' }).click()
-      assert.equal(await page.getByRole('option').count(), 1)
+      assert.equal(await page.getByRole('listbox').getByRole('option').count(), 1)
       const value = page.locator('pre', { hasText: 'tags' })
       const formatted =
         '{\n  "id": 12345678901234567890,\n  "tags": [\n    "a, b",\n    "\\"{"\n  ],\n  "none": {}\n}'
@@ -232,6 +233,38 @@ describe('hearsay web', function () {
       await add({ Key: 'ranks/l', 'First value': 'one' }, 'Write')
       await add({ 'New value': 'another' }, 'Add')
       assert.deepEqual(await rows('another'), ['one', 'another'])
+      await page.getByRole('combobox', { name: 'Order' }).selectOption('From the tail')
+      await page.locator('.parts tbody tr:first-child', { hasText: 'another' }).waitFor()
+      await page.getByRole('searchbox', { name: 'Search elements' }).fill('ONE')
+      await page.getByRole('rowheader', { name: 'another' }).waitFor({ state: 'detached' })
+      assert.deepEqual(await rows('one'), ['one'])
+      await open('#map/')
+      await page.getByRole('option', { name: 'ranks/ 2 keys' }).waitFor()
+    })
+
+    it('edits a field in place in another database, and keeps a value that came meanwhile', async () => {
+      const { client } = stage.daemons[0]!
+      const key = Buffer.from(`${prefixOf(10)}cart`, 'latin1')
+      const hset = (value: string) =>
+        client.batch([{ op: 'hset', key, field: bytes('f'), value: bytes(value) }])
+      const edit = async (value: string): Promise<void> => {
+        await page.getByRole('button', { name: 'Edit f' }).click()
+        await page.getByRole('textbox', { name: 'Value of f' }).fill(value)
+      }
+      await hset('first')
+      await page.getByRole('combobox', { name: 'Database' }).selectOption('Database 10')
+      await page.getByRole('option', { name: /^cart/ }).click()
+      await page.getByRole('heading', { name: 'cart', exact: true }).waitFor()
+      await edit('second')
+      await page.keyboard.press('Enter')
+      await page.locator('.field', { hasText: 'second' }).waitFor()
+      await edit('mine')
+      await hset('theirs')
+      await client.batch([{ op: 'hset', key, field: bytes('later'), value: bytes('') }])
+      await page.getByRole('rowheader', { name: 'later' }).waitFor()
+      await page.getByRole('button', { name: 'Save' }).click()
+      for (const hasText of ['mine', 'theirs'])
+        await page.locator('.choices li', { hasText }).waitFor()
       await open('#map/')
     })
 

@@ -7,7 +7,10 @@ import { textOf } from '../../client/text.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import type { ListedKey } from '../../control/format/entry-json.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
-import { percentEncode } from '../../control/format/percent.ts'
+import { percentDecode, percentEncode } from '../../control/format/percent.ts'
+import { nameInDatabase } from '../../core/data-types/cells/databases.ts'
+import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { escaped } from '../../text/escapes.ts'
 import type { Row, Rows } from '../../api/web-ui.ts'
@@ -17,6 +20,8 @@ const ROWS_MAX = 200
 /** After a folder, the next row may be a folder, too: then most of a long listing would be skipped. */
 const STEP_MIN = 8
 const PREVIEW_BYTES = 160
+/** A count reads each key, and a page is read again after every change. So its folders share this many keys. */
+const COUNTED_KEYS_MAX = 20_000
 
 export async function rowsOf(
   client: Pick<ControlClient, 'list'>,
@@ -49,6 +54,24 @@ export async function rowsOf(
   return from === undefined ? { rows } : { rows, next: percentEncode(from) }
 }
 
+/** Adds the number of keys to each folder, up to a power of ten. */
+export async function withCounts(client: Pick<ControlClient, 'count'>, page: Rows): Promise<Rows> {
+  const folders = page.rows.filter((row) => 'folder' in row)
+  const most = 10 ** Math.floor(Math.log10(COUNTED_KEYS_MAX / folders.length))
+  try {
+    for (const row of folders) {
+      const prefix = percentDecode(row.folder, 'folder')
+      const { count } = await client.count({ prefix, limit: most + 1 })
+      row.keys = Math.min(count, most)
+      if (count > most) row.hasMore = true
+    }
+  } catch (error) {
+    // A daemon of an earlier release refuses to count.
+    if (!(error instanceof HearsayError && error.code === 'BAD_REQUEST')) throw error
+  }
+  return page
+}
+
 /**
  * The keys under a prefix, at any depth, whose names contain `text` in upper or lower case. This reads every name until the
  * page is full or `signal` aborts, but only the values of those that match.
@@ -66,7 +89,7 @@ export async function matchingRows(
     ...(after === undefined ? {} : { after }),
   })) {
     signal.throwIfAborted()
-    if (textOf(listed.key).toLowerCase().includes(wanted)) found.push(listed)
+    if (textOf(nameIn(listed.key)).toLowerCase().includes(wanted)) found.push(listed)
     if (found.length === ROWS_MAX) break
   }
   const rows: Row[] = []
@@ -85,6 +108,11 @@ export async function matchingRows(
 function folderOf(key: Uint8Array, from: number): Uint8Array | undefined {
   const end = folderEnds(key).find((one) => one > from)
   return end === undefined || end === key.length ? undefined : key.subarray(0, end)
+}
+
+/** A key without the prefix of its database. */
+function nameIn(key: Uint8Array): Uint8Array {
+  return fromBinary(nameInDatabase(toBinary(key)))
 }
 
 function startsWith(key: Uint8Array, start: Uint8Array): boolean {
@@ -107,7 +135,7 @@ function keyRow(listed: ListedKey, { length }: Uint8Array): Row {
   const value = Buffer.from(listed.value ?? [])
   return {
     key: percentEncode(key),
-    name: formatKey(key.length === length ? key : key.subarray(length), 'text'),
+    name: formatKey(key.length === length ? nameIn(key) : key.subarray(length), 'text'),
     kind,
     ...(size === undefined ? {} : { size }),
     siblings: siblingCount,

@@ -17,14 +17,14 @@ import type { Call, Endpoint } from '../../control/client/http.ts'
 import { ControlClient } from '../../control/client/client.ts'
 import { httpError } from '../../control/format/http-errors.ts'
 import { CLIENT_TIMEOUT_MS, LINE_BYTES_MAX } from '../../control/format/limits.ts'
-import { percentEncode, queryBytes } from '../../control/format/percent.ts'
+import { percentEncode, queryBytes, queryOf } from '../../control/format/percent.ts'
 import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../version.ts'
 import { examine } from '../commands/doctor.ts'
 import type { Access, Rows, Session } from '../../api/web-ui.ts'
 import { changesOf } from './changes.ts'
 import { Guard } from './guard.ts'
-import { matchingRows, rowsOf } from './rows.ts'
+import { matchingRows, rowsOf, withCounts } from './rows.ts'
 import { readAtMost } from '../input.ts'
 
 const HOST = '127.0.0.1'
@@ -170,11 +170,11 @@ function sendJson(response: ServerResponse, value: unknown): void {
   response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(value))
 }
 
-function rows({ client }: Context, url: string, response: ServerResponse): Promise<Rows> {
+async function rows({ client }: Context, url: string, response: ServerResponse): Promise<Rows> {
   const prefix = queryBytes(url, 'prefix') ?? new Uint8Array()
   const after = queryBytes(url, 'after')
   const text = new URL(url, ORIGIN).searchParams.get('search') ?? ''
-  if (text === '') return rowsOf(client, prefix, after)
+  if (text === '') return withCounts(client, await rowsOf(client, prefix, after))
   const ended = new AbortController()
   response.once('close', () => ended.abort())
   return matchingRows(client, prefix, after, { text, signal: ended.signal })
@@ -182,9 +182,12 @@ function rows({ client }: Context, url: string, response: ServerResponse): Promi
 
 /** The daemon's path for a key. The page sends the key in the query, because browsers change a path with dots in it. */
 function keyPath(url: string): string {
-  const parts = new URL(url, ORIGIN).searchParams.get('parts')
+  const { searchParams } = new URL(url, ORIGIN)
+  const [parts, reverse, stop] = ['parts', 'reverse', 'stop'].map(
+    (name) => searchParams.get(name) ?? undefined,
+  )
   const key = percentEncode(queryBytes(url, 'key') ?? new Uint8Array())
-  return `/v1/keys/${key}?all=true${parts === null ? '' : `&parts=${encodeURIComponent(parts)}`}`
+  return `/v1/keys/${key}${queryOf({ all: true, parts, reverse, stop })}`
 }
 
 async function proxy(

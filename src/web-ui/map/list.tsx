@@ -3,7 +3,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { collectionSummary, counterText } from '../../text/data-types.ts'
 import { isCollection } from '../../api/data-types.ts'
 import type { KeyRow, Row } from '../../api/web-ui.ts'
-import { bytesInWords } from '../../text/quantities.ts'
+import { bytesInWords, count, number } from '../../text/quantities.ts'
 import { RowPages } from './row-pages.ts'
 import { changes, rows, textOf } from '../server.ts'
 
@@ -153,6 +153,7 @@ function Nothing({ pages, prefix, search }: { pages: RowPages; prefix: string; s
   }
   if (!pages.isLoaded) return <p class="empty">Loading…</p>
   if (search !== '') return <p class="empty">No key here contains this text.</p>
+  if (textOf(prefix) === '' && prefix !== '') return <p class="empty">This database is empty.</p>
   if (prefix !== '') return <p class="empty">No key has this prefix.</p>
   return (
     <p class="empty">
@@ -166,6 +167,11 @@ function RowText({ row }: { row: Row }) {
     return (
       <>
         <span class="name folder">{row.name}</span>
+        {row.keys !== undefined && (
+          <span class="value">
+            {row.hasMore ? `${number(row.keys)}+ keys` : count(row.keys, 'key')}
+          </span>
+        )}
         <span class="more" aria-hidden="true">
           ›
         </span>

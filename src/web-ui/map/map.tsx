@@ -4,6 +4,7 @@ import type { Row } from '../../api/web-ui.ts'
 import { folderEnds } from '../../text/folders.ts'
 import { number } from '../../text/quantities.ts'
 import type { Member, Status } from '../../api/daemon.ts'
+import { DATABASE_NUMBERS, databaseOf, prefixOfDatabase, withoutDatabase } from './databases.ts'
 import { Entry } from './entry.tsx'
 import type { Place } from '../hooks.ts'
 import { List } from './list.tsx'
@@ -37,7 +38,7 @@ export function MapView({ place, go, status, members }: Props) {
     setTyped('')
     setWanted('')
   }
-  const label = prefix === '' ? 'Search key names' : `Search key names in ${textOf(prefix)}`
+  const label = textOf(prefix) === '' ? 'Search key names' : `Search key names in ${textOf(prefix)}`
   const open = (row: Row): void => {
     setNew(false)
     if ('folder' in row) go({ view: 'map', prefix: row.folder })
@@ -77,7 +78,24 @@ export function MapView({ place, go, status, members }: Props) {
             New key
           </button>
         </div>
-        <Crumbs prefix={prefix} keys={status?.keys} />
+        <div class="place">
+          <Crumbs prefix={prefix} keys={status?.keys} />
+          <select
+            aria-label="Database"
+            title="Redis clients choose a database with SELECT"
+            value={databaseOf(prefix)}
+            onChange={({ currentTarget }) => {
+              setNew(false)
+              go({ view: 'map', prefix: prefixOfDatabase(Number(currentTarget.value)) })
+            }}
+          >
+            {DATABASE_NUMBERS.map((one) => (
+              <option key={one} value={one}>
+                Database {one}
+              </option>
+            ))}
+          </select>
+        </div>
         <List
           prefix={prefix}
           search={wanted}
@@ -119,7 +137,7 @@ export function MapView({ place, go, status, members }: Props) {
 
 /** The folders of a prefix, and what follows the last one. */
 function partsOf(prefix: string): string[] {
-  const bytes = bytesOf(prefix)
+  const bytes = bytesOf(withoutDatabase(prefix))
   const ends = [...folderEnds(bytes), bytes.length]
   return ends
     .map((end, i) => encode(bytes.subarray(ends[i - 1] ?? 0, end)))
@@ -128,16 +146,19 @@ function partsOf(prefix: string): string[] {
 
 /** The folder around a prefix. */
 function parentOf(prefix: string): string {
-  return partsOf(prefix).slice(0, -1).join('')
+  return prefixOfDatabase(databaseOf(prefix)) + partsOf(prefix).slice(0, -1).join('')
 }
 
 function Crumbs({ prefix, keys }: { prefix: string; keys: number | undefined }) {
   const parts = partsOf(prefix)
+  const root = prefixOfDatabase(databaseOf(prefix))
   return (
     <nav class="crumbs" aria-label="Folders">
-      <a href="#map/">All keys{keys === undefined ? '' : ` (${number(keys)})`}</a>
+      <a href={`#map/${root}`}>
+        All keys{keys === undefined || root !== '' ? '' : ` (${number(keys)})`}
+      </a>
       {parts.map((part, i) => (
-        <a key={i} href={`#map/${parts.slice(0, i + 1).join('')}`}>
+        <a key={i} href={`#map/${root}${parts.slice(0, i + 1).join('')}`}>
           {textOf(part)}
         </a>
       ))}

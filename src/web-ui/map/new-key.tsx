@@ -11,6 +11,7 @@ import type { Column } from '../../api/data-types.ts'
 import { capitalised } from '../../text/data-types.ts'
 import { Failure, useAction } from '../action.tsx'
 import { useFocus } from '../hooks.ts'
+import { databaseOf, prefixOfDatabase } from './databases.ts'
 import { addition } from './parts.tsx'
 import { encodeText, exists, textOf, write } from '../server.ts'
 import type { Change } from '../server.ts'
@@ -30,7 +31,7 @@ export function NewKey({ prefix, close, made }: Props) {
   const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
   const begin = useFocus<HTMLInputElement>()
   const { run, failure, isRunning } = useAction()
-  const key = encodeText(name)
+  const key = prefixOfDatabase(databaseOf(prefix)) + encodeText(name)
   const submit = (event: Event): void => {
     event.preventDefault()
     void run(async () => {

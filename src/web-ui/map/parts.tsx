@@ -1,4 +1,4 @@
-/** The parts of a collection, with a form to add one. */
+/** The parts of a collection, with a search, and a form to add one. */
 import { useEffect, useState } from 'preact/hooks'
 import { columnsOf } from '../../api/data-types.ts'
 import type { CollectionType, Column } from '../../api/data-types.ts'
@@ -7,11 +7,13 @@ import { number } from '../../text/quantities.ts'
 import { Failure, useAction } from '../action.tsx'
 import { shownValue } from './sibling.ts'
 import type { Sibling, Values } from './sibling.ts'
+import { useFocus } from '../hooks.ts'
 import type { NameOf } from '../names.ts'
 import { lines, write } from '../server.ts'
 import type { Change } from '../server.ts'
 
 const STEP = 500
+const EDITOR_ROWS_MAX = 12
 
 /** A line of the daemon. */
 type Part = Partial<Record<Exclude<Column, 'score'> | `${Column}Base64`, string>> & {
@@ -29,7 +31,9 @@ interface Props {
 
 export function Parts({ name, type, entry, nameOf, reload }: Props) {
   const [limit, setLimit] = useState(STEP)
-  const [parts, setParts] = useState<Part[]>([])
+  const [search, setSearch] = useState('')
+  const [isReverse, setReverse] = useState(false)
+  const [{ parts, hasMore }, setFound] = useState({ parts: [] as Part[], hasMore: false })
   const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
   const columns = columnsOf(type)
   const { run, failure, isRunning } = useAction()
@@ -37,20 +41,27 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
   useEffect(() => {
     const ended = new AbortController()
     const read = async (): Promise<void> => {
+      const stop = search === '' ? `&stop=${limit}` : ''
+      const range = type.order === undefined ? '' : `&reverse=${isReverse}${stop}`
+      const wanted = search.toLowerCase()
       const found: Part[] = []
-      for await (const one of lines<Part>(`/key?key=${name}&parts=${type.parts}`, ended.signal)) {
-        found.push(one)
-        if (found.length >= limit) break
+      for await (const one of lines<Part>(
+        `/key?key=${name}&parts=${type.parts}${range}`,
+        ended.signal,
+      )) {
+        if (textsOf(one).some((text) => text.toLowerCase().includes(wanted))) found.push(one)
+        if (found.length > limit) break
       }
-      setParts(found)
+      setFound({ parts: found.slice(0, limit), hasMore: found.length > limit })
     }
     // A key that has just expired has no parts.
     read().catch(() => undefined)
     return () => ended.abort()
-  }, [name, type, limit, entry])
-  const act = (change: Change): void => {
+  }, [name, type, limit, search, isReverse, entry])
+  const act = (change: Change, done?: () => void): void => {
     void run(async () => {
       await write(change)
+      done?.()
       reload()
     })
   }
@@ -61,6 +72,30 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
   }
   return (
     <div class="parts">
+      <div class="filter">
+        <input
+          type="search"
+          aria-label={`Search ${type.part}s`}
+          placeholder={`Search ${type.part}s…`}
+          value={search}
+          spellcheck={false}
+          onInput={({ currentTarget }) => setSearch(currentTarget.value)}
+        />
+        {type.order !== undefined && (
+          <select
+            aria-label="Order"
+            value={String(isReverse)}
+            onChange={({ currentTarget }) => setReverse(currentTarget.value === 'true')}
+          >
+            <option value="false">
+              {type.order === 'score' ? 'Lowest first' : 'From the head'}
+            </option>
+            <option value="true">
+              {type.order === 'score' ? 'Highest first' : 'From the tail'}
+            </option>
+          </select>
+        )}
+      </div>
       <table>
         <thead>
           <tr>
@@ -111,7 +146,10 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
           })}
         </tbody>
       </table>
-      {size > parts.length && parts.length > 0 && (
+      {search !== '' && parts.length === 0 && (
+        <p class="hint">No {type.part} contains this text.</p>
+      )}
+      {hasMore && (
         <p class="hint">
           {number(parts.length)} of {number(size)} are shown.{' '}
           <button type="button" onClick={() => setLimit(limit + STEP)}>
@@ -138,6 +176,11 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
   )
 }
 
+/** What a search looks at. */
+function textsOf({ field, member, value, siblings = [] }: Part): string[] {
+  return [field, member, value, ...siblings.map((one) => one.value)].map((text) => text ?? '')
+}
+
 function textIn(part: Part, column: Column): string {
   return String(part[column] ?? `base64 ${part[`${column}Base64`]}`)
 }
@@ -162,11 +205,41 @@ interface FieldProps {
   name: string
   part: Part
   nameOf: NameOf
-  act: (change: Change) => void
+  act: (change: Change, done?: () => void) => void
 }
 
 function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: FieldProps) {
-  if (siblings.length < 2) return <>{siblings[0] === undefined ? '' : shownValue(siblings[0])}</>
+  /** The value with which the edit began. */
+  const [seen, setSeen] = useState<string>()
+  const [shown] = siblings
+  if (field !== undefined && seen !== undefined) {
+    const close = (): void => setSeen(undefined)
+    // What somebody else has written meanwhile stays, as a sibling.
+    const isChanged = siblings.length > 1 || shown?.value !== seen
+    const save = (value: string): void =>
+      act({ op: 'hset', key: name, field, value, ...(isChanged && { beside: true }) }, close)
+    return <FieldEditor field={field} first={seen} save={save} close={close} />
+  }
+  if (shown === undefined) return null
+  if (siblings.length === 1) {
+    // A text area would turn a carriage return into a line feed.
+    const isText = shown.kind === 'register' && shown.value?.includes('\r') === false
+    return (
+      <div class="field">
+        <span>{shownValue(shown)}</span>
+        {field !== undefined && isText && (
+          <button
+            type="button"
+            class="plain writes"
+            aria-label={`Edit ${field}`}
+            onClick={() => setSeen(shown.value)}
+          >
+            Edit
+          </button>
+        )}
+      </div>
+    )
+  }
   return (
     <ul class="choices">
       {siblings.map((sibling, i) => (
@@ -184,5 +257,43 @@ function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: Field
         </li>
       ))}
     </ul>
+  )
+}
+
+interface EditorProps {
+  field: string
+  first: string
+  save: (value: string) => void
+  close: () => void
+}
+
+function FieldEditor({ field, first, save, close }: EditorProps) {
+  const [text, setText] = useState(first)
+  const begin = useFocus<HTMLTextAreaElement>()
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key === 'Escape') close()
+    if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return
+    event.preventDefault()
+    save(text)
+  }
+  return (
+    <div class="text">
+      <textarea
+        aria-label={`Value of ${field}`}
+        rows={Math.min(EDITOR_ROWS_MAX, text.split('\n').length)}
+        value={text}
+        ref={begin}
+        onInput={({ currentTarget }) => setText(currentTarget.value)}
+        onKeyDown={onKeyDown}
+      />
+      <div class="actions">
+        <button type="button" class="main" onClick={() => save(text)}>
+          Save
+        </button>
+        <button type="button" onClick={close}>
+          Cancel
+        </button>
+      </div>
+    </div>
   )
 }

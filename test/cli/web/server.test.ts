@@ -170,16 +170,20 @@ describe('the server of the page', () => {
   })
 
   it('asks the daemon for keys and rows, and sends it writes', async () => {
-    daemon.answers['/v1/keys'] = [{ key: 'ac:1' }]
+    daemon.answers['/v1/keys'] = (response) =>
+      response.end(
+        response.req.url!.includes('count') ? '{"count":10001,"scanned":10001}' : '{"key":"ac:1"}',
+      )
     assert.match(
       await ask('GET /rows?prefix=a&after=ab'),
-      /^200 \{"rows":\[\{"folder":"ac.*","name":"c:"\}\]\}$/,
+      /^200 \{"rows":\[\{"folder":"ac.*","name":"c:","keys":10000,"hasMore":true\}\]\}$/,
     )
     await ask('GET /key?key=a%FF')
     await ask('GET /key?key=k&parts=20')
     await ask('POST /v1/batch', {}, '{"key":"k"}')
     assert.deepEqual(daemon.asked, [
       'GET /v1/keys?prefix=a&after=ab&limit=200&values=true',
+      'GET /v1/keys?prefix=ac%3A&limit=10001&count=true',
       'GET /v1/keys/a%FF?all=true',
       'GET /v1/keys/k?all=true&parts=20',
       'POST /v1/batch {"key":"k"}',
