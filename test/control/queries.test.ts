@@ -49,7 +49,7 @@ function drawKey(random: Seeded, key: Uint8Array): { writes: Operation[]; fields
     ]
     return { writes: [random.pick(others)] }
   }
-  const names = random.some([...'fghijklmnop'], random.pick([1, 5, 11])).sort()
+  const names = random.some('f g h i j k l m n o p'.split(' '), random.pick([1, 5, 11])).sort()
   const fields = Object.fromEntries(names.map((name) => [name, random.pick(VALUES)]))
   const writes = Object.entries(fields).map(([name, text]): Operation => {
     const field = bytes(name)

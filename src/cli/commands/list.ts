@@ -61,7 +61,7 @@ export function listCommand(): Command {
     .option(
       '--where <condition>',
       'only hashes with FIELD=VALUE, or < <= > >= a number; repeatable',
-      (condition: string, others: string[] = []) => [...others, condition],
+      (condition: string, others?: string[]) => [...(others ?? []), condition],
     )
     .option('--values', 'with the value, after a tab')
     .option('--fields', 'with each FIELD=VALUE of a hash, after a tab')
