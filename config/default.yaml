@@ -95,6 +95,16 @@ announce: []
 # start. A DNS name stands for all its addresses.                                            Flag: --bootstrap MULTIADDR
 bootstrap: []
 
+# For networks that allow only HTTPS: listen, announce and bootstrap also take WebSockets, such as wss://hub.example/hearsay or
+# ws://127.0.0.1:4002. Their dials go through the proxy in HTTPS_PROXY, unless NO_PROXY has the host.
+websocket:
+  # PEM file with the certificate, for a wss address in listen. A renewed one is used without a restart.
+  tlsCertFile:
+  # PEM file with its private key, with mode 0600.
+  tlsKeyFile:
+  # PEM file with the certificates that a dial to a wss address trusts, such as a private CA. Empty: the public ones of Node.
+  tlsCaFile:
+
 # Ways to find the fleet without bootstrap addresses.
 discovery:
   # true: the daemons of a fleet find each other on a local network with mDNS. This needs a network key, addresses of a private

@@ -28,10 +28,12 @@ import { FleetAdmin } from './daemon/members/fleet-admin.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
 import type { Daemon } from './api/daemon.ts'
 import { HearsayError } from './errors.ts'
+import { webSocketTlsOf } from './listeners/websocket-tls.ts'
 import { AddressBook } from './net/address/address-book.ts'
 import { readAddress } from './net/address/address-text.ts'
 import { createLibp2pTransport } from './net/libp2p-transport.ts'
 import { startNonce } from './net/admission/start-nonce.ts'
+import type { WebSocketTls } from './net/websocket/transport.ts'
 import { FleetRoster } from './roster/fleet-roster.ts'
 import { openRoster } from './roster/opening.ts'
 import type { OpenedRoster } from './roster/opening.ts'
@@ -67,14 +69,16 @@ export async function createDaemon(
   ].map((addresses) => addresses.map(readAddress)) as [string[], string[], string[]]
   const settings = withoutAbsentKeyFile({ ...givenConfig, listen, announce, bootstrap })
   refuseContradictions(settings)
+  const tls = webSocketTlsOf(settings, log)
   const data = await openDataDirectory(settings.data)
   try {
     const opened = await openRoster(settings, {
       data,
       assertStoreFits: (clusterId) => assertStoreFits(data, clusterId, settings.adopt),
+      tls,
       log,
     })
-    return await assemble(opened, data, options)
+    return await assemble(opened, data, tls, options)
   } catch (error) {
     await data.close()
     throw error
@@ -106,6 +110,7 @@ function refuseContradictions(config: DaemonConfig): void {
 async function assemble(
   opened: OpenedRoster,
   data: DataDirectory,
+  tls: WebSocketTls,
   options: DaemonOptions,
 ): Promise<Daemon> {
   const { config, inviter } = opened
@@ -150,6 +155,7 @@ async function assemble(
     listen: config.listen,
     announce: config.announce,
     bootstrap: config.bootstrap,
+    tls,
     ...(config.discovery.mdns ? { discovery: serviceName(cluster.id) } : {}),
     topic: `/hearsay/1/${toHex(toBinary(cluster.map))}`,
     admission: key?.secrets ?? [],

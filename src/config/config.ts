@@ -86,6 +86,14 @@ export interface DaemonConfig extends CoreSettings {
   announce: string[]
   /** Multiaddrs that the daemon tries to connect to for as long as it runs. */
   bootstrap: string[]
+  /** PEM files for `wss` addresses. */
+  websocket?: {
+    /** For listening. */
+    tlsCertFile?: string
+    tlsKeyFile?: string
+    /** The certificates that dials trust. If absent, those of Node. */
+    tlsCaFile?: string
+  }
   discovery: {
     /** Whether to search the local network for daemons of the fleet. */
     mdns: boolean
@@ -241,6 +249,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     listen: ['/ip4/127.0.0.1/tcp/0'],
     announce: [],
     bootstrap: [],
+    websocket: {},
     discovery: { mdns: false },
     adopt: false,
     name: at.hostname,

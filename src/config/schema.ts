@@ -320,6 +320,7 @@ export function settingsSchema(base: PathBase) {
     listen: addresses('0.0.0.0:4001 or /ip4/0.0.0.0/tcp/4001'),
     announce: addresses(ADDRESS_EXAMPLE),
     bootstrap: addresses(`${ADDRESS_EXAMPLE}/p2p/12D3KooW…`),
+    websocket: section({ tlsCertFile: file(base), tlsKeyFile: file(base), tlsCaFile: file(base) }),
     discovery: section({ mdns: flag() }),
     networkKey: file(base),
     join: word('a ticket of "hearsay fleet invite"', /\S/),

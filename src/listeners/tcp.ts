@@ -3,6 +3,7 @@ import type { AddressInfo, Server } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import { HearsayError } from '../errors.ts'
 import { readAddress } from '../net/address/address-text.ts'
+import { isWebSocket } from '../text/addresses.ts'
 
 export interface TcpAddress {
   /** The setting that names it, for messages. */
@@ -16,7 +17,11 @@ export interface TcpAddress {
 export function tcpAddressOf(setting: string, address: string): TcpAddress {
   const parts = multiaddr(address.startsWith('/') ? address : readAddress(address)).getComponents()
   const [{ name, value: host = '' } = { name: '' }, tcp] = parts
-  if ((name !== 'ip4' && name !== 'ip6') || tcp?.name !== 'tcp') {
+  if (
+    (name !== 'ip4' && name !== 'ip6') ||
+    tcp?.name !== 'tcp' ||
+    isWebSocket(String(multiaddr(parts)))
+  ) {
     const message = `${setting}: ${address} is a name, or is not a TCP address. Use an IP address and a port, such as 127.0.0.1:${tcp?.value ?? 'PORT'}`
     throw new HearsayError('BAD_CONFIG', message)
   }

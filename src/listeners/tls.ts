@@ -11,7 +11,7 @@ import { ThrottledLog } from '../throttled-log.ts'
 const HANDSHAKE_MS = 10_000
 
 /** The sections of the settings that have TLS, with the names of their protocols. */
-const PROTOCOLS = { redis: 'Redis', http: 'HTTP' }
+const PROTOCOLS = { redis: 'Redis', http: 'HTTP', websocket: 'WebSocket' }
 
 type Section = keyof typeof PROTOCOLS
 

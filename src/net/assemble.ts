@@ -27,9 +27,9 @@ import type { PeerId, TransportHandlers } from './transport.ts'
 export async function assemble(host: TransportHost, handlers: TransportHandlers): Promise<Running> {
   const { self, options, tuning, counters, gate, own, dialFailures, log } = host
   const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
-  const { privateKey, listen, announce = [], topic } = options
+  const { privateKey, listen, announce = [], topic, tls } = options
   const { encrypters } = gate
-  const addresses = { listen, announce, ports: book }
+  const addresses = { listen, announce, ports: book, tls }
   const node = await createNode({ ...addresses, privateKey, topic, encrypters, gate, tuning })
   const gossip = new Gossip(node.services.pubsub, topic, counters, (peer, payload) =>
     links.admitsGossip(peer, payload),

@@ -8,6 +8,7 @@ import type { Log } from '../log.ts'
 import type { RosterPort } from './roster-port.ts'
 import type { PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
+import type { WebSocketTls } from './websocket/transport.ts'
 
 /** Name and version of a peer, as far as they are known. */
 export interface About {
@@ -41,6 +42,8 @@ export interface Libp2pTransportOptions {
   announce?: string[]
   /** Addresses that are tried for as long as the transport runs. A peer id at the end is optional. Without one, a name stands for a peer at each of its addresses. */
   bootstrap: string[]
+  /** For `wss` addresses. */
+  tls?: WebSocketTls
   /** Name of the service for searching the local network. If absent, it is not searched. */
   discovery?: string
   /** The gossip topic. */

@@ -1,5 +1,5 @@
 /**
- * The transport over libp2p: TCP, Noise with the fleet's admission secrets, yamux, gossipsub.
+ * The transport over libp2p: TCP or WebSockets, Noise with the fleet's admission secrets, yamux, gossipsub.
  *
  * | where                | what                                                   |
  * |----------------------|--------------------------------------------------------|
@@ -11,6 +11,7 @@
  * | `gossip/`            | broadcasts                                             |
  * | `failure-detection/` | pings, and suspect and dead links                      |
  * | `libp2p/`            | the settings of libp2p, and its patches                |
+ * | `websocket/`         | connections through proxies and web servers            |
  * | `assemble.ts`        | how these parts are connected                          |
  * | `link-changes.ts`    | what they do when a link changes                       |
  * | `upkeep.ts`          | periodic maintenance                                   |

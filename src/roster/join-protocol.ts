@@ -19,6 +19,8 @@ import { failureOf, messagesOf } from '../net/dial/connect-errors.ts'
 import { dialAny } from '../net/dial/happy-eyeballs.ts'
 import type { PeerId } from '../net/transport.ts'
 import { rawTransport } from '../net/libp2p/raw-transport.ts'
+import { webSockets } from '../net/websocket/transport.ts'
+import type { WebSocketTls } from '../net/websocket/transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
 import { MESSAGE_MS } from './limits.ts'
@@ -134,7 +136,11 @@ async function ask(
 }
 
 /** Throws TICKET_REFUSED, CONNECT_FAILED. */
-export async function askToJoin(ticket: Ticket, privateKey: PrivateKey): Promise<Welcome> {
+export async function askToJoin(
+  ticket: Ticket,
+  privateKey: PrivateKey,
+  { readCa }: WebSocketTls = {},
+): Promise<Welcome> {
   let answered!: { resolve: (welcome: Welcome) => void; reject: (error: unknown) => void }
   const answer = new Promise<Welcome>((resolve, reject) => (answered = { resolve, reject }))
   const asking = (components: NoiseComponents): ConnectionEncrypter =>
@@ -149,7 +155,10 @@ export async function askToJoin(ticket: Ticket, privateKey: PrivateKey): Promise
   const dialOpts = { noDelay: true, timeout: CONNECT_MS }
   const node = await createLibp2p({
     privateKey,
-    transports: [tcp({ dialOpts, outboundSocketInactivityTimeout: MESSAGE_MS })],
+    transports: [
+      tcp({ dialOpts, outboundSocketInactivityTimeout: MESSAGE_MS }),
+      await webSockets({ readCa, connectTimeoutMs: CONNECT_MS, silenceMs: MESSAGE_MS }),
+    ],
     connectionEncrypters: [asking],
     services: { rawTransport },
   })

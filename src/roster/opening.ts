@@ -17,6 +17,7 @@ import { askToJoin } from './join-protocol.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
+import type { WebSocketTls } from '../net/websocket/transport.ts'
 
 export interface OpenedRoster {
   files: RosterFiles
@@ -31,6 +32,7 @@ export interface OpeningHost {
   data: DataDirectory
   /** Throws unless the store can be part of this cluster. */
   assertStoreFits: (clusterId: Uint8Array) => Promise<void>
+  tls?: WebSocketTls
   log: Log
 }
 
@@ -156,7 +158,7 @@ async function join(joining: Joining, before: RosterState | undefined): Promise<
     throw new HearsayError('TICKET_REFUSED', message)
   }
   await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'))
-  const { keyFile, roster } = await askToJoin(ticket, data.identity)
+  const { keyFile, roster } = await askToJoin(ticket, data.identity, joining.tls)
   const state = { roster, adopts: false, secrets: new Map<string, string>() }
   if (before?.roster.label === roster.label) {
     // The earlier roster may have a removal that the inviter does not, and tickets that were made here.

@@ -48,6 +48,16 @@ describe('address book', () => {
     assert.equal(book.get('p')!.addresses[0], at(9))
   })
 
+  it('keeps WebSockets in its file where 0.3.0 does not read them', async () => {
+    const book = await AddressBook.open(file, log)
+    book.markSeen('p', [`${at(1)}/ws`], [at(2)])
+    await book.close()
+    const { peers } = JSON.parse(await readFile(file, 'utf8')) as { peers: Stored[] }
+    assert.deepEqual(peers[0]?.addresses, [at(2)])
+    const again = await AddressBook.open(file, log)
+    assert.deepEqual(again.get('p')?.addresses, [`${at(1)}/ws`, at(2)])
+  })
+
   it('never replaces an address that has worked by one that has not', async () => {
     const book = await AddressBook.open(undefined, log)
     const worked = Array.from({ length: MET_ADDRESSES_MAX }, (_, i) => at(i + 1))

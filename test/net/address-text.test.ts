@@ -18,6 +18,12 @@ describe('an address as people write it', () => {
     [`10.0.0.5:4001/p2p/${PEER}`]: `/ip4/10.0.0.5/tcp/4001/p2p/${PEER}`,
     ' /ip4/10.0.0.5/tcp/4001 ': '/ip4/10.0.0.5/tcp/4001',
     '/dns4/db1.example/tcp/1': '/dns4/db1.example/tcp/1',
+    'ws://0.0.0.0:4002': '/ip4/0.0.0.0/tcp/4002/ws',
+    'ws://[::1]/': '/ip6/::1/tcp/80/ws',
+    'wss://hub.example/a/b': '/dns/hub.example/tcp/443/tls/ws/http-path/a%2Fb',
+    [`wss://hub.example/p2p/${PEER}`]: `/dns/hub.example/tcp/443/tls/ws/p2p/${PEER}`,
+    [`wss://hub:8443/a/p2p/${PEER}`]: `/dns/hub/tcp/8443/tls/ws/http-path/a/p2p/${PEER}`,
+    '/dns4/hub.example/tcp/443/wss': '/dns4/hub.example/tcp/443/wss',
   }
   for (const [text, address] of Object.entries(right)) {
     it(`${text} is ${address}`, () => assert.equal(readAddress(text), address))
@@ -30,6 +36,7 @@ describe('an address as people write it', () => {
     '/ip4/10.0.0.5:7400': '10.0.0.5:7400',
     '/ip4/10.0.0.5/7400': '10.0.0.5:7400',
     '/dns4/db1.example': 'db1.example:4001',
+    'https://hub.example/hearsay': 'wss://hub.example/hearsay',
     '10.0.0.5 7400': '10.0.0.5:7400',
   }
   for (const [text, proposal] of Object.entries(meant)) {
@@ -68,8 +75,10 @@ describe('an address as people write it', () => {
     '/nonsense/x': 'it is not a multiaddr',
     '/ip4/10.0.0.5/udp/1': 'it does not name a TCP port',
     '/dnsaddr/db1.example/tcp/1': 'it does not name a TCP port',
-    '/ip4/10.0.0.5/tcp/1/ws': 'only a peer id may follow the TCP port',
-    [`/ip4/10.0.0.5/tcp/1/p2p/${PEER}/p2p-circuit`]: 'only a peer id may follow the TCP port',
+    '/ip4/10.0.0.5/tcp/1/http': 'only /ws or /tls/ws, and a peer id, may follow the TCP port',
+    '/dns/user@hub/tcp/1/ws': 'its host is wrong',
+    [`/ip4/10.0.0.5/tcp/1/p2p/${PEER}/p2p-circuit`]:
+      'only /ws or /tls/ws, and a peer id, may follow the TCP port',
   }
   for (const [text, reason] of Object.entries(reasons)) {
     it(`${text} is refused because ${reason}`, () => {

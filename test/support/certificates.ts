@@ -10,8 +10,10 @@ export const lackOfOpenssl = (): string =>
 export function certify(
   files: { tlsCertFile: string; tlsKeyFile: string },
   address = '127.0.0.1',
+  name?: string,
 ): Buffer {
-  const line = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=hearsay -addext subjectAltName=IP:${address}`
+  const names = `IP:${address}${name === undefined ? '' : `,DNS:${name}`}`
+  const line = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=hearsay -addext subjectAltName=${names}`
   const out = ['-out', files.tlsCertFile, '-keyout', files.tlsKeyFile]
   execFileSync('openssl', [...line.split(' '), ...out], { stdio: 'ignore' })
   return readFileSync(files.tlsCertFile)

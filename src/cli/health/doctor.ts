@@ -8,6 +8,9 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { VERSION } from '../../version.ts'
 import { checksFor } from './checks.ts'
 import { lockConflicts, refusedCommands } from './redis-findings.ts'
+import { printable } from '../options/bytes.ts'
+import { missingOf } from '../output/names.ts'
+import { isWebSocket } from '../../text/addresses.ts'
 import { count } from '../../text/quantities.ts'
 
 export interface Finding {
@@ -156,13 +159,30 @@ const REACH_MAX = 16
  * Tries the bootstrap addresses of peers that are not connected. Connected peers are not tried, because they would count a
  * connection without a handshake as an unauthenticated one.
  */
-export function reachAll({ bootstrap, peers }: Status): Promise<Probes['reach']> {
+export function reachAll(status: Status): Promise<Probes['reach']> {
+  const { bootstrap, peers } = status
   return Promise.all(
     bootstrap
       .filter((address) => !peers.some((peer) => isAt(peer, address)))
       .slice(0, REACH_MAX)
-      .map(async (address) => ({ address, failure: await unreachableReason(address) })),
+      .map(async (address) => ({
+        address,
+        failure: isWebSocket(address)
+          ? lastFailure(status, address)
+          : await unreachableReason(address),
+      })),
   )
+}
+
+/** Why the daemon's own last dial failed. Only the daemon has the proxy and the CA that a WebSocket may need. */
+function lastFailure(status: Status, address: string): string | undefined {
+  const { peer } = placeOf(address)
+  const member = missingOf(status).find(
+    (one) =>
+      (peer !== undefined && one.peer === peer) ||
+      [...one.addresses, ...(one.configuredAt ?? [])].includes(address),
+  )
+  return member?.reason && printable(member.reason).replace(/\.$/, '')
 }
 
 /** Whether a connected peer is the one at a bootstrap address, as far as this can be known. */

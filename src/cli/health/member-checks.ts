@@ -5,6 +5,7 @@ import { printable } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { awayFor, memberNames } from '../output/member-lines.ts'
 import { missingOf } from '../output/names.ts'
+import { isWebSocket } from '../../text/addresses.ts'
 import { count } from '../../text/quantities.ts'
 
 /** Most restarts of a daemon or its machine take less time. */
@@ -111,7 +112,7 @@ const versions: Check = {
 
 /** Ends a text with a full stop, unless it has one. */
 function sentence(text: string): string {
-  return text.endsWith('.') ? text : `${text}.`
+  return /[.?]$/.test(text) ? text : `${text}.`
 }
 
 function connected(peers: readonly PeerStatus[]): string {
@@ -129,6 +130,11 @@ function absences(missing: readonly Member[], status: Status, now: number): stri
     .map((one, i) => `${nameOf(one)}${i === 0 ? ' has been away' : ''}${awayFor(one, now)}`)
   return [
     ...(away.length === 0 ? [] : [`${each.join(', ')}${more(away)}.`]),
+    // Behind a proxy or a web server, the cause is often not the member itself.
+    ...away
+      .slice(0, NAMED_MAX)
+      .filter(({ addresses, reason }) => reason !== undefined && addresses.some(isWebSocket))
+      .map((one) => sentence(`The last dial of ${nameOf(one)}: ${printable(one.reason ?? '')}`)),
     ...(unreached.length === 0
       ? []
       : [`No daemon has answered yet at ${listed(unreached, missingOf(status))}.`]),

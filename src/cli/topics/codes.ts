@@ -24,7 +24,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   BAD_TOKEN:
     'The version token is damaged or belongs to another key. Read the key again for a new one.',
   BAD_ADDRESS:
-    'This is not an address. Addresses look like 10.0.0.5:4001, a.example:4001 or /ip4/10.0.0.5/tcp/4001.',
+    'This is not an address. Addresses look like 10.0.0.5:4001, a.example:4001, wss://a.example or /ip4/10.0.0.5/tcp/4001.',
   EMPTY_KEY: 'A key has at least one byte.',
   KEY_TOO_LARGE:
     'A key has at most 1 KiB, together with its field or member. The key of a list has 39 bytes less.',

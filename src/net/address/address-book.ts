@@ -9,6 +9,7 @@ import * as z from 'zod'
 import type { Log } from '../../log.ts'
 import { CacheFile } from '../../store/state-file.ts'
 import type { StateFormat } from '../../store/state-file.ts'
+import { isWebSocket } from '../../text/addresses.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Peers in the book: more than most fleets have. The members of a larger fleet are found through any of these. At most about 1 MiB on disk. */
@@ -31,16 +32,21 @@ const SEEN_EVERY_MS = 3600 * 1000
 /** How long changes are collected before they are written. */
 const SAVE_DELAY_MS = 2_000
 
+const Addresses = z.object({
+  addresses: z.array(z.string()).max(ADVERTISED_ADDRESSES_MAX),
+  /** The other addresses, and how many of all have worked. Version 0.1.0 has neither field. */
+  more: z.array(z.string()).max(BOOK_ADDRESSES_PER_PEER_MAX).optional(),
+  met: z.number().int().min(0).max(MET_ADDRESSES_MAX).optional(),
+})
+
 const BookFile = z.object({
   version: z.literal(1),
   peers: z.array(
-    z.object({
+    Addresses.extend({
       peer: z.string(),
-      addresses: z.array(z.string()).max(ADVERTISED_ADDRESSES_MAX),
-      /** The other addresses, and how many of all have worked. Version 0.1.0 has neither field. */
-      more: z.array(z.string()).max(BOOK_ADDRESSES_PER_PEER_MAX).optional(),
-      met: z.number().int().min(0).max(MET_ADDRESSES_MAX).optional(),
       lastSeen: z.number(),
+      /** All addresses, if some are WebSockets. After a rollback to 0.3.0, one of those would fail every dial of its peer. */
+      withWebSockets: Addresses.optional(),
     }),
   ),
   ports: z.record(z.string(), z.number().int().min(1).max(65_535)).optional(),
@@ -106,7 +112,8 @@ export class AddressBook {
     const offMs = Math.max(0, Date.now() - latest)
     const now = performance.now()
     for (const entry of peers.sort((a, b) => a.lastSeen - b.lastSeen)) {
-      const { peer, addresses, more = [], met = 0, lastSeen } = entry
+      const { peer, lastSeen } = entry
+      const { addresses, more = [], met = 0 } = entry.withWebSockets ?? entry
       const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
       const seenAt = now - (latest - lastSeen)
       if (seenAt < now - this.#forgetAfterMs) continue
@@ -224,12 +231,14 @@ export class AddressBook {
     this.#saveTimer = undefined
     const peers = Array.from(this.#entries.values(), (known) => {
       const { peer, addresses, lastSeen } = toEntry(known)
+      const overTcp = addresses.filter((address) => !isWebSocket(address))
       return {
         peer,
-        addresses: addresses.slice(0, ADVERTISED_ADDRESSES_MAX),
-        more: addresses.slice(ADVERTISED_ADDRESSES_MAX),
-        met: known.met.length,
+        ...storedAddresses(overTcp, known),
         lastSeen,
+        ...(overTcp.length < addresses.length && {
+          withWebSockets: storedAddresses(addresses, known),
+        }),
       }
     })
     this.#file?.save({ version: 1, peers, ports: Object.fromEntries(this.#ports) })
@@ -239,6 +248,14 @@ export class AddressBook {
   async close(): Promise<void> {
     if (this.#saveTimer !== undefined) this.#save()
     await this.#file?.flush()
+  }
+}
+
+function storedAddresses(addresses: string[], { met }: Known): z.infer<typeof Addresses> {
+  return {
+    addresses: addresses.slice(0, ADVERTISED_ADDRESSES_MAX),
+    more: addresses.slice(ADVERTISED_ADDRESSES_MAX),
+    met: met.filter((address) => addresses.includes(address)).length,
   }
 }
 

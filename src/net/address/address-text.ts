@@ -1,6 +1,6 @@
 /**
- * Addresses as people write them: `10.0.0.5:4001`, `db1.example:4001`, `[2001:db8::5]:4001`, or a multiaddr. Each may end
- * with /p2p/PEERID. Every address from outside goes through here, and is a multiaddr after that.
+ * Addresses as people write them: `10.0.0.5:4001`, `db1.example:4001`, `[2001:db8::5]:4001`, `wss://hub.example/path`,
+ * or a multiaddr. Each may end with /p2p/PEERID. Every address from outside goes through here, and is a multiaddr after that.
  */
 import { isIP, isIPv6 } from 'node:net'
 import { badAddress, parseAddress } from './addresses.ts'
@@ -9,6 +9,7 @@ import { badAddress, parseAddress } from './addresses.ts'
 const PORT = 4001
 
 const HOST_AND_PORT = /^(?:\[([^\]]+)\]|([^\s:/[\]]+))(?::(\d+))?(\/p2p\/\w+)?$/
+const WEBSOCKET_URL = /^(wss?):\/\/([^/]+)(?:\/([\w.~/-]*?))??(\/p2p\/\w+)?$/
 const NAME = /^(?!-)[\w-]{1,63}(?:\.[\w-]{1,63})*\.?$/
 /** Digits and dots are an IP address, or a mistake in one. */
 const DIGITS = /^[\d.]+$/
@@ -25,7 +26,7 @@ export function readAddress(text: string): string {
       'an address of that machine that is not link-local',
     )
   }
-  const address = trimmed.startsWith('/') ? trimmed : fromHostAndPort(trimmed)
+  const address = trimmed.startsWith('/') ? trimmed : (fromUrl(trimmed) ?? fromHostAndPort(trimmed))
   if (address === undefined)
     throw badAddress(text, 'it is not a host with a port', suggestedAddress(text))
   try {
@@ -38,8 +39,16 @@ export function readAddress(text: string): string {
   return address
 }
 
-function fromHostAndPort(text: string): string | undefined {
-  const [, v6, other = '', port = String(PORT), peer = ''] = HOST_AND_PORT.exec(text) ?? []
+function fromUrl(text: string): string | undefined {
+  const [, scheme, authority = '', path = '', peer = ''] = WEBSOCKET_URL.exec(text) ?? []
+  const tcp = fromHostAndPort(authority, scheme === 'wss' ? 443 : 80)
+  if (tcp === undefined) return undefined
+  const httpPath = path === '' ? '' : `/http-path/${encodeURIComponent(path)}`
+  return `${tcp}${scheme === 'wss' ? '/tls' : ''}/ws${httpPath}${peer}`
+}
+
+function fromHostAndPort(text: string, usualPort = PORT): string | undefined {
+  const [, v6, other = '', port = String(usualPort), peer = ''] = HOST_AND_PORT.exec(text) ?? []
   if (Number(port) > 65_535) return undefined
   const end = `/tcp/${Number(port)}${peer}`
   if (v6 !== undefined) return isIPv6(v6) ? `/ip6/${v6}${end}` : undefined
@@ -50,6 +59,11 @@ function fromHostAndPort(text: string): string | undefined {
 
 /** Guesses the address that was meant by a URL, another notation, or half a multiaddr. */
 export function suggestedAddress(text: string): string | undefined {
+  const webSocket = text
+    .trim()
+    .replace(/^https:/, 'wss:')
+    .replace(/[?#].*/, '')
+  if (fromUrl(webSocket) !== undefined && webSocket !== text.trim()) return webSocket
   const bare = text
     .trim()
     .replace(/^\w+:\/\//, '')

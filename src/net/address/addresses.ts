@@ -1,9 +1,10 @@
-/** Multiaddrs in the form that this project uses: TCP over an IP address or a DNS name, with or without a peer id at the end. */
+/** Multiaddrs in the form that this project uses: an IP address or a DNS name, a TCP port, and optionally a WebSocket and a peer id. */
 import { BlockList, isIP } from 'node:net'
 import { CODE_P2P, multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { HearsayError } from '../../errors.ts'
+import { isWebSocket } from '../../text/addresses.ts'
 import type { PeerId } from '../transport.ts'
 
 export interface Address {
@@ -11,9 +12,13 @@ export interface Address {
   /** The multiaddr without its peer id. */
   endpoint: Multiaddr
   peer: PeerId | undefined
+  /** Only for a WebSocket. */
+  url?: URL
 }
 
 const HOSTS = new Set(['ip4', 'ip6', 'dns', 'dns4', 'dns6'])
+/** The protocols after the TCP port. `wss` is the older spelling of `tls/ws`. */
+const ABOVE_TCP = /^(?:\/(?<webSocket>ws|wss|tls\/ws)(?:\/http-path)?)?(?:\/p2p)?$/
 
 /** Throws BAD_ADDRESS, with the reason. */
 export function parseAddress(text: string): Address {
@@ -23,17 +28,29 @@ export function parseAddress(text: string): Address {
   } catch (cause) {
     throw badAddress(text, 'it is not a multiaddr', undefined, cause)
   }
-  const [host, port, last, ...rest] = address.getComponents()
+  const [host, port, ...rest] = address.getComponents()
   if (host === undefined || !HOSTS.has(host.name) || port?.name !== 'tcp') {
     throw badAddress(text, 'it does not name a TCP port')
   }
-  if (rest.length > 0 || (last !== undefined && last.code !== CODE_P2P)) {
-    throw badAddress(text, 'only a peer id may follow the TCP port')
+  const above = ABOVE_TCP.exec(rest.map(({ name }) => `/${name}`).join(''))
+  if (above === null) {
+    throw badAddress(text, 'only /ws or /tls/ws, and a peer id, may follow the TCP port')
   }
-  if (last?.value === undefined) return { multiaddr: address, endpoint: address, peer: undefined }
+  const valueOf = (wanted: string) => rest.find(({ name }) => name === wanted)?.value
+  const parsed: Address = { multiaddr: address, endpoint: address, peer: undefined }
+  const webSocket = above.groups?.['webSocket']
+  if (webSocket !== undefined) {
+    const name = host.name === 'ip6' ? `[${host.value}]` : host.value
+    const url = URL.parse(`${webSocket === 'ws' ? 'ws' : 'wss'}://${name}:${port.value}`)
+    if (url === null || url.href !== `${url.origin}/`) throw badAddress(text, 'its host is wrong')
+    url.pathname = valueOf('http-path') ?? '/'
+    parsed.url = url
+  }
+  const id = valueOf('p2p')
+  if (id === undefined) return parsed
   try {
-    const peer = peerIdFromString(last.value).toString()
-    return { multiaddr: address, endpoint: address.decapsulateCode(CODE_P2P), peer }
+    const peer = peerIdFromString(id).toString()
+    return { ...parsed, endpoint: address.decapsulateCode(CODE_P2P), peer }
   } catch (cause) {
     throw badAddress(text, 'the peer id in it is wrong', undefined, cause)
   }
@@ -81,6 +98,11 @@ export function isPeerId(text: string): boolean {
 
 export function isLoopback(address: string): boolean {
   return /^\/(?:ip4\/127\.|ip6\/::1\/)/.test(address)
+}
+
+/** Whether the other end of a connection is on this machine. A WebSocket from loopback may come through a reverse proxy. */
+export function isSameMachine(remoteAddress: string): boolean {
+  return isLoopback(remoteAddress) && !isWebSocket(remoteAddress)
 }
 
 export const LINK_LOCAL =

@@ -49,6 +49,7 @@ import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents, NoiseExtensions } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
 import { HearsayError } from '../../errors.ts'
+import { isWebSocket } from '../../text/addresses.ts'
 import { coalesceWrites } from '../libp2p/patches/write-coalescing.ts'
 import type { RosterPort } from '../roster-port.ts'
 
@@ -250,7 +251,7 @@ class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
     const nonce = secured.remoteExtensions?.webtransportCerthashes[0]
     this.#onHandshake({
       peer: secured.remotePeer.toString(),
-      // A TCP connection reaches the encrypter unchanged, with its address.
+      // A connection reaches the encrypter unchanged, with its address.
       address: 'remoteAddr' in connection ? String(connection.remoteAddr) : 'unknown',
       nonce: nonce === undefined ? undefined : Buffer.from(nonce).toString('hex'),
       direction,
@@ -267,6 +268,13 @@ export function assertListenAllowed(
   listen: readonly string[],
 ): void {
   if (secrets.length > 0) return
+  const webSocket = listen.find(isWebSocket)
+  if (webSocket !== undefined) {
+    throw new HearsayError(
+      'LISTEN_FAILED',
+      `refusing to listen on ${webSocket} without a network key: a reverse proxy or any web page can reach a WebSocket, even on loopback. Set a network key.`,
+    )
+  }
   const open = listen.find((address) => !LOOPBACK.test(address))
   if (open === undefined) return
   throw new HearsayError(

@@ -3,7 +3,7 @@
  *
  * A DNS name without a peer id stands for a daemon at each of its addresses, as the name of a headless service does. It is
  * resolved again for as long as the transport runs: with backoff, and soon after one of its daemons was lost. The
- * dial loop treats each address like a configured one.
+ * dial loop treats each address like a configured one. The name of a WebSocket stays a name: TLS and proxies need it.
  */
 import { isIPv6 } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -65,7 +65,8 @@ export class Bootstrap {
     this.#host = host
     this.#resolve = resolve
     this.#sources = [...new Set(configured)].map((address) => {
-      const isName = address.startsWith('/dns') && parseAddress(address).peer === undefined
+      const { peer, url } = parseAddress(address)
+      const isName = address.startsWith('/dns') && peer === undefined && url === undefined
       return { configured: address, isName, addresses: isName ? undefined : [address], lookups: 0 }
     })
   }

@@ -21,6 +21,12 @@ export const HANDSHAKE_STALLED = 'the handshake stalled'
 const STALL_REASON =
   'it answered, and then the handshake stalled. Unless it is overloaded, large packets vanish on the way: check the MTU.'
 
+/** A proxy, TLS or a web server kept a WebSocket from opening. The message is the whole reason, for people. */
+export class WebSocketError extends Error {
+  override readonly name = 'WebSocketError'
+}
+const WEBSOCKET_ERROR = 'WebSocketError: '
+
 const NO_FAMILY = 'this machine does not have that IP version.'
 
 /** Parts of the messages of libp2p, with the probable cause. The first match is used, so answers come before silence. */
@@ -91,9 +97,16 @@ export function failureOf(error: unknown): FailureCause {
   // A peer may have many addresses, and some lead to other machines, as those of containers do. They are not the reason why
   // it cannot be reached.
   const relevant = messages.filter((message) => !ELSEWHERE.test(message))
-  const text = (relevant.length > 0 ? relevant : messages).join('; ')
+  const ofWebSocket = messages.find((message) => message.startsWith(WEBSOCKET_ERROR))
+  const text = (relevant.length > 0 ? relevant : messages)
+    .filter((message) => !message.startsWith(WEBSOCKET_ERROR))
+    .join('; ')
   const [, reason = text, kind = 'unreachable'] =
     CAUSES.find(([pattern]) => pattern.test(text)) ?? []
+  // Only the answer of a daemon, at another address, says more than that of a proxy or a web server.
+  if (ofWebSocket !== undefined && kind === 'unreachable') {
+    return { kind, reason: ofWebSocket.slice(WEBSOCKET_ERROR.length) }
+  }
   return { kind, reason, ...(reason === STALL_REASON && { isStalled: true }) }
 }
 

@@ -8,6 +8,8 @@
 import type { LookupAddress } from 'node:dns'
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
+import { isWebSocket } from '../../text/addresses.ts'
+import { hostOf } from '../address/addresses.ts'
 import type { RawTransport } from '../libp2p/raw-transport.ts'
 import { resolveName } from './lookup.ts'
 import type { Resolve } from './lookup.ts'
@@ -112,7 +114,8 @@ export function dialAny(
       }
       return dial(multiaddr(address), { signal: own, onProgress, host })
     }
-    const hosts = await hostsOf(address, resolve)
+    // A WebSocket may go through a proxy, which resolves the name.
+    const hosts = isWebSocket(address) ? [hostOf(address)] : await hostsOf(address, resolve)
     return { address, connection: await happyEyeballs(hosts, to, until, answered) }
   }
   return happyEyeballs(addresses, toAddress, signal)

@@ -20,7 +20,7 @@ import type { Connection, Stream } from '@libp2p/interface'
 import * as z from 'zod'
 import { ADVERTISED_ADDRESSES_MAX } from '../address/address-book.ts'
 import type { AddressBook } from '../address/address-book.ts'
-import { endpointOf, isLoopback, isPeerId, isUsable } from '../address/addresses.ts'
+import { endpointOf, isLoopback, isPeerId, isSameMachine, isUsable } from '../address/addresses.ts'
 import type { About, MemberView } from '../fleet-transport.ts'
 import { LegacyPeers, LOST_MAX } from './legacy-peers.ts'
 import type { Report } from './legacy-peers.ts'
@@ -166,7 +166,7 @@ export class PeerExchange {
    */
   #peersFor(peer: PeerId, neighbours: PeerId[], connection: Connection): ExchangeMessage['peers'] {
     const { about, allows, book } = this.#deps
-    const local = isLoopback(String(connection.remoteAddr))
+    const local = isSameMachine(String(connection.remoteAddr))
     const list = neighbours
       .filter((other) => other !== peer && allows(other))
       .map((other) => ({

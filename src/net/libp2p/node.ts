@@ -10,6 +10,8 @@ import type { Libp2p } from 'libp2p'
 import type { ConnectionEncrypter, ConnectionGater, PrivateKey } from '@libp2p/interface'
 import { gossipService } from '../gossip/gossip.ts'
 import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
+import { webSockets } from '../websocket/transport.ts'
+import type { WebSocketTls } from '../websocket/transport.ts'
 import { identifyPeers } from './identify.ts'
 import { onLastPorts } from './patches/last-ports.ts'
 import type { LastPorts } from './patches/last-ports.ts'
@@ -83,9 +85,10 @@ export async function createNode(options: {
   /** Which peers with the secret may connect; all if absent. */
   gate?: Gate
   ports?: LastPorts
+  tls?: WebSocketTls | undefined
   tuning: NodeTuning
 }): Promise<Node> {
-  const { listen, announce, ports, tuning } = options
+  const { listen, announce, ports, tls, tuning } = options
   const sockets = tcp({
     backlog: PENDING_CONNECTIONS_MAX,
     // `keep-alive.ts` decides about silent connections. This timer would blame the peer for a pause of this process.
@@ -93,6 +96,15 @@ export async function createNode(options: {
     outboundSocketInactivityTimeout: 0,
     dialOpts: socketOptions(tuning),
   })
+  const overHttp = await webSockets(
+    { readCa: tls?.readCa, connectTimeoutMs: tuning.connectTimeoutMs },
+    {
+      addresses: listen,
+      createServer: tls?.createServer,
+      requestTimeoutMs: tuning.addressDialTimeoutMs,
+      socketsMax: tuning.connectionsMax + PENDING_CONNECTIONS_MAX,
+    },
+  )
   const node: Node = await createLibp2p({
     start: false,
     privateKey: options.privateKey,
@@ -102,7 +114,9 @@ export async function createNode(options: {
       // libp2p does not announce a public address or name until a third party has confirmed it, and there is none.
       announceFilter: (confirmed) => (announce.length > 0 ? confirmed : advertisedAddresses(node)),
     },
-    transports: [ports === undefined ? sockets : onLastPorts(sockets, ports)],
+    transports: [sockets, overHttp].map((make) =>
+      ports === undefined ? make : onLastPorts(make, ports),
+    ),
     connectionEncrypters: options.encrypters,
     ...(options.gate === undefined ? {} : { connectionGater: gaterOf(options.gate) }),
     streamMuxers: [muxer()],

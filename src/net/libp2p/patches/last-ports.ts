@@ -3,7 +3,7 @@
  *
  * The others know it by that port. If all daemons of a fleet restarted with new ports, none would find another.
  */
-import type { tcp } from '@libp2p/tcp'
+import type { Transport } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
 
@@ -13,9 +13,12 @@ export interface LastPorts {
   rememberPort(address: string, port: number): void
 }
 
-const ANY_PORT = /\/tcp\/0$/
+const ANY_PORT = /\/tcp\/0(?=$|\/)/
 
-export function onLastPorts(make: ReturnType<typeof tcp>, ports: LastPorts): typeof make {
+export function onLastPorts<Components>(
+  make: (components: Components) => Transport,
+  ports: LastPorts,
+): typeof make {
   return (components) => {
     const transport = make(components)
     const create = transport.createListener.bind(transport)
