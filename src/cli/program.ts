@@ -89,7 +89,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
 export function program(): Command {
   const hearsay = new Command('hearsay')
     .description(
-      'Reads and writes a leaderless, eventually consistent key-value map, through the hearsayd on this machine.',
+      'Reads and writes a leaderless, eventually consistent key-value map, through the hearsayd on this machine or at a URL.',
     )
     .version(VERSION, '-v, --version', 'print the version')
     .helpOption('-h, --help', 'explain, with examples')

@@ -8,10 +8,11 @@ export function zshCompletion(program: CommandWords): string {
 
 _hearsay_ask() {
   local -a socket
-  [[ -n $opt_args[--socket] ]] && socket=(--socket "\${(Q)opt_args[--socket]}")
-  [[ -n $hearsay_socket ]] && socket=(--socket "$hearsay_socket")
-  local data=\${hearsay_data:-\${(Q)opt_args[--data]}}
-  [[ -n $data ]] && socket+=(--data "$data")
+  local flag value
+  for flag in --socket --data --url --token-file --ca-file; do
+    value=\${hearsay_options[$flag]:-$opt_args[$flag]}
+    [[ -n $value ]] && socket+=($flag "\${(Q)value}")
+  done
   command "\${(Q)hearsay:-hearsay}" $socket "$@" 2>/dev/null
 }
 
@@ -28,8 +29,8 @@ _hearsay_peers() {
 }
 
 _hearsay() {
-  local curcontext=$curcontext state line ret=1 hearsay=$words[1] hearsay_socket= hearsay_data=
-  typeset -A opt_args
+  local curcontext=$curcontext state line ret=1 hearsay=$words[1]
+  typeset -A opt_args hearsay_options
   _arguments -C ${program.options.map(optionSpec).join(' ')} \\
     '1:command:->command' '*:: :->rest' && ret=0
   case $state in
@@ -41,8 +42,7 @@ ${program.commands.map(({ name, about }) => `        ${quote(`${name}:${about.re
       _describe -t commands command commands && ret=0
       ;;
     rest)
-      hearsay_socket=\${(Q)opt_args[--socket]}
-      hearsay_data=\${(Q)opt_args[--data]}
+      hearsay_options=("\${(@kv)opt_args}")
       case $line[1] in
 ${program.commands.map((one) => commandCase(one, program)).join('\n')}
       esac

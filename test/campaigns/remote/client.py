@@ -55,7 +55,10 @@ assert len(written) == READINGS and all(line["written"]["durableOn"] for line in
 assert call("GET", "/v1/keys/" + names[7]).read() == b"21.5"
 
 assert keys(prefix="readings/") == names
-assert keys(prefix="readings/", after=names[9], limit=3) == names[10:13]
+assert keys(prefix="readings/", reverse="true", limit=10) == names[:-11:-1]
+between = {"prefix": "readings/", "from": names[100], "before": names[160]}
+assert keys(**between) == names[100:160]
+assert [line["count"] for line in lines(call("GET", "/v1/keys", count="true", **between))] == [60]
 
 answer = call("GET", "/v1/watch", prefix="alarms/", after="now")
 watch = lines(answer)
