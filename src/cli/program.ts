@@ -105,8 +105,9 @@ export function program(): Command {
     .addHelpText(
       'after',
       `
-Keys and values are bytes, typed and shown as text unless --hex or --base64 says otherwise.
-A key that is no plain text is shown in quotes, $'job\\n', and can be typed like that.
+Keys and values are bytes, typed and shown as text unless --hex or --base64 says
+otherwise. A key that is no plain text is shown in quotes, $'job\\n', and can be
+typed like that.
 
 Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 3 key not found, 4 no
 daemon, 5 other daemons did not confirm in time (your write is durable here).
