@@ -65,7 +65,7 @@ interface Write extends Timed {
   /** It is in one of these. */
   generations: Generation[]
   /** Commands that saw it and removed it, and those that may have. */
-  removedBy: { stamp: Stamp; label: string }[]
+  removedBy: { stamp: Stamp; label: string; isSeen: boolean }[]
   mayBeRemovedBy: Stamp[]
   /** EXPIRE and PERSIST that are for its generation. */
   ttls: { ttl: Ttl; isSure: boolean }[]
@@ -263,7 +263,8 @@ export class KeyOracle {
       write.mayBeRemovedBy.push(stamp)
       const isHeld = surelyKnows(stamp.knew, write.stamp) && !write.mayBeCollected
       const isSeen = live.some((one) => one.write === write)
-      if (isSeen || (isHeld && effect.does !== 'put')) write.removedBy.push({ stamp, label })
+      if (isSeen || (isHeld && effect.does !== 'put'))
+        write.removedBy.push({ stamp, label, isSeen })
     }
   }
 
@@ -271,8 +272,11 @@ export class KeyOracle {
     return this.#writes.map((write) => {
       const earliest = earliestOf(write, known)
       const latest = latestOf(write, known)
+      // The reset of an expired counter is in its generation, so a quorum may have collected it.
+      const mayLoseReset = write.isIncrement && write.generations.some((one) => one.isPastHold)
       const remover = write.removedBy.find(
-        ({ stamp }) => !stamp.isLost && surelyKnows(known, stamp),
+        ({ stamp, isSeen }) =>
+          !stamp.isLost && surelyKnows(known, stamp) && (isSeen || !mayLoseReset),
       )
       let ban: Verdict['ban']
       if (!mayKnow(known, write.stamp)) ban = ['invented', 'which cannot have arrived']

@@ -346,6 +346,30 @@ export const STORIES: readonly Story[] = [
     steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',
   },
   {
+    name: 'in format 1 a string can expire before the TTL of its key',
+    seed: 4894,
+    nodes: 3,
+    isOld: true,
+    steps:
+      '1: INCRBY quota * | pass 1526 | 0: SET quota * PX 18000 | pass 395 | 2: SET quota * PX 1000 | 0: PEXPIRE quota 5000 LT',
+  },
+  {
+    name: 'the reset of an expired counter is collected with it, while an absent member counts on',
+    seed: 8175,
+    nodes: 3,
+    isStar: true,
+    ...HOLD,
+    steps:
+      '1: INCRBYFLOAT balance *.5 | pass 50 | 1: PEXPIRE balance 8000 | pass 100 | only 0 2 | 1: PERSIST balance | pass 12000 | 1: INCRBYFLOAT balance *.5 | 0: SET balance *.5 PX 51000 | pass 30000',
+  },
+  {
+    name: 'the tombstone of a concurrent counter does not silence the alarm for a field',
+    seed: 16410,
+    nodes: 2,
+    steps:
+      '1: HINCRBY profile b * | 0: HSET profile b * | pass 6 | 1: HDEL profile b | 0: PEXPIRE profile 4000 | pass 50 | split 0 | 0: PEXPIRE profile 300000 | ignore 0 0 1 | pass 40000',
+  },
+  {
     name: 'a trim leaves a concurrent push, and a hash hides a list until its last field goes',
     nodes: 3,
     steps:

@@ -5,7 +5,7 @@ import type { Replica } from '../../map/replica.ts'
 import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
-import { expiryOf, isTombstone, kindOf } from './reading.ts'
+import { expiryOf, isTombstone, kindOf, readCellOf } from './reading.ts'
 
 /** Updates when the touched keys stop being visible. It runs after a commit and after loading. */
 export function updateKeyEnds(replica: Replica, wallMs: number): void {
@@ -39,11 +39,19 @@ function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: 
 function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
   while (kindOf(view, key, moment) !== undefined) {
-    const expiry = expiryOf(view, key, moment) || lastCellExpiry(view, key)
+    const ttl = expiryOf(view, key, moment) || lastCellExpiry(view, key)
+    const expiry = Math.min(ttl, lastStringExpiry(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
   }
   return moment
+}
+
+/** In format 1, a string can expire before the TTL that a concurrent EXPIRE gave its key. `NEVER` if no string is shown. */
+function lastStringExpiry(view: MapView, key: string, moment: number): number {
+  if (view.format > 1 || readCellOf(view, key, key, moment) === undefined) return NEVER
+  const values = view.siblings(key).filter((item) => !isTombstone(item))
+  return Math.max(...values.map(({ expiry }) => expiry || NEVER))
 }
 
 /** In format 1, cells can expire although their key has no TTL: it has not arrived, or was removed under a wrong clock. */

@@ -11,6 +11,7 @@ import type { CoreEffect } from '../../events.ts'
 import { isRecordName } from '../../data-types/cells/cells.ts'
 import { isReplaced } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'
+import { isTombstone } from '../../data-types/counter/item-counts.ts'
 
 /** Keys that one line of the log names. */
 const NAMED_MAX = 20
@@ -41,7 +42,11 @@ export class LostExtensions {
       const generation = change.replica.generations.of(item)
       if (generation === undefined || generation.records === 0) continue
       if (generation.deadline <= change.wall || this.#counted.has(generation.name)) continue
-      if (isReplaced(item, change.siblings(item.key))) continue
+      // A tombstone that was here before is of a concurrent reset, and has not replaced the item.
+      const successors = change
+        .siblings(item.key)
+        .filter((one) => !isTombstone(one) || change.added.has(one))
+      if (isReplaced(item, successors)) continue
       if (this.#counted.size >= REMEMBERED_MAX) this.#counted.clear()
       this.#counted.add(generation.name)
       keys.add(generation.key)
