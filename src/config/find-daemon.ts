@@ -29,9 +29,6 @@ export interface AtUrl extends UrlOptions {
 
 export type DaemonAddress = AtSocket | AtUrl
 
-/** An application may have `HEARSAY_URL` for its Redis client. */
-const OTHER_SCHEME = /^(?:rediss?|valkeys?|unix|redis\+\w+):/i
-
 /** Throws BAD_ARGUMENT, BAD_CONFIG. */
 export function findDaemon(
   at: Surroundings,
@@ -41,7 +38,10 @@ export function findDaemon(
   const { socket, data } = named
   if (named.url !== undefined && socket !== undefined)
     throw new HearsayError('BAD_ARGUMENT', 'a URL and a socket are both given; give one')
-  const url = named.url ?? ((socket ?? data) === undefined ? urlOfVariable(at) : undefined)
+  const tokenFile = named.tokenFile ?? pathOfVariable(env, 'HEARSAY_TOKEN_FILE')
+  // An application may have `HEARSAY_URL` for its own use, so the variable counts only beside a token file.
+  const mayUseVariable = (socket ?? data) === undefined && tokenFile !== undefined
+  const url = named.url ?? ((mayUseVariable && env['HEARSAY_URL']) || undefined)
   if (url === undefined) {
     if ((named.tokenFile ?? named.caFile) !== undefined) {
       const message = 'a token file or a CA is only for a URL: give that too (--url, HEARSAY_URL)'
@@ -50,7 +50,6 @@ export function findDaemon(
     const { path, others } = findSocket(at, socket, data)
     return { socketPath: path, others }
   }
-  const tokenFile = named.tokenFile ?? pathOfVariable(env, 'HEARSAY_TOKEN_FILE')
   if (tokenFile === undefined) {
     const message = 'a URL needs a file with a token (--token-file, tokenFile, HEARSAY_TOKEN_FILE)'
     throw new HearsayError('BAD_ARGUMENT', message)
@@ -58,9 +57,4 @@ export function findDaemon(
   const caFile = named.caFile ?? pathOfVariable(env, 'HEARSAY_CA_FILE')
   const plainHttp = named.plainHttp ?? /^(?:true|1)$/i.test(env['HEARSAY_PLAIN_HTTP'] ?? '')
   return { url, tokenFile, plainHttp, ...(caFile === undefined ? {} : { caFile }) }
-}
-
-function urlOfVariable({ env }: Surroundings): string | undefined {
-  const url = env['HEARSAY_URL'] ?? ''
-  return url === '' || OTHER_SCHEME.test(url) ? undefined : url
 }

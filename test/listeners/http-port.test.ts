@@ -165,6 +165,15 @@ describe('the HTTP port', function () {
     await (await connect({ socket: daemons.path('a', 'hearsay.sock') })).put('k', 'v')
   })
 
+  it('is not used for a HEARSAY_URL without a token file, which may be for another program', async () => {
+    const env = {
+      HEARSAY_URL: 'http://localhost:1',
+      HEARSAY_SOCKET: daemons.path('a', 'hearsay.sock'),
+    }
+    replace(process, 'env', { ...process.env, ...env })
+    assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
+  })
+
   it('has clients that keep a token off plain networks and out of messages', () => {
     const tokenFile = daemons.path('write')
     const refuses = (options: object, message: RegExp) =>
