@@ -7,7 +7,7 @@ import { sameBytes } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
-import type { Command, WriteTransaction } from './transaction.ts'
+import type { NewItem, Command, WriteTransaction } from './transaction.ts'
 import { keyTtlState, isInGenerations } from '../format1/expiry.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import type { Counts } from '../counter/shards.ts'
@@ -37,14 +37,14 @@ export function renew(
   if (!held.includes(item)) return
   const copies = held.length === 1 ? held : copiesOf(txn, item, held)
   // The latest of them, because they are in this order.
-  const [after = item] = copies
-  const cell = {
+  const [latest = item] = copies
+  const cell: NewItem = {
     kind: item.kind,
     value: item.value(),
     expiry,
     isFixed: item.isFixed,
     counts,
-    after,
+    stampAfter: latest,
   }
   txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
 }
