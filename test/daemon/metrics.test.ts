@@ -10,6 +10,7 @@ import { COUNTERS, describedSources } from '../../src/daemon/metrics/counter-lis
 import { GAUGES, PEER_GAUGES } from '../../src/daemon/metrics/metric-list.ts'
 import { Metrics } from '../../src/daemon/metrics/metrics.ts'
 import { REDIS_METRICS } from '../../src/daemon/metrics/redis-metrics.ts'
+import { HTTP_METRICS } from '../../src/daemon/metrics/http-metrics.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import type { Member } from '../../src/api/membership.ts'
 import { peer, status } from '../support/status-fixture.ts'
@@ -22,6 +23,7 @@ const LISTED = [
   ...MEMBER_GAUGES,
   ...COUNTERS,
   ...REDIS_METRICS,
+  ...HTTP_METRICS,
 ]
 
 /** The names of our metrics in the output, with their types. */

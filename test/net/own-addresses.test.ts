@@ -34,7 +34,7 @@ describe('a daemon that listens', () => {
         lastPort: () => last,
         rememberPort: (...port) => noted.push(...port),
       })
-      await make({} as never)
+      await make({})
         .createListener({} as never)
         .listen(multiaddr(at(asked)))
       assert.deepEqual([bound.map(String), noted], [[at(got)], asked === 0 ? [at(0), got] : []])
