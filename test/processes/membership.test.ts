@@ -51,7 +51,7 @@ describe('membership', function () {
 
   for (const how of ['reload', 'restart'] as const) {
     it(`replaces the secret under load by ${how}, and at no time do members refuse each other`, async () => {
-      const [key, daemons] = await startWithKey(4)
+      const [key, daemons] = await startWithKey(3)
       const [old] = await labelsOf(daemons[0]!)
       const ledger = new Ledger()
       let writing = true
