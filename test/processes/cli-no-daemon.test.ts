@@ -68,6 +68,7 @@ describe('commands without a daemon', function () {
       ['leave'],
       ['fleet', 'status'],
       ['forget', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
+      ['remove', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
       ['allow', 'list'],
       ['network-key', 'reload'],
     ]

@@ -150,7 +150,7 @@ function forecastText(found: Forecast): string {
     `and ${count(newer, 'value')} of the map ${newer === 1 ? 'is' : 'are'} not in the backup: ${newer === 1 ? 'it stays' : 'they stay'}`,
     ...(deleted.length === 0
       ? []
-      : ['', 'deleted since (--revive writes them again, with --overwrite if a part is left):']),
+      : ['', 'deleted since (--revive writes them again; --overwrite if a part is left):']),
     ...deleted.slice(0, KEYS_SHOWN).map((key) => `  ${key}`),
     ...(more > 0 ? [`  and ${count(more, 'more', 'more')}; --json lists all`] : []),
   ].join('\n')

@@ -28,7 +28,7 @@ describe('hearsay restore --dry-run', () => {
   1 value is new to this daemon: the fleet would get it
 and 1 value of the map is not in the backup: it stays
 
-deleted since (--revive writes them again, with --overwrite if a part is left):
+deleted since (--revive writes them again; --overwrite if a part is left):
   gone
 `,
     )
