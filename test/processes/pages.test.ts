@@ -8,15 +8,15 @@ import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
 
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
-/** Its commands need machines of their own, which `roster.test.ts` has. */
-const RUN_ELSEWHERE = 'docs/roster.md'
+/** Their commands need machines of their own, which `roster.test.ts` and `npm run remote` have. */
+const RUN_ELSEWHERE = ['docs/roster.md', 'docs/remote.md']
 const PAGES = [
   'README.md',
   ...readdirSync(path.join(PROJECT_ROOT, 'docs')).map((name) => `docs/${name}`),
 ].filter(
   (page) =>
     page.endsWith('.md') &&
-    page !== RUN_ELSEWHERE &&
+    !RUN_ELSEWHERE.includes(page) &&
     blocksOf(page).some(({ language }) => RUN.includes(language)),
 )
 
