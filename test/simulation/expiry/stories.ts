@@ -351,7 +351,7 @@ export const STORIES: readonly Story[] = [
     nodes: 3,
     isOld: true,
     steps:
-      '1: INCRBY quota * | pass 1526 | 0: SET quota * PX 18000 | pass 395 | 2: SET quota * PX 1000 | 0: PEXPIRE quota 5000 LT',
+      '1: INCRBY quota * | pass 1526 | 0: SET quota * PX 18000 | pass 48 | 0: INCRBY quota * | pass 395 | 2: SET quota * PX 1000 | 0: PEXPIRE quota 5000 LT',
   },
   {
     name: 'the reset of an expired counter is collected with it, while an absent member counts on',

@@ -59,6 +59,12 @@ function latestIn(ends: readonly Item[]): { item: Item; until: number } | undefi
   return latest
 }
 
+/** The moments at which one of the TTLs of a key ends, and so may hide a generation. */
+export function ttlEndsOf(view: MapView, key: string): number[] {
+  const ends = view.hasKinds ? view.siblings(cellName(key, 't')) : []
+  return ends.map((item) => decodeKeyTtl(item).until ?? 0)
+}
+
 export function isOver(view: MapView, key: string, wallMs: number): boolean {
   return keyTtlState(view, key, wallMs).isOver
 }

@@ -5,7 +5,8 @@ import type { Replica } from '../../map/replica.ts'
 import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
-import { expiryOf, isTombstone, kindOf, readCellOf } from './reading.ts'
+import { expiryOf, isTombstone, kindOf } from './reading.ts'
+import { ttlEndsOf } from '../format1/expiry.ts'
 
 /** Updates when the touched keys stop being visible. It runs after a commit and after loading. */
 export function updateKeyEnds(replica: Replica, wallMs: number): void {
@@ -40,18 +41,19 @@ function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
   while (kindOf(view, key, moment) !== undefined) {
     const ttl = expiryOf(view, key, moment) || lastCellExpiry(view, key)
-    const expiry = Math.min(ttl, lastStringExpiry(view, key, moment))
+    const expiry = Math.min(ttl, nextFormat1End(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
   }
   return moment
 }
 
-/** In format 1, a string can expire before the TTL that a concurrent EXPIRE gave its key. `NEVER` if no string is shown. */
-function lastStringExpiry(view: MapView, key: string, moment: number): number {
-  if (view.format > 1 || readCellOf(view, key, key, moment) === undefined) return NEVER
+/** In format 1, concurrent writes can end a key before its latest TTL: when another TTL ends, or an item of its string expires. */
+function nextFormat1End(view: MapView, key: string, moment: number): number {
+  if (view.format > 1) return NEVER
   const values = view.siblings(key).filter((item) => !isTombstone(item))
-  return Math.max(...values.map(({ expiry }) => expiry || NEVER))
+  const ends = [...ttlEndsOf(view, key), ...values.map(({ expiry }) => expiry)]
+  return Math.min(NEVER, ...ends.filter((end) => end > moment))
 }
 
 /** In format 1, cells can expire although their key has no TTL: it has not arrived, or was removed under a wrong clock. */
