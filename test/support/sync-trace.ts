@@ -32,17 +32,17 @@ interface Done {
   text: string
   begin: number
   end: number
-  fd: string
+  /** A path, or a name such as `socket:[1234]`. Unlike the descriptor, it is not reused. */
   file: string
   result: number
 }
 
 function* calls(text: string): Generator<Done> {
   for (const call of straceCalls(text)) {
-    const fd = /^(\d+)<([^>]*)>/.exec(call.text)
+    const file = /^\d+<([^>]*)>/.exec(call.text)?.[1]
     const result = resultOf(call)
-    if (fd === null || result === undefined) continue
-    yield { ...call, fd: fd[1]!, file: fd[2]!, result }
+    if (file === undefined || result === undefined) continue
+    yield { ...call, file, result }
   }
 }
 
@@ -65,24 +65,26 @@ export function traceSyncs(text: string, marker: RegExp): SyncTrace {
       } else if (call.name.includes('sync') && call.result === 0) syncs.push(call)
       continue
     }
+    // The daemon also reads its own program, whose text names the routes.
+    if (!call.file.startsWith('socket:')) continue
     if (/^(read|recv)/.test(call.name)) {
       const found = [...call.text.matchAll(markers)].map(([name]) => name)
-      if (call.text.includes('POST /v1/write')) streams.set(call.fd, [])
-      const stream = streams.get(call.fd)
+      if (call.text.includes('POST /v1/write')) streams.set(call.file, [])
+      const stream = streams.get(call.file)
       // A marker stands several times in its request; the first tells the order.
       if (stream !== undefined) for (const name of new Set(found)) stream.push(name)
-      else if (found[0] !== undefined) asked.set(call.fd, found[0])
+      else if (found[0] !== undefined) asked.set(call.file, found[0])
       continue
     }
-    const stream = streams.get(call.fd)
+    const stream = streams.get(call.file)
     if (stream !== undefined) {
       for (const [, line] of call.text.matchAll(/\{\\"line\\":(\d+),\\"written\\"/g)) {
         const name = [...new Set(stream)][Number(line) - 1]
         if (name !== undefined) answers.push({ name, begin: call.begin })
       }
     } else if (call.text.includes('HTTP/1.1 200')) {
-      const name = asked.get(call.fd)
-      asked.delete(call.fd)
+      const name = asked.get(call.file)
+      asked.delete(call.file)
       if (name !== undefined) answers.push({ name, begin: call.begin })
     }
   }
