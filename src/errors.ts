@@ -36,6 +36,7 @@ export const ERROR_CODES = [
   'WRITE_TOO_LARGE',
   'RESERVED_KEY',
   'NOT_FOUND',
+  'NO_SUCH_MAP',
   'READ_ONLY',
   'UNAUTHORIZED',
   'NEEDS_SOCKET',

@@ -19,6 +19,7 @@ import type { LocalResult } from './data-types/write/operations.ts'
 import type { LocalMutation } from './data-types/write/put-delete.ts'
 import type { Refusal } from './map/refusal.ts'
 import type { Delta } from './map/delta.ts'
+import type { MapRole } from '../api/maps.ts'
 
 export type CoreEvent =
   /** A timer that the shell set for `Engine.deadline` has fired. */
@@ -31,8 +32,8 @@ export type CoreEvent =
   | { type: 'read' }
   | { type: 'committed' }
   | { type: 'commitFailed'; message: string }
-  /** `dialled`: by this side. */
-  | { type: 'linkUp'; peer: string; dialled?: boolean }
+  /** `dialled`: by this side. `role`: what the peer is to this map; if absent, a member. */
+  | { type: 'linkUp'; peer: string; dialled?: boolean; role?: MapRole }
   /** `silentMs`: it has ended because nothing came for this long. */
   | { type: 'linkDown'; peer: string; silentMs?: number }
   /** A part of a large message from or to the peer has arrived. */

@@ -1,3 +1,4 @@
+import type { MapRole } from '../api/maps.ts'
 import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
 import type { RepairSizes } from './anti-entropy/sizes.ts'
@@ -80,6 +81,8 @@ export interface EngineOptions {
   random: Random
   /** The map's id, 16 bytes. */
   map: Uint8Array
+  /** What this daemon is to the map. If absent, a member. */
+  role?: MapRole
   /** 8 bytes of the peer id's hash. */
   peerHash: Uint8Array
   /** Computes `peerHash` for any peer. Without it, the status cannot name the writers that are out of order. */

@@ -13,6 +13,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { MapRole } from '../api/maps.ts'
 import type { PeerId } from '../api/membership.ts'
 import type { TransportCounters } from '../api/status.ts'
 
@@ -43,7 +44,8 @@ export const SEND_QUEUE_BYTES_MAX = 40 * 1024 * 1024
 export type GossipVerdict = 'forward' | 'ignore' | 'reject'
 
 export interface TransportHandlers {
-  linkUp(peer: PeerId, address: string): void
+  /** `role`: what the peer is to this map. If absent, a member. */
+  linkUp(peer: PeerId, address: string, role?: MapRole): void
   /** `silentMs`: the link has ended because nothing came for this long. */
   linkDown(peer: PeerId, reason: string, silentMs?: number): void
   message(peer: PeerId, bytes: Uint8Array): void

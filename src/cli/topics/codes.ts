@@ -55,6 +55,8 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The HTTP port got no token, or one that is in none of the files of http.tokens. Nothing was done. "hearsay doctor" on the machine of the daemon says whether it can read them.',
   NEEDS_SOCKET:
     'This is administration, which the HTTP port does not offer. Run the command on the machine of the daemon, without --url and HEARSAY_URL.',
+  NO_SUCH_MAP:
+    'This daemon does not hold that map. "hearsay map list" shows the maps that it holds. A leaf holds only those that "hearsay fleet grant" has given it.',
   NOT_READY:
     'The daemon is still copying the map for the first time. "hearsay ready --timeout forever" waits for it, and "hearsay status" says what it waits for.',
   OVERLOADED:

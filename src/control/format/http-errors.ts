@@ -15,6 +15,8 @@ const STATUS_BY_CODE: Record<ErrorCode, number> = {
   NEEDS_SOCKET: 403,
   NOT_FOUND: 404,
   UNKNOWN_PEER: 404,
+  // Not 404, which programs take for an absent key.
+  NO_SUCH_MAP: 421,
   TOO_MANY_SIBLINGS: 409,
   WRONG_KIND: 409,
   NOT_AN_INTEGER: 409,
