@@ -1,11 +1,13 @@
 /**
  * Routes declare zod schemas. From them come the types of each handler, the validation of requests, and the OpenAPI document.
  *
- * Requests are validated by fastify's Ajv, against JSON Schema: it turns the text of a query into numbers and flags.
+ * Requests are validated by Ajv, against JSON Schema: it turns the text of a query into numbers and flags.
  * Responses are not validated, and never changed to fit; `test/control/openapi.test.ts` compares them with the document.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import swagger from '@fastify/swagger'
+import { Ajv } from 'ajv'
+import type { ErrorObject, ValidateFunction } from 'ajv'
 import type {
   FastifyBaseLogger,
   FastifyInstance,
@@ -45,7 +47,7 @@ const BEARER = {
 } as const
 
 /** Converts a schema. Parts that are in `components` become references, except the one that is being `defined`. */
-function jsonSchema(schema: z.ZodType, components: object = {}, defined?: string): object {
+export function jsonSchema(schema: z.ZodType, components: object = {}, defined?: string): object {
   const names = new Map(Object.entries(components).map(([name, one]) => [one as unknown, name]))
   const { $schema: _dialect, ...converted } = z.toJSONSchema(schema, {
     io: 'input',
@@ -72,14 +74,27 @@ function described(value: unknown, all: Components): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, described(one, all)]))
 }
 
+let ajv: Ajv | undefined
+
+/** Compiles at the first request. Most routes never get one, and all together would take an eighth of a start. */
+function validatorOf({ schema }: { schema: z.ZodType }): (data: unknown) => boolean {
+  let compiled: ValidateFunction | undefined
+  const validate = (data: unknown): boolean => {
+    // The schemas belong to this program, and need no check.
+    ajv ??= new Ajv({ coerceTypes: 'array', useDefaults: true, validateSchema: false, meta: false })
+    compiled ??= ajv.compile(jsonSchema(schema))
+    const isValid = compiled(data)
+    validate.errors = compiled.errors ?? null
+    return isValid
+  }
+  validate.errors = null as ErrorObject[] | null
+  return validate
+}
+
 /** Applies to the routes that are registered later. Returns what makes their OpenAPI document. */
 export function useSchemas(app: FastifyInstance, version: string): () => Promise<object> {
   app.setSerializerCompiler(() => (data) => JSON.stringify(data))
-  app.addHook('onRoute', ({ schema = {} }) => {
-    for (const part of ['params', 'querystring', 'headers', 'body'] as const) {
-      if (schema[part] instanceof z.ZodType) schema[part] = jsonSchema(schema[part])
-    }
-  })
+  app.setValidatorCompiler(validatorOf)
   let all: Components
   const schemas: Record<string, object> = {}
   app.register(swagger, {

@@ -3,9 +3,11 @@
  * framework checks requests against the schemas of the routes, but its messages use the words of the schema.
  */
 import type { FastifyRequest } from 'fastify'
+import type { ZodType } from 'zod'
 import { HearsayError } from '../../errors.ts'
 import { nearest } from '../../nearest.ts'
 import { queryBytes } from '../format/percent.ts'
+import { jsonSchema } from '../schemas/openapi.ts'
 
 const FOUND_CHARACTERS_MAX = 60
 
@@ -35,8 +37,8 @@ export function badParameter(error: unknown, request: FastifyRequest): HearsayEr
   }
   const [fault] = validation ?? []
   if (fault === undefined) return undefined
-  const schema = request.routeOptions.schema?.[part] as Schema | undefined
-  const known = schema?.properties ?? {}
+  const schema: Schema = jsonSchema(request.routeOptions.schema?.[part] as ZodType)
+  const known = schema.properties ?? {}
   return new HearsayError('BAD_REQUEST', messageOf(fault, known, part, request), { cause: error })
 }
 

@@ -156,8 +156,6 @@ function createApp(
     keepAliveTimeout: CONNECTION_IDLE_MS,
     http,
     ...tls,
-    // The schemas belong to this program. Checking them would take a tenth of the start.
-    ajv: { customOptions: { removeAdditional: false, validateSchema: false } },
     frameworkErrors: (error, _request, reply) => {
       void reply.header(VERSION_HEADER, context.version)
       sendError(reply, error)
