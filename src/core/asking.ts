@@ -12,6 +12,7 @@ interface Answers {
   follow: 'awaited'
   fresh: 'freshness'
   drain: 'drained'
+  found: 'founded'
 }
 
 type Asked = keyof Answers

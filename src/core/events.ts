@@ -65,6 +65,8 @@ export type CoreEvent =
   | { type: 'removals'; decision: 'approve' | 'refuse' }
   /** Each address that was known at the start was dialled once, with any result; or the expected fleet has met. */
   | { type: 'searched' }
+  /** This copy is the first of a named map, and so complete (N1); answered by `founded` when that is on disk. */
+  | { type: 'found'; id: number }
   /** Whether this daemon is the only member that remains. */
   | { type: 'last'; isLast: boolean }
   /** An operator will connect this daemon to another one now. */
@@ -99,6 +101,7 @@ export type CoreEffect =
   | { type: 'awaited'; id: number; missing: number }
   | { type: 'freshness'; id: number; peers: PeerFreshness[] }
   | { type: 'drained'; id: number; result: DrainResult }
+  | { type: 'founded'; id: number; isComplete: boolean }
   /** Of two contents of one dot (R14), the second is not held any more. It must be logged for operators. */
   | { type: 'twin'; peer: string; kept: Item; lost: Item }
   /** This process must exit. */

@@ -141,7 +141,11 @@ export function connectParts(
     storeFailed: () => commits.failure !== undefined,
     retireActor: (reason) => writes.retireActor(reason),
   })
-  const loss = new LossTracker(meta.lossAt, { replica, peers: links.peers, hasPeers })
+  const loss = new LossTracker(meta.lossAt, {
+    replica,
+    peers: links.peers,
+    hasPeers: () => (options.members?.hasHolders === true ? options.members.hasOthers : hasPeers),
+  })
   const stored = { replica, clock, completeness, loss, identity }
   const format2 = (): NonNullable<Meta['format2']> => ({
     ...history,

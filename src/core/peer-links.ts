@@ -32,6 +32,7 @@ import type { LinkBodies, LinkType } from './wire/link.ts'
 import { OrderKeeper } from './order/order-keeper.ts'
 import { toBinary } from './dots/bytes.ts'
 import { isSentToNeighbour } from './peers/parallel-pulls.ts'
+import type { MapRole } from '../api/maps.ts'
 
 /** If a peer has not said hello by then, it never will. */
 const HELLO_TIMEOUT_MS = 15_000
@@ -136,7 +137,7 @@ export class PeerLinks {
 
   // Events.
 
-  up(id: string, dialled: boolean): void {
+  up(id: string, dialled: boolean, role: MapRole = 'member'): void {
     this.down(id)
     const { mono } = this.#host.now()
     const peer = new Peer(id, this.#answererFor(id), {
@@ -145,6 +146,7 @@ export class PeerLinks {
       helloBy: mono + HELLO_TIMEOUT_MS,
     })
     peer.dialled = dialled
+    peer.isLeaf = role === 'writer'
     this.peers.set(id, peer)
     this.collector.linkUp(id)
     this.greeting.sendHello(peer)
@@ -306,7 +308,7 @@ export class PeerLinks {
 
   /** Whether a gossip payload of `author` may be new for one of this daemon's neighbours. */
   needsForwarding(author: string): boolean {
-    return this.#neighbours.needsForwarding(author)
+    return !this.#isLeaf && this.#neighbours.needsForwarding(author)
   }
 
   /** How many dots in gaps no linked peer has. */
@@ -343,6 +345,10 @@ export class PeerLinks {
     if (isDue && peer.session === undefined) this.sessions.compare(peer)
   }
 
+  get #isLeaf(): boolean {
+    return (this.#host.options.role ?? 'member') !== 'member'
+  }
+
   #greeted(): Peer[] {
     return [...this.peers.values()].filter(({ hello }) => hello !== undefined)
   }
@@ -356,7 +362,8 @@ export class PeerLinks {
 
   #announceNeighbours(): void {
     const message = this.#neighbours.take()
-    for (const peer of this.#greeted()) this.#send(peer, 'neighbours', message)
+    if (this.#isLeaf) return
+    for (const peer of this.#greeted()) if (!peer.isLeaf) this.#send(peer, 'neighbours', message)
   }
 
   #violation(peer: Peer, what: string): void {

@@ -106,6 +106,8 @@ export interface EngineOptions {
   members?: MemberList
   /** The latest format that it offers; 1 if absent. The switch needs `members`. */
   formatMax?: Format
+  /** Whether format 2 is final, whatever members offer (L3). When this turns true, the shell gives the engine a `tick`. */
+  isFormatFinal?: () => boolean
   /** Whether it bootstraps a new fleet together with others. The event `searched` then says that they have met. */
   expectsFleet?: boolean
   /** Peers that connect beyond this number are refused. */
@@ -114,4 +116,10 @@ export interface EngineOptions {
   metered?: boolean
   /** When its store was last replaced by a backup, wall-clock milliseconds. */
   restoredAt?: number | undefined
+}
+
+/** The options for a named map. It is in format 2 from its birth, and only the event `found` makes its first copy complete (N1). */
+export function ofNamedMap<T extends Partial<EngineOptions>>(options: T): T {
+  const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
+  return { ...options, ...founding, peersMax: Infinity, isFormatFinal: () => true }
 }

@@ -20,7 +20,7 @@ import { Seeded } from './seeded.ts'
 import type { DiskImage } from './sim-disk.ts'
 import { SimGossip } from './sim-gossip.ts'
 import type { GossipHost, Payload } from './sim-gossip.ts'
-import { SimNetwork } from './sim-network.ts'
+import { isLeaf, SimNetwork } from './sim-network.ts'
 import type { NetworkHost } from './sim-network.ts'
 import { SimNode } from './sim-node.ts'
 import { MAP, SimShell } from './sim-shell.ts'
@@ -68,7 +68,7 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
       (_, index) => new SimNode(index, monos.int(0, 1_000_000)),
     )
     for (const node of this.nodes) this.#format(node)
-    this.network = new SimNetwork(this, options.topology ?? (() => true))
+    this.network = new SimNetwork(this, (a, b) => this.mayLink(a, b))
     this.gossip = new SimGossip(this, this.network)
     this.#shell = new SimShell(this)
   }
@@ -257,7 +257,20 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
 
   /** Whether they know each other's addresses. */
   mayLink(a: SimNode, b: SimNode): boolean {
+    if (isLeaf(a) || isLeaf(b)) return a.member === b || b.member === a
     return this.options.topology?.(a, b) !== false
+  }
+
+  /** A leaf ends its link, and dials another member. Without one it is offline. */
+  move(leaf: SimNode, member: SimNode | undefined): void {
+    const before = leaf.member
+    if (before === member) return
+    leaf.member = member
+    if (before !== undefined) {
+      this.drop(leaf, before)
+      this.dispatch(leaf, { type: 'linkDown', peer: before.id })
+    }
+    if (member !== undefined) this.connect(leaf, member)
   }
 
   /** No more faults: every node that ran before runs, and every possible link is up. */

@@ -1,6 +1,6 @@
 /** Member lists for simulated fleets, kept over restarts as a daemon keeps them. */
 import { MemberList } from '../../src/core/members/member-list.ts'
-import type { MemberListOptions } from '../../src/core/members/member-list.ts'
+import type { Holder, MemberListOptions } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { Fleet, SimNode } from './fleet.ts'
 import { quickHash } from './quick-hash.ts'
@@ -36,6 +36,14 @@ export class MemberLists {
       [...stored, ...silent],
       now,
     )
+    this.#lists.set(node, list)
+    return list
+  }
+
+  /** The list of a named map, which is not stored. */
+  openNamed(node: SimNode, holders: readonly Holder[], now: Now): MemberList {
+    const list = new MemberList(listOptions(node.id, this.#forgetAfterMs), [], now)
+    list.setHolders(holders, now)
     this.#lists.set(node, list)
     return list
   }

@@ -9,11 +9,13 @@
  *   a quarter of them if that is more; who lacks it asks for it.
  * - Payloads of 512 bytes and more are not passed on to who has said already that it has them. Who passes nothing on
  *   does not say so.
+ * - A leaf is in no mesh. Its member passes it every payload that is not malformed, once.
  *
  * A hop may lose, double, delay and so reorder a payload. A second copy that was doubled gets past the memory of what was
  * seen, as one does that comes much later.
  */
 import { Seeded } from './seeded.ts'
+import { isLeaf } from './sim-network.ts'
 import type { SimNetwork, Span, Station } from './sim-network.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
 
@@ -162,6 +164,10 @@ export class SimGossip<Node extends Station> {
     this.deliveries++
     this.deliveriesByHops[hops] = (this.deliveriesByHops[hops] ?? 0) + 1
     this.#of(node).forwards = verdict === 'forward'
+    if (verdict === 'reject' || isLeaf(node)) return
+    for (const to of this.#links.peersOf(node)) {
+      if (to !== from && isLeaf(to)) this.#hop(node, to, payload, hops + 1)
+    }
     if (verdict !== 'forward') return
     this.#keep(node, payload, hops)
     for (const to of this.#of(node).mesh) {
@@ -195,13 +201,18 @@ export class SimGossip<Node extends Station> {
   #beat(node: Node, subscriber: Subscriber<Node>): void {
     const { mesh, cache, random } = subscriber
     for (const peer of mesh) if (!this.#links.linked(node, peer)) mesh.delete(peer)
-    const others = this.#links.peersOf(node).filter((peer) => !mesh.has(peer))
+    const others = this.#outside(node, mesh)
     if (mesh.size < MESH_MIN) {
       for (const peer of random.some(others, MESH_WANTED - mesh.size)) this.#graft(node, peer)
     }
     if (cache.size > 0) this.#offer(node, subscriber)
     const starved = mesh.size < MESH_MIN && others.some((peer) => !mesh.has(peer))
     if (cache.size > 0 || starved) this.#beatLater(node)
+  }
+
+  #outside(node: Node, mesh: ReadonlySet<Node>): Node[] {
+    if (isLeaf(node)) return []
+    return this.#links.peersOf(node).filter((peer) => !mesh.has(peer) && !isLeaf(peer))
   }
 
   #graft(a: Node, b: Node): void {
@@ -211,7 +222,7 @@ export class SimGossip<Node extends Station> {
   }
 
   #offer(node: Node, { mesh, cache, random }: Subscriber<Node>): void {
-    const outside = this.#links.peersOf(node).filter((peer) => !mesh.has(peer))
+    const outside = this.#outside(node, mesh)
     const count = Math.max(OFFERED_TO_MIN, Math.floor(OFFERED_TO_PART * outside.length))
     const chosen = random.some(outside, count)
     for (const [id, entry] of cache) {

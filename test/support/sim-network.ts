@@ -13,6 +13,7 @@ import { CONTROL_RESERVE_BYTES } from '../../src/net/link/send-queue.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../../src/net/transport.ts'
 import type { Lane } from '../../src/net/transport.ts'
 import { Seeded } from './seeded.ts'
+import type { MapRole } from '../../src/api/maps.ts'
 
 /** A machine on the network. */
 export interface Station {
@@ -25,6 +26,8 @@ export interface Station {
   readonly awake: boolean
   /** Of its own line, bytes a second in each direction. */
   readonly bandwidth?: number
+  /** If absent, a member. */
+  readonly role?: MapRole
   /** Whether it takes gossip that this peer passes on. */
   hears(peer: string): boolean
 }
@@ -71,6 +74,10 @@ interface Wire<Node extends Station> {
   random: Seeded
 }
 
+export function isLeaf({ role = 'member' }: Station): boolean {
+  return role !== 'member'
+}
+
 export const REDIAL_MS: Span = [100, 1_000]
 const LINE_QUEUE_MS = 1_000
 const PROGRESS_MS = 500
@@ -115,8 +122,8 @@ export class SimNetwork<Node extends Station> {
       way.arrivesAt = { control: 0, bulk: 0 }
     }
     this.#host.note(() => `link ${a.id}-${b.id} up`)
-    this.#host.dispatch(a, { type: 'linkUp', peer: b.id, dialled: true })
-    this.#host.dispatch(b, { type: 'linkUp', peer: a.id, dialled: false })
+    this.#host.dispatch(a, { type: 'linkUp', peer: b.id, dialled: true, role: b.role ?? 'member' })
+    this.#host.dispatch(b, { type: 'linkUp', peer: a.id, dialled: false, role: a.role ?? 'member' })
     for (const node of [a, b]) this.changed?.(node)
   }
 

@@ -6,6 +6,7 @@ import type { Corruption } from './faulty-peer.ts'
 import { quickHash } from './quick-hash.ts'
 import { SimDisk } from './sim-disk.ts'
 import type { Station } from './sim-network.ts'
+import type { MapRole } from '../../src/api/maps.ts'
 
 export const START_WALL_MS = 1_700_000_000_000
 
@@ -39,6 +40,10 @@ export class SimNode implements Station {
   sameRunAs: number | undefined
   /** Its memory is bad, so nothing that it says proves anything. */
   broken = false
+  /** What it is to the map. A change takes effect at its next start. */
+  role: MapRole = 'member'
+  /** The only node with which a leaf links. */
+  member: SimNode | undefined
   /** It never returns. */
   gone = false
   /** A wall clock with a wrong speed: with `rate` 0 it stops, with a negative one it runs backward. */

@@ -72,6 +72,7 @@ const EVENT_CODES: Record<CoreEvent['type'], number> = {
   last: 24,
   follow: 25,
   gossipSkipped: 26,
+  found: 40,
 }
 
 export interface ShellHost {
@@ -160,6 +161,7 @@ export class SimShell {
       peerHash: node.peerHash,
       peerHashOf: (peer) => this.#named(peer).peerHash,
       peerId: node.id,
+      role: node.role,
       name: node.id,
       release: '0.1.0',
       hasPeers: this.#host.nodes.length > 1,
@@ -258,6 +260,7 @@ export class SimShell {
       case 'awaited':
       case 'freshness':
       case 'drained':
+      case 'founded':
       case 'changed':
         return undefined
     }

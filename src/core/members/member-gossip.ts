@@ -19,6 +19,9 @@ const BUCKETS = 64
 const BUCKET_HASH_BYTES = 4
 /** A message ends with the record that exceeds this. */
 const MESSAGE_BYTES = 32 * 1024
+/** The record of a leaf has a name and one link. */
+const LEAF_RECORD_BYTES_MAX = 1024
+const EXPIRE_EVERY_MS = 60_000
 
 export interface MemberGossipHost {
   peers: ReadonlyMap<string, Peer>
@@ -43,6 +46,7 @@ export class MemberGossip {
   #delayMs = SEND_AFTER_MS
   /** When changed records are sent next; monotonic. */
   #dueAt = Infinity
+  #expiredAt = -Infinity
 
   constructor(list: MemberList, host: MemberGossipHost) {
     this.#list = list
@@ -90,11 +94,20 @@ export class MemberGossip {
     this.#collectChanges()
     const known: string[] = []
     for (const { record: bytes, knownMs, silentMs } of updates) {
+      if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
       const record = decodeRecord(bytes, this.#host.hash)
       if (record === undefined || ![knownMs, silentMs].every(isAge)) continue
-      this.#list.merge(record, { knownMs, silentMs }, this.#host.now())
+      // A leaf speaks only for itself (N3).
+      if (peer.isLeaf && record.peer !== peer.id) continue
+      this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
       const kept = this.#list.get(record.peer)?.record
-      if (kept !== undefined && !isNewer(kept, record)) known.push(record.peer)
+      if (kept === undefined) continue
+      if (!isNewer(kept, record)) known.push(record.peer)
+      else if (this.#list.hasHolders && record.version === 0) {
+        // The peer has only just learned of this holder, and has skipped its record before.
+        exchange.unsent.add(record.peer)
+        this.#list.isUnsettled = true
+      }
     }
     this.#collectChanges()
     for (const member of known) exchange.unsent.delete(member)
@@ -126,6 +139,11 @@ export class MemberGossip {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
+    // No shell polls the list of a named map.
+    if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
+      this.#expiredAt = now.mono
+      this.#list.expire(now)
+    }
     if (this.#list.isUnsettled) this.#dueAt = Math.min(this.#dueAt, now.mono + this.#delayMs)
     if (now.mono < this.#dueAt) return
     this.#dueAt = Infinity

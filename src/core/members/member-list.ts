@@ -12,6 +12,9 @@
  * A member that is unreachable for `forgetAfterMs` is no longer expected. If the shell keeps it, it stays in the list as
  * *overdue*. Otherwise it leaves the list, and is only noted as *silent*: silence is no proof that it is gone.
  *
+ * The list of a named map has exactly its *holders*, whom the roster names (N3). So it needs no file: a holder is expected before its
+ * record has arrived. No path leads through a leaf.
+ *
  * The list outlives an engine, and its shell stores it. `member-gossip.ts` exchanges it with peers.
  */
 import type { Hash } from '../map/item.ts'
@@ -24,9 +27,20 @@ const NOTICED_WITHIN_MS = 60_000
 /** Silent members that are noted, the latest ones. One is enough to show that there is a fleet. */
 export const SILENT_MAX = 100
 
+/** A member of the fleet, or a leaf that may write the map. */
+export interface Holder {
+  peer: string
+  name: string
+  isLeaf: boolean
+  /** By the list of the map `default`. */
+  isGone: boolean
+}
+
 export interface MemberEntry {
   record: MemberRecord
   shortId: string
+  /** It is a writing leaf of a named map. */
+  isLeaf?: boolean
   isReachable: boolean
   /** An operator has forgotten it on this daemon. */
   isForgotten: boolean
@@ -86,6 +100,8 @@ interface Entry extends MemberEntry {
   lost?: { at: number; heardAt: number }
   /** Monotonic. */
   forgottenAt?: number
+  /** See `Holder.isGone`. */
+  isGoneElsewhere?: boolean
 }
 
 export class MemberList {
@@ -98,6 +114,10 @@ export class MemberList {
   readonly #changed = new Set<string>()
   /** Members with which neighbours without a member list say that they are linked. */
   #legacyReported: ReadonlyMap<string, About> = new Map()
+  /** Whether `setHolders` decides who is listed, and whether there are leaves among them. */
+  hasHolders = false
+  hasLeaves = false
+  #expectsMembers = { revision: -1, answer: false }
   /** Whether `settle` has something to do. */
   isUnsettled = true
   /** Counts the changes that are worth storing. */
@@ -151,6 +171,17 @@ export class MemberList {
     return this.#notOverdue().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
+  /** Whether this daemon is a leaf, or some other member is not known to be gone. */
+  get expectsMembers(): boolean {
+    if (this.#expectsMembers.revision !== this.revision) {
+      const answer = [...this.#entries.values()].some((entry) =>
+        entry === this.#self ? entry.isLeaf === true : entry.isLeaf !== true && !isDismissed(entry),
+      )
+      this.#expectsMembers = { revision: this.revision, answer }
+    }
+    return this.#expectsMembers.answer
+  }
+
   /** The number of members, with this daemon and with those that are gone. Overdue members do not count. */
   get size(): number {
     return this.#notOverdue().length
@@ -198,6 +229,36 @@ export class MemberList {
     this.#rewrite(this.#self, fields)
   }
 
+  /** Lists exactly these and this daemon from now on. */
+  setHolders(holders: readonly Holder[], now: Now): void {
+    this.hasHolders = true
+    this.hasLeaves = holders.some(({ isLeaf }) => isLeaf)
+    const unlisted = new Set(this.#entries.values())
+    unlisted.delete(this.#self)
+    for (const { peer, name, isLeaf, isGone } of holders) {
+      const fields = { ...blankFields(peer), name, isOrdered: true, format: 2 }
+      const entry =
+        this.#entries.get(peer) ?? this.#add(makeRecord(fields, this.#options.hash), now)
+      unlisted.delete(entry)
+      if (entry.isLeaf !== isLeaf) this.revision++
+      entry.isLeaf = isLeaf
+      entry.isGoneElsewhere = isGone
+    }
+    for (const entry of unlisted) this.#remove(entry)
+    this.isUnsettled ||= unlisted.size > 0
+    this.#retireGoneHolders(now)
+  }
+
+  /** A holder that is reachable would refute it. The version is above those that peers may have of it. */
+  #retireGoneHolders({ wall }: Now): void {
+    for (const entry of this.#entries.values()) {
+      const { isGoneElsewhere = false, isReachable, record } = entry
+      if (!isGoneElsewhere || isReachable || record.isGone) continue
+      const fields = { isGone: true, links: [], leaves: [] }
+      this.#rewrite(entry, fields, Math.max(record.version, Math.floor(wall)))
+    }
+  }
+
   /** Says for the whole fleet that a member is gone. If it is running, it refutes that. */
   retire(peer: string, now: Now, replacedBy?: string): void {
     const entry = this.#entries.get(peer) ?? this.#addUnlisted(peer, now)
@@ -232,10 +293,11 @@ export class MemberList {
     } else if (!isNewer(record, entry.record)) return
     else if (entry === this.#self) this.#rewrite(entry, {}, record.version)
     else {
+      const isFirst = this.hasHolders && entry.record.version === 0
       this.#setRecord(entry, record)
       // Members that are online in turn never reach each other, and still are not silent.
       const isLater = !entry.isReachable && !record.isGone && now.mono - silentMs > entry.seenAt
-      if (isLater) this.#setLastSeen(entry, silentMs, now)
+      if (isLater || (isFirst && !entry.isReachable)) this.#setLastSeen(entry, silentMs, now)
     }
   }
 
@@ -292,7 +354,7 @@ export class MemberList {
   }
 
   #keeps(peer: string, dismissed: boolean): boolean {
-    return this.#options.keeps?.(peer, dismissed) === true
+    return this.hasHolders || this.#options.keeps?.(peer, dismissed) === true
   }
 
   /** Brings the links of its own record up to date, and finds out who is reachable. */
@@ -306,11 +368,12 @@ export class MemberList {
     const walk = (from: string): void => {
       for (const todo = [from]; todo.length > 0;) {
         const id = todo.pop()!
-        const record = reached.has(id) ? undefined : byShortId.get(id)?.record
-        if (record === undefined) continue
+        const entry = reached.has(id) ? undefined : byShortId.get(id)
+        if (entry === undefined) continue
         reached.add(id)
-        todo.push(...record.links)
-        for (const leaf of record.leaves) seen.add(leaf)
+        if (entry.isLeaf === true) continue
+        todo.push(...entry.record.links)
+        for (const leaf of entry.record.leaves) seen.add(leaf)
       }
     }
     const own = this.#self.record
@@ -321,6 +384,7 @@ export class MemberList {
     this.#rewrite(this.#self, { links, leaves })
     for (const entry of this.#entries.values())
       this.#setReachable(entry, isPresent(entry.shortId), now)
+    this.#retireGoneHolders(now)
     this.isUnsettled = false
   }
 
@@ -412,6 +476,7 @@ export class MemberList {
 
   /** Evicts an unreachable member from a full list: one that is gone, or else the one that has been silent for longest. */
   #makeRoom(): boolean {
+    if (this.hasHolders) return false
     if (this.#entries.size < MEMBERS_MAX) return true
     const [oldest] = [...this.#entries.values()]
       .filter(({ isReachable }) => !isReachable)
@@ -424,7 +489,7 @@ export class MemberList {
     const { record, firstSeen, lastSeen } = entry
     this.#entries.delete(record.peer)
     this.#changed.delete(record.peer)
-    if (!isDismissed(entry)) this.#noteSilent({ record, firstSeen, lastSeen })
+    if (!isDismissed(entry) && !this.hasHolders) this.#noteSilent({ record, firstSeen, lastSeen })
     this.revision++
   }
 

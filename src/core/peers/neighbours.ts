@@ -6,6 +6,8 @@
  * neighbours. If the information is outdated and a payload is missed, anti-entropy fetches it.
  *
  * A suspect link is not reported. So the other neighbours forward around it before it is known to be dead.
+ *
+ * Leaves are left out: they forward nothing, and their member passes every payload to them (N2).
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { Peer } from './peer.ts'
@@ -33,13 +35,14 @@ export class NeighbourTracker {
   take(): { nonces: Uint8Array<ArrayBuffer> } {
     this.announceAt = Infinity
     const nonces = [...this.#peers.values()]
-      .map(({ hello, isSuspect }) => (isSuspect ? '' : (hello?.nonce ?? '')))
+      .map(({ hello, isSuspect, isLeaf }) => (isSuspect || isLeaf ? '' : (hello?.nonce ?? '')))
       .join('')
     return { nonces: fromBinary(nonces) }
   }
 
   /** Takes the announcement of a peer. False if it is malformed. */
   reported(peer: Peer, nonces: Uint8Array): boolean {
+    if (peer.isLeaf) return true
     if (nonces.length % NONCE_BYTES !== 0 || nonces.length > NEIGHBOURS_MAX * NONCE_BYTES) {
       return false
     }
@@ -57,7 +60,7 @@ export class NeighbourTracker {
     const publisher = this.#peers.get(author)
     if (publisher === undefined) return true
     for (const peer of this.#peers.values()) {
-      if (peer === publisher) continue
+      if (peer === publisher || peer.isLeaf) continue
       if (peer.hello === undefined || !publisher.neighbours.has(peer.hello.nonce)) return true
     }
     return false

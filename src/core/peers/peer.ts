@@ -67,6 +67,8 @@ export class Peer {
   readonly answerer: Answerer
   /** Whether this side dialled. */
   dialled = false
+  /** It is a writing leaf, so it speaks only for itself, and is not trusted (N4). */
+  isLeaf = false
   hello: Hello | undefined
   /** Ids of the `greet` requests that wait for the hello. */
   greetedFor: number[] = []

@@ -7,6 +7,8 @@
  * A daemon that knows no other member switches at once, but only provisionally: it may be the seed of an old fleet, with a new
  * disk. If its first peer has not switched, it writes its values again in the old format before it sends any.
  *
+ * Leaves and named maps need format 2, so with them there is nothing to decide (L3).
+ *
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
@@ -71,6 +73,7 @@ export class FormatSwitch {
     const isOld = meta.format2 === undefined
     this.#isShared = isOld || meta.format2?.isShared === true
     if (!isOld) replica.format = 2
+    if (this.#mustSwitch) this.#makeFinal()
     const waitMs =
       replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
     this.#settledAt = host.now().mono + waitMs
@@ -80,6 +83,11 @@ export class FormatSwitch {
 
   get #active(): Format {
     return this.#host.replica.format
+  }
+
+  get #mustSwitch(): boolean {
+    const isFinal = this.#isShared && this.#active === 2
+    return !isFinal && !this.#isReverting && this.#host.options.isFormatFinal?.() === true
   }
 
   /** A setting cannot take a fleet back. */
@@ -131,6 +139,7 @@ export class FormatSwitch {
 
   /** Runs after every event, and switches or reverts if that is due. */
   advance(): void {
+    if (this.#mustSwitch) this.#switch('the fleet has leaves or named maps')
     if (!this.#isShared && this.#offered === 1 && this.#blockingKey === undefined) this.#revert()
     if (this.#active === 2 || this.#offered === 1 || !this.#host.isComplete()) return
     const { members } = this.#host.options
@@ -176,12 +185,16 @@ export class FormatSwitch {
     this.#host.store()
   }
 
-  #switch(reason: string): void {
-    const level = this.#isShared ? 'info' : 'debug'
+  #makeFinal(): void {
     this.#host.replica.format = 2
     this.#isShared = true
     this.#offer()
     this.#host.store()
+  }
+
+  #switch(reason: string): void {
+    const level = this.#isShared ? 'info' : 'debug'
+    this.#makeFinal()
     this.#host.emit({ type: 'log', level, message: `switched to format 2: ${reason}`, fields: {} })
     this.#host.switched()
   }

@@ -18,13 +18,13 @@ interface SourcePeer {
 export class LossTracker {
   readonly #replica: Replica
   readonly #peers: ReadonlyMap<string, SourcePeer>
-  readonly #hasPeers: boolean
+  readonly #hasPeers: () => boolean
   /** Wall clock, milliseconds, when the loss was found; 0 if there is none to repair. */
   #since: number
 
   constructor(
     since: number,
-    options: { replica: Replica; peers: ReadonlyMap<string, SourcePeer>; hasPeers: boolean },
+    options: { replica: Replica; peers: ReadonlyMap<string, SourcePeer>; hasPeers: () => boolean },
   ) {
     this.#since = since
     this.#replica = options.replica
@@ -44,7 +44,7 @@ export class LossTracker {
   }
 
   #isRepaired(): boolean {
-    if (!this.#hasPeers && this.#peers.size === 0) return true
+    if (!this.#hasPeers() && this.#peers.size === 0) return true
     const peers = [...this.#peers.values()]
     return peers.length > 0 && peers.every((peer) => peer.hasGivenAll(this.#replica.context))
   }

@@ -16,7 +16,7 @@ import type {
 import type { AllowChange } from '../../api/requests.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
 import type { Log } from '../../log.ts'
-import type { Neighbour, PeerId } from '../../net/transport.ts'
+import type { Neighbour, PeerId, Transport } from '../../net/transport.ts'
 import type { FleetRoster } from '../../roster/fleet-roster.ts'
 import type { AllowList } from './allow-list.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
@@ -71,12 +71,7 @@ export class FleetAdmin implements Membership {
       bootstrap,
       allows: (peer) => allow.allows(peer) && this.roster?.network.admits(peer) !== false,
       isRemoved: (peer) => this.roster?.network.isRemoved(peer) === true,
-      linked: () => {
-        const peers = driver.peers()
-        return transport
-          .neighbours()
-          .flatMap((one) => linkedMember(one, peers.get(one.peer), health.timesOf(one.peer)))
-      },
+      linked: () => linkedMembers(transport, driver, health),
       dots: () => driver.dotCount,
       changed: this.#changed,
       last: (isLast) => driver.handle({ type: 'last', isLast }),
@@ -200,6 +195,17 @@ export class FleetAdmin implements Membership {
   #linked(): PeerId[] {
     return this.#parts.transport.neighbours().map(({ peer }) => peer)
   }
+}
+
+export function linkedMembers(
+  transport: Pick<Transport, 'neighbours'>,
+  driver: Pick<CoreDriver, 'peers'>,
+  health: Pick<Health, 'timesOf'>,
+): LinkedMember[] {
+  const peers = driver.peers()
+  return transport
+    .neighbours()
+    .flatMap((one) => linkedMember(one, peers.get(one.peer), health.timesOf(one.peer)))
 }
 
 /** Empty unless the neighbour has said hello: until then it may still be refused. */

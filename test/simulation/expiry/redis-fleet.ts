@@ -20,12 +20,16 @@ import type { Answer, Type, View, Words } from './redis-model.ts'
 import { OrderOracle } from '../../support/checks/order.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { hasFixedTtl } from '../../../src/core/data-types/index.ts'
+import type { Holder } from '../../../src/core/members/member-list.ts'
+import { ofNamedMap } from '../../../src/core/settings.ts'
 
 export interface FleetShape {
   seed: number
   nodes: number
   /** Node 0 is the hub, and the others have no links with each other. */
   isStar?: boolean
+  /** The map is a named one, and its last so many nodes are writing leaves. */
+  writers?: number
   /** `expiry.hold`, milliseconds. */
   hold: number
   /** The nodes begin with `formatMax: 1`. */
@@ -59,6 +63,10 @@ function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
 export class RedisFleet extends Fleet {
   readonly lists: MemberLists
   readonly order: OrderOracle
+  readonly isNamed: boolean
+  /** Of a named map: leaves that have lost their grant, and members that are gone by the list of `default`. */
+  readonly revoked = new Set<SimNode>()
+  readonly departed = new Set<SimNode>()
   /** Nodes whose next start offers format 2. */
   readonly upgraded: Set<number>
   /** What each node has shown since its latest event. Several checks read each key, and reading is a large part of a run. */
@@ -74,15 +82,39 @@ export class RedisFleet extends Fleet {
       trace,
       topology: (a, b) => shape.isStar !== true || a.index === 0 || b.index === 0,
       engine: (node) => ({
-        members: lists.open(node, this.now(node)),
         formatMax: shape.isOld !== true || upgraded.has(node.index) ? 2 : 1,
+        ...(shape.writers === undefined
+          ? { members: lists.open(node, this.now(node)) }
+          : ofNamedMap({ members: lists.openNamed(node, this.#holders(), this.now(node)) })),
         ...shape.options?.(node),
       }),
     })
     this.lists = lists
     this.upgraded = upgraded
+    this.isNamed = shape.writers !== undefined
+    const members = shape.nodes - (shape.writers ?? 0)
+    for (const leaf of this.nodes.slice(members)) {
+      leaf.role = 'writer'
+      leaf.member = this.nodes[leaf.index % members]
+    }
     this.observers.push({ before: (node) => void this.#views.delete(node) })
     this.order = new OrderOracle(this)
+  }
+
+  #holders(): Holder[] {
+    return this.nodes
+      .filter((node) => node.role !== 'reader' && !this.revoked.has(node))
+      .map((node) => {
+        const isLeaf = node.role === 'writer'
+        return { peer: node.id, name: node.id, isLeaf, isGone: this.departed.has(node) }
+      })
+  }
+
+  /** A running node of a named map learns of `revoked` and `departed`. */
+  recheck(node: SimNode): void {
+    if (!node.isOn) return
+    this.lists.of(node).setHolders(this.#holders(), this.now(node))
+    this.dispatch(node, { type: 'tick' })
   }
 
   get running(): SimNode[] {
@@ -97,6 +129,7 @@ export class RedisFleet extends Fleet {
   /** Starts the nodes, and waits until they are one fleet. */
   form(isOld = false): void {
     this.startAll()
+    if (this.isNamed) this.ask(this.nodes[0]!, (id) => ({ type: 'found', id }))
     const isFormed = (): boolean =>
       (isOld || this.hasSwitched) &&
       this.nodes.every((node) => this.lists.reachableFrom(node).length === this.nodes.length)

@@ -271,7 +271,8 @@ export class Collector {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasLost) this.#confirmations.memberGone()
-    if (changes.hasForgotten && replica.format > 1) {
+    // A leaf learns again after each start who is gone. Its members have raised the mark.
+    if (changes.hasForgotten && replica.format > 1 && options.role !== 'writer') {
       // A writer with a fast clock may have dated a value after now.
       const held = replica.rank(boundAt(1, 0))
       this.#mark.raise(Math.max(wall, held === 0 ? 0 : replica.atRank(held - 1)!.ms))
@@ -415,6 +416,7 @@ export class Collector {
     const others = [...members!.entries()].filter((entry) => entry !== members!.self)
     const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
     if (members!.silent().length > 0) return true
+    if (members!.hasHolders) return !haveLeft
     if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
     this.#setHadFleet(false)
     return false

@@ -1,0 +1,110 @@
+/**
+ * The member list of a named map (N3). The roster says who is in it, so it has no file. The core does its upkeep, so it has no timer.
+ *
+ * Rules: docs/internals/maps.md#writers
+ */
+import type { Member } from '../../api/membership.ts'
+import type { NamedPeer } from '../../api/roster.ts'
+import { MemberList } from '../../core/members/member-list.ts'
+import type { MemberListOptions } from '../../core/members/member-list.ts'
+import type { PeerId, Transport } from '../../net/transport.ts'
+import type { CoreDriver } from '../engine/core-driver.ts'
+import type { Health } from '../health/health.ts'
+import { nowOfProcess } from '../now.ts'
+import { linkedMembers } from './fleet-admin.ts'
+import { membersOf } from './member-states.ts'
+
+type Driver = Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>
+
+/** Who else holds a map. */
+export interface MapMembership {
+  /** Absent on a reader. */
+  readonly list: MemberList | undefined
+  start(driver: Driver, health: Pick<Health, 'timesOf'>): void
+  members(): Member[]
+  /** Members that are not listed, although nobody has said that they are gone. */
+  silent(): Member[]
+  /** Whether having no peer means being cut off. */
+  expectsPeers(): boolean
+  /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
+  stopping(leaves: boolean): void
+  stop(): Promise<void>
+}
+
+export interface MapMembersOptions extends Omit<MemberListOptions, 'keeps'> {
+  /** That of the map. */
+  transport: Pick<Transport, 'addresses' | 'neighbours'>
+  /** The members of the roster, and the leaves that may write the map. */
+  holders(): NamedPeer[]
+  isLeaf(peer: PeerId): boolean
+  /** By the list of the map `default`, which a leaf does not have. */
+  isGone?(peer: PeerId): boolean
+}
+
+export class MapMembers implements MapMembership {
+  readonly list: MemberList
+  readonly #options: MapMembersOptions
+  #running: { driver: Driver; health: Pick<Health, 'timesOf'> } | undefined
+
+  constructor(options: MapMembersOptions) {
+    this.#options = options
+    this.list = new MemberList(options, [], nowOfProcess())
+    this.recheck()
+  }
+
+  start(driver: Driver, health: Pick<Health, 'timesOf'>): void {
+    this.#running = { driver, health }
+    driver.handle({ type: 'tick' })
+  }
+
+  /** Call it when the roster has changed, or a member is gone. */
+  recheck(): void {
+    const options = this.#options
+    const { revision } = this.list
+    const holders = options.holders().map(({ peer, name }) => {
+      return { peer, name, isLeaf: options.isLeaf(peer), isGone: options.isGone?.(peer) === true }
+    })
+    this.list.setHolders(holders, nowOfProcess())
+    if (this.list.revision !== revision) this.#running?.driver.handle({ type: 'tick' })
+  }
+
+  members(): Member[] {
+    if (this.#running === undefined) return []
+    const { driver, health } = this.#running
+    const { self, transport } = this.#options
+    // A reader has a link too, but is no peer of the engine.
+    const linked = linkedMembers(transport, driver, health)
+    return membersOf({
+      self: self.peer,
+      addresses: transport.addresses(),
+      now: nowOfProcess(),
+      dots: driver.dotCount,
+      entries: [...this.list.entries()],
+      linked: new Map(linked.map((member) => [member.peer, member])),
+      notes: new Map(),
+      lost: new Set(),
+      failures: [],
+      book: new Map(),
+      allows: () => true,
+    })
+  }
+
+  /** Every holder is listed. */
+  silent(): Member[] {
+    return []
+  }
+
+  /** Leaves are often offline, so a member does not count on them. */
+  expectsPeers(): boolean {
+    return this.list.expectsMembers
+  }
+
+  stopping(leaves: boolean): void {
+    if (leaves) this.list.describe({ isGone: true })
+  }
+
+  stop(): Promise<void> {
+    this.#running = undefined
+    return Promise.resolve()
+  }
+}
