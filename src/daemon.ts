@@ -74,7 +74,8 @@ export async function createDaemon(
   try {
     const opened = await openRoster(settings, {
       data,
-      assertStoreFits: (clusterId) => assertStoreFits(data, clusterId, settings.adopt),
+      assertStoreFits: (clusterId, isLeaf) =>
+        assertStoreFits(data, clusterId, { adopts: settings.adopt, isLeaf }),
       tls,
       log,
     })

@@ -34,3 +34,6 @@ export const TICKET_TTL_MS = { least: 1_000, usual: HOUR_MS, most: 365 * 24 * HO
 
 /** How long a removal from the roster waits for the members to confirm. */
 export const CONFIRM_MS = { usual: 10_000, most: HOUR_MS }
+
+/** The size of a named map, bytes. `own` is the default for the own map of a leaf. */
+export const MAP_BYTES = { least: 2 ** 16, own: 2 ** 20, usual: 2 ** 26, most: 2 ** 40 }

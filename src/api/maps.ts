@@ -10,3 +10,20 @@ export type MapAccess = 'read' | 'write'
 
 /** What a daemon is to one map: a member, or a leaf that may write it or only read it. */
 export type MapRole = 'member' | 'writer' | 'reader'
+
+/** The name of a daemon or of a map. */
+export const NAME = /^[\p{L}\p{N}._-]{1,64}$/u
+
+/** Whether a named map may have this name. Its name is also a segment of a URL. */
+export function isMapName(name: string): boolean {
+  return NAME.test(name) && ![DEFAULT_MAP, OWN_MAP, '.', '..'].includes(name)
+}
+
+/** A pattern is a name, or a prefix with one `*` at its end. */
+export function isPattern(text: string): boolean {
+  return text === '*' || NAME.test(text.replace(/\*$/, ''))
+}
+
+export function matches(pattern: string, name: string): boolean {
+  return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
+}

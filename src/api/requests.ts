@@ -31,8 +31,25 @@ export const InviteRequest = z.strictObject({
       'Where the new daemon reaches this one. By default, the addresses that it advertises to its peers.',
     )
     .exactOptional(),
+  leaf: flag.describe('The new daemon holds only the maps that it is granted.').exactOptional(),
+  ownMap: flag.describe('Each leaf writes a map of its own name.').exactOptional(),
+  bytesMax: count.describe('The size of each own map. By default 1 MiB.').exactOptional(),
 })
 export type InviteRequest = z.infer<typeof InviteRequest>
+
+export const GrantRequest = z.strictObject({
+  pattern: text.describe('The name of a leaf, or a prefix with one `*` at its end.'),
+  map: text,
+  access: z.enum(['read', 'write']),
+  undo: flag.describe('Takes back the grant with exactly these three fields.').exactOptional(),
+})
+export type GrantRequest = z.infer<typeof GrantRequest>
+
+export const MapRequest = z.strictObject({
+  name: text,
+  bytesMax: count.describe('By default 64 MiB. A map only grows.').exactOptional(),
+})
+export type MapRequest = z.infer<typeof MapRequest>
 
 export const RemoveRequest = z.strictObject({
   member: text.describe('A name, a peer id, or its end. An ambiguous name is refused.'),

@@ -1,7 +1,7 @@
 /** The roster: which daemons may connect, and how programs next to a running daemon change that. See docs/roster.md. */
 import * as z from 'zod'
 import { count, flag, text, texts, wallClock } from './fields.ts'
-import type { InviteRequest, RemoveRequest } from './requests.ts'
+import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from './requests.ts'
 
 export const NamedPeer = z.strictObject({
   peer: text,
@@ -17,11 +17,30 @@ export const RosterMember = NamedPeer.extend({
 })
 export type RosterMember = z.infer<typeof RosterMember>
 
+export const RosterLeaf = NamedPeer.extend({
+  joined: flag.describe(
+    'False: `fleet init --new-key` has listed it, and it still obeys the old admin key.',
+  ),
+  ownMap: flag.describe('Whether it writes a map of its own name.'),
+})
+export type RosterLeaf = z.infer<typeof RosterLeaf>
+
+export const Grant = z.strictObject({
+  pattern: text.describe('The name of a leaf, or a prefix with one `*` at its end.'),
+  map: text,
+  access: z.enum(['read', 'write']),
+})
+export type Grant = z.infer<typeof Grant>
+
+export const RosterMap = z.strictObject({ name: text, bytesMax: count })
+export type RosterMap = z.infer<typeof RosterMap>
+
 /** A ticket that can still be used. */
 export const Invitation = z.strictObject({
   name: text,
   usesLeft: count,
   expiresAt: wallClock.describe('Wall clock of the daemon that made it. Milliseconds since 1970.'),
+  leaf: flag.describe('Present, and true, if it is for leaves.').exactOptional(),
 })
 export type Invitation = z.infer<typeof Invitation>
 
@@ -42,15 +61,36 @@ export const RosterView = z.strictObject({
       'Present, and true, if a member has said since the start that this daemon was removed. Absent up to 0.3.0.',
     )
     .exactOptional(),
+  isLeaf: flag.describe('Present, and true, if this daemon is a leaf.').exactOptional(),
   members: z.array(RosterMember),
   invited: z.array(Invitation),
   removed: z.array(Removal).describe('The latest first.'),
+  leaves: z
+    .array(RosterLeaf)
+    .describe('This and the next three are absent until the first leaf, grant or named map.')
+    .exactOptional(),
+  grants: z.array(Grant).exactOptional(),
+  maps: z.array(RosterMap).describe('The named maps.').exactOptional(),
+  droppedMaps: texts.exactOptional(),
 })
 export type RosterView = z.infer<typeof RosterView>
 
 /** What needs attention. Each list has at most a hundred entries. */
-export const RosterSummary = RosterView.omit({ members: true }).extend({
-  counts: z.strictObject({ members: count, invited: count, removed: count, pending: count }),
+export const RosterSummary = RosterView.omit({
+  members: true,
+  leaves: true,
+  grants: true,
+  maps: true,
+  droppedMaps: true,
+}).extend({
+  counts: z.strictObject({
+    members: count,
+    invited: count,
+    removed: count,
+    pending: count,
+    leaves: count.exactOptional(),
+    maps: count.exactOptional(),
+  }),
   pending: z
     .array(RosterMember)
     .describe('Members that have not joined, or have not confirmed a removal.'),
@@ -83,6 +123,26 @@ export const Removed = z.strictObject({
 })
 export type Removed = z.infer<typeof Removed>
 
+export const Granted = z.strictObject({
+  changed: flag.describe('False if the roster said so already.'),
+  leaves: count.describe('How many leaves match the pattern now.'),
+  withAccess: count.describe(
+    'How many of them have the access now, by any grant or as their own map.',
+  ),
+  grants: z
+    .array(Grant)
+    .describe('The grants in force that give the access to a name that the pattern matches.'),
+})
+export type Granted = z.infer<typeof Granted>
+
+export const MapChanged = z.strictObject({
+  name: text,
+  changed: flag.describe('False if the roster said so already.'),
+  bytesMax: count.describe('Absent for `default`, and for a dropped map.').exactOptional(),
+})
+export type MapChanged = z.infer<typeof MapChanged>
+
+/** Each change is on disk when it resolves. On a leaf it throws NOT_A_MEMBER. The first one about leaves or maps may throw NEEDS_UPGRADE. */
 export interface RosterAdmin {
   /** Undefined without a roster. */
   view(): RosterView | undefined
@@ -94,6 +154,14 @@ export interface RosterAdmin {
   init(options?: { newKey?: boolean }): Promise<Initialised>
   /** Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, BAD_ADDRESS. */
   invite(request: InviteRequest): Promise<Invited>
-  /** On disk when it resolves. Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT. */
+  /** Throws NO_ROSTER, NO_ADMIN_KEY, UNKNOWN_PEER, BAD_ARGUMENT. */
   remove(request: RemoveRequest): Promise<Removed>
+  /** Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP, BAD_ARGUMENT. */
+  grant(request: GrantRequest): Promise<Granted>
+  /** For a map that exists, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, ROSTER_FULL. */
+  createMap(request: MapRequest): Promise<MapChanged>
+  /** Every daemon deletes the map, and its name is never used again. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP, BAD_ARGUMENT. */
+  dropMap(name: string): Promise<MapChanged>
+  /** Each reader of the map drops, once, what its member lacks. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP. */
+  resyncMap(name: string): Promise<MapChanged>
 }

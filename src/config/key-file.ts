@@ -44,6 +44,9 @@ export interface NetworkKey {
   rotation?: 'added' | 'used'
 }
 
+/** What a leaf has of the network key: no secret, so it can never pass the handshake of members (L2). */
+export type LeafKey = Pick<NetworkKey, 'clusterId' | 'fingerprintKey'>
+
 export function newNetworkKey(): NetworkKey {
   return {
     clusterId: randomBytes(CLUSTER_ID_BYTES),
@@ -66,6 +69,24 @@ fingerprint: ${hex(key.fingerprintKey)}
 # "hearsay network-key rotate FILE" replaces the secret in three steps, while the fleet runs.
 secrets:
 ${key.secrets.map((secret) => `  - ${hex(secret)}\n`).join('')}`
+}
+
+/** It has no `secrets`, so `readKeyFile` of every release refuses it. */
+export function formatLeafKey(key: LeafKey): string {
+  return `# The key of a leaf of a hearsay fleet. It is no network key, and admits nobody.
+
+version: ${VERSION}
+cluster: ${hex(key.clusterId)}
+fingerprint: ${hex(key.fingerprintKey)}
+`
+}
+
+/** Undefined unless the text is that of `formatLeafKey`. */
+export function parseLeafKey(text: string): LeafKey | undefined {
+  const [, cluster, fingerprint] =
+    /^version: 1\ncluster: ([0-9a-f]{32})\nfingerprint: ([0-9a-f]{64})$/m.exec(text) ?? []
+  if (cluster === undefined || fingerprint === undefined) return undefined
+  return { clusterId: Buffer.from(cluster, 'hex'), fingerprintKey: Buffer.from(fingerprint, 'hex') }
 }
 
 export function hex(bytes: Uint8Array): string {

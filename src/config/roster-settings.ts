@@ -5,6 +5,7 @@ import type { DaemonConfig } from './config.ts'
 
 export const ROSTER_FILE = 'roster.json'
 export const NETWORK_KEY_FILE = 'network.key'
+export const LEAF_KEY_FILE = 'leaf.key'
 
 /** The default of `listen` for a daemon with a roster. It takes port 4001 if that is free. */
 export const ROSTER_LISTEN = '/ip4/0.0.0.0/tcp/0'
@@ -22,5 +23,7 @@ export function withoutAbsentKeyFile(config: DaemonConfig): DaemonConfig {
   const has = (file: string): boolean => existsSync(path.join(config.data, file))
   const { join, joinFile } = config
   const hasTicket = join !== undefined || (joinFile !== undefined && existsSync(joinFile))
-  return has(NETWORK_KEY_FILE) || !has(ROSTER_FILE) || hasTicket ? rest : config
+  return has(NETWORK_KEY_FILE) || has(LEAF_KEY_FILE) || !has(ROSTER_FILE) || hasTicket
+    ? rest
+    : config
 }

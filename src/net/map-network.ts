@@ -17,4 +17,6 @@ export interface Grants {
   isLeaf(peer: PeerId): boolean
   /** Undefined if the peer is no leaf, or may not hold the map. */
   accessOf(leaf: PeerId, map: string): MapAccess | undefined
+  /** The maps that a leaf may hold. None for any other peer. */
+  mapsOf(leaf: PeerId): Iterable<string>
 }

@@ -2,8 +2,10 @@
  * Two daemons bring their rosters up to date (F4). Both run the same code: in each round both send one message, and then
  * read one. It ends when their digests are equal, or when neither had anything to send.
  *
- * Records go only to members, but are taken from anybody. So a new member proves itself to a member that was away, and
+ * Records go only to members and leaves, but are taken from anybody. So a new member proves itself to a member that was away, and
  * gets its answer in the next round. If neither lists the other, each first shows the record that lists itself (F9).
+ *
+ * Receipts go to leaves too, which find the members by them. They are taken only from members.
  */
 import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
@@ -17,7 +19,7 @@ const Message = z.object({
   admin: z.string().max(64),
   digests: z.tuple([Hash, Hash]),
   /** What the roster of the sender says of the receiver. It only explains a refusal. */
-  you: z.enum(['member', 'removed', 'unlisted']),
+  you: z.enum(['member', 'leaf', 'removed', 'unlisted']),
   have: z.array(Hash).max(PARENTS_MAX).default([]),
   buckets: z.array(z.string().max(16)).max(64).default([]),
   records: z.array(Signed).default([]),
@@ -31,7 +33,7 @@ type Offer = Pick<Message, 'records' | 'receipts' | 'proof'>
 export interface Exchanged {
   /** What the peer says of this daemon. */
   standing: Standing
-  /** The peer was offered everything up to this revision, if it is a member. */
+  /** The peer was offered everything up to this revision, if it is a member or a leaf. */
   revision: number
 }
 
@@ -57,11 +59,12 @@ export async function exchange(
   const withReceipts = since !== 'no receipts'
   let last: Message | undefined
   let isProven = false
+  let offersOfLeaf = 0
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const you = roster.standingOf(peer)
     let offer: Offer = { records: [], receipts: [] }
-    if (last !== undefined && (you === 'member' || (you === 'unlisted' && isProven))) {
-      offer = offerOf(roster, last, withReceipts ? since : Infinity, passed)
+    if (last !== undefined && you !== 'removed' && (you !== 'unlisted' || isProven)) {
+      offer = offerOf(roster, last, withReceipts && last.you !== 'leaf' ? since : Infinity, passed)
     } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') offer.proof = proof
     const { revision, label: admin } = roster
     const { both: digests, buckets } = roster.digests()
@@ -82,6 +85,9 @@ export async function exchange(
       isProven = true
     }
     await merge(roster, peer, theirs, passed)
+    // A leaf has no more to offer than the roster that results, and fills each message but the last.
+    if (you === 'leaf' && !isEmpty(theirs) && ++offersOfLeaf > roster.bytes / OFFER_BYTES_MAX + 2)
+      break
     last = theirs
   }
   throw violation('too many roster messages')

@@ -5,6 +5,7 @@
  * |---------------|----------------------------------------------------------------------------------|
  * | `roster.json` | admin public key, records, receipts, and the tickets that this daemon has made   |
  * | `network.key` | the key file, unless the setting `networkKey` names another                      |
+ * | `leaf.key`    | on a leaf, instead of that: the key file without its secrets                     |
  * | `admin.key`   | the admin key, on admin machines. It is read for each change, so it may be absent |
  */
 import { existsSync, readFileSync } from 'node:fs'
@@ -13,9 +14,12 @@ import path from 'node:path'
 import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys'
 import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import * as z from 'zod'
-import { NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
+import { parseLeafKey } from '../config/key-file.ts'
+import type { LeafKey } from '../config/key-file.ts'
+import { LEAF_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
 import { isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
+import { writeRosterFormat } from '../store/data-dir.ts'
 import { codeOf, writeFileAtomic } from '../store/durable-files.ts'
 import { StateFile } from '../store/state-file.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
@@ -54,12 +58,16 @@ export interface RosterState {
 
 export class RosterFiles {
   readonly #roster: StateFile<RosterState>
+  readonly #directory: string
   readonly networkKey: string
+  readonly leafKey: string
   readonly adminKey: string
 
   constructor(directory: string) {
     this.#roster = new StateFile(path.join(directory, ROSTER_FILE), { decode, encode })
     this.networkKey = path.join(directory, NETWORK_KEY_FILE)
+    this.#directory = directory
+    this.leafKey = path.join(directory, LEAF_KEY_FILE)
     this.adminKey = path.join(directory, 'admin.key')
   }
 
@@ -79,11 +87,24 @@ export class RosterFiles {
     )
   }
 
-  /** Saves the state as it is at the call. Throws STORE_FAILED. */
-  write(state: RosterState): Promise<void> {
-    return this.#roster.write(state).catch((cause: unknown) => {
+  /** Saves at least what the state has at the call. Throws STORE_FAILED. */
+  async write(state: RosterState): Promise<void> {
+    try {
+      // The format comes first, so that 0.3.0 never runs on a roster with leaves or maps (L3).
+      if (state.roster.maps.isUsed) await writeRosterFormat(this.#directory, true)
+      await this.#roster.write(state)
+    } catch (cause) {
       throw notWritten(this.#roster.path, cause)
-    })
+    }
+  }
+
+  writeLeafKey(text: string): Promise<void> {
+    return writeKey(this.leafKey, text)
+  }
+
+  /** Undefined if the file is missing or damaged. */
+  readLeafKey(): Promise<LeafKey | undefined> {
+    return readFile(this.leafKey, 'utf8').then(parseLeafKey, () => undefined)
   }
 
   writeNetworkKey(text: string): Promise<void> {

@@ -4,40 +4,54 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import type { DaemonConfig } from '../config/config.ts'
-import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../config/key-file.ts'
+import {
+  formatLeafKey,
+  formatNetworkKey,
+  hex,
+  newNetworkKey,
+  readKeyFile,
+} from '../config/key-file.ts'
 import { USUAL_PORT } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
+import { DEFAULT_MAP, NAME } from '../api/maps.ts'
+import type { MapRole } from '../api/maps.ts'
 import type { Member } from '../api/membership.ts'
 import { readAddress } from '../net/address/address-text.ts'
 import { endpointOf, isLoopback } from '../net/address/addresses.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
+import type { Grants } from '../net/map-network.ts'
 import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import type {
+  Granted,
   Initialised,
   Invited,
+  MapChanged,
   NamedPeer,
   Removed,
   RosterAdmin,
   RosterSummary,
   RosterView,
 } from '../api/roster.ts'
-import type { InviteRequest, RemoveRequest } from '../api/requests.ts'
+import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../api/requests.ts'
 import { writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import type { RosterState } from './files.ts'
 import type { Welcome } from './join-protocol.ts'
 import { Keeper } from './keeper.ts'
-import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, NAME, ROSTER_BYTES_MAX } from './limits.ts'
+import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX } from './limits.ts'
+import { outcomeOf, toCreate, toDrop, toGrant, toResync } from './map-changes.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
 import { RosterNetwork } from './network.ts'
 import type { OpenedRoster } from './opening.ts'
+import type { MapStatement } from './records.ts'
 import { targetOf } from './removal.ts'
+import { assertRoomToRemove } from './room.ts'
 import { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
 import { issue, openTickets, redeem, withIdEnd } from './tickets.ts'
-import { confirmationsOf, summaryOf } from './views.ts'
-import type { Confirmations } from './views.ts'
+import { confirmationsOf, invitationOf, mapsViewOf, summaryOf } from './views.ts'
+import type { Confirmations, MembersView } from './views.ts'
 
 const CONFIRM_POLL_MS = 50
 
@@ -50,20 +64,43 @@ export interface RosterHost {
 
 /** The parts of the daemon that exist only after the roster. */
 export interface RosterFleet {
-  transport: FleetTransport
+  transport: Pick<FleetTransport, 'addresses' | 'recheckAllowed'>
   members: { all(): Member[] }
+  /** Commits a complete store for a map, before its record is signed (N1). It does nothing for a map that has data. */
+  createMap?(name: string): Promise<void>
+  /** Throws NEEDS_UPGRADE unless every member can serve leaves and named maps (L3). */
+  assertMapsOffered?(): void
+}
+
+/** A map that this daemon must hold. */
+export interface HeldMap {
+  name: string
+  /** Undefined for `default`. */
+  bytesMax: number | undefined
+  role: MapRole
+  /** How often the admin key has told the readers to resync. */
+  resyncs: number
 }
 
 export class FleetRoster implements RosterAdmin {
   readonly network: RosterNetwork
+  readonly isLeaf: boolean
+  readonly grants: Grants = {
+    isLeaf: (peer) => this.#rosterInForce()?.standingOf(peer) === 'leaf',
+    accessOf: (leaf, map) => this.#rosterInForce()?.maps.accessOf(leaf).get(map),
+    mapsOf: (leaf) => this.#rosterInForce()?.maps.accessOf(leaf).keys() ?? [],
+  }
+  readonly #listeners: (() => void)[] = []
   readonly #config: DaemonConfig
   readonly #host: RosterHost
   readonly #keeper: Keeper
   #fleet!: RosterFleet
   #isStopped = false
   #cached: { roster: Roster; revision: number; confirmations: Confirmations } | undefined
+  #held: { roster: Roster | undefined; size: number | undefined; maps: HeldMap[] } | undefined
 
-  constructor({ files, state, config }: OpenedRoster, host: RosterHost) {
+  constructor({ files, state, config, leafKey }: OpenedRoster, host: RosterHost) {
+    this.isLeaf = leafKey !== undefined
     this.#config = config
     this.#host = host
     this.#keeper = new Keeper(files, host.data.identity, state, host.log)
@@ -90,6 +127,7 @@ export class FleetRoster implements RosterAdmin {
     await this.#keeper.start({
       enforce: () => this.#enforce(),
       spread: () => this.network.spread(),
+      saved: () => this.#listeners.forEach((listener) => listener()),
       addresses: () => this.#addresses(),
     })
   }
@@ -102,23 +140,76 @@ export class FleetRoster implements RosterAdmin {
 
   view(): RosterView | undefined {
     const roster = this.#keeper.state?.roster
-    if (roster === undefined) return undefined
+    return roster && { ...this.#membersView(roster), ...mapsViewOf(roster) }
+  }
+
+  #membersView(roster: Roster): MembersView {
     const { members, removed } = this.#confirmations(roster)
-    const invited = openTickets(roster, Date.now()).map(({ name, usesLeft, expiresAt }) => ({
-      name,
-      usesLeft,
-      expiresAt,
-    }))
-    const isAdmin = this.#keeper.files.hasAdminKey(roster)
     return {
       admin: roster.label,
-      isAdmin,
+      isAdmin: !this.isLeaf && this.#keeper.files.hasAdminKey(roster),
       needsRestart: this.#isKeyless,
       ...(this.network.wasRemoved && { wasRemoved: true }),
+      ...(this.isLeaf && { isLeaf: true }),
       members,
-      invited,
+      invited: openTickets(roster, Date.now()).map(invitationOf),
       removed,
     }
+  }
+
+  /** Calls `listener` whenever new records are on disk. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener)
+  }
+
+  get hasMapsOrLeaves(): boolean {
+    return this.#rosterInForce()?.maps.isUsed === true
+  }
+
+  /** The same array until a record arrives. A leaf has `default` only by a grant. */
+  maps(): readonly HeldMap[] {
+    const roster = this.#rosterInForce()
+    if (
+      this.#held === undefined ||
+      this.#held.roster !== roster ||
+      this.#held.size !== roster?.size
+    )
+      this.#held = { roster, size: roster?.size, maps: this.#heldMaps(roster) }
+    return this.#held.maps
+  }
+
+  #heldMaps(roster: Roster | undefined): HeldMap[] {
+    const table = roster?.maps
+    const held = (name: string, role: MapRole): HeldMap => {
+      return { name, bytesMax: table?.sizes.get(name), role, resyncs: table?.resyncsOf(name) ?? 0 }
+    }
+    if (!this.isLeaf)
+      return [DEFAULT_MAP, ...(table?.sizes.keys() ?? [])].map((name) => held(name, 'member'))
+    return [...table!.accessOf(this.#keeper.self)].map(([name, access]) =>
+      held(name, access === 'write' ? 'writer' : 'reader'),
+    )
+  }
+
+  droppedMaps(): ReadonlySet<string> {
+    return this.#rosterInForce()?.maps.dropped ?? new Set()
+  }
+
+  /** The name of this leaf's own map. */
+  ownMap(): string | undefined {
+    const leaf = this.#rosterInForce()?.maps.leaf(this.#keeper.self)
+    return leaf?.ownMap === true ? leaf.name : undefined
+  }
+
+  /** The peers of a map: the members, and the leaves that may write it. */
+  holders(map: string): NamedPeer[] {
+    return [...this.listed(), ...(this.#rosterInForce()?.maps.writersOf(map) ?? [])]
+  }
+
+  /** Throws NOT_A_MEMBER on a leaf. */
+  assertMember(): void {
+    if (!this.isLeaf) return
+    const message = 'this daemon is a leaf, and cannot administer the fleet: run this on a member'
+    throw new HearsayError('NOT_A_MEMBER', message)
   }
 
   listed(): NamedPeer[] {
@@ -130,8 +221,8 @@ export class FleetRoster implements RosterAdmin {
   }
 
   summary(): RosterSummary | undefined {
-    const view = this.view()
-    return view && summaryOf(view)
+    const roster = this.#keeper.state?.roster
+    return roster && summaryOf(roster, this.#membersView(roster))
   }
 
   init({ newKey = false } = {}): Promise<Initialised> {
@@ -169,18 +260,67 @@ export class FleetRoster implements RosterAdmin {
       const key = await this.#keeper.files.readAdminKey(roster)
       const addresses = this.#ticketAddresses(request.addresses ?? [])
       const cluster = hex(readKeyFile(this.#config.networkKey!).clusterId)
-      const {
-        ticket: id,
-        secret,
-        name,
-        usesLeft,
-        expiresAt,
-      } = await issue(state, key, request, Date.now())
+      if (request.leaf === true) this.#assertMapsOffered(roster)
+      const issued = await issue(state, key, request, Date.now())
       await this.#keeper.commit()
-      this.#host.log.info({ invited: name, uses: usesLeft, expiresAt }, 'ticket made')
-      const made = { id, secret, cluster, admin: roster.label, peer: this.#keeper.self, addresses }
-      return { ticket: formatTicket(made), name, usesLeft, expiresAt, addresses }
+      const invitation = invitationOf(issued)
+      const { name, usesLeft, ...more } = invitation
+      this.#host.log.info({ invited: name, uses: usesLeft, ...more }, 'ticket made')
+      const ticket = formatTicket({
+        id: issued.ticket,
+        secret: issued.secret,
+        cluster,
+        admin: roster.label,
+        peer: this.#keeper.self,
+        addresses,
+        ...(roster.maps.isUsed && { role: request.leaf === true ? 'leaf' : 'member' }),
+      })
+      return { ticket, ...invitation, addresses }
     })
+  }
+
+  async grant(request: GrantRequest): Promise<Granted> {
+    const changed = await this.#sign((roster) => toGrant(roster, request))
+    return { changed, ...outcomeOf(this.#requireState().roster, request) }
+  }
+
+  async createMap(request: MapRequest): Promise<MapChanged> {
+    const { name } = request
+    // Also for a map that exists: its creator may have died before anybody had its copy (N1).
+    const create = async (): Promise<void> => this.#fleet.createMap?.(name)
+    return this.#mapChanged(name, await this.#sign((roster) => toCreate(roster, request), create))
+  }
+
+  async dropMap(name: string): Promise<MapChanged> {
+    return this.#mapChanged(name, await this.#sign((roster) => toDrop(roster, name)))
+  }
+
+  async resyncMap(name: string): Promise<MapChanged> {
+    return this.#mapChanged(name, await this.#sign((roster) => toResync(roster, name)))
+  }
+
+  #mapChanged(name: string, changed: boolean): MapChanged {
+    const bytesMax = this.#requireState().roster.maps.sizes.get(name)
+    return { name, changed, ...(bytesMax !== undefined && { bytesMax }) }
+  }
+
+  /** Signs and saves the records of `plan`, and returns whether there were any. `prepare` runs after all checks. */
+  #sign(plan: (roster: Roster) => MapStatement[], prepare?: () => Promise<void>): Promise<boolean> {
+    return this.#change(async () => {
+      const { roster } = this.#requireState()
+      const key = await this.#keeper.files.readAdminKey(roster)
+      const statements = plan(roster)
+      if (statements.length > 0) this.#assertMapsOffered(roster)
+      await prepare?.()
+      for (const statement of statements) await roster.append(key, statement)
+      await this.#keeper.commit()
+      for (const record of statements) this.#host.log.info({ record }, 'roster changed')
+      return statements.length > 0
+    })
+  }
+
+  #assertMapsOffered({ maps }: Roster): void {
+    if (!maps.isUsed) this.#fleet.assertMapsOffered?.()
   }
 
   async remove(request: RemoveRequest): Promise<Removed> {
@@ -219,27 +359,39 @@ export class FleetRoster implements RosterAdmin {
         'that is this daemon itself: remove it on another machine that has the admin key'
       throw new HearsayError('BAD_ARGUMENT', message)
     }
-    if (roster.bytes >= ROSTER_BYTES_MAX.remove) {
-      const message =
-        'the roster is full: "hearsay fleet init --new-key" creates one without history'
-      throw new HearsayError('ROSTER_FULL', message)
+    assertRoomToRemove(roster)
+  }
+
+  async #redeem(ticket: string, peer: PeerId): Promise<Welcome> {
+    const { log } = this.#host
+    try {
+      const welcome = await this.#change(() => this.#list(ticket, peer))
+      // A turn of its own, so that one write saves all peers that join at the same time.
+      await this.#change(() => this.#keeper.commit())
+      const { roster } = welcome
+      log.info({ peer, [roster.standingOf(peer)]: roster.nameOf(peer) }, 'ticket redeemed')
+      return welcome
+    } catch (error) {
+      log.warn({ peer, reason: (error as Error).message }, 'ticket not redeemed')
+      throw error
     }
   }
 
-  #redeem(ticket: string, peer: PeerId): Promise<Welcome> {
-    const { log } = this.#host
-    return this.#change(async () => {
-      const { roster } = this.#requireState()
-      const keyFile = formatNetworkKey(readKeyFile(this.#config.networkKey!))
-      const adminKey = () => this.#keeper.files.readAdminKey(roster)
-      await redeem(roster, adminKey, { ticket, peer }, Date.now())
-      await this.#keeper.commit()
-      log.info({ peer, member: roster.nameOf(peer) }, 'ticket redeemed')
-      return { keyFile, roster }
-    }).catch((error: unknown) => {
-      log.warn({ peer, reason: (error as Error).message }, 'ticket not redeemed')
-      throw error
-    })
+  async #list(ticket: string, peer: PeerId): Promise<Welcome> {
+    const { roster } = this.#requireState()
+    const key = readKeyFile(this.#config.networkKey!)
+    const host = {
+      adminKey: () => this.#keeper.files.readAdminKey(roster),
+      createMap: async (name: string) => {
+        // The transport listens a moment before `start`.
+        if (this.#fleet === undefined)
+          throw new HearsayError('NOT_READY', 'the inviter is starting: try again')
+        await this.#fleet.createMap?.(name)
+      },
+    }
+    await redeem(roster, host, { ticket, peer }, Date.now())
+    const isMember = roster.standingOf(peer) === 'member'
+    return { keyFile: isMember ? formatNetworkKey(key) : formatLeafKey(key), roster }
   }
 
   /** Makes a roster with the admin key `kept`, or with a new one. Keys are written first, so an interrupted `init` can be repeated. */
@@ -254,6 +406,8 @@ export class FleetRoster implements RosterAdmin {
     for (const member of before?.roster.members() ?? this.#knownMembers()) {
       if (member.peer !== self) await roster.append(key, { type: 'member', ...member })
     }
+    for (const statement of before?.roster.maps.statements() ?? [])
+      await roster.append(key, statement)
     const state = {
       joinedWith: [],
       ...before,
@@ -269,9 +423,9 @@ export class FleetRoster implements RosterAdmin {
     if (kept === undefined) await files.writeAdminKey(key)
     await files.write(state)
     await this.#keeper.replace(state)
-    await writeRosterFormat(this.#host.data)
+    await writeRosterFormat(this.#host.data.path, roster.maps.isUsed)
     await this.network.registerProtocol()
-    this.#host.log.info({ admin: roster.label, members: roster.size }, 'roster made')
+    this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
   }
 
   /** The roster is a copy from another machine, and this daemon takes the place of that one. */
@@ -303,13 +457,14 @@ export class FleetRoster implements RosterAdmin {
   #change<T>(task: () => Promise<T>): Promise<T> {
     return this.#keeper.exclusive(() => {
       if (this.#isStopped) throw new HearsayError('STOPPING', 'the daemon is stopping')
+      this.assertMember()
       return task()
     })
   }
 
   /** Whether the daemon runs without a network key. It gets one only by a restart. */
   get #isKeyless(): boolean {
-    return this.#config.networkKey === undefined
+    return this.#config.networkKey === undefined && !this.isLeaf
   }
 
   #rosterInForce(): Roster | undefined {

@@ -5,7 +5,8 @@
  * 1. The new daemon names its ticket by the public id. The inviter says whether it knows it.
  * 2. Noise, with the secret of the ticket as prologue (`net/admission/admission.ts` explains why that is a proof). The ticket names the
  *    peer id of the inviter, so both sides know who the other is.
- * 3. The inviter sends a refusal, or the key file and the admin public key. Then both run `exchange.ts`.
+ * 3. The inviter sends a refusal, or the key file and the admin public key. A leaf gets a key file without secrets.
+ *    Then both run `exchange.ts`.
  */
 import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
@@ -54,7 +55,7 @@ export interface Welcome {
 
 export interface Inviter {
   secretOf(ticket: string): string | undefined
-  /** Resolves when the new member is on disk. The peer is shown the message of a `HearsayError`. */
+  /** Resolves when the new member or leaf is on disk. The peer is shown the message of a `HearsayError`. */
   redeem(ticket: string, peer: PeerId): Promise<Welcome>
 }
 
@@ -97,7 +98,7 @@ export function answerJoins(inviter: Inviter, components: NoiseComponents): Conn
     })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
-      // The peer is a member now, and a large roster may take long on its link.
+      // The peer is listed now, and a large roster may take long on its link.
       channel.deadline = undefined
       channel.send({ keyFile, admin: Buffer.from(roster.admin.raw).toString('hex') })
       await exchange(roster, peer, channel)

@@ -15,6 +15,8 @@ export interface KeeperHost {
   enforce(): void
   /** There is something that peers may lack. */
   spread(): void
+  /** New records are on disk. */
+  saved(): void
   /** Where this daemon can be dialled. */
   addresses(): string[]
 }
@@ -67,6 +69,7 @@ export class Keeper {
   /** Puts another roster in force, which must be on disk already. Call it inside `exclusive`. */
   async replace(state: RosterState): Promise<void> {
     this.#setState(state)
+    this.#host?.saved()
     await this.commit()
   }
 
@@ -81,7 +84,9 @@ export class Keeper {
     // A receipt promises that a removal survives a crash, so it names only what this write has.
     const saved = { removals: roster.removals.size, latest: roster.latestRemovals() }
     if (revision !== this.#saved.revision) await this.files.write(state)
+    const hasNewRecords = size !== this.#saved.size
     this.#saved = { size, revision }
+    if (hasNewRecords) this.#host?.saved()
     await this.#signReceipt(state, saved)
   }
 
@@ -133,6 +138,7 @@ export class Keeper {
   }
 
   async #signReceipt({ roster }: RosterState, saved: Pick<ReceiptBody, 'removals' | 'latest'>) {
+    if (roster.standingOf(this.self) !== 'member') return
     const addresses = this.#host?.addresses()
     if (addresses === undefined) return
     const before = roster.receiptOf(this.self)

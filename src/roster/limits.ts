@@ -9,6 +9,10 @@ export const BODY_LENGTH_MAX = 16 * KiB
 export const PARENTS_MAX = 128
 /** A roster has at most as many members as the member list holds. */
 export const MEMBERS_MAX = 4096
+export const LEAVES_MAX = 4096
+export const GRANTS_MAX = 4096
+/** Named maps times other members: each member keeps a link to each other one, for every map. */
+export const MAP_LINKS_MAX = 4000
 export const ADDRESSES_MAX = 8
 export const ADDRESS_LENGTH_MAX = 200
 /** Addresses of its tickets that a daemon keeps. Those of the oldest ticket are dropped first. */
@@ -30,4 +34,3 @@ export const TICKETS_MAX = 1024
 
 /** As for the setting `name`. */
 export const NAME_LENGTH_MAX = 64
-export const NAME = /^[\p{L}\p{N}._-]{1,64}$/u

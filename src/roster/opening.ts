@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
 import { hex, readKeyFile } from '../config/key-file.ts'
-import type { NetworkKey } from '../config/key-file.ts'
+import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { replaceKeyFile } from '../config/key-rotation.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
@@ -24,6 +24,8 @@ export interface OpenedRoster {
   state: RosterState | undefined
   /** The settings, with the name and the key file that the roster gives. */
   config: DaemonConfig
+  /** Present if the daemon is a leaf. Then `config` names no key file, and no address to listen on. */
+  leafKey?: LeafKey
   /** Present if the daemon has joined just now. */
   inviter?: Pick<Ticket, 'peer' | 'addresses'>
 }
@@ -31,7 +33,7 @@ export interface OpenedRoster {
 export interface OpeningHost {
   data: DataDirectory
   /** Throws unless the store can be part of this cluster. */
-  assertStoreFits: (clusterId: Uint8Array) => Promise<void>
+  assertStoreFits: (clusterId: Uint8Array, isLeaf: boolean) => Promise<void>
   tls?: WebSocketTls
   log: Log
 }
@@ -44,7 +46,7 @@ interface Joining extends Omit<OpeningHost, 'assertStoreFits'> {
   assertStoreFits: OpeningHost['assertStoreFits'] | undefined
 }
 
-/** Throws BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER. */
+/** Throws BAD_CONFIG, BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER. */
 export async function openRoster(given: DaemonConfig, host: OpeningHost): Promise<OpenedRoster> {
   const { data, log } = host
   const self = peerIdFromPrivateKey(data.identity).toString()
@@ -61,6 +63,8 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
   const joins =
     joining !== undefined && !isOwn && !(isListed && hasUsedTicket(stored, joining.ticket))
+  if (joins ? ticket?.role === 'leaf' : stored?.roster.listsAsLeaf(self) === true)
+    refuseMemberSettings(given)
   let state = stored ?? undefined
   if (joins) state = await join(joining, state)
   else if (isOwn && joining !== undefined) state = await repair(joining, stored)
@@ -68,17 +72,51 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     if (await hasRosterFormat(data)) throw files.unusable('is missing')
     return { files, state: undefined, config: given }
   }
+  const { roster } = state
+  const isLeaf = roster.listsAsLeaf(self)
+  const named = { ...given, name: roster.nameOf(self) ?? given.name }
+  const opened = isLeaf ? await asLeaf(named, files) : asMember(named, files, state)
+  await writeRosterFormat(data.path, roster.maps.isUsed)
+  if (!joins) return { files, state, ...opened }
+  const members = roster.members().length
+  log.info({ as: named.name, members, ...(isLeaf && { leaf: true }) }, 'joined the fleet')
+  return { files, state, ...opened, inviter: joining.ticket }
+}
+
+function asMember(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
   if (given.networkKey === undefined && !existsSync(files.networkKey)) {
     const message = `the key file ${files.networkKey} is missing. Copy it from another member, or start once with --join and a new ticket`
     throw new HearsayError('BAD_KEY_FILE', message)
   }
-  await writeRosterFormat(data)
-  const name = state.roster.nameOf(self) ?? given.name
-  if (joins) log.info({ as: name, members: state.roster.members().length }, 'joined the fleet')
-  const config = { ...given, name, networkKey: given.networkKey ?? files.networkKey }
-  if (state.adopts)
-    Object.assign(config, { adopt: true, first: given.bootstrapExpect === undefined })
-  return { files, state, config, ...(joins ? { inviter: joining.ticket } : {}) }
+  const config = { ...given, networkKey: given.networkKey ?? files.networkKey }
+  if (adopts) Object.assign(config, { adopt: true, first: given.bootstrapExpect === undefined })
+  return { config }
+}
+
+/** A leaf only dials. It ignores the settings for being found, so that it can share its settings with members. */
+async function asLeaf(given: DaemonConfig, files: RosterFiles) {
+  const leafKey = await files.readLeafKey()
+  if (leafKey === undefined) {
+    const message = `this daemon is a leaf, and its key file ${files.leafKey} is missing or damaged. Start once with --join and a new ticket of "hearsay fleet invite ${given.name} --leaf"`
+    throw new HearsayError('BAD_KEY_FILE', message)
+  }
+  const discovery = { ...given.discovery, mdns: false }
+  return { leafKey, config: { ...given, listen: [], announce: [], discovery } }
+}
+
+function refuseMemberSettings({ networkKey, first, bootstrapExpect, adopt }: DaemonConfig): void {
+  const refuse = (setting: string, why: string): never => {
+    throw new HearsayError('BAD_CONFIG', `${setting}: this daemon is a leaf, which ${why}`)
+  }
+  if (networkKey !== undefined)
+    refuse(
+      'networkKey',
+      `must not have the secret of the fleet; remove the setting, or ${networkKey}`,
+    )
+  if (first) refuse('first', 'cannot begin a fleet; remove the setting')
+  if (bootstrapExpect !== undefined)
+    refuse('bootstrapExpect', 'cannot begin a fleet; remove the setting')
+  if (adopt) refuse('adopt', 'brings no data into its fleet; remove the setting')
 }
 
 /** The ticket that the settings give. A member needs none, so its `joinFile` may have been deleted. */
@@ -118,12 +156,13 @@ function withTicket(
 }
 
 /**
- * A member redeems a new ticket for the key file, which it may have lost, or which was rotated without it. A failure does not
+ * A member or a leaf redeems a new ticket for the key file, which it may have lost, or which was rotated without it. A failure does not
  * end the start: the member may lack nothing, and be offline.
  */
 async function repair(joining: Joining, before: RosterState): Promise<RosterState> {
   const { ticket, files, networkKey, log } = joining
-  const own = tryReadKey(networkKey ?? files.networkKey)
+  const own =
+    ticket.role === 'leaf' ? await files.readLeafKey() : tryReadKey(networkKey ?? files.networkKey)
   const state = { ...before, ...withTicket(before, ticket) }
   if (!hasUsedTicket(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
     // The store belongs to the key, and reading it takes long.
@@ -157,7 +196,7 @@ async function join(joining: Joining, before: RosterState | undefined): Promise<
     const message = `the ticket belongs to another fleet than the key file ${networkKey}`
     throw new HearsayError('TICKET_REFUSED', message)
   }
-  await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'))
+  await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'), ticket.role === 'leaf')
   const { keyFile, roster } = await askToJoin(ticket, data.identity, joining.tls)
   const state = { roster, adopts: false, secrets: new Map<string, string>() }
   if (before?.roster.label === roster.label) {
@@ -166,7 +205,8 @@ async function join(joining: Joining, before: RosterState | undefined): Promise<
     for (const signed of before.roster.receiptsSince(0)) await roster.mergeReceipt(signed)
     state.secrets = before.secrets
   }
-  if (networkKey === undefined) await files.writeNetworkKey(keyFile)
+  if (ticket.role === 'leaf') await files.writeLeafKey(keyFile)
+  else if (networkKey === undefined) await files.writeNetworkKey(keyFile)
   else await updateNamedKeyFile(joining, networkKey, keyFile)
   const joined = { ...state, ...withTicket(before, ticket) }
   await files.write(joined)

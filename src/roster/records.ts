@@ -1,6 +1,7 @@
 /** The records of a roster, and the receipts with which members confirm removals. */
 import * as z from 'zod'
-import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, NAME, PARENTS_MAX } from './limits.ts'
+import { DEFAULT_MAP, isMapName, isPattern, NAME } from '../api/maps.ts'
+import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, PARENTS_MAX } from './limits.ts'
 import { Hash, hashOf, parseJson } from './signed.ts'
 import type { Signed } from './signed.ts'
 
@@ -9,21 +10,50 @@ const Name = z.string().regex(NAME)
 const Count = z.number().int().nonnegative()
 export const TicketId = z.string().regex(/^[0-9a-f]{16}$/)
 
+const NamedMap = z.string().refine(isMapName)
+const AnyMap = z.union([NamedMap, z.literal(DEFAULT_MAP)])
+
+/** Announces a ticket to the fleet. It has no secret. */
+const Invite = z.object({
+  ticket: TicketId,
+  name: Name,
+  uses: Count,
+  expiresAt: Count,
+  /** Whether the ticket is only for the peer that has this name already. */
+  forListed: z.boolean(),
+})
+/** A peer without a ticket was listed by `fleet init`. */
+const Listing = z.object({ peer: Peer, name: Name, ticket: TicketId.optional() })
+
+/** These are types of their own, and no fields of the older ones: 0.3.0 would ignore a field, and take a leaf for a member (L1). */
+const MapStatement = z.discriminatedUnion('type', [
+  Invite.extend({ type: z.literal('inviteLeaf'), ownMapBytes: Count.optional() }),
+  /** With `ownMapBytes` it also makes a map of the leaf's name, which the leaf may write. */
+  Listing.extend({ type: z.literal('leaf'), ownMapBytes: Count.optional() }).refine(
+    ({ name, ownMapBytes }) => ownMapBytes === undefined || isMapName(name),
+  ),
+  z
+    .object({
+      type: z.literal('grant'),
+      pattern: z.string().refine(isPattern),
+      map: AnyMap,
+      access: z.enum(['read', 'write']),
+    })
+    .refine(({ map, access }) => access === 'read' || map !== DEFAULT_MAP),
+  /** Undoes one record, so a grant that its signer has not seen stays. */
+  z.object({ type: z.literal('ungrant'), grant: Hash }),
+  z.object({ type: z.literal('map'), map: NamedMap, bytesMax: Count }),
+  z.object({ type: z.literal('drop'), map: NamedMap }),
+  z.object({ type: z.literal('resync'), map: AnyMap }),
+])
+export type MapStatement = z.infer<typeof MapStatement>
+
 const Statement = z.discriminatedUnion('type', [
-  /** Lists a member. One without a ticket was listed by `fleet init`. */
-  z.object({ type: z.literal('member'), peer: Peer, name: Name, ticket: TicketId.optional() }),
+  Listing.extend({ type: z.literal('member') }),
   z.object({ type: z.literal('remove'), peer: Peer, name: Name, at: Count }),
-  /** Announces a ticket to the fleet. It has no secret. */
-  z.object({
-    type: z.literal('invite'),
-    ticket: TicketId,
-    name: Name,
-    uses: Count,
-    expiresAt: Count,
-    /** Whether the ticket is only for the member that has this name already. */
-    forListed: z.boolean(),
-  }),
+  Invite.extend({ type: z.literal('invite') }),
   z.object({ type: z.literal('revoke'), ticket: TicketId }),
+  ...MapStatement.options,
 ])
 export type Statement = z.infer<typeof Statement>
 export type StatementOf<Type> = Extract<Statement, { type: Type }>

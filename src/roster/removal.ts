@@ -8,6 +8,7 @@ import type { OpenTicket } from './tickets.ts'
 import { findNamed, isCalled } from './views.ts'
 
 interface Target {
+  /** A member or a leaf. */
   member?: NamedPeer
   /** A peer that was removed before: the command is repeated to wait for the receipts. */
   earlier?: NamedPeer
@@ -27,14 +28,18 @@ export function targetOf(
     if (tickets.length === 0) throw unknown('no open ticket', text)
     return { tickets }
   }
-  const member = findNamed(roster.members(), text)
+  const member = findNamed(roster.membersAndLeaves(), text)
   const earlier = removals.filter((one) => isCalled(one, text))
   const awaited = earlier.find(({ unconfirmed }) => unconfirmed > 0)
   if (text !== (member ?? awaited)?.peer) assertUnambiguous(text, member, tickets, awaited)
   if (member !== undefined) return { member, tickets: ticketsHeldBy(member, roster, open) }
   if (awaited !== undefined) return { earlier: awaited, tickets: [] }
   if (tickets.length > 0) return { tickets }
-  if (earlier[0] === undefined) throw unknown('no member and no ticket', text)
+  if (earlier[0] === undefined)
+    throw unknown(
+      roster.maps.isUsed ? 'no member, leaf or ticket' : 'no member and no ticket',
+      text,
+    )
   return { earlier: earlier[0], tickets }
 }
 

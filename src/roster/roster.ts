@@ -6,15 +6,16 @@ import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { PeerId } from '../net/transport.ts'
 import { PARENTS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
+import { MapTable } from './map-table.ts'
 import { isNewer, readReceipt, readRecord } from './records.ts'
 import type { Receipt, RosterRecord, Statement, StatementOf } from './records.ts'
 import { hashOf, labelOf, sign, sizeOf, verify, violation } from './signed.ts'
 import type { Signed } from './signed.ts'
 
-export type Standing = 'member' | 'removed' | 'unlisted'
+export type Standing = 'member' | 'leaf' | 'removed' | 'unlisted'
 
 export interface TicketState {
-  invite: StatementOf<'invite'> | undefined
+  invite: StatementOf<'invite' | 'inviteLeaf'> | undefined
   isRevoked: boolean
   usedBy: Set<PeerId>
 }
@@ -31,18 +32,27 @@ const BUCKET_DIGEST_LENGTH = 11
 const bucketOf = (peer: PeerId): string => peer.slice(-1)
 const digestOf = (texts: string[]): string => hashOf(texts.sort().join())
 
+const isListing = (one: Statement | undefined): one is StatementOf<'member' | 'leaf'> =>
+  one?.type === 'member' || one?.type === 'leaf'
+
 export class Roster {
   readonly admin: PublicKey
   readonly label: string
+  readonly maps = new MapTable()
   /** Counts the changes of records and receipts. */
   revision = 0
+  /** Counts only those that a leaf needs soon. Otherwise each of a thousand joins would be sent to a thousand leaves. */
+  revisionForLeaves = 0
   bytes = 0
   /** Called after each new record or receipt. */
   onChange: () => void = () => undefined
   /** Each record comes after its predecessors. */
   readonly #records = new Map<string, RosterRecord>()
   readonly #heads = new Set<string>()
+  /** The peers that a record lists as a member, and none as a leaf. */
   readonly #names = new Map<PeerId, string>()
+  /** The peers that a record lists as a leaf, also the removed ones. */
+  readonly #leaves = new Set<PeerId>()
   /** A record that lists each peer. */
   readonly #proofs = new Map<PeerId, Signed>()
   readonly #removed = new Set<PeerId>()
@@ -62,17 +72,27 @@ export class Roster {
   /** A removal is permanent (F1), and only listed peers are members (F3). */
   standingOf(peer: PeerId): Standing {
     if (this.#removed.has(peer)) return 'removed'
+    if (this.#leaves.has(peer)) return 'leaf'
     return this.#names.has(peer) ? 'member' : 'unlisted'
   }
 
+  /** Whether the peer is a leaf, or was one until its removal. */
+  listsAsLeaf(peer: PeerId): boolean {
+    return this.#leaves.has(peer)
+  }
+
   nameOf(peer: PeerId): string | undefined {
-    return this.#names.get(peer)
+    return this.#names.get(peer) ?? this.maps.leaf(peer)?.name
   }
 
   members(): { peer: PeerId; name: string }[] {
     return [...this.#names].flatMap(([peer, name]) =>
       this.#removed.has(peer) ? [] : [{ peer, name }],
     )
+  }
+
+  membersAndLeaves(): { peer: PeerId; name: string }[] {
+    return [...this.members(), ...this.maps.leaves().map(({ peer, name }) => ({ peer, name }))]
   }
 
   /** The removals, by the hash of their records. */
@@ -123,7 +143,7 @@ export class Roster {
   async checkProof(peer: PeerId, signed: Signed): Promise<void> {
     await verify(this.admin, 'record', signed)
     const { statement } = readRecord(signed)
-    if (statement?.type !== 'member' || statement.peer !== peer) {
+    if (!isListing(statement) || statement.peer !== peer) {
       throw violation('a proof of another peer')
     }
   }
@@ -210,7 +230,8 @@ export class Roster {
     for (const parent of parents) this.#heads.delete(parent)
     this.#heads.add(hash)
     if (statement !== undefined) this.#apply(hash, statement)
-    if (statement?.type === 'member') this.#proofs.set(statement.peer, signed)
+    if (isListing(statement)) this.#proofs.set(statement.peer, signed)
+    if (this.#concernsLeaves(statement)) this.revisionForLeaves++
     this.revision++
     this.onChange()
   }
@@ -219,22 +240,47 @@ export class Roster {
     switch (statement.type) {
       case 'member': {
         const { peer, name, ticket } = statement
+        if (ticket !== undefined) this.#ticket(ticket).usedBy.add(peer)
+        if (this.#leaves.has(peer)) return
         // Two admin machines may have named the peer at the same time.
         if (name <= (this.#names.get(peer) ?? name)) this.#names.set(peer, name)
+        return
+      }
+      case 'leaf': {
+        const { peer, ticket } = statement
         if (ticket !== undefined) this.#ticket(ticket).usedBy.add(peer)
+        // If another admin machine has listed it as a member, the lesser right counts.
+        this.#leaves.add(peer)
+        this.#names.delete(peer)
+        this.#receipts.delete(peer)
+        this.maps.apply(hash, statement)
+        if (this.#removed.has(peer)) this.maps.removeLeaf(peer)
         return
       }
       case 'remove':
         this.#removed.add(statement.peer)
         this.#removals.set(hash, statement)
         this.#receipts.delete(statement.peer)
+        this.maps.removeLeaf(statement.peer)
         return
       case 'invite':
         this.#ticket(statement.ticket).invite = statement
         return
+      case 'inviteLeaf':
+        this.#ticket(statement.ticket).invite = statement
+        return this.maps.apply(hash, statement)
       case 'revoke':
         this.#ticket(statement.ticket).isRevoked = true
+        return
+      default:
+        this.maps.apply(hash, statement)
     }
+  }
+
+  /** Tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. */
+  #concernsLeaves(statement: Statement | undefined): boolean {
+    if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)
+    return !['invite', 'inviteLeaf', 'revoke'].includes(statement?.type ?? '')
   }
 
   #ticket(id: string): TicketState {
@@ -255,6 +301,7 @@ export class Roster {
   #storeReceipt(receipt: Receipt): void {
     if (!this.#isNewReceipt(receipt)) return
     this.#receipts.set(receipt.peer, { ...receipt, revision: ++this.revision })
+    this.revisionForLeaves++
     this.onChange()
   }
 }

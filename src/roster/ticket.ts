@@ -3,6 +3,9 @@
  *
  *     CRC-32 of the rest, 4 | id, 8 | secret, 32 | cluster id, 16 | label of the admin key, 8 | peer id | addresses
  *
+ * A fleet with leaves or named maps makes `hearsay2-` tickets, which 0.3.0 refuses before it uses them. They have one more byte
+ * after the checksum: 0 for a member, 1 for a leaf.
+ *
  * The peer id and each address are in their binary form, after one byte with their length. No message shows a ticket.
  */
 import { crc32 } from 'node:zlib'
@@ -13,6 +16,8 @@ import type { PeerId } from '../net/transport.ts'
 import { ADDRESSES_MAX } from './limits.ts'
 
 const PREFIX = 'hearsay1-'
+const PREFIX_WITH_ROLE = 'hearsay2-'
+const ROLES = ['member', 'leaf'] as const
 const CHECKSUM_BYTES = 4
 const TEXT_LENGTH_MAX = 4096
 export const TICKET_ID_BYTES = 8
@@ -29,31 +34,40 @@ export interface Ticket {
   /** The daemon that made it, and its addresses without a peer id. */
   peer: PeerId
   addresses: string[]
+  /** Absent in a `hearsay1-` ticket, which is for a member. */
+  role?: (typeof ROLES)[number]
 }
 
-export function formatTicket({ id, secret, cluster, admin, peer, addresses }: Ticket): string {
+export function formatTicket(ticket: Ticket): string {
+  const { id, secret, cluster, admin, peer, addresses, role } = ticket
   const parts = [`/p2p/${peer}`, ...addresses].map((address) => multiaddr(address).bytes)
   const rest = Buffer.concat([
+    Buffer.from(role === undefined ? [] : [ROLES.indexOf(role)]),
     Buffer.from(id + secret + cluster + admin, 'hex'),
     ...parts.flatMap((bytes) => [Uint8Array.of(bytes.length), bytes]),
   ])
   const checksum = Buffer.alloc(CHECKSUM_BYTES)
   checksum.writeUInt32BE(crc32(rest))
-  return PREFIX + Buffer.concat([checksum, rest]).toString('base64url')
+  return (
+    (role === undefined ? PREFIX : PREFIX_WITH_ROLE) +
+    Buffer.concat([checksum, rest]).toString('base64url')
+  )
 }
 
 /** White space is ignored, because mail and terminals wrap long lines. Throws BAD_TICKET. */
 export function parseTicket(given: string): Ticket {
   const text = given.replaceAll(/\s/g, '')
-  if (!text.startsWith(PREFIX)) {
+  const hasRole = text.startsWith(PREFIX_WITH_ROLE)
+  if (!hasRole && !text.startsWith(PREFIX)) {
     throw new HearsayError(
       'BAD_TICKET',
       /^hearsay\d+-/.test(text)
         ? 'the ticket was made by a later version of hearsay: upgrade this machine'
-        : `this is not a ticket: a ticket begins with "${PREFIX}", and "hearsay fleet invite NAME" prints one`,
+        : `this is not a ticket: a ticket begins with "${PREFIX}" or "${PREFIX_WITH_ROLE}", and "hearsay fleet invite NAME" prints one`,
     )
   }
-  const ticket = text.length <= TEXT_LENGTH_MAX ? decode(text.slice(PREFIX.length)) : undefined
+  const ticket =
+    text.length <= TEXT_LENGTH_MAX ? decode(text.slice(PREFIX.length), hasRole) : undefined
   if (ticket !== undefined) return ticket
   throw new HearsayError(
     'BAD_TICKET',
@@ -61,7 +75,7 @@ export function parseTicket(given: string): Ticket {
   )
 }
 
-function decode(text: string): Ticket | undefined {
+function decode(text: string, hasRole: boolean): Ticket | undefined {
   const bytes = Buffer.from(text, 'base64url')
   let at = CHECKSUM_BYTES
   const take = (length: number): Buffer => {
@@ -70,6 +84,8 @@ function decode(text: string): Ticket | undefined {
   }
   try {
     if (bytes.readUInt32BE() !== crc32(bytes.subarray(CHECKSUM_BYTES))) return undefined
+    const role = hasRole ? ROLES[take(1).readUInt8()] : undefined
+    if (hasRole && role === undefined) return undefined
     const lengths = [TICKET_ID_BYTES, TICKET_SECRET_BYTES, CLUSTER_BYTES, LABEL_BYTES]
     const [id = '', secret = '', cluster = '', admin = ''] = lengths.map((length) =>
       take(length).toString('hex'),
@@ -79,7 +95,9 @@ function decode(text: string): Ticket | undefined {
     const addresses: string[] = []
     while (at < bytes.length) addresses.push(String(parseAddress(next()).endpoint))
     const isWhole = isPeerId(peer) && addresses.length > 0 && addresses.length <= ADDRESSES_MAX
-    return isWhole ? { id, secret, cluster, admin, peer, addresses } : undefined
+    return isWhole
+      ? { id, secret, cluster, admin, peer, addresses, ...(role && { role }) }
+      : undefined
   } catch {
     return undefined
   }

@@ -5,8 +5,11 @@ import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import type { InviteRequest } from '../api/requests.ts'
 import type { RosterState } from './files.ts'
-import { MEMBERS_MAX, NAME, NAME_LENGTH_MAX, ROSTER_BYTES_MAX, TICKETS_MAX } from './limits.ts'
-import { TICKET_TTL_MS } from '../api/limits.ts'
+import { MEMBERS_MAX, NAME_LENGTH_MAX, TICKETS_MAX } from './limits.ts'
+import { MAP_BYTES, TICKET_TTL_MS } from '../api/limits.ts'
+import { NAME } from '../api/maps.ts'
+import { assertMapName, assertMapSize } from './map-changes.ts'
+import { assertRoom } from './room.ts'
 import type { StatementOf } from './records.ts'
 import type { Roster } from './roster.ts'
 import { TICKET_ID_BYTES, TICKET_SECRET_BYTES } from './ticket.ts'
@@ -14,7 +17,8 @@ import { TICKET_ID_BYTES, TICKET_SECRET_BYTES } from './ticket.ts'
 /** How much of its peer id tells a daemon from others with the same name. */
 const ID_END_LENGTH = 6
 
-export type OpenTicket = StatementOf<'invite'> & { usesLeft: number }
+type Invite = StatementOf<'invite' | 'inviteLeaf'>
+export type OpenTicket = Invite & { usesLeft: number }
 
 export function openTickets(roster: Roster, now: number): OpenTicket[] {
   return [...roster.tickets.values()].flatMap((state) => {
@@ -35,10 +39,11 @@ const badArgument = (message: string): HearsayError => new HearsayError('BAD_ARG
 export async function issue(
   state: RosterState,
   key: PrivateKey,
-  { name, uses = 1, ttlMs = TICKET_TTL_MS.usual }: InviteRequest,
+  request: InviteRequest,
   now: number,
 ): Promise<OpenTicket & { secret: string }> {
   const { roster, secrets } = state
+  const { name, uses = 1, ttlMs = TICKET_TTL_MS.usual, leaf = false } = request
   if (!NAME.test(name)) {
     throw badArgument(
       `a name has 1 to ${NAME_LENGTH_MAX} letters, digits, dots, dashes and underscores`,
@@ -50,24 +55,44 @@ export async function issue(
   if (!Number.isInteger(ttlMs) || ttlMs < TICKET_TTL_MS.least || ttlMs > TICKET_TTL_MS.most) {
     throw badArgument('a ticket is valid for a second to a year')
   }
-  assertRoom(roster)
-  const open = openTickets(roster, now)
-  makeRoom(secrets, open)
-  const forListed = uses === 1 && roster.members().some((member) => member.name === name)
+  const ownMapBytes = ownMapBytesOf(roster, request)
+  const namesake = uses === 1 ? peerCalled(roster, name) : undefined
+  if (namesake !== undefined && roster.listsAsLeaf(namesake) !== leaf) {
+    throw badArgument(
+      `${name} is a ${roster.standingOf(namesake)}. To give its name to a ${leaf ? 'leaf' : 'member'}, run "hearsay remove --revoke ${namesake}" first`,
+    )
+  }
+  const forListed = namesake !== undefined
+  // A shared ticket may be meant for listed peers, so its room is checked at each use.
+  assertRoom(roster, uses === 1 && !forListed ? growthOf(roster, leaf, name, ownMapBytes) : {})
+  makeRoom(secrets, openTickets(roster, now))
   const ticket = randomBytes(TICKET_ID_BYTES).toString('hex')
   const secret = randomBytes(TICKET_SECRET_BYTES).toString('hex')
-  const invite = { type: 'invite', ticket, name, uses, expiresAt: now + ttlMs, forListed } as const
+  const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed }
+  const invite: Invite = leaf
+    ? { type: 'inviteLeaf', ...terms, ownMapBytes }
+    : { type: 'invite', ...terms }
   await roster.append(key, invite)
   secrets.set(ticket, secret)
   return { ...invite, usesLeft: uses, secret }
 }
 
-function assertRoom(roster: Roster): void {
-  if (roster.members().length < MEMBERS_MAX && roster.bytes < ROSTER_BYTES_MAX.invite) return
-  throw new HearsayError(
-    'ROSTER_FULL',
-    `the roster is full: it has at most ${MEMBERS_MAX} members, and a history of ${ROSTER_BYTES_MAX.invite / 2 ** 20} MiB`,
-  )
+function ownMapBytesOf(roster: Roster, request: InviteRequest): number | undefined {
+  const { name, uses = 1, leaf = false, ownMap = false, bytesMax } = request
+  if (ownMap && !leaf) throw badArgument('only a leaf has an own map: a member holds all maps')
+  if (bytesMax !== undefined && !ownMap) throw badArgument('a size is only for an own map')
+  if (!ownMap) return undefined
+  if (uses === 1) assertMapName(roster, name)
+  if (bytesMax !== undefined) assertMapSize(bytesMax)
+  return bytesMax ?? MAP_BYTES.own
+}
+
+function growthOf(roster: Roster, leaf: boolean, name: string, ownMapBytes: number | undefined) {
+  return { member: !leaf, leaf, map: ownMapBytes !== undefined && !roster.maps.has(name) }
+}
+
+function peerCalled(roster: Roster, name: string): PeerId | undefined {
+  return roster.membersAndLeaves().find((one) => one.name === name)?.peer
 }
 
 function makeRoom(secrets: Map<string, string>, open: readonly OpenTicket[]): void {
@@ -83,22 +108,36 @@ function makeRoom(secrets: Map<string, string>, open: readonly OpenTicket[]): vo
 const refusal = (what: string): HearsayError => new HearsayError('TICKET_REFUSED', what)
 const ANOTHER = 'Ask for a new one: "hearsay fleet invite NAME"'
 
+export interface Redeemer {
+  adminKey(): Promise<PrivateKey>
+  /** Commits a complete store for a new map (N1). */
+  createMap(name: string): Promise<void>
+}
+
 /**
  * Lists a peer that has proved the secret of the ticket. One call at a time; the caller saves the state before it answers.
- * Throws TICKET_REFUSED, NO_ADMIN_KEY, ROSTER_FULL.
+ * Throws TICKET_REFUSED, NO_ADMIN_KEY, ROSTER_FULL, BAD_ARGUMENT.
  */
 export async function redeem(
   roster: Roster,
-  adminKey: () => Promise<PrivateKey>,
+  host: Redeemer,
   { ticket, peer }: { ticket: string; peer: PeerId },
   now: number,
 ): Promise<void> {
   const state = roster.tickets.get(ticket)
   if (state?.invite === undefined) throw refusal(`the ticket is unknown. ${ANOTHER}`)
   const { invite, usedBy } = state
-  if (roster.standingOf(peer) === 'removed') {
+  const standing = roster.standingOf(peer)
+  if (standing === 'removed') {
     throw refusal(
       'this peer id was removed from the fleet permanently. Join with an empty data directory',
+    )
+  }
+  const type = invite.type === 'inviteLeaf' ? 'leaf' : 'member'
+  // A leaf must never get the secret of the fleet, and a member has it already (L2).
+  if (standing !== 'unlisted' && standing !== type) {
+    throw refusal(
+      `the ticket is for a ${type}, and this data directory is that of a ${standing}. Join with an empty one`,
     )
   }
   // The peer asks again: it has not got the answer, or could not save it.
@@ -112,24 +151,37 @@ export async function redeem(
   if (invite.expiresAt <= now) {
     throw refusal(`the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${ANOTHER}`)
   }
-  // A member needs only the key file. It leaves the uses of a shared ticket to new machines.
-  if (invite.uses > 1 && roster.receiptOf(peer) !== undefined) return
-  assertRoom(roster)
+  // A peer that has joined needs only the key file. It leaves the uses of a shared ticket to new machines.
+  const hasJoined = roster.receiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
+  if (invite.uses > 1 && hasJoined) return
   const name = nameFor(roster, invite, peer)
-  await roster.append(await adminKey(), { type: 'member', peer, name, ticket })
+  const ownMapBytes = invite.type === 'inviteLeaf' ? invite.ownMapBytes : undefined
+  if (ownMapBytes !== undefined) assertMapName(roster, name)
+  const growth = growthOf(roster, type === 'leaf', name, ownMapBytes)
+  assertRoom(roster, standing === 'unlisted' ? growth : { map: growth.map })
+  const key = await host.adminKey()
+  if (growth.map) await host.createMap(name)
+  const listing = { peer, name, ticket }
+  await roster.append(
+    key,
+    type === 'leaf' ? { type, ...listing, ownMapBytes } : { type, ...listing },
+  )
 }
 
 /** A listed peer keeps its name, and no peer gets that of another. */
-function nameFor(roster: Roster, invite: StatementOf<'invite'>, peer: PeerId): string {
-  const { name, uses, forListed } = invite
+function nameFor(roster: Roster, { name, uses, forListed }: Invite, peer: PeerId): string {
   const listed = roster.nameOf(peer)
-  const namesake = roster.members().find((member) => member.name === name)
-  const isTaken = namesake !== undefined
-  if (forListed && isTaken && listed !== name) {
+  const namesake = peerCalled(roster, name)
+  if (forListed && namesake !== undefined && listed !== name) {
     throw refusal(
-      `the ticket is for the member ${name}, and this data directory has another peer id. To replace that machine, ` +
-        `run "hearsay remove --revoke ${namesake.peer}", and invite it again`,
+      `the ticket is for the ${roster.standingOf(namesake)} ${name}, and this data directory has another peer id. To replace that machine, ` +
+        `run "hearsay remove --revoke ${namesake}", and invite it again`,
     )
   }
-  return listed ?? (uses > 1 || isTaken ? withIdEnd(name, peer) : name)
+  if (listed !== undefined) return listed
+  if (uses === 1 && namesake === undefined) return name
+  const derived = withIdEnd(name, peer)
+  // A device chooses its peer id. With the name of another it would get its grants and its map.
+  if (peerCalled(roster, derived) === undefined && !roster.maps.has(derived)) return derived
+  throw refusal(`the name ${derived} is taken. Join with an empty data directory`)
 }

@@ -1,8 +1,16 @@
 /** Views of the roster: who is a member, invited or removed, and who has not confirmed a removal. */
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
-import type { NamedPeer, Removal, RosterMember, RosterSummary, RosterView } from '../api/roster.ts'
+import type {
+  Invitation,
+  NamedPeer,
+  Removal,
+  RosterMember,
+  RosterSummary,
+  RosterView,
+} from '../api/roster.ts'
 import type { Roster } from './roster.ts'
+import type { OpenTicket } from './tickets.ts'
 
 /** Entries of each list in a status. */
 const LISTED_MAX = 100
@@ -45,7 +53,7 @@ export function confirmationsOf(roster: Roster): Confirmations {
   }
 }
 
-const byName = (a: NamedPeer, b: NamedPeer): number => a.name.localeCompare(b.name)
+const byName = (a: { name: string }, b: { name: string }): number => a.name.localeCompare(b.name)
 
 /** The removed peers of which a member with these latest removals does not know. */
 function unconfirmedRemovals(roster: Roster, latest: readonly string[]): Set<PeerId> {
@@ -55,7 +63,25 @@ function unconfirmedRemovals(roster: Roster, latest: readonly string[]): Set<Pee
   return peers
 }
 
-export function summaryOf({ members, invited, removed, ...rest }: RosterView): RosterSummary {
+export function invitationOf({ type, name, usesLeft, expiresAt }: OpenTicket): Invitation {
+  return { name, usesLeft, expiresAt, ...(type === 'inviteLeaf' && { leaf: true }) }
+}
+
+type MapsView = Pick<RosterView, 'leaves' | 'grants' | 'maps' | 'droppedMaps'>
+export type MembersView = Omit<RosterView, keyof MapsView>
+
+export function mapsViewOf({ maps }: Roster): MapsView {
+  if (!maps.isUsed) return {}
+  return {
+    leaves: maps.leaves().sort(byName),
+    grants: maps.grants(),
+    maps: [...maps.sizes].map(([name, bytesMax]) => ({ name, bytesMax })).sort(byName),
+    droppedMaps: [...maps.dropped].sort(),
+  }
+}
+
+export function summaryOf({ maps }: Roster, view: MembersView): RosterSummary {
+  const { members, invited, removed, ...rest } = view
   const pending = members.filter(({ joined, unconfirmed }) => !joined || unconfirmed > 0)
   const unconfirmedFirst = removed.toSorted((a, b) => +(b.unconfirmed > 0) - +(a.unconfirmed > 0))
   return {
@@ -65,6 +91,7 @@ export function summaryOf({ members, invited, removed, ...rest }: RosterView): R
       invited: invited.length,
       removed: removed.length,
       pending: pending.length,
+      ...(maps.isUsed && { leaves: maps.leafCount, maps: maps.sizes.size }),
     },
     invited: invited.slice(0, LISTED_MAX),
     removed: unconfirmedFirst.slice(0, LISTED_MAX),

@@ -35,6 +35,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'ROSTER_EXISTS',
     'ROSTER_FULL',
     'NO_ADMIN_KEY',
+    'NOT_A_MEMBER',
     'BAD_KEY_FILE',
   ],
   413: ['KEY_TOO_LARGE', 'VALUE_TOO_LARGE', 'WRITE_TOO_LARGE'],

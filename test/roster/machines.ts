@@ -2,6 +2,7 @@
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import type { InviteRequest } from '../../src/api/requests.ts'
 import type { Channel } from '../../src/roster/channel.ts'
 import { exchange } from '../../src/roster/exchange.ts'
 import type { RosterState } from '../../src/roster/files.ts'
@@ -15,6 +16,8 @@ export class Machine {
   readonly state: RosterState
   readonly identity: PrivateKey
   readonly admin: PrivateKey
+  /** The maps for which it has made a store. */
+  readonly created: string[] = []
 
   private constructor(identity: PrivateKey, admin: PrivateKey) {
     this.identity = identity
@@ -43,18 +46,22 @@ export class Machine {
     return new Machine(await generateKeyPair('Ed25519'), this.admin)
   }
 
-  async ticket(name: string, more: { uses?: number; ttlMs?: number } = {}): Promise<string> {
+  async ticket(name: string, more: Omit<InviteRequest, 'name'> = {}): Promise<string> {
     return (await issue(this.state, this.admin, { name, ...more }, 0)).ticket
   }
 
   async redeem(ticket: string, other: Machine, now = 0): Promise<Machine> {
-    await redeem(this.roster, () => Promise.resolve(this.admin), { ticket, peer: other.peer }, now)
+    const host = {
+      adminKey: () => Promise.resolve(this.admin),
+      createMap: (name: string) => Promise.resolve(void this.created.push(name)),
+    }
+    await redeem(this.roster, host, { ticket, peer: other.peer }, now)
     await meet(this, other)
     return other
   }
 
-  async add(name: string): Promise<Machine> {
-    return this.redeem(await this.ticket(name), await this.outsider())
+  async add(name: string, more: Omit<InviteRequest, 'name'> = {}): Promise<Machine> {
+    return this.redeem(await this.ticket(name, more), await this.outsider())
   }
 
   remove({ peer }: Machine): Promise<void> {

@@ -255,6 +255,6 @@ describe('the roster', function () {
         assert.throws(() => parseTicket(bad), /damaged/)
     }
     assert.throws(() => parseTicket(text.slice(1)), /not a ticket/)
-    assert.throws(() => parseTicket(text.replace('hearsay1', 'hearsay2')), /later version/)
+    assert.throws(() => parseTicket(text.replace('hearsay1', 'hearsay3')), /later version/)
   })
 })

@@ -234,7 +234,7 @@ describe('data directory', () => {
     await writeFile(format, 'hearsay-data 7\n')
     await assert.rejects(
       openDataDirectory(directory),
-      isCode('STORE_FROM_FUTURE', directory, 'format 7', 'up to 3'),
+      isCode('STORE_FROM_FUTURE', directory, 'format 7', 'up to 4'),
     )
     assert.equal(await readFile(format, 'utf8'), 'hearsay-data 7\n')
   })

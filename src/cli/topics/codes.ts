@@ -104,9 +104,11 @@ const MEANINGS: Record<ErrorCode, string> = {
     'This daemon has no roster in force. "hearsay fleet init" makes one, and "hearsayd --join" joins one.',
   ROSTER_EXISTS: 'The fleet has a roster already. "hearsay fleet status" shows it.',
   ROSTER_FULL:
-    'The roster has too many members, or too long a history. "hearsay fleet init --new-key" creates one without history.',
+    'The roster has too many members, leaves, grants or maps, or too long a history. "hearsay fleet init --new-key" creates one without history.',
   NO_ADMIN_KEY:
     'Only the admin key can change the roster. Use a machine that has the file admin.key in its data directory, or copy that file here.',
+  NOT_A_MEMBER:
+    'This daemon is a leaf: it holds only the maps that it is granted, and cannot administer the fleet. Run the command on a member.',
   TICKET_REFUSED:
     'The ticket is used, expired, revoked, or of another fleet. The message says which. "hearsay fleet invite" makes a new one.',
   WRONG_CLUSTER: 'The peer belongs to another fleet.',

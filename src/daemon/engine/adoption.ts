@@ -60,17 +60,20 @@ export async function adoptEmptyStore(
 export async function assertStoreFits(
   data: DataDirectory,
   clusterId: Uint8Array,
-  adopts: boolean,
+  { adopts, isLeaf }: { adopts: boolean; isLeaf: boolean },
 ): Promise<void> {
   const { local, loader } = await readAsLocal(data)
   const { map } = loader
   if (map === undefined || Buffer.compare(map, mapId(clusterId, 'default')) === 0) return
   const isLocal = Buffer.compare(map, local.map) === 0
   if (isLocal && (adopts || loader.summary().items === 0)) return
+  const remedy = isLeaf
+    ? 'a leaf brings no data into its fleet, so'
+    : 'add --adopt to take it into the fleet of the ticket, or'
   throw new HearsayError(
     'STORE_OF_OTHER_CLUSTER',
     isLocal
-      ? `the map in ${data.path} was created without a network key: add --adopt to take it into the fleet of the ticket, or use another data directory`
+      ? `the map in ${data.path} was created without a network key: ${remedy} use another data directory`
       : `the ticket belongs to another fleet than the map in ${data.path}: use another data directory`,
   )
 }

@@ -1,0 +1,110 @@
+/** The records that `fleet grant` and `hearsay map` stand for. None if the roster says so already. */
+import { MAP_BYTES } from '../api/limits.ts'
+import { DEFAULT_MAP, isMapName, isPattern, matches, OWN_MAP } from '../api/maps.ts'
+import type { GrantRequest, MapRequest } from '../api/requests.ts'
+import type { Granted } from '../api/roster.ts'
+import { formatSize } from '../config/units.ts'
+import { HearsayError } from '../errors.ts'
+import { NAME_LENGTH_MAX } from './limits.ts'
+import type { MapStatement } from './records.ts'
+import { assertRoom, assertRoomToRemove } from './room.ts'
+import type { Roster } from './roster.ts'
+
+const badArgument = (message: string): HearsayError => new HearsayError('BAD_ARGUMENT', message)
+
+/** Throws BAD_ARGUMENT unless a map may have this name, now or already. */
+export function assertMapName({ maps }: Roster, name: string): void {
+  if (!isMapName(name)) {
+    throw badArgument(
+      `the name of a map has 1 to ${NAME_LENGTH_MAX} letters, digits, dots, dashes and underscores, and is not "${DEFAULT_MAP}", "${OWN_MAP}", "." or ".."`,
+    )
+  }
+  if (maps.dropped.has(name)) {
+    throw badArgument(
+      `the map ${name} was dropped, and its name is never used again: a device that was offline would fill it with old data`,
+    )
+  }
+}
+
+/** Throws BAD_ARGUMENT. */
+export function assertMapSize(bytes: number): void {
+  const { least, most } = MAP_BYTES
+  if (Number.isInteger(bytes) && bytes >= least && bytes <= most) return
+  throw badArgument(`the size of a map is ${formatSize(least)} to ${formatSize(most)}`)
+}
+
+function assertExists({ maps }: Roster, map: string): void {
+  if (maps.has(map)) return
+  const message = maps.dropped.has(map)
+    ? `the map ${map} was dropped`
+    : `the fleet has no map ${JSON.stringify(map)}: "hearsay map list" shows all, and "hearsay map create" makes one`
+  throw new HearsayError('NO_SUCH_MAP', message)
+}
+
+/** Throws BAD_ARGUMENT, ROSTER_FULL. */
+export function toCreate(roster: Roster, { name, bytesMax }: MapRequest): MapStatement[] {
+  assertMapName(roster, name)
+  if (bytesMax !== undefined) assertMapSize(bytesMax)
+  const before = roster.maps.sizes.get(name)
+  if (before !== undefined && before >= (bytesMax ?? 0)) return []
+  assertRoom(roster, { map: before === undefined })
+  return [{ type: 'map', map: name, bytesMax: bytesMax ?? MAP_BYTES.usual }]
+}
+
+/** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
+export function toDrop(roster: Roster, map: string): MapStatement[] {
+  if (map === DEFAULT_MAP) throw badArgument(`the map ${DEFAULT_MAP} cannot be dropped`)
+  if (roster.maps.dropped.has(map)) return []
+  assertExists(roster, map)
+  assertRoomToRemove(roster)
+  return [{ type: 'drop', map }]
+}
+
+/** Throws NO_SUCH_MAP, ROSTER_FULL. */
+export function toResync(roster: Roster, map: string): MapStatement[] {
+  assertExists(roster, map)
+  assertRoomToRemove(roster)
+  return [{ type: 'resync', map }]
+}
+
+/** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
+export function toGrant(roster: Roster, request: GrantRequest): MapStatement[] {
+  const { pattern, map, access, undo = false } = request
+  if (!isPattern(pattern)) {
+    throw badArgument(
+      `${JSON.stringify(pattern)} is no pattern: give the name of a leaf, or a prefix with one * at its end`,
+    )
+  }
+  if (map === DEFAULT_MAP && access === 'write') {
+    throw badArgument(
+      `only members write the map ${DEFAULT_MAP}: "hearsay map create" makes one that leaves may write`,
+    )
+  }
+  assertExists(roster, map)
+  const same = [...roster.maps.grantRecords].filter(
+    ([, one]) => one.pattern === pattern && one.map === map && one.access === access,
+  )
+  if (undo) {
+    if (same.length > 0) assertRoomToRemove(roster)
+    return same.map(([grant]) => ({ type: 'ungrant', grant }))
+  }
+  if (same.length > 0) return []
+  assertRoom(roster, { grant: true })
+  return [{ type: 'grant', pattern, map, access }]
+}
+
+/** What a grant, or its undoing, means for the leaves. */
+export function outcomeOf({ maps }: Roster, request: GrantRequest): Omit<Granted, 'changed'> {
+  const { pattern, map, access } = request
+  const suffices = (held: string | undefined): boolean => held === access || held === 'write'
+  const leaves = maps.leaves().filter(({ name }) => matches(pattern, name))
+  const overlaps = (other: string): boolean =>
+    matches(other, pattern.replace(/\*$/, '')) || matches(pattern, other.replace(/\*$/, ''))
+  return {
+    leaves: leaves.length,
+    withAccess: leaves.filter(({ peer }) => suffices(maps.accessOf(peer).get(map))).length,
+    grants: maps
+      .grants()
+      .filter((one) => one.map === map && suffices(one.access) && overlaps(one.pattern)),
+  }
+}
