@@ -25,6 +25,9 @@ import type { Cluster } from './daemon/engine/cluster.ts'
 import { isFounding } from './daemon/members/formation.ts'
 import { Members } from './daemon/members/members.ts'
 import { FleetAdmin } from './daemon/members/fleet-admin.ts'
+import { MemberFleet } from './daemon/members/member-fleet.ts'
+import { ONLY_DEFAULT } from './daemon/maps/roster-maps.ts'
+import { DEFAULT_MAP } from './api/maps.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
 import type { Daemon } from './api/daemon.ts'
 import { HearsayError } from './errors.ts'
@@ -170,15 +173,17 @@ async function assemble(
   })
   const membership = new FleetAdmin({
     transport,
+    bootstrap: config.bootstrap,
     allow,
     roster,
     members,
     key: key && { file: config.networkKey ?? '', key },
     log: options.log,
   })
-  const parts = { config, options, cluster, data, engineOptions, transport, membership }
-  const daemon = new RunningDaemon({ ...parts, servers: SERVERS })
-  await daemon.start(loaded)
+  const fleet = new MemberFleet({ config, transport, membership, maps: ONLY_DEFAULT })
+  const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
+  const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log: options.log }
+  await daemon.start({ ...map, transport, membership })
   return daemon
 }
 

@@ -10,17 +10,20 @@ import { VERSION } from './version.ts'
 
 export const SERVERS: Servers = { startRedis, startMetrics, startHttp }
 
-function startRedis({ daemon, driver, transport, config, log }: ServerHost): Promise<RedisPort> {
-  return startRedisServer({
-    driver,
+async function startRedis(host: ServerHost): Promise<RedisPort> {
+  const { daemon, maps, publishPubsub, config, log } = host
+  const server = await startRedisServer({
+    driver: maps.default.driver,
     fleet: daemon,
-    isSyncing: () => daemon.completeness().state === 'syncing',
+    isSyncing: () => maps.default.completeness().state === 'syncing',
     memoryBytes: memoryLimit(config.limits.memory),
     config,
-    publishPubsub: config.gossip.enabled ? (bytes) => transport.publishPubsub(bytes) : undefined,
+    publishPubsub,
     about: { name: config.name, version: VERSION, peerId: daemon.peerId },
     log,
   })
+  maps.default.onChange((keys) => server.changed(keys))
+  return server
 }
 
 async function startMetrics(host: ServerHost): Promise<Server | undefined> {
@@ -29,10 +32,15 @@ async function startMetrics(host: ServerHost): Promise<Server | undefined> {
 }
 
 /** The control socket opens last: if it answers, all do. Throws as `startHttpPort` and `startControlServer`. */
-async function startHttp({ daemon, driver, config, log }: ServerHost): Promise<HttpServers> {
+async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<HttpServers> {
   const { http = {}, limits } = config
   const { path: socketPath, ...rights } = config.socket
-  const api = { daemon, version: VERSION, log, memory: () => driver.map.memory.requests }
+  const api = {
+    daemon,
+    version: VERSION,
+    log,
+    memory: () => maps.default.driver.map.memory.requests,
+  }
   let port: HttpPort | undefined
   // Tokens or a certificate without an address are a mistake, which the port reports.
   if ((http.listen ?? http.tokens?.[0] ?? http.tlsCertFile ?? http.tlsKeyFile) !== undefined) {

@@ -9,6 +9,7 @@
 import * as z from 'zod'
 import type { Collection, KindMutation, KindWritten, ValueKind } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
+import type { HeldMap } from './held-maps.ts'
 import type { Membership, PeerId } from './membership.ts'
 import type { RemovalDecision } from './requests.ts'
 import { Completeness } from './status.ts'
@@ -23,6 +24,8 @@ import type {
 import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from './waits.ts'
 
 export type { KindMutation, KindWritten } from './data-types.ts'
+export type * from './held-maps.ts'
+export type { MapAccess, MapRole } from './maps.ts'
 export type * from './membership.ts'
 export type { AllowChange, InviteRequest, RemovalDecision, RemoveRequest } from './requests.ts'
 export type * from './roster.ts'
@@ -220,10 +223,8 @@ export interface ScanOptions extends KeyRange {
   limit: number
 }
 
-export interface Daemon {
-  readonly peerId: PeerId
-  /** Who belongs to the fleet. */
-  readonly membership: Membership
+/** One map of a daemon. While the daemon does not hold it, every member throws NO_SUCH_MAP. */
+export interface DaemonMap {
   /** Operations that wait for other daemons, and questions about what they have. */
   readonly waits: {
     /** Whether everything that was written before this call is on every connected peer. */
@@ -282,13 +283,6 @@ export interface Daemon {
   order(): OrderState
   status(): Promise<Status>
   peers(): PeerStatus[]
-  lastHour(): LastHour
-  /** Why the daemon cannot do its work, for a supervisor that may restart it; undefined while all is well. */
-  ailment(): string | undefined
-  /** From now on Redis clients need the password that is in `redis.passwordFile`, if that is set. Throws BAD_CONFIG. */
-  reloadRedisPassword(): void
-  /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */
-  connect(address: string): Promise<PeerId>
   /** Runs one anti-entropy session now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */
   repair(peer?: PeerId): Promise<RepairReceipt[]>
   /** Large removals that are held back because nothing proves them (R13). */
@@ -299,6 +293,30 @@ export interface Daemon {
   verify(): Promise<StoreCheck>
   /** A consistent copy of the store, checked while it is made. Throws STORE_DAMAGED instead of ending. */
   snapshot(): AsyncIterable<SnapshotPart>
+}
+
+/** A running daemon. As a `DaemonMap` it is the map `default`. */
+export interface Daemon extends DaemonMap {
+  readonly peerId: PeerId
+  /** Who belongs to the fleet. */
+  readonly membership: Membership
+  /** A map by its name. On a leaf, `own` stands for its own map. Throws NO_SUCH_MAP. */
+  map(name: string): DaemonMap
+  readonly maps: {
+    /** The names of the maps that this daemon holds: `default` first, the others in order. */
+    names(): string[]
+    /** These maps, with their sizes. */
+    list(): HeldMap[]
+    /** Calls the listener when the daemon has begun or ceased to hold a map. Returns a function that ends that. */
+    onChange(listener: (name: string) => void): () => void
+  }
+  lastHour(): LastHour
+  /** Why the daemon cannot do its work, for a supervisor that may restart it; undefined while all is well. */
+  ailment(): string | undefined
+  /** From now on Redis clients need the password that is in `redis.passwordFile`, if that is set. Throws BAD_CONFIG. */
+  reloadRedisPassword(): void
+  /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */
+  connect(address: string): Promise<PeerId>
   /** Prometheus text exposition. */
   metrics(): Promise<string>
   /** Refuses new writes, waits until a peer has stored the last ones (`drainTimeout`), disconnects, and closes the store. */

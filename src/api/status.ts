@@ -169,9 +169,9 @@ export const MapRoom = z.strictObject({
   mapBytesMax: count.describe('Writes may make the map larger up to this size.'),
   nearlyFull: flag.describe('Writes that make the map larger are refused, or will be soon.'),
   boundBy: z
-    .enum(['heap', 'limits.memory', 'machine'])
+    .enum(['heap', 'limits.memory', 'machine', 'size'])
     .describe(
-      'What limits the map: the heap, the setting, or the memory of the machine or container.',
+      'What limits the map: the heap, the setting, the memory of the machine or container, or the size of a named map.',
     ),
 })
 export type MapRoom = z.infer<typeof MapRoom>

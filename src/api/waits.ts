@@ -26,6 +26,9 @@ export const Drained = z.strictObject({
       'Present, and true, if no peer was connected although the daemon is not the last member of its fleet.',
     )
     .exactOptional(),
+  maps: texts
+    .describe('With named maps: the first 100 of those for which no peer has confirmed.')
+    .exactOptional(),
 })
 export type Drained = z.infer<typeof Drained>
 

@@ -5,18 +5,15 @@
 import type { Daemon, HttpStatus, RedisStatus } from '../api/daemon.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import type { Log } from '../log.ts'
-import type { FleetTransport } from '../net/fleet-transport.ts'
-import type { CoreDriver } from './engine/core-driver.ts'
+import type { HostedMaps } from './maps/hosted-maps.ts'
 
 export interface Server {
   /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
   close(isWriting?: () => boolean): Promise<void>
 }
 
-/** The Redis server also follows the map and the network, for keyspace events and Pub/Sub. */
+/** The Redis server also follows the network, for Pub/Sub. */
 export interface RedisPort extends Server {
-  /** The visible state of these keys may have changed. */
-  changed(keys: Iterable<string>): void
   /** A peer has connected, which may not know the subscriptions here yet. */
   peerConnected(): void
   /** Takes a Pub/Sub payload of another daemon. False if it is malformed. */
@@ -35,8 +32,9 @@ export interface HttpServers extends Server {
 /** What the servers get from the daemon. */
 export interface ServerHost {
   daemon: Daemon
-  driver: CoreDriver
-  transport: FleetTransport
+  maps: HostedMaps
+  /** Broadcasts Pub/Sub messages. Absent if they stay on this daemon. */
+  publishPubsub: ((bytes: Uint8Array) => void) | undefined
   config: DaemonConfig
   log: Log
   isStopping: () => boolean

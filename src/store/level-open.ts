@@ -22,11 +22,13 @@ export const LEVEL_OPTIONS = {
   cacheSize: 64 * KiB,
 }
 
-export async function openLevel(directory: string): Promise<Level> {
+/** A daemon may have thousands of small stores. `writeBufferBytes` keeps their buffers small. */
+export async function openLevel(directory: string, writeBufferBytes = Infinity): Promise<Level> {
   const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(directory, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     ...LEVEL_OPTIONS,
+    writeBufferSize: Math.min(LEVEL_OPTIONS.writeBufferSize, writeBufferBytes),
   })
   await level.open()
   return level

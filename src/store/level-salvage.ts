@@ -44,13 +44,13 @@ export interface Opened {
   damage: string[]
 }
 
-export async function openChained(directory: string): Promise<Opened> {
-  const { level, damage } = await openOrSalvage(directory)
+export async function openChained(directory: string, writeBufferBytes?: number): Promise<Opened> {
+  const { level, damage } = await openOrSalvage(directory, writeBufferBytes)
   try {
     const keys = await firstKeys(level)
     const links = keys.filter((key) => key[0] === CHAIN)
     const [link] = links
-    if (keys.length === 0 && damage.length === 0) return await beginChain(directory, level)
+    if (keys.length === 0 && damage.length === 0) return await beginChain(level)
     if (links.length > 1) damage.push('commits are missing in the middle of its log')
     else if (link === undefined) damage.push('the record of its latest commit is missing')
     else if (link.length !== CHAIN_KEY_BYTES) {
@@ -67,18 +67,23 @@ export async function openChained(directory: string): Promise<Opened> {
   }
 }
 
-async function beginChain(directory: string, level: Level): Promise<Opened> {
+async function beginChain(level: Level): Promise<Opened> {
   await level.put(chainKey(0), seal(chainKey(0), new Uint8Array(0)), { sync: true })
   await level.close()
   // Opening moves the first link from the log into a table. There no damage to the log can remove it together with later
   // links.
-  return { level: await openLevel(directory), head: 0, damage: [] }
+  await level.open()
+  return { level, head: 0, damage: [] }
 }
 
-async function openOrSalvage(directory: string): Promise<{ level: Level; damage: string[] }> {
+async function openOrSalvage(
+  directory: string,
+  writeBufferBytes?: number,
+): Promise<{ level: Level; damage: string[] }> {
   const reason = await missingCurrentDamage(directory)
   try {
-    if (reason === undefined) return { level: await openLevel(directory), damage: [] }
+    if (reason === undefined)
+      return { level: await openLevel(directory, writeBufferBytes), damage: [] }
   } catch (error) {
     const refusal = openFailed(directory, error)
     if (refusal.code !== 'STORE_DAMAGED') throw refusal

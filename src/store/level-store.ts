@@ -104,13 +104,13 @@ const openDirectories = new Set<string>()
  * Opens the store in `directory`, and creates the directory if it is missing. If lists or files are damaged, the store is
  * rebuilt from what the tables and logs still have, and `load` reports the damage.
  */
-export async function openLevelStore(directory: string): Promise<Store> {
+export async function openLevelStore(directory: string, writeBufferBytes?: number): Promise<Store> {
   const identity = await prepareDirectory(directory)
   if (openDirectories.has(identity)) throw locked(directory, `this process (${process.pid})`)
   openDirectories.add(identity)
   try {
     const damage = await damageOf(directory)
-    const opened = await openChained(directory)
+    const opened = await openChained(directory, writeBufferBytes)
     opened.damage.push(...damage)
     return new LevelStore(directory, opened, () => openDirectories.delete(identity))
   } catch (error) {

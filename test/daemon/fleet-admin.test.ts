@@ -112,12 +112,12 @@ describe('the membership of a daemon with one link', () => {
       transport: transport as FleetTransport,
       allow: await AllowList.open(path.join(directory, 'allow.json'), undefined),
       members: await Members.open(path.join(directory, 'members.json'), listOptions('me'), log),
+      bootstrap: [],
       key: undefined,
       log,
     })
     state = { hello: { name: 'b', release: '0.2.0' } as PeerState['hello'] }
     membership.start(
-      [],
       {
         handle: () => undefined,
         peers: () => new Map([['b', state as PeerState]]),

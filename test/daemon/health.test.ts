@@ -11,6 +11,7 @@ import { CollectedLog } from '../support/collected-log.ts'
 import { MemoryData } from '../support/memory-data.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { soon } from '../support/turns.ts'
+import { EventLoopMonitor } from '../../src/daemon/health/event-loop-monitor.ts'
 
 describe('the health of a daemon', () => {
   const time = useStoppedTime()
@@ -18,13 +19,15 @@ describe('the health of a daemon', () => {
   const POLL_MS = 400
   let log: CollectedLog
   let health: Health
+  let loop: EventLoopMonitor
   let usedMs: number
 
   beforeEach(() => {
     usedMs = 5_000
     mock.method(process, 'cpuUsage', () => ({ user: 750 * usedMs, system: 250 * usedMs }))
     log = new CollectedLog()
-    health = new Health({ log: log.logger, dots: () => 0 })
+    loop = new EventLoopMonitor(log.logger)
+    health = new Health({ loop, dots: () => 0 })
   })
   afterEach(() => {
     mock.reset()
@@ -68,7 +71,7 @@ describe('the health of a daemon', () => {
   it('has a stall as recent for ten minutes, and counts it forever', () => {
     stall(1_500)
     stall(2_000)
-    health.stop()
+    loop.stop()
     assert.equal(time.timers(), 0, 'it goes on after its end')
     for (const [ms, stalls, stalledMs] of [
       [0, 2, 3_500],
@@ -93,7 +96,7 @@ describe('the health of a daemon', () => {
   it('has the sizes of the disk, and the latest ones if it does not answer for a second', async () => {
     mock.method(files, 'statfs', () => Promise.resolve({ bavail: 3, bsize: 512 }))
     syncBuiltinESMExports()
-    health.stop()
+    loop.stop()
     const answers: Promise<number>[] = [Promise.resolve(7), new Promise(() => undefined)]
     const data = new MemoryData()
     data.store.sizeBytes = () => answers.shift() ?? assert.fail('it asks a disk that hangs')

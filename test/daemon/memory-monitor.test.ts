@@ -1,8 +1,11 @@
 /** How large the map may become, and when garbage is collected. The memory is simulated. */
 import assert from 'node:assert/strict'
+import { MemoryBound } from '../../src/core/map/memory-bound.ts'
 import type { MemoryBounds } from '../../src/core/map/memory-bound.ts'
-import { RequestMemory } from '../../src/core/map/request-memory.ts'
-import { LoadGuard, MemoryMonitor } from '../../src/daemon/memory/memory-monitor.ts'
+import type { RequestMemory } from '../../src/core/map/request-memory.ts'
+import { MemoryBudget } from '../../src/daemon/memory/memory-budget.ts'
+import type { MemoryShare } from '../../src/daemon/memory/memory-budget.ts'
+import { LoadGuard } from '../../src/daemon/memory/memory-monitor.ts'
 import type { Collection, ProcessMemory } from '../../src/daemon/memory/process-memory.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
@@ -34,37 +37,30 @@ class Memory implements ProcessMemory {
 
 describe('the watch over the memory', () => {
   let memory: Memory
-  let map: { bytes: number; leavesOut: boolean; bounds?: MemoryBounds }
-  let watch: MemoryMonitor
+  let map: { bytes: number; memory: MemoryBound }
+  let budget: MemoryBudget
+  let watch: MemoryShare
   let requests: RequestMemory
 
   beforeEach(() => {
     memory = new Memory()
-    requests = new RequestMemory()
-    map = { bytes: 2_000, leavesOut: false }
+    map = { bytes: 2_000, memory: new MemoryBound() }
+    requests = map.memory.requests
   })
   afterEach(() => watch.stop())
   const time = useStoppedTime()
 
   function start(limit?: number): void {
-    const bounds = ({ writes, peers }: MemoryBounds): void => {
-      map.bounds = { writes: Math.round(writes), peers: Math.round(peers) }
-    }
-    watch = new MemoryMonitor(
-      {
-        limit,
-        mapBytes: () => map.bytes,
-        leavesOut: () => map.leavesOut,
-        bounds,
-        requests: () => requests,
-      },
-      memory,
-    )
+    budget = new MemoryBudget(limit, memory)
+    watch = budget.share({ replica: () => map })
   }
+
+  const boundOf = (from: keyof MemoryBounds, of = map): number =>
+    Math.round(from === 'writes' ? of.memory.capacity : of.memory.capacityForPeers)
 
   /** Adds keys, which are on the heap, until the monitor refuses them. Calls `each` before every one. */
   function fill(from: keyof MemoryBounds, each = (): void => {}): void {
-    while (map.bytes + KEY_BYTES <= map.bounds![from]) {
+    while (map.bytes + KEY_BYTES <= boundOf(from)) {
       each()
       map.bytes += KEY_BYTES
       memory.live += KEY_BYTES
@@ -94,6 +90,23 @@ describe('the watch over the memory', () => {
       assert.equal(memory.collections, 0, 'it has collected garbage without need')
     })
   }
+
+  it('stops a named map at its size, and before `default` (N4)', () => {
+    start()
+    let size = 1_000
+    const named = { bytes: 0, memory: new MemoryBound() }
+    const share = budget.share({ replica: () => named, bytesMax: () => size })
+    assert.deepEqual([share.room().mapBytesMax, share.room().boundBy], [1_000, 'size'])
+    assert.ok(boundOf('peers', named) > 1_000, 'concurrent writes would never converge')
+    size = 1_000_000
+    time.tick(1_000)
+    named.bytes = boundOf('writes', named)
+    memory.live += named.bytes
+    memory.report?.(['full'])
+    assert.deepEqual([share.room().nearlyFull, share.room().boundBy], [true, 'heap'])
+    assert.equal(watch.room().nearlyFull, false)
+    share.stop()
+  })
 
   it('refuses nothing because of garbage, and follows the memory that stays in use', () => {
     start()
@@ -126,7 +139,7 @@ describe('the watch over the memory', () => {
   it('takes writes at once although the start has left the heap full of garbage', () => {
     memory.garbage = 6_000
     start()
-    assert.ok(map.bounds!.writes > 2 * map.bytes, JSON.stringify(map))
+    assert.ok(boundOf('writes') > 2 * map.bytes)
   })
 
   it('says "nearly full" shortly before the first write is refused', () => {
@@ -140,7 +153,7 @@ describe('the watch over the memory', () => {
 
   it('says "nearly full" while values of peers are left out', () => {
     start()
-    map.leavesOut = true
+    Object.defineProperty(map.memory, 'leavesOut', { value: true })
     assert.ok(watch.room().nearlyFull)
   })
 

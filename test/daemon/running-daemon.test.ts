@@ -25,6 +25,8 @@ import { WireClient } from '../support/redis.ts'
 import { liveNetwork } from '../support/sim-transport.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { soon, turns } from '../support/turns.ts'
+import { MemberFleet } from '../../src/daemon/members/member-fleet.ts'
+import { ONLY_DEFAULT } from '../../src/daemon/maps/roster-maps.ts'
 
 const [KEY, VALUE] = [utf8('k'), utf8('v')]
 
@@ -64,6 +66,7 @@ describe('the parts of a running daemon', () => {
     )
     const membership = new FleetAdmin({
       transport,
+      bootstrap: config.bootstrap,
       allow,
       members,
       key: undefined,
@@ -78,11 +81,9 @@ describe('the parts of a running daemon', () => {
       config,
       options,
       cluster: clusterOf(undefined),
-      data,
-      engineOptions,
-      transport,
-      membership,
+      fleet: new MemberFleet({ config, transport, membership, maps: ONLY_DEFAULT }),
     })
+    const map = { name: 'default', data, options: engineOptions, loaded, log: log.logger }
     ends.push(() => daemon.stop())
     return {
       daemon,
@@ -92,7 +93,7 @@ describe('the parts of a running daemon', () => {
       log,
       pubsubPayloads,
       fatal,
-      start: () => daemon.start(loaded),
+      start: () => daemon.start({ ...map, transport, membership }),
       meetCopy: () => network.handlers?.duplicateIdentity?.('/memory/copy', true),
       /** What is still open. */
       open: () => [

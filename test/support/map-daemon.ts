@@ -69,6 +69,15 @@ export class MapDaemon implements Daemon {
     () => [...this.#links.keys()],
     (peer) => this.#links.delete(peer),
   )
+  readonly maps = {
+    names: () => ['default'],
+    list: () => [],
+    onChange: () => () => undefined,
+  }
+  readonly map = (name: string): this => {
+    if (name === 'default') return this
+    throw new HearsayError('NO_SUCH_MAP', `there is no map ${name}`)
+  }
   /** A map of plain strings. */
   readonly kinds = {
     parts: () => [],

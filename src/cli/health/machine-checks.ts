@@ -106,6 +106,7 @@ function memoryAdvice(
     heap: `Restart the daemon with more memory (NODE_OPTIONS=--max-old-space-size=${Math.ceil((2 * heapLimitBytes) / MiB)})`,
     'limits.memory': 'Raise limits.memory and restart the daemon',
     machine: 'Give the machine or container more memory',
+    size: 'Give the map a larger size with "hearsay map create NAME --size SIZE"',
   }
   const { items = 0, bytes = 0 } = tombstones ?? {}
   if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes)

@@ -7,40 +7,63 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 /** A drain usually takes milliseconds. After this time the log says why the daemon is still running. */
 const SLOW_MS = 1_000
 
-export interface DrainHost {
+/** How many maps a result names. */
+const MAPS_NAMED_MAX = 100
+
+export interface DrainedMap {
+  name: string
   driver: Pick<CoreDriver, 'endWrites' | 'ask'>
-  timeoutMs: number
-  /** False for a daemon without a fleet, and for the last member: nobody is expected to have its data. */
+  /** False without a fleet, for the last member, and for a reader: nobody is expected to take its data. */
   hasFleet: boolean
+}
+
+export interface DrainHost {
+  /** They are drained side by side, under one deadline. The first is `default`. */
+  maps: readonly DrainedMap[]
+  timeoutMs: number
   leaves: boolean
   log: Log
 }
 
-export async function drain({
-  driver,
-  timeoutMs,
-  hasFleet,
-  leaves,
-  log,
-}: DrainHost): Promise<Drained> {
-  await driver.endWrites()
+export async function drain({ maps, timeoutMs, leaves, log }: DrainHost): Promise<Drained> {
+  await Promise.all(maps.map(({ driver }) => driver.endWrites()))
   const by = performance.now() + timeoutMs
   const slow = setTimeout(() => {
     log.warn({ timeoutMs }, 'draining: waiting for peers to store the latest changes')
   }, SLOW_MS)
-  const ask = async (): Promise<DrainResult> => {
+  const ask = async (map: DrainedMap): Promise<DrainResult> => {
     const withinMs = Math.max(0, by - performance.now())
     // A store that is opened again replaces the engine, and with it the question.
-    return driver.ask({ type: 'drain', withinMs, leaves }).then(({ result }) => result, ask)
+    return map.driver.ask({ type: 'drain', withinMs, leaves }).then(
+      ({ result }) => result,
+      () => ask(map),
+    )
   }
-  const result = await ask()
+  const results = await Promise.all(maps.map(async (map) => ({ map, result: await ask(map) })))
   clearTimeout(slow)
-  if (!hasFleet) return result
+  const shared = results.filter(({ map }) => map.hasFleet)
+  if (shared.length === 0) return results[0]!.result
+  const result = worstOf(shared, maps.length > 1)
   report(result, leaves, log)
-  return result.outcome === 'no-peer' ? { ...result, hasFleet } : result
+  return result.outcome === 'no-peer' ? { ...result, hasFleet: true } : result
 }
 
-function report({ outcome, peers, unconfirmed }: DrainResult, leaves: boolean, log: Log): void {
+const SEVERITY = { stored: 0, exchanged: 1, 'no-peer': 2, timeout: 3 }
+
+/** A daemon is drained only if all of its maps are. */
+function worstOf(all: { map: DrainedMap; result: DrainResult }[], namesMaps: boolean): Drained {
+  const severity = ({ result }: (typeof all)[number]): number => SEVERITY[result.outcome]
+  const { result } = all.reduce((worst, one) => (severity(one) > severity(worst) ? one : worst))
+  const failed = all.filter((one) => severity(one) > SEVERITY.exchanged)
+  if (failed.length === 0 || !namesMaps) return result
+  return {
+    ...result,
+    unconfirmed: failed.reduce((sum, one) => sum + one.result.unconfirmed, 0),
+    maps: failed.slice(0, MAPS_NAMED_MAX).map(({ map }) => map.name),
+  }
+}
+
+function report({ outcome, peers, unconfirmed, maps }: Drained, leaves: boolean, log: Log): void {
   if (outcome === 'stored') return log.info({ peers }, 'drained: a running peer has all changes')
   if (outcome === 'exchanged') {
     return log.info({ peers }, 'drained: all peers are stopping too, and have all changes')
@@ -61,7 +84,7 @@ function report({ outcome, peers, unconfirmed }: DrainResult, leaves: boolean, l
       ? 'the latest changes'
       : `up to ${unconfirmed} change${unconfirmed === 1 ? '' : 's'}`
   log.warn(
-    { code: 'NOT_DRAINED', unconfirmed, peers },
+    { code: 'NOT_DRAINED', unconfirmed, peers, ...(maps && { maps }) },
     `not handed over: ${what} may be only on this disk, because ${why}. Start the daemon with this data directory again to pass them on`,
   )
 }

@@ -17,12 +17,12 @@ import { Rehash } from '../../core/map/records/rehash.ts'
 import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import type { DataDirectory } from '../../store/data-dir.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
 import { clusterOf, mapId } from './cluster.ts'
 import type { Cluster } from './cluster.ts'
 
 /** Hashes a local store again for a fleet. Does nothing if the store is not local. Throws STORE_DAMAGED. */
-export async function adoptStore(data: DataDirectory, cluster: Cluster, log: Log): Promise<void> {
+export async function adoptStore(data: StoreDirectory, cluster: Cluster, log: Log): Promise<void> {
   const { local, loader } = await readAsLocal(data)
   if (loader.map === undefined || Buffer.compare(loader.map, local.map) !== 0) return
   const damage = loader.check()
@@ -38,7 +38,7 @@ export async function adoptStore(data: DataDirectory, cluster: Cluster, log: Log
 
 /** Takes the store into the fleet if it is local and empty, and returns whether it was. */
 export async function adoptEmptyStore(
-  data: DataDirectory,
+  data: StoreDirectory,
   { map, hash }: Pick<Cluster, 'map' | 'hash'>,
   log: Log,
 ): Promise<boolean> {
@@ -58,7 +58,7 @@ export async function adoptEmptyStore(
 
 /** Throws STORE_OF_OTHER_CLUSTER unless the store can join a ticket's fleet. Called before the ticket is used up. */
 export async function assertStoreFits(
-  data: DataDirectory,
+  data: StoreDirectory,
   clusterId: Uint8Array,
   { adopts, isLeaf }: { adopts: boolean; isLeaf: boolean },
 ): Promise<void> {
@@ -79,7 +79,7 @@ export async function assertStoreFits(
 }
 
 /** Reads the store with the hash of a daemon that has no network key, without keeping its items. */
-async function readAsLocal({ store }: DataDirectory): Promise<{ local: Cluster; loader: Loader }> {
+async function readAsLocal({ store }: StoreDirectory): Promise<{ local: Cluster; loader: Loader }> {
   const local = clusterOf(undefined)
   const loader = new Loader(local.hash, false)
   for await (const records of store.load((what) => loader.damaged(what))) loader.add(records)
@@ -87,7 +87,7 @@ async function readAsLocal({ store }: DataDirectory): Promise<{ local: Cluster; 
 }
 
 async function* rehashed(
-  data: DataDirectory,
+  data: StoreDirectory,
   from: Cluster,
   to: Cluster,
 ): AsyncGenerator<RawBatch> {
@@ -99,7 +99,7 @@ async function* rehashed(
   yield rehash.end(to.map)
 }
 
-function damaged({ path }: DataDirectory, damage: readonly string[]): HearsayError {
+function damaged({ path }: StoreDirectory, damage: readonly string[]): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
     `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and a damaged store cannot be adopted: start the daemon once ` +

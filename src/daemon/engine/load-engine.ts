@@ -13,7 +13,7 @@ import { IDENTITY_BYTES } from '../../core/self/map-identity.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import type { DataDirectory } from '../../store/data-dir.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
 import { adoptEmptyStore } from './adoption.ts'
 import { clusterOf } from './cluster.ts'
 import { LoadGuard } from '../memory/memory-monitor.ts'
@@ -32,16 +32,21 @@ export interface Loss {
   damage: readonly string[]
 }
 
+export interface LoadedEngine {
+  engine: Engine
+  loss: Loss | undefined
+}
+
 /**
  * Reads the replica from its store. If the store is damaged, everything intact in it is written to a new store (R8).
  * Throws STORE_OF_OTHER_CLUSTER, or STORE_DAMAGED if nothing shows to which
  * fleet the store belongs.
  */
 export async function loadEngine(
-  data: DataDirectory,
+  data: StoreDirectory,
   options: EngineOptions & { isFirstJoin?: boolean },
   log: Log,
-): Promise<{ engine: Engine; loss: Loss | undefined }> {
+): Promise<LoadedEngine> {
   const loader = new Loader(options.hash)
   const guard = new LoadGuard(data.path)
   for await (const records of data.store.load((what) => loader.damaged(what), {
@@ -89,7 +94,7 @@ function firstIdentity({ keyless, hasPeers, random }: EngineOptions): string | u
 
 /** Writes a new store with this map; the old one is kept in `store.damaged`. */
 export async function rewrite(
-  data: DataDirectory,
+  data: StoreDirectory,
   { replica, meta }: { replica: Replica; meta: Meta },
   { map, hash }: EngineOptions,
 ): Promise<void> {

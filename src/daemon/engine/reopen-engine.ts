@@ -17,7 +17,7 @@ import { encodeAll } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import type { Log } from '../../log.ts'
-import type { DataDirectory } from '../../store/data-dir.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
 import { nowOfProcess } from '../now.ts'
 import { ofOtherCluster, rewrite, REWRITTEN } from './load-engine.ts'
 
@@ -33,7 +33,7 @@ type Stored = Map<string, { key: Uint8Array; value: Uint8Array | undefined }>
 
 /** A store that is damaged, or lacks acknowledged writes, is written again. Throws STORE_OF_OTHER_CLUSTER. */
 export async function reopenEngine(
-  data: DataDirectory,
+  data: StoreDirectory,
   options: EngineOptions,
   log: Log,
   { failed, ...memory }: Memory & { failed: RawBatch },
@@ -62,7 +62,7 @@ export async function reopenEngine(
 }
 
 async function readStore(
-  { store }: DataDirectory,
+  { store }: StoreDirectory,
   { hash }: EngineOptions,
   { puts, deletes }: RawBatch,
 ): Promise<{ loader: Loader; stored: Stored }> {

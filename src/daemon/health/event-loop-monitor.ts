@@ -41,6 +41,7 @@ const EXPLAINED: Record<StallCause, string> = {
 export class EventLoopMonitor {
   readonly #log: Log
   readonly #timer: NodeJS.Timeout
+  readonly #beganAt = performance.now()
   #dueAt: number
   #cpuMs: number
   #count = 0
@@ -54,6 +55,11 @@ export class EventLoopMonitor {
     this.#dueAt = performance.now() + TICK_MS
     this.#cpuMs = cpuTimeMs()
     this.#timer = setInterval(() => this.#tick(), TICK_MS)
+  }
+
+  /** For how long the loop has been watched. */
+  get upMs(): number {
+    return Math.round(performance.now() - this.#beganAt)
   }
 
   stop(): void {

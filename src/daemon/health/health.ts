@@ -2,9 +2,8 @@
 import { statfs } from 'node:fs/promises'
 import { getHeapStatistics } from 'node:v8'
 import type { PeerStatus, Status } from '../../api/daemon.ts'
-import type { Log } from '../../log.ts'
-import type { DataDirectory } from '../../store/data-dir.ts'
-import { EventLoopMonitor } from './event-loop-monitor.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
+import type { EventLoopMonitor } from './event-loop-monitor.ts'
 import { PeerMonitor } from './peer-monitor.ts'
 import type { PeerTimes } from './peer-monitor.ts'
 
@@ -16,7 +15,8 @@ const SIZES_TIMEOUT_MS = 1_000
 type DiskSizes = Pick<Status['store'], 'sizeBytes' | 'freeBytes'>
 
 export interface HealthSources {
-  log: Log
+  /** Shared by all maps of the daemon. */
+  loop: EventLoopMonitor
   /** Number of changes seen. */
   dots(): number
 }
@@ -25,17 +25,12 @@ export class Health {
   readonly #sources: HealthSources
   readonly #loop: EventLoopMonitor
   readonly #peers = new PeerMonitor()
-  readonly #beganAt = performance.now()
   #disk = { sizeBytes: 0, freeBytes: 0 }
   #reading: Promise<void> | undefined
 
   constructor(sources: HealthSources) {
     this.#sources = sources
-    this.#loop = new EventLoopMonitor(sources.log)
-  }
-
-  stop(): void {
-    this.#loop.stop()
+    this.#loop = sources.loop
   }
 
   /** Adds to each peer for how long it has been linked, behind or different. It also samples them, so call it every second or so. */
@@ -59,7 +54,7 @@ export class Health {
    * The size of the store, and the free space beside it. While the disk cannot be read or does not answer, they are as before:
    * whoever asks then has to learn what else is wrong.
    */
-  async disk(data: Pick<DataDirectory, 'store' | 'path'>): Promise<DiskSizes> {
+  async disk(data: Pick<StoreDirectory, 'store' | 'path'>): Promise<DiskSizes> {
     this.#reading ??= this.#readDisk(data).finally(() => (this.#reading = undefined))
     const reading = this.#reading
     await new Promise<void>((resolve) => {
@@ -72,7 +67,7 @@ export class Health {
     return this.#disk
   }
 
-  async #readDisk({ store, path }: Pick<DataDirectory, 'store' | 'path'>): Promise<void> {
+  async #readDisk({ store, path }: Pick<StoreDirectory, 'store' | 'path'>): Promise<void> {
     try {
       this.#disk = { sizeBytes: await store.sizeBytes(), freeBytes: await freeBytes(path) }
     } catch {}
@@ -82,7 +77,7 @@ export class Health {
     const { count, totalMs, recent, last } = this.#loop.stalls()
     const { used_heap_size: heapUsedBytes, heap_size_limit: heapLimitBytes } = getHeapStatistics()
     return {
-      upMs: Math.round(performance.now() - this.#beganAt),
+      upMs: this.#loop.upMs,
       quietMs: this.quietMs,
       memory: { rssBytes: process.memoryUsage.rss(), heapUsedBytes, heapLimitBytes },
       eventLoop: {

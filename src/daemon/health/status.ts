@@ -5,7 +5,7 @@ import type { Receipt } from '../../core/anti-entropy/receipt.ts'
 import type { PeerState } from '../../core/status.ts'
 import type { PeerStatus, RepairReceipt, Status } from '../../api/daemon.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
-import type { DataDirectory } from '../../store/data-dir.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import type { Health } from './health.ts'
@@ -17,7 +17,7 @@ import type { StoreChecker } from '../engine/store-check.ts'
 export interface StatusSources {
   config: DaemonConfig
   cluster: Cluster
-  data: DataDirectory
+  data: StoreDirectory
   transport: Transport
   driver: CoreDriver
   health: Health

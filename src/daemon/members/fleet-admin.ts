@@ -23,12 +23,15 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 import type { Health } from '../health/health.ts'
 import type { PeerTimes } from '../health/peer-monitor.ts'
 import { dotsAhead } from '../health/status.ts'
+import type { MapMembership } from '../maps/hosted-map.ts'
 import { isHidden } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import type { Members } from './members.ts'
 
 export interface FleetAdminParts {
   transport: FleetTransport
+  /** Configured addresses. */
+  bootstrap: readonly string[]
   allow: AllowList
   roster?: FleetRoster
   members: Members
@@ -37,7 +40,7 @@ export interface FleetAdminParts {
   log: Log
 }
 
-export class FleetAdmin implements Membership {
+export class FleetAdmin implements Membership, MapMembership {
   readonly #parts: FleetAdminParts
   #changed: () => void = () => undefined
 
@@ -59,11 +62,10 @@ export class FleetAdmin implements Membership {
 
   /** Begins to track the members. The transport must run until `stop`. */
   start(
-    bootstrap: readonly string[],
     driver: Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>,
     health: Pick<Health, 'timesOf'>,
   ): void {
-    const { members, allow, transport } = this.#parts
+    const { members, allow, transport, bootstrap } = this.#parts
     this.#changed = () => driver.handle({ type: 'tick' })
     members.list.describe({ secrets: transport.labels() })
     members.start({

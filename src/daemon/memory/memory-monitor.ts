@@ -1,5 +1,5 @@
 /**
- * Measures the memory in use, and tells the core how large the map may become (`core/map/memory-bound.ts`).
+ * Measures the memory in use, and says how large the maps may become (`memory-budget.ts`, `core/map/memory-bound.ts`).
  *
  * Only what is left after a full garbage collection counts: garbage is no reason to refuse a write. So the old generation of the
  * heap is measured directly after each full collection; short-lived objects rarely get there. Between collections this part
@@ -12,7 +12,7 @@
  * and a machine or container without free memory. Keys are on the heap, values are outside of it.
  */
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'
-import type { RequestMemory, Spare } from '../../core/map/request-memory.ts'
+import type { Spare } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { everySecond } from '../every-second.ts'
@@ -36,10 +36,6 @@ const REQUESTS_BYTES_MIN = 72 * MiB
  * the system.
  */
 const MACHINE_SHARE = 0.75
-/** If less than this share of the map's allowed size is free, an operator should act. */
-const NEARLY_FULL_SHARE = 0.05
-/** After a refused write the memory counts as nearly full for this long, even if a garbage collection has made some room. */
-const REFUSED_RECENTLY_MS = 60_000
 /** How often a garbage collection may be requested, milliseconds: with a large map it takes up to a second. */
 const COLLECT_INTERVAL_MS = 60_000
 /** If the map is smaller than this share of what it was at the last one, the next is worth it at once. */
@@ -57,12 +53,12 @@ export function memoryLimit(setting: number | undefined, memory = processMemory)
 export interface MemoryMonitorHost {
   /** `limits.memory`: limit for the heap in use and the memory that it refers to. If absent, the machine decides. */
   limit: number | undefined
-  /** The size of the map, as the core counts it. */
+  /** The size of all maps, as the core counts it. */
   mapBytes(): number
-  /** Whether values of peers are being left out now. */
-  leavesOut(): boolean
-  bounds(bounds: MemoryBounds): void
-  requests(): RequestMemory
+  /** The most that requests have taken since the last call. */
+  takeRequestPeak(): number
+  /** Takes the bounds of all maps together, and a function that says what is free for requests. */
+  measured(bounds: MemoryBounds, spare: () => Spare): void
 }
 
 export class MemoryMonitor {
@@ -80,7 +76,6 @@ export class MemoryMonitor {
   #boundBy: MapRoom['boundBy'] = 'heap'
   #collectedAt = -Infinity
   #mapAtCollection = 0
-  #refusedAt = -Infinity
   /** When young objects were last collected; Infinity if the daemon has had its idle collection since. */
   #busyAt = performance.now()
 
@@ -98,7 +93,6 @@ export class MemoryMonitor {
       this.#collectIfIdle()
     })
     this.#measure(true)
-    if (this.#bounds.writes <= host.mapBytes()) this.#collect()
   }
 
   stop(): void {
@@ -106,23 +100,19 @@ export class MemoryMonitor {
     this.#endObserving()
   }
 
-  room(): MapRoom {
-    const mapBytes = this.#host.mapBytes()
-    const mapBytesMax = Math.max(0, Math.floor(this.#bounds.writes))
-    const nearlyFull =
-      mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax ||
-      performance.now() < this.#refusedAt + REFUSED_RECENTLY_MS ||
-      this.#host.leavesOut()
-    return { mapBytes, mapBytesMax, nearlyFull, boundBy: this.#boundBy }
+  /** What limits the maps. */
+  get boundBy(): MapRoom['boundBy'] {
+    return this.#boundBy
   }
 
-  /** A write was refused because memory is short. Checks whether a garbage collection would make room. */
-  onWriteRefused(): void {
-    this.#refusedAt = performance.now()
-    this.#collect()
+  /** Measures now, for a map that was loaded. If there is no room, collects garbage. */
+  measure(): void {
+    this.#measure(false)
+    if (this.#bounds.writes <= this.#host.mapBytes()) this.collect()
   }
 
-  #collect(): void {
+  /** Checks whether a garbage collection makes room, unless that was tried a moment ago. */
+  collect(): void {
     const now = performance.now()
     const map = this.#host.mapBytes()
     const hasShrunk = map < SHRUNK_SHARE * this.#mapAtCollection
@@ -136,7 +126,7 @@ export class MemoryMonitor {
   /** The most that requests took around the latest collection. That is soon garbage, so it lowers no limit. */
   #recentRequestPeak(): number {
     const before = this.#requestPeak
-    this.#requestPeak = this.#host.requests().takePeak()
+    this.#requestPeak = this.#host.takeRequestPeak()
     return Math.max(before, this.#requestPeak)
   }
 
@@ -177,8 +167,7 @@ export class MemoryMonitor {
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
       this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
     }
-    this.#host.bounds(this.#bounds)
-    this.#host.requests().measureBy(() => this.#spare())
+    this.#host.measured(this.#bounds, () => this.#spare())
   }
 }
 

@@ -1,0 +1,20 @@
+/** The place of a daemon in its fleet, as a member or as a leaf. */
+import type { Membership, PeerId, Status } from '../api/daemon.ts'
+import type { HostedMaps, MapSource } from './maps/hosted-maps.ts'
+
+export interface Fleet {
+  readonly self: PeerId
+  readonly membership: Membership
+  readonly maps: MapSource
+  /** Called when `default` runs. From then on the maps follow the roster. */
+  start(maps: HostedMaps): Promise<void>
+  /** Called when the servers run. Begins to search for the other members, if the daemon may be the first. */
+  search(): void
+  /** The daemon stops. */
+  endSearch(): void
+  /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */
+  connect(address: string): Promise<PeerId>
+  /** Broadcasts Pub/Sub messages. Absent if they stay on this daemon. */
+  readonly publishPubsub: ((bytes: Uint8Array) => void) | undefined
+  status(): Partial<Status>
+}

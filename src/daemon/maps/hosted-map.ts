@@ -1,0 +1,298 @@
+/** One map in a running daemon: its engine, store and transport, and what clients ask of it. */
+import type {
+  Completeness,
+  DaemonMap,
+  EntryView,
+  HeldMap,
+  HeldRemovals,
+  Member,
+  Operation,
+  OrderState,
+  PeerStatus,
+  RemovalDecision,
+  RepairReceipt,
+  ScanOptions,
+  SnapshotPart,
+  Status,
+  StoreCheck,
+  WatchEvent,
+  WriteOptions,
+  Written,
+} from '../../api/daemon.ts'
+import type { MapRole } from '../../api/maps.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import { keysFrom } from '../../core/data-types/index.ts'
+import { toBinary, toHex } from '../../core/dots/bytes.ts'
+import type { EngineOptions } from '../../core/settings.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import type { PeerId, Transport } from '../../net/transport.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
+import { VERSION } from '../../version.ts'
+import { removalsView } from '../data/removals.ts'
+import { KindsView } from '../data/views.ts'
+import type { Views } from '../data/views.ts'
+import { Waits } from '../data/waits.ts'
+import { Watchers } from '../data/watchers.ts'
+import { writeAll } from '../data/writes.ts'
+import type { Cluster } from '../engine/cluster.ts'
+import { CoreDriver, stopping } from '../engine/core-driver.ts'
+import type { LoadedEngine } from '../engine/load-engine.ts'
+import { snapshot } from '../engine/snapshot.ts'
+import { StoreChecker } from '../engine/store-check.ts'
+import type { EventLoopMonitor } from '../health/event-loop-monitor.ts'
+import { Health } from '../health/health.ts'
+import { peersOf, receiptView, statusOf } from '../health/status.ts'
+import type { MemoryBudget } from '../memory/memory-budget.ts'
+import { networkEvents } from '../network-events.ts'
+import { nowOfProcess } from '../now.ts'
+import type { RedisPort } from '../server-ports.ts'
+
+/** Who else holds a map and may write it. */
+export interface MapMembership {
+  /** Called when the transport runs. */
+  start(driver: CoreDriver, health: Pick<Health, 'timesOf'>): void
+  members(): Member[]
+  /** Members that are no longer listed, although nobody has said that they are gone. */
+  silent(): Member[]
+  /** Whether other daemons may have data, or take this one's. */
+  expectsPeers(): boolean
+  /** The drain begins. `leaves`: it announces that this daemon leaves the fleet for good. */
+  stopping(leaves: boolean): void
+  stop(): Promise<void>
+}
+
+/** What all maps of a daemon share. */
+export interface MapHost {
+  config: DaemonConfig
+  cluster: Cluster
+  views: Views
+  memory: MemoryBudget
+  loop: EventLoopMonitor
+  /** Wall-clock milliseconds. */
+  startedAt: number
+  isStopping(): boolean
+  /** The parts of a status that belong to no map. */
+  ownStatus(): Partial<Status>
+}
+
+/** A map that was read from its store, and does not run yet. */
+export interface MapParts {
+  name: string
+  data: StoreDirectory
+  options: EngineOptions
+  loaded: LoadedEngine
+  transport: Transport
+  membership: MapMembership
+  /** The size of a named map. */
+  bytesMax?: () => number
+  log: Log
+}
+
+export class HostedMap implements DaemonMap {
+  readonly name: string
+  readonly driver: CoreDriver
+  readonly health: Health
+  readonly waits: Waits
+  readonly kinds: KindsView
+  readonly membership: MapMembership
+  readonly #host: MapHost
+  /** Without `loaded`: a failed commit replaces the engine, and the old one must not be kept. */
+  readonly #parts: Omit<MapParts, 'loaded'>
+  readonly #watchers: Watchers
+  readonly #checker: StoreChecker
+  readonly #listeners = new Set<(keys: Iterable<string>) => void>()
+  readonly #fatal: (error: HearsayError) => void
+  /** A peer can cause a fatal error while the transport starts. Nothing is started after that. */
+  #hasFailed = false
+
+  constructor({ loaded, ...parts }: MapParts, host: MapHost, fatal: (error: HearsayError) => void) {
+    const { data, options, transport, membership, log } = parts
+    this.name = parts.name
+    this.membership = membership
+    this.#host = host
+    this.#parts = parts
+    this.#fatal = (error) => {
+      this.#hasFailed = true
+      fatal(error)
+    }
+    const driver = new CoreDriver(
+      {
+        ...parts,
+        memory: host.memory,
+        changed: (keys, position) => {
+          this.#watchers.changed(keys, position)
+          for (const listener of this.#listeners) listener(keys)
+        },
+        onEngineReplaced: () => this.#watchers.reread(),
+        fatal,
+      },
+      loaded,
+    )
+    this.driver = driver
+    this.waits = new Waits({
+      driver: () => driver,
+      members: () => membership.members(),
+      expectsPeers: () => membership.expectsPeers(),
+      silent: () => membership.silent(),
+    })
+    this.kinds = new KindsView(host.views, () => driver.read())
+    this.#watchers = new Watchers(host.config.limits, {
+      read: (key) => host.views.get(driver.map, key, Date.now()),
+      position: () => driver.view.watchPosition,
+      missedSince: (position) => driver.view.missedSince(position),
+      keysFrom: (key) => keysFrom(driver.map, key),
+    })
+    this.health = new Health({ loop: host.loop, dots: () => driver.dotCount })
+    this.#checker = new StoreChecker({
+      store: () => data.store,
+      hash: options.hash,
+      rewrite: (damaged) => driver.rewriteStore(damaged),
+      log,
+      intervalMs: host.config.store.scrubInterval,
+      random: () => options.random.float(),
+    })
+    host.views.knowPeer(transport.self)
+  }
+
+  /** Connects the map with its peers. `redis` gets the Pub/Sub messages that travel with it. Throws LISTEN_FAILED. */
+  async start(redis: () => RedisPort | undefined = () => undefined): Promise<void> {
+    const { transport, options } = this.#parts
+    await transport.start(
+      networkEvents({
+        driver: this.driver,
+        transport,
+        hash: options.hash,
+        isGossipEnabled: this.#host.config.gossip.enabled,
+        onPeerConnected: (peer) => this.#host.views.knowPeer(peer),
+        redis,
+        fatal: this.#fatal,
+      }),
+    )
+    if (!this.#hasFailed) this.membership.start(this.driver, this.health)
+  }
+
+  get role(): MapRole {
+    return this.#parts.options.role ?? 'member'
+  }
+
+  /** Calls the listener with the keys whose visible state may have changed. Returns a function that ends that. */
+  onChange(listener: (keys: Iterable<string>) => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
+  }
+
+  write(operations: readonly Operation[], stream?: object): Promise<Written[]> {
+    if (this.#host.isStopping()) return Promise.reject(stopping())
+    const { limits } = this.#parts.options.settings
+    return writeAll(this.driver, operations, limits, this.waits, stream)
+  }
+
+  async put(key: Uint8Array, value: Uint8Array, options: WriteOptions = {}): Promise<Written> {
+    const [result] = await this.write([{ op: 'put', key, value, ...options }])
+    return result!
+  }
+
+  async delete(key: Uint8Array, options: { token?: string } = {}): Promise<Written> {
+    const [result] = await this.write([{ op: 'delete', key, ...options }])
+    return result!
+  }
+
+  get(key: Uint8Array): EntryView | undefined {
+    return this.#host.views.get(this.driver.read(), toBinary(key), Date.now())
+  }
+
+  scan(options: ScanOptions): EntryView[] {
+    return [...this.#host.views.scan(this.driver.read(), options, Date.now())]
+  }
+
+  watch(prefix: Uint8Array, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent> {
+    return this.#watchers.watch(toBinary(prefix), signal, after)
+  }
+
+  order(): OrderState {
+    return this.driver.map.watermarks.verdict
+  }
+
+  completeness(): Completeness {
+    return this.driver.view.completeness(nowOfProcess())
+  }
+
+  summary(): HeldMap {
+    const { mapBytes: bytes, mapBytesMax: bytesMax } = this.driver.room
+    const { keys, completeness } = this.driver.status()
+    return { name: this.name, role: this.role, keys, bytes, bytesMax, completeness }
+  }
+
+  async status(): Promise<Status> {
+    const { driver, health } = this
+    const own = { driver, health, checker: this.#checker, watchers: this.#watchers.count }
+    const status = await statusOf({ ...this.#host, ...this.#parts, ...own })
+    return { ...status, ...this.#host.ownStatus() }
+  }
+
+  peers(): PeerStatus[] {
+    return this.health.withTimes(peersOf(this.driver, this.#parts.transport))
+  }
+
+  async repair(peer?: PeerId): Promise<RepairReceipt[]> {
+    const linked = [...this.driver.peers().keys()]
+    if (peer !== undefined && !linked.includes(peer)) {
+      const message = `there is no connection to peer ${peer}; \`peers\` lists all connections`
+      throw new HearsayError('UNKNOWN_PEER', message)
+    }
+    const receipts: RepairReceipt[] = []
+    for (const one of peer === undefined ? linked : [peer]) {
+      const { receipt } = await this.driver.ask({ type: 'repair', peer: one })
+      receipts.push(receiptView(one, receipt))
+    }
+    return receipts
+  }
+
+  removals(): HeldRemovals {
+    return removalsView(this.driver.view, nowOfProcess())
+  }
+
+  decideRemovals(decision: RemovalDecision): number {
+    const { removals } = this.driver.view.doubts()
+    this.driver.handle({ type: 'removals', decision })
+    return removals
+  }
+
+  verify(): Promise<StoreCheck> {
+    return this.#checker.verify()
+  }
+
+  snapshot(): AsyncIterable<SnapshotPart> {
+    const { config, cluster } = this.#host
+    const { data, options } = this.#parts
+    return snapshot(data.store, options.hash, {
+      version: VERSION,
+      name: config.name,
+      peerId: options.peerId,
+      cluster: toHex(toBinary(cluster.id)),
+      map: toHex(toBinary(options.map)),
+      completeness: this.completeness(),
+    })
+  }
+
+  /** Ends every watch with this error. */
+  endWatches(error: HearsayError): void {
+    this.#watchers.fail(error)
+  }
+
+  /** Ends the check of the store, for which a client may wait. */
+  stopChecks(): Promise<void> {
+    return this.#checker.stop()
+  }
+
+  /** Ends the watches, commits the work in progress, and closes the transport and the store. */
+  async close(): Promise<void> {
+    await this.stopChecks()
+    this.#watchers.close()
+    await this.membership.stop()
+    await this.driver.stop()
+    await this.#parts.transport.close()
+    await this.#parts.data.close()
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * The maps of a running daemon. It opens and closes named maps until it has those that the roster gives it.
+ *
+ * A named map that cannot be opened stops neither the daemon nor another map (N4). Its clients get the reason, and it is tried again.
+ */
+import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
+import type { MapRole } from '../../api/maps.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import { HostedMap } from './hosted-map.ts'
+import type { MapHost, MapParts } from './hosted-map.ts'
+
+const RETRY_MS = 60_000
+/** Maps that are opened or closed at a time. Each step waits for the disk several times. */
+const PARALLEL_MAX = 8
+
+/** Which maps a daemon must hold, and how to open them. */
+export interface MapSource {
+  /** The role of this daemon in each map that it holds, also in `default`. */
+  roles(): ReadonlyMap<string, MapRole>
+  /** The own map of a leaf. */
+  ownMap(): string | undefined
+  /** Why the daemon does not hold a map. */
+  whyNotHeld(name: string): string
+  /** Reads a named map from its store, or creates it empty. */
+  open(name: string, role: MapRole): Promise<MapParts>
+  /** Deletes the stores of dropped maps. They are closed. */
+  sweep(): Promise<void>
+}
+
+export class HostedMaps {
+  /** It always runs, also on a leaf that does not hold it: it then has no link, and answers no client. */
+  readonly default: HostedMap
+  readonly #host: MapHost
+  readonly #source: MapSource
+  readonly #log: Log
+  readonly #named = new Map<string, HostedMap>()
+  readonly #failures = new Map<string, HearsayError>()
+  readonly #listeners = new Set<(name: string) => void>()
+  #holdsDefault: boolean
+  /** Settles when all steps that were asked for have ended. It never rejects. */
+  #steps: Promise<unknown> = Promise.resolve()
+  /** The update that has not begun yet. Changes of the roster share it. */
+  #nextUpdate: Promise<void> | undefined
+  #retry: NodeJS.Timeout | undefined
+  #isFrozen = false
+
+  constructor(defaultMap: HostedMap, source: MapSource, host: MapHost, log: Log) {
+    this.default = defaultMap
+    this.#source = source
+    this.#host = host
+    this.#log = log
+    this.#holdsDefault = source.roles().has(DEFAULT_MAP)
+  }
+
+  /** Throws NO_SUCH_MAP, or the reason why the map could not be opened. */
+  get(asked: string): HostedMap {
+    if (asked === DEFAULT_MAP && this.#holdsDefault) return this.default
+    const name = asked === OWN_MAP ? (this.#source.ownMap() ?? asked) : asked
+    const map = this.#named.get(name)
+    if (map !== undefined) return map
+    throw this.#failures.get(name) ?? new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
+  }
+
+  /** `default` first if it is held, the others in the order of their names. */
+  held(): HostedMap[] {
+    const named = [...this.#named.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+    return this.#holdsDefault ? [this.default, ...named] : named
+  }
+
+  /** Every map that runs, `default` first. */
+  all(): HostedMap[] {
+    return [this.default, ...this.#named.values()]
+  }
+
+  /** The maps that could not be opened, with the reasons. */
+  get failures(): ReadonlyMap<string, HearsayError> {
+    return this.#failures
+  }
+
+  /** Calls the listener when a map was opened or closed. Returns a function that ends that. */
+  onChange(listener: (name: string) => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
+  }
+
+  /** Resolves when the daemon holds what the source gives now. */
+  update(): Promise<void> {
+    return (this.#nextUpdate ??= this.exclusive(() => {
+      this.#nextUpdate = undefined
+      return this.#update()
+    }))
+  }
+
+  /** Runs a task while no map is opened or closed. */
+  exclusive<T>(task: () => Promise<T>): Promise<T> {
+    const result = this.#steps.then(task)
+    this.#steps = result.catch(() => undefined)
+    return result
+  }
+
+  /** The daemon stops: from now on the same maps run. */
+  async freeze(): Promise<void> {
+    this.#isFrozen = true
+    clearTimeout(this.#retry)
+    await this.#steps
+  }
+
+  /** `default` closes last: its transport has the connections, and its store the lock of the data directory. */
+  async close(): Promise<void> {
+    await this.freeze()
+    await Promise.all([...this.#named.values()].map((map) => map.close()))
+    await this.default.close()
+  }
+
+  async #update(): Promise<void> {
+    const roles = this.#source.roles()
+    if (roles.has(DEFAULT_MAP) !== this.#holdsDefault) {
+      this.#holdsDefault = !this.#holdsDefault
+      if (!this.#holdsDefault) this.default.endWatches(this.#notHeld(DEFAULT_MAP))
+      this.#changed(DEFAULT_MAP)
+    }
+    this.#failures.clear()
+    const outdated = [...this.#named.values()].filter(({ name, role }) => roles.get(name) !== role)
+    await this.#inParallel(outdated, (map) => this.#close(map))
+    const missing = [...roles].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
+    await this.#inParallel(missing, ([name, role]) => this.#open(name, role))
+    await this.#source.sweep().catch((err: unknown) => {
+      this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
+    })
+    clearTimeout(this.#retry)
+    if (this.#failures.size > 0 && !this.#isFrozen)
+      this.#retry = setTimeout(() => void this.update(), RETRY_MS)
+  }
+
+  async #inParallel<T>(all: T[], step: (one: T) => Promise<void>): Promise<void> {
+    const todo = all.values()
+    const work = async (): Promise<void> => {
+      for (const one of todo) if (!this.#isFrozen) await step(one)
+    }
+    await Promise.all(Array.from({ length: PARALLEL_MAX }, work))
+  }
+
+  async #open(name: string, role: MapRole): Promise<void> {
+    try {
+      const parts = await this.#source.open(name, role)
+      // Only the handshake of `default` decides that a daemon is a copy of another.
+      const fatal = ({ code, message }: HearsayError): void => parts.log.error({ code }, message)
+      const map = new HostedMap(parts, this.#host, fatal)
+      this.#named.set(name, map)
+      await map.start()
+      this.#changed(name)
+    } catch (cause) {
+      const code = cause instanceof HearsayError ? cause.code : 'STORE_FAILED'
+      const message = `the map ${name} cannot be opened: ${(cause as Error).message}`
+      this.#log.error({ code, map: name }, message)
+      this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
+    }
+  }
+
+  async #close(map: HostedMap): Promise<void> {
+    this.#named.delete(map.name)
+    map.endWatches(this.#notHeld(map.name))
+    this.#changed(map.name)
+    await map.close().catch((err: unknown) => {
+      this.#log.error({ err, map: map.name }, 'the map could not be closed')
+    })
+  }
+
+  #notHeld(name: string): HearsayError {
+    return new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
+  }
+
+  #changed(name: string): void {
+    for (const listener of this.#listeners) listener(name)
+  }
+}

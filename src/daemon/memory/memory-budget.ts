@@ -1,0 +1,111 @@
+/**
+ * Divides the memory of a daemon among its maps. The monitor says how large all maps together may become. Each map may take
+ * what the others leave, and a named one no more than its size.
+ *
+ * The shares are set every second. In between, several maps may take the same free memory. So named maps stop growing before
+ * `default` does, and that margin also keeps `default` writable (N4).
+ */
+import type { MapRoom } from '../../api/daemon.ts'
+import type { MemoryBounds } from '../../core/map/memory-bound.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import type { Spare } from '../../core/map/request-memory.ts'
+import { MemoryMonitor } from './memory-monitor.ts'
+import { processMemory } from './process-memory.ts'
+
+/** Named maps grow until all maps together have this share of what they may take. */
+const NAMED_SHARE = 0.9
+/** Peers may fill a named map beyond its size by this factor, so that concurrent writes near the limit still converge. */
+const PEERS_FACTOR = 1.25
+/** If less than this share of a map's allowed size is free, an operator should act. */
+const NEARLY_FULL_SHARE = 0.05
+/** After a refused write a map counts as nearly full for this long, even if a garbage collection has made some room. */
+const REFUSED_RECENTLY_MS = 60_000
+
+export interface BudgetedMap {
+  /** A failed commit may replace it. */
+  replica(): Pick<Replica, 'bytes' | 'memory'>
+  /** The size of a named map. */
+  bytesMax?: (() => number) | undefined
+}
+
+export interface MemoryShare {
+  room(): MapRoom
+  /** A write was refused because the map is full. */
+  onWriteRefused(): void
+  stop(): void
+}
+
+export class MemoryBudget {
+  readonly #limit: number | undefined
+  readonly #memory: typeof processMemory
+  readonly #maps = new Set<BudgetedMap>()
+  /** It runs while there are maps. */
+  #monitor: MemoryMonitor | undefined
+
+  /** @param limit the setting `limits.memory` */
+  constructor(limit: number | undefined, memory = processMemory) {
+    this.#limit = limit
+    this.#memory = memory
+  }
+
+  /** Keeps the bounds of a map up to date, until `stop`. */
+  share(map: BudgetedMap): MemoryShare {
+    this.#maps.add(map)
+    const monitor = (this.#monitor ??= this.#startMonitor())
+    monitor.measure()
+    let refusedAt = -Infinity
+    const isAtSize = (): boolean => map.replica().memory.capacity === map.bytesMax?.()
+    return {
+      room: () => {
+        const { bytes: mapBytes, memory } = map.replica()
+        const mapBytesMax = Math.max(0, Math.floor(memory.capacity))
+        const nearlyFull =
+          mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax ||
+          performance.now() < refusedAt + REFUSED_RECENTLY_MS ||
+          memory.leavesOut
+        return { mapBytes, mapBytesMax, nearlyFull, boundBy: isAtSize() ? 'size' : monitor.boundBy }
+      },
+      onWriteRefused: () => {
+        refusedAt = performance.now()
+        if (!isAtSize()) monitor.collect()
+      },
+      stop: () => {
+        if (!this.#maps.delete(map) || this.#maps.size > 0) return
+        monitor.stop()
+        this.#monitor = undefined
+      },
+    }
+  }
+
+  #startMonitor(): MemoryMonitor {
+    const sum = (of: (replica: ReturnType<BudgetedMap['replica']>) => number): number => {
+      let total = 0
+      for (const map of this.#maps) total += of(map.replica())
+      return total
+    }
+    const host = {
+      limit: this.#limit,
+      mapBytes: () => sum(({ bytes }) => bytes),
+      takeRequestPeak: () => sum(({ memory }) => memory.requests.takePeak()),
+      measured: (bounds: MemoryBounds, spare: () => Spare) =>
+        this.#divide(bounds, host.mapBytes(), spare),
+    }
+    return new MemoryMonitor(host, this.#memory)
+  }
+
+  #divide({ writes, peers }: MemoryBounds, total: number, spare: () => Spare): void {
+    for (const map of this.#maps) {
+      const { bytes, memory } = map.replica()
+      const others = total - bytes
+      const size = map.bytesMax?.()
+      memory.requests.measureBy(spare)
+      if (size === undefined) memory.set({ writes: writes - others, peers: peers - others })
+      else {
+        memory.set({
+          writes: Math.min(size, NAMED_SHARE * writes - others),
+          peers: Math.min(PEERS_FACTOR * size, NAMED_SHARE * peers - others),
+        })
+      }
+    }
+  }
+}

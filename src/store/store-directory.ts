@@ -1,0 +1,135 @@
+/** A directory with the store of one map, which can be opened again and replaced. */
+import { readdir, rename, rm } from 'node:fs/promises'
+import path from 'node:path'
+import { syncDirectory } from './durable-files.ts'
+import { openLevelStore } from './level-store.ts'
+import type { Store, StoreBatch } from './store.ts'
+
+export const STORE_DIRECTORY = 'store'
+export const NEW_STORE_DIRECTORY = 'store.new'
+
+/** The new name of a store that was replaced, by the reason. */
+export type KeptAs = 'store.damaged' | 'store.local' | 'store.replaced'
+
+export interface StoreDirectory {
+  readonly path: string
+  /** Whether this is the first time that the directory is opened. */
+  readonly isNew: boolean
+  /** The store that is open now. */
+  readonly store: Store
+  /**
+   * Closes the store and opens it again. This is the way on after a failed commit. If it rejects, the store stays closed,
+   * and the call may be repeated. Meanwhile the directory is not locked.
+   */
+  reopenStore(): Promise<Store>
+  /**
+   * Replaces the open store with a new one that has these batches. The old one is kept under another name. After a crash
+   * one of them is there and intact. If the call rejects, the old store is still in its place, open or closed.
+   */
+  replaceStore(
+    batches: Iterable<StoreBatch> | AsyncIterable<StoreBatch>,
+    keptAs: KeptAs,
+  ): Promise<Store>
+  /**
+   * Runs `write`, after which the store has this format. The file `format` never says less than the store has, so an older
+   * hearsay refuses what it would misread.
+   */
+  inFormat<T>(format: number, write: () => Promise<T>): Promise<T>
+  close(): Promise<void>
+}
+
+/** Opens the store of a directory. `writeBufferBytes`: see `openLevel`. */
+export async function openStoreIn(at: string, writeBufferBytes?: number): Promise<Store> {
+  await finishReplacing(at)
+  return openLevelStore(path.join(at, STORE_DIRECTORY), writeBufferBytes)
+}
+
+/**
+ * A new store is moved to its place only when it is complete. So if there is no store in that place, the new one is
+ * complete. If there is one, the new one may not be.
+ */
+async function finishReplacing(at: string): Promise<void> {
+  const names = await readdir(at)
+  if (!names.includes(NEW_STORE_DIRECTORY) || names.includes(STORE_DIRECTORY)) return
+  await rename(path.join(at, NEW_STORE_DIRECTORY), path.join(at, STORE_DIRECTORY))
+}
+
+async function writeStore(
+  at: string,
+  batches: Iterable<StoreBatch> | AsyncIterable<StoreBatch>,
+): Promise<void> {
+  const store = await openLevelStore(at)
+  try {
+    for await (const batch of batches) await store.commit(batch, { sync: true })
+  } finally {
+    await store.close()
+  }
+}
+
+export class OpenStoreDirectory implements StoreDirectory {
+  readonly path: string
+  readonly isNew: boolean
+  readonly #open: () => Promise<Store>
+  #store: Store
+  #closed = false
+
+  constructor(
+    opened: Pick<StoreDirectory, 'path' | 'isNew' | 'store'>,
+    open: () => Promise<Store>,
+  ) {
+    this.path = opened.path
+    this.isNew = opened.isNew
+    this.#store = opened.store
+    this.#open = open
+  }
+
+  protected get isClosed(): boolean {
+    return this.#closed
+  }
+
+  get store(): Store {
+    return this.#store
+  }
+
+  async reopenStore(): Promise<Store> {
+    if (this.#closed) throw new TypeError('the data directory is closed')
+    await this.#store.close()
+    this.#store = await this.#open()
+    return this.#store
+  }
+
+  async replaceStore(
+    batches: Iterable<StoreBatch> | AsyncIterable<StoreBatch>,
+    keptAs: KeptAs,
+  ): Promise<Store> {
+    if (this.#closed) throw new TypeError('the data directory is closed')
+    const [place, fresh, aside] = [STORE_DIRECTORY, NEW_STORE_DIRECTORY, keptAs].map((name) =>
+      path.join(this.path, name),
+    ) as [string, string, string]
+    await rm(fresh, { recursive: true, force: true })
+    try {
+      await writeStore(fresh, batches)
+    } catch (error) {
+      // On a full disk, an incomplete store would take space from the one that is in use.
+      await rm(fresh, { recursive: true, force: true }).catch(() => undefined)
+      throw error
+    }
+    await this.#store.close()
+    await rm(aside, { recursive: true, force: true })
+    await rename(place, aside)
+    await rename(fresh, place)
+    await syncDirectory(this.path)
+    this.#store = await this.#open()
+    return this.#store
+  }
+
+  /** A named map has one format for good. */
+  inFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+    return write()
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true
+    await this.#store.close()
+  }
+}
