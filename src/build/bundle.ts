@@ -26,8 +26,8 @@ import { UNBUNDLED } from './unbundled.ts'
 /** This file runs in dist/src/build. */
 const DIST = path.resolve(import.meta.dirname, '../..')
 const OUT = path.join(DIST, 'program')
-/** `store/level-salvage.ts` and `redis/scripts/lua.ts` start the last two, so each must be beside its starter in both forms. */
-const PROGRAMS = ['cli/hearsayd', 'cli/hearsay', 'store/level-trial', 'redis/scripts/lua-thread']
+/** `store/level-salvage.ts` starts the last one, so it must be beside its starter in both forms. */
+const PROGRAMS = ['cli/hearsayd', 'cli/hearsay', 'store/level-trial']
 
 /** Packages in CommonJS load Node's modules with `require`, which does not exist in an ES module. */
 const REQUIRE =

@@ -129,7 +129,6 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     await Promise.all(closed)
     clearTimeout(forceClose)
     serverState.messages.stop()
-    serverState.scripts.stop()
   }
   try {
     const socket = await openSocket(serverFor({ needsPassword: false }), config, log)

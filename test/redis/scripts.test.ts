@@ -1,5 +1,6 @@
 /** What Lua scripts do here beyond Redis: commits, budgets and limits. `scripts-comparison.test.ts` has the rest. */
 import assert from 'node:assert/strict'
+import { processMemory } from '../../src/daemon/memory/process-memory.ts'
 import { encodeCommand } from '../support/redis.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'
@@ -45,6 +46,12 @@ describe('a Lua script', function () {
     assert.equal(redis.commits, 1)
   })
 
+  it('takes no room from the map for the memory that Lua could use', async () => {
+    const before = processMemory.external()
+    assert.equal(await evaluate(redis.client(), 'return 1'), ':1')
+    assert.ok(processMemory.external() - before < 32 * 1024 * 1024)
+  })
+
   it('sets a TTL that ends', async () => {
     const client = redis.client()
     await evaluate(client, "redis.call('incr', 'n') redis.call('pexpire', 'n', 1000)")
@@ -56,6 +63,18 @@ describe('a Lua script', function () {
     ['loops for ever', 'while true do end'],
     ['loops around pcall', 'while true do pcall(function() while true do end end) end'],
     ['loops over commands', "while true do redis.pcall('get', 'k') end"],
+    [
+      'copies a large string',
+      "local s = ('x'):rep(1e3):rep(5e3) while true do s:sub(2) collectgarbage() end",
+    ],
+    [
+      'hashes a large string',
+      "local s = ('x'):rep(1e3):rep(5e3) while true do redis.sha1hex(s) end",
+    ],
+    [
+      'loops in a coroutine',
+      'coroutine.resume(coroutine.create(function() repeat until false end))',
+    ],
     ['backtracks in a pattern', "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')"],
   ] as const) {
     it(`writes nothing if it ${what}`, async () => {
@@ -81,6 +100,11 @@ describe('a Lua script', function () {
       'overflows the C stack',
       "local function f(n) return n > 0 and ('x'):gsub('x', function() return f(n - 1) end) end f(45)",
       STOPPED,
+    ],
+    [
+      'overflows the stack of Node',
+      "return ('a'):rep(1e5):find(('a?'):rep(1e5))",
+      /nested too deeply/,
     ],
     [
       'nests its data too deeply',
@@ -132,7 +156,6 @@ describe('a Lua script', function () {
         drawn.add(await evaluate(client, "return math.random() .. ' ' .. math.random()"))
       }
     }
-    other.scripts.stop()
     assert.equal(drawn.size, 4)
   })
 
@@ -169,7 +192,6 @@ describe('a Lua script', function () {
       '"ARGV KEYS _G _VERSION __hearsay assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string struct table tonumber tostring type unpack xpcall"',
     )
     assert.match(await evaluate(client, "redis.call('flushdb')"), /redis\.allowFlush/)
-    serverState.scripts.stop()
   })
 
   it('has its unknown commands and its own lines logged', async () => {

@@ -150,7 +150,6 @@ export class MemoryRedis {
   async #end(): Promise<void> {
     try {
       this.releaseDisk()
-      this.serverState.scripts.stop()
       await this.#drivers.end()
     } finally {
       this.clock.uninstall()

@@ -3,6 +3,7 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { uncountedBytes } from '../../uncounted-memory.ts'
 import { cgroupLimit } from './cgroup-limit.ts'
 import { memorySeenByNode, oldGenerationLimit } from './heap-limit.ts'
 
@@ -36,7 +37,7 @@ function youngSize(): number {
 
 /** Memory outside of the heap that objects on it refer to. */
 function external(): number {
-  return getHeapStatistics().external_memory
+  return getHeapStatistics().external_memory - uncountedBytes()
 }
 
 /** Memory of the machine, or the least that a container, pod or slice allows. */

@@ -61,7 +61,7 @@ export function replyForScript({ budget }: WriteTransaction, run: () => Reply): 
   })
 }
 
-/** What it takes to give a reply to a script. Each value becomes a string, a message to its thread, and a string there. */
+/** What it takes to give a reply to a script. Each value becomes a string, a part of the encoded reply, and a string of Lua. */
 function luaFootprint(reply: Reply): Footprint {
   const footprint = { heap: 0, external: 0 }
   eachElement(reply, (length) => {

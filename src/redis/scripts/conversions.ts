@@ -2,27 +2,41 @@
 import { latin1Of } from '../../latin1.ts'
 import { Failure, Scalar, aggregate, Status } from '../resp/reply.ts'
 import type { Protocol, Reply } from '../resp/reply.ts'
-import type { CallReply, Tokens } from './channel.ts'
+import {
+  encodeDouble,
+  encodeInteger,
+  encodeItems,
+  encodeText,
+  encodeVerbatim,
+  NULL,
+  TAGS,
+} from './abi.ts'
+import type { Tokens } from './abi.ts'
 
-/** `protocol` is that of the script (`redis.setresp`), not of its client. */
-export function forLua(reply: Reply, protocol: Protocol): CallReply {
-  if (reply === null || typeof reply !== 'object') return reply
-  if (reply instanceof Uint8Array) return latin1Of(reply)
-  if (reply instanceof Status) return { ok: reply.text }
-  if (reply instanceof Failure) return { err: reply.message }
+/** Encodes the reply to `redis.call`. `protocol` is that of the script (`redis.setresp`), not of its client. */
+export function forLua(reply: Reply, protocol: Protocol): string {
+  if (reply === null) return NULL
+  if (typeof reply === 'string') return encodeText(TAGS.string, reply)
+  if (typeof reply !== 'object') return encodeInteger(reply)
+  if (reply instanceof Uint8Array) return encodeText(TAGS.string, latin1Of(reply))
+  if (reply instanceof Status) return encodeText(TAGS.status, reply.text)
+  if (reply instanceof Failure) return encodeText(TAGS.error, reply.message)
   if (reply instanceof Scalar) {
-    const isDouble = protocol === 3 && reply.sign === ','
-    return isDouble ? { double: Number(reply.text.replace('inf', 'Infinity')) } : reply.text
+    if (protocol === 2 || reply.sign !== ',') return encodeText(TAGS.string, reply.text)
+    return encodeDouble(Number(reply.text.replace('inf', 'Infinity')))
   }
   if ('replied' in reply) return forLua(reply.replied[0] ?? null, protocol)
-  if (!('shape' in reply)) return reply.map((item) => forLua(item, protocol))
-  const { shape } = reply
-  const items = reply.items.map((item) => forLua(item, protocol))
-  if (shape === 'none') return null
-  if (shape === 'text') return protocol === 2 ? items[0]! : { text: items[0] as string }
-  if (protocol === 2 || shape === 'push') return items
-  if (shape !== 'pairs') return shape === 'map' ? { map: items } : { set: items }
-  return Array.from({ length: items.length / 2 }, (_, at) => items.slice(2 * at, 2 * at + 2))
+  const encoded = (items: readonly Reply[]): string[] => items.map((one) => forLua(one, protocol))
+  if (!('shape' in reply)) return encodeItems(TAGS.array, encoded(reply))
+  const { shape, items } = reply
+  if (shape === 'none') return NULL
+  if (shape === 'text') {
+    return protocol === 2 ? forLua(items[0]!, protocol) : encodeVerbatim(items[0] as string)
+  }
+  if (protocol === 2 || shape === 'push') return forLua(items, protocol)
+  if (shape !== 'pairs') return encodeItems(TAGS[shape], encoded(items))
+  const pair = (_: unknown, at: number): Reply => items.slice(2 * at, 2 * at + 2)
+  return forLua(Array.from({ length: items.length / 2 }, pair), protocol)
 }
 
 export function replyOf(tokens: Tokens): Reply {

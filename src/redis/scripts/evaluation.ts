@@ -12,8 +12,8 @@ import { commandOf } from '../commands/table.ts'
 import type { Found } from '../commands/table.ts'
 import { orFailure } from '../connection/atomic-write.ts'
 import type { AtomicWrite } from '../connection/atomic-write.ts'
-import { failureOfScript, forLua, replyOf } from './conversions.ts'
-import { Stopped } from './lua.ts'
+import { failureOfScript, replyOf } from './conversions.ts'
+import { Stopped } from './engine.ts'
 import type { LuaHost } from './lua.ts'
 import type { Script } from './scripts.ts'
 
@@ -78,9 +78,8 @@ class Evaluation implements LuaHost {
     }
   }
 
-  call(words: string[], protocol: 2 | 3): ReturnType<LuaHost['call']> {
-    const bytes = words.map((word) => Buffer.from(word, 'latin1'))
-    return forLua(this.#reply(new Arguments(bytes, this.#database)), protocol)
+  call(words: Uint8Array[]): Reply {
+    return this.#reply(new Arguments(words, this.#database))
   }
 
   /** Redis logs notices and warnings by default. */

@@ -1,96 +1,83 @@
 /**
- * Runs Lua synchronously, in a thread that starts at the first script.
+ * Runs Lua within a budget of time and memory, in an engine that starts at the first script.
  *
- * The daemon waits for the thread, so a script is atomic. The thread is there to be terminated: nothing else ends every
- * endless script, and it never interrupts code of the daemon.
+ * The engine runs on the daemon's thread, so a script is atomic, and `redis.call` is a function call. It is stopped only while it
+ * computes or between two commands, never in the middle of the daemon's code.
  */
-import { MessageChannel, Worker } from 'node:worker_threads'
+import { randomInt } from 'node:crypto'
 import { noMemoryFor } from '../../core/map/request-memory.ts'
-import { Channel, TOO_DEEP } from './channel.ts'
-import type { CallReply, FromLua, Job, Tokens } from './channel.ts'
+import type { Reply } from '../resp/reply.ts'
+import type { Tokens } from './abi.ts'
+import { forLua } from './conversions.ts'
+import { Engine, Stopped } from './engine.ts'
+import type { EngineHost } from './engine.ts'
+import { ENTRY } from './prelude.ts'
 
-/** Fixed in the engine. */
-const MEMORY_MIB = 64
-const START_MS = 10_000
 const TOO_LARGE = noMemoryFor('its result, or for one of its commands', 'make them smaller')
 
-/** The script was aborted. */
-export class Stopped extends Error {}
+/** All strings have one character for each byte. */
+export interface Job {
+  source: string
+  keys: string[]
+  args: string[]
+  /** Whether the script runs. Otherwise it is only compiled. */
+  runs: boolean
+  /** Heap that the daemon has for the result, and for the arguments of one command. */
+  bytesMax: number
+}
 
-/** Time that scripts may still take. The start of the thread does not count. */
+/** Time that scripts may still take. The start of the engine does not count. */
 export interface TimeBudget {
   readonly ms: number
   usedMs: number
 }
 
 export interface LuaHost {
-  call(words: string[], protocol: 2 | 3): CallReply
+  call(words: Uint8Array[]): Reply
   log(level: number, text: string): void
 }
 
 export class Lua {
-  #thread: { worker: Worker; channel: Channel<Job | CallReply, FromLua> } | undefined
+  #engine: Engine | undefined
 
   /** Throws `Stopped`. */
-  run(job: Job, budget: TimeBudget, host: LuaHost): Tokens {
-    try {
-      const channel = this.#thread?.channel ?? this.#start()
-      const began = nowMs() - budget.usedMs
-      channel.send(job)
-      for (;;) {
-        const leftMs = budget.ms - (nowMs() - began)
-        const received = leftMs > 0 ? channel.receive(leftMs) : undefined
-        budget.usedMs = nowMs() - began
-        if (received === undefined) throw new Stopped(`it ran for more than ${budget.ms} ms`)
-        if (received.type === 'done') return received.tokens
-        if (received.type === 'too large') throw new Stopped(TOO_LARGE)
-        if (received.type === 'broken') throw new Stopped(reasonOf(received.reason))
-        if (received.type === 'log') host.log(received.level, received.text)
-        channel.send(received.type === 'call' ? host.call(received.words, received.protocol) : null)
-      }
-    } catch (error) {
-      this.stop()
-      throw error
+  run({ source, keys, args, runs, bytesMax }: Job, budget: TimeBudget, host: LuaHost): Tokens {
+    const engine = this.#engine ?? start()
+    // An engine that throws is not used again.
+    this.#engine = undefined
+    const began = nowMs() - budget.usedMs
+    const tick = (): void => {
+      budget.usedMs = nowMs() - began
+      if (budget.usedMs > budget.ms) throw new Stopped(`it ran for more than ${budget.ms} ms`)
     }
-  }
-
-  /** The next script starts a new thread. */
-  stop(): void {
-    void this.#thread?.worker.terminate()
-    this.#thread = undefined
-  }
-
-  #start(): Channel<Job | CallReply, FromLua> {
-    const { port1, port2 } = new MessageChannel()
-    const counts = new Int32Array(new SharedArrayBuffer(8))
-    const worker = new Worker(new URL('lua-thread.js', import.meta.url), {
-      workerData: { port: port2, counts },
-      transferList: [port2],
-      env: {},
-      execArgv: [],
-      resourceLimits: { maxYoungGenerationSizeMb: 4 },
-      // The engine prints a line when it aborts, which does not belong into the log.
-      stderr: true,
-    })
-    // A thread that fails says so on the channel, or misses its deadline.
-    worker.on('error', () => undefined).unref()
-    const channel = new Channel<Job | CallReply, FromLua>({ port: port1, counts }, 0)
-    this.#thread = { worker, channel }
-    const received = channel.receive(START_MS)
-    if (received?.type === 'ready') return channel
-    const reason = received?.type === 'broken' ? received.reason : `no answer within ${START_MS} ms`
-    throw new Stopped(`the Lua engine did not start: ${reason}`)
+    const call: EngineHost['call'] = (words, bytes, protocol) => {
+      tick()
+      if (bytes > bytesMax) throw new Stopped(TOO_LARGE)
+      return forLua(host.call(words()), protocol)
+    }
+    const log: EngineHost['log'] = (level, text) => host.log(level, text)
+    // Each script has a seed of its own. Otherwise one call of `math.randomseed` would make all later scripts draw alike on every daemon.
+    const seed = randomInt(2 ** 48 - 1)
+    const words = [...keys, ...args, source, runs ? 'run' : 'compile', `${bytesMax}`, `${seed}`]
+    const tokens = engine.run(ENTRY, words, keys.length, { call, log, tick })
+    this.#engine = engine
+    tick()
+    if (tokens[0] === 'too large') throw new Stopped(TOO_LARGE)
+    return tokens
   }
 }
 
-function reasonOf(failure: string): string {
-  if (failure.includes('OOM')) return `it needs more than ${MEMORY_MIB} MiB of memory`
-  // The C stack has grown beyond the start of the memory, or the thread's own stack is full.
-  if (failure === TOO_DEEP || /out of bounds|call stack size/.test(failure)) return TOO_DEEP
-  return `the Lua engine failed: ${failure}`
+function start(): Engine {
+  try {
+    return new Engine()
+  } catch (error) {
+    // For example, a limit of the address space leaves no room for its memory.
+    throw new Stopped(`the Lua engine did not start: ${(error as Error).message}`)
+  }
 }
 
-/** Real time, like that of `Atomics.wait`. */
+/** Real time, also where a test has stopped the clocks. */
 function nowMs(): number {
-  return Number(process.hrtime.bigint()) / 1e6
+  const [seconds, nanoseconds] = process.hrtime()
+  return seconds * 1e3 + nanoseconds / 1e6
 }

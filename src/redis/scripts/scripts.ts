@@ -3,9 +3,10 @@ import { createHash } from 'node:crypto'
 import { latin1Of } from '../../latin1.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
-import type { Job, Tokens } from './channel.ts'
-import { Lua, Stopped } from './lua.ts'
-import type { TimeBudget, LuaHost } from './lua.ts'
+import type { Tokens } from './abi.ts'
+import { Stopped } from './engine.ts'
+import { Lua } from './lua.ts'
+import type { Job, LuaHost, TimeBudget } from './lua.ts'
 
 /** The time for one script, and for all scripts of one transaction. The daemon does nothing else meanwhile. */
 const BUDGET_MS = 2_000
@@ -110,10 +111,6 @@ export class Scripts {
       this.#stopped.add(script.sha)
       throw error
     }
-  }
-
-  stop(): void {
-    this.#lua.stop()
   }
 
   #compile(sha: string, bytes: Uint8Array): Script {

@@ -1,0 +1,183 @@
+/**
+ * Makes a WebAssembly module interruptible, by metering: every loop counts its iterations, and after some of them the module calls
+ * one of its imports. That function stops the module by throwing.
+ *
+ * The module must have globals, and import none. An instruction that is not known here is an error.
+ */
+
+/** Iterations between two calls: some 50 µs. */
+const PERIOD = 10_000
+/** To copy or fill 2^6 bytes counts as one iteration. */
+const BYTES_SHIFT = 6
+
+const HEADER_BYTES = 8
+const GLOBAL_SECTION = 6
+const CODE_SECTION = 10
+
+const LOOP = 0x03
+const IF = 0x04
+const END = 0x0b
+const BR_TABLE = 0x0e
+const CALL = 0x10
+const GLOBAL_GET = 0x23
+const GLOBAL_SET = 0x24
+const I32_CONST = 0x41
+const F32_CONST = 0x43
+const F64_CONST = 0x44
+const I32_LT_S = 0x48
+const I32_SUB = 0x6b
+const I32_SHR_U = 0x76
+/** A second byte follows, such as that of `memory.copy` or `memory.fill`. */
+const PREFIX = 0xfc
+const MEMORY_COPY = 10
+const MEMORY_FILL = 11
+const LAST_TRUNC_SAT = 7
+
+const NO_RESULT = 0x40
+const MUTABLE_I32 = [0x7f, 1, I32_CONST, 0, END]
+
+/** Ranges of opcodes, and how many integers follow each. */
+const IMMEDIATES = [
+  [0x00, 0x01, 0], // unreachable, nop
+  [0x02, 0x04, 1], // block, loop, if
+  [0x05, 0x05, 0], // else
+  [0x0b, 0x0b, 0], // end
+  [0x0c, 0x0d, 1], // br, br_if
+  [0x0f, 0x0f, 0], // return
+  [0x10, 0x10, 1], // call
+  [0x11, 0x11, 2], // call_indirect
+  [0x1a, 0x1b, 0], // drop, select
+  [0x20, 0x24, 1], // locals and globals
+  [0x28, 0x3e, 2], // loads and stores
+  [0x3f, 0x42, 1], // memory.size, memory.grow, integer constants
+  [0x45, 0xc4, 0], // arithmetic
+] as const
+const INTEGERS_AFTER = Array.from(
+  { length: 256 },
+  (_, opcode) => IMMEDIATES.find(([first, last]) => opcode >= first && opcode <= last)?.[2],
+)
+
+/** The instructions that are added. */
+interface Probes {
+  inLoop: Uint8Array
+  beforeCopy: Uint8Array
+}
+
+/** `tick` is the index of an imported function that takes one i32, and returns nothing. It is called with 0. */
+export function metered(wasm: Uint8Array, tick: number): Uint8Array {
+  const reader = new Reader(wasm)
+  const parts = [reader.take(HEADER_BYTES)]
+  let probes: Probes | undefined
+  while (!reader.isAtEnd) {
+    const id = reader.byte()
+    const section = new Reader(reader.take(reader.integer()))
+    let content: Uint8Array[]
+    if (id === GLOBAL_SECTION) {
+      const count = section.integer()
+      probes = probesOf(count, count + 1, tick)
+      const added = Uint8Array.of(...MUTABLE_I32, ...MUTABLE_I32)
+      content = [leb128(count + 2), section.rest(), added]
+    } else if (id === CODE_SECTION) {
+      const count = section.integer()
+      const next = (): Uint8Array => meteredFunction(section.take(section.integer()), probes!)
+      content = [leb128(count), ...Array.from({ length: count }, next)]
+    } else content = [section.rest()]
+    parts.push(Uint8Array.of(id), sized(content))
+  }
+  return Buffer.concat(parts)
+}
+
+/** `left` and `length` are the indexes of two new globals: the iterations until the next tick, and a temporary. */
+function probesOf(left: number, length: number, tick: number): Probes {
+  const get = (index: number): number[] => [GLOBAL_GET, ...leb128(index)]
+  const set = (index: number): number[] => [GLOBAL_SET, ...leb128(index)]
+  const constant = (value: number): number[] => [I32_CONST, ...leb128(value)]
+  const charge = (amount: number[]): number[] => [...get(left), ...amount, I32_SUB, ...set(left)]
+  const isDue = [...get(left), ...constant(0), I32_LT_S]
+  const callTick = [...constant(PERIOD), ...set(left), ...constant(0), CALL, ...leb128(tick)]
+  const copied = [...get(length), ...constant(BYTES_SHIFT), I32_SHR_U]
+  return {
+    inLoop: Uint8Array.of(...charge(constant(1)), ...isDue, IF, NO_RESULT, ...callTick, END),
+    // The length is the topmost operand.
+    beforeCopy: Uint8Array.of(...set(length), ...charge(copied), ...get(length)),
+  }
+}
+
+function meteredFunction(body: Uint8Array, { inLoop, beforeCopy }: Probes): Uint8Array {
+  const reader = new Reader(body)
+  const parts: Uint8Array[] = []
+  let copied = 0
+  const insert = (at: number, probe: Uint8Array): void => {
+    parts.push(body.subarray(copied, at), probe)
+    copied = at
+  }
+  // Each group of locals has a count and a type.
+  reader.skipIntegers(2 * reader.integer())
+  while (!reader.isAtEnd) {
+    const { at } = reader
+    const opcode = reader.byte()
+    const integers = INTEGERS_AFTER[opcode]
+    if (integers !== undefined) reader.skipIntegers(integers)
+    else if (opcode === BR_TABLE) reader.skipIntegers(reader.integer() + 1)
+    else if (opcode === F32_CONST || opcode === F64_CONST) reader.take(opcode === F32_CONST ? 4 : 8)
+    else {
+      const second = opcode === PREFIX ? reader.integer() : Infinity
+      if (second === MEMORY_COPY || second === MEMORY_FILL) {
+        reader.skipIntegers(second === MEMORY_COPY ? 2 : 1)
+        insert(at, beforeCopy)
+      } else if (second > LAST_TRUNC_SAT) {
+        throw new Error(`the WebAssembly instruction 0x${opcode.toString(16)} cannot be metered`)
+      }
+    }
+    if (opcode === LOOP) insert(reader.at, inLoop)
+  }
+  return sized([...parts, body.subarray(copied)])
+}
+
+function sized(parts: readonly Uint8Array[]): Uint8Array {
+  const content = Buffer.concat(parts)
+  return Buffer.concat([leb128(content.length), content])
+}
+
+/** A number that is not negative. It reads the same as a signed and as an unsigned integer. */
+function leb128(value: number): Uint8Array {
+  const bytes: number[] = []
+  let rest = value
+  for (; rest >= 0x40; rest >>>= 7) bytes.push((rest & 0x7f) | 0x80)
+  return Uint8Array.of(...bytes, rest)
+}
+
+class Reader {
+  at = 0
+  readonly #bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes
+  }
+
+  get isAtEnd(): boolean {
+    return this.at >= this.#bytes.length
+  }
+
+  byte(): number {
+    return this.#bytes[this.at++]!
+  }
+
+  /** An unsigned LEB128. */
+  integer(): number {
+    const byte = this.byte()
+    return byte >= 0x80 ? byte - 0x80 + 0x80 * this.integer() : byte
+  }
+
+  skipIntegers(count: number): void {
+    for (let left = count; left > 0; left--) this.integer()
+  }
+
+  take(length: number): Uint8Array {
+    return this.#bytes.subarray(this.at, (this.at += length))
+  }
+
+  rest(): Uint8Array {
+    return this.#bytes.subarray(this.at)
+  }
+}
