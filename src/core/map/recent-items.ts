@@ -19,8 +19,11 @@ export class RecentItems {
 
   /** The item that was remembered for this key, if no other has taken its place. */
   get(key: string): Item | undefined {
-    const item = this.#places[this.#placeOf(key)]
-    return item?.key === key ? item : undefined
+    const place = this.#firstPlace(key)
+    const first = this.#places[place]
+    if (first?.key === key) return first
+    const second = this.#places[place ^ 1]
+    return second?.key === key ? second : undefined
   }
 
   /** Remembers the only item of a key. `items`: how many there are in all. */

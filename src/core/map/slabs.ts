@@ -6,6 +6,7 @@
  * somebody uses it. A released envelope leaves its bytes in the slab. If less than half of a slab is in use, the rest is
  * moved, and the garbage collector frees the slab. So slabs need at most about twice the memory in use.
  */
+import { findValue } from './envelope-value.ts'
 
 /** Longer envelopes get their own array, because a slab wastes the space that is too small for the next envelope. */
 const ENVELOPE_BYTES_MAX = 2048
@@ -34,6 +35,12 @@ export class Slab {
   envelopeAt(at: number): Uint8Array {
     const from = at + LENGTH_BYTES
     return this.bytes.subarray(from, from + this.lengthAt(at))
+  }
+
+  /** A view of the envelope's value, if `findValue` finds it. */
+  valueAt(at: number): Uint8Array | undefined {
+    const from = at + LENGTH_BYTES
+    return findValue(this.bytes, from, from + this.lengthAt(at))
   }
 
   /** Copies an envelope in, and returns its position; undefined if it does not fit. */

@@ -1,0 +1,45 @@
+/**
+ * Finds the value of an envelope without decoding it. The decoder makes a view of every field, which takes longer than the rest of
+ * a read.
+ *
+ * The decoder also accepts numbers and tags that no release writes, and reads them in its own way. Those are left to it.
+ */
+
+const VARINT = 0
+const BYTES = 2
+/** The wire type of each field of `Envelope`, by its number. */
+// prettier-ignore
+const WIRE_TYPES = [
+  undefined, BYTES, VARINT, VARINT, BYTES, BYTES, VARINT, VARINT, VARINT, BYTES, BYTES, BYTES, VARINT, VARINT,
+]
+const VALUE_FIELD = 9
+/** The fields of 64 bits, as a set of bits. */
+const WIDE_FIELDS = (1 << 2) | (1 << 6) | (1 << 8) | (1 << 12)
+const WIDE_BYTES_MAX = 8
+const NARROW_BYTES_MAX = 4
+
+/** A view of the value of the envelope in `bytes` from `start` to `end`. Undefined if it has none, or only the decoder can tell. */
+export function findValue(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
+  let valueStart = -1
+  let valueEnd = -1
+  let at = start
+  while (at < end) {
+    const tag = bytes[at++]!
+    const field = tag >>> 3
+    if (WIRE_TYPES[field] !== (tag & 7)) return undefined
+    const first = at
+    let length = 0
+    do length |= (bytes[at]! & 0x7f) << (7 * (at - first))
+    while (bytes[at++]! >= 0x80)
+    const size = at - first
+    const sizeMax = (WIDE_FIELDS >>> field) & 1 ? WIDE_BYTES_MAX : NARROW_BYTES_MAX
+    if (size > sizeMax || (size > 1 && bytes[at - 1] === 0)) return undefined
+    if ((tag & 7) === VARINT) continue
+    if (field === VALUE_FIELD) {
+      valueStart = at
+      valueEnd = at + length
+    }
+    at += length
+  }
+  return at === end && valueStart >= 0 ? bytes.subarray(valueStart, valueEnd) : undefined
+}
