@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { MUTATION_OVERHEAD_BYTES } from '../../src/core/work.ts'
 import { dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
+import type { MemoryClient } from '../support/redis-memory.ts'
+import { HearsayError } from '../../src/errors.ts'
 import { STEP_MUTATIONS_MAX } from '../../src/core/data-types/write/step-limit.ts'
 
 /** More than one commit changes. */
@@ -224,6 +226,71 @@ describe('writes of a Redis client', () => {
       await client.say('SET b 1'),
       '-MISCONF the store failed (no space); this write was not made',
     )
+  })
+
+  describe('that are refused together', () => {
+    const received = async (client: MemoryClient): Promise<string> =>
+      (await client.received()).map((one) => one.replace(/^-MISCONF .*/, '-MISCONF')).join('; ')
+
+    it('leave the reads among them their answers, from what is on the disk', async () => {
+      const client = redis.client()
+      await client.say('SET a old')
+      redis.holdDisk()
+      await client.say('SET a new; GET a; SET b 1; EXISTS b; HGET a f')
+      redis.releaseDisk(new Error('no space'))
+      assert.match(await received(client), /^-MISCONF; "old"; -MISCONF; :0; -WRONGTYPE /)
+      client.send('SET a new; GET a')
+      assert.equal(await received(client), '-MISCONF; "old"')
+      const { hits, misses } = redis.serverState.stats.lookups
+      assert.deepEqual([hits, misses], [3, 1])
+    })
+
+    for (const [later, expected] of [
+      ['', /^\+OK; -ERR full; "1"$/],
+      ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
+    ] as const) {
+      it(`show a read the earlier write that still waited, and no later one: ${later}`, async () => {
+        const { driver } = redis
+        const client = redis.client()
+        redis.holdDisk()
+        await redis.client().say('SET other 1')
+        await client.say('SET a 1')
+        const command = driver.command.bind(driver)
+        driver.command = () => Promise.reject(new HearsayError('OVERLOADED', 'full'))
+        await client.say('SET a 2; GET a')
+        driver.command = command
+        await client.say(later)
+        redis.releaseDisk()
+        assert.match(await received(client), expected)
+      })
+    }
+
+    for (const [when, other] of [
+      ['their next commit', ''],
+      ['the commit before their next one', `SET other ${'v'.repeat(5e6)}`],
+    ] as const) {
+      it(`keep the replies that were on the disk when ${when} fails`, async () => {
+        const client = redis.client()
+        await client.say(`SADD s ${MEMBERS}`)
+        redis.holdDisk()
+        await client.say('INCR n; GET n; DEL s; INCR n; GET n')
+        await redis.client().say(other)
+        redis.releaseDisk()
+        redis.holdDisk()
+        await redis.settle()
+        redis.releaseDisk(new Error('no space'))
+        assert.equal(await received(client), ':1; "1"; -MISCONF; -MISCONF; "1"')
+      })
+    }
+
+    it('all get the error if the first of their commits fails', async () => {
+      const client = redis.client()
+      await client.say(`SADD s ${MEMBERS}`)
+      redis.holdDisk()
+      await client.say('INCR n; GET n; DEL s')
+      redis.releaseDisk(new Error('no space'))
+      assert.equal(await received(client), '-MISCONF; $-1; -MISCONF')
+    })
   })
 
   for (const [command, fill] of [

@@ -55,7 +55,10 @@ export class Execution {
   readonly client: Client
   readonly #serverState: ServerState
   readonly #wake: () => void
+  /** The map and its time for the commands of one run. */
   #view: CommittedReadView | undefined
+  /** When the latest command of this run ended, if it was answered at once. The next one begins then, which saves a clock read. */
+  #endedAt: number | undefined
   /** Heap bytes of the arguments of unanswered commands. */
   #heldBytes = 0
   /** The latest command, until its latency is counted or left to its later reply. */
@@ -86,7 +89,8 @@ export class Execution {
   /** Runs a request, queues it for EXEC, or refuses it. */
   execute({ args, tooLarge, lacksMemory }: Request): void {
     const { client } = this
-    client.beginCommand()
+    client.beginCommand(this.#endedAt ?? performance.now())
+    this.#endedAt = undefined
     const found = commandOf(args)
     const refusal = lacksMemory ? noMemory('command') : this.#reasonToRefuse(found, args, tooLarge)
     if (refusal !== undefined) return this.#refuse(refusal, found)
@@ -95,10 +99,17 @@ export class Execution {
     if (client.transaction === undefined || NOT_QUEUED.has(name)) {
       this.#call = { name, args, began: client.activeAt }
       this.#dispatch(command, args)
-      if (this.#whenIdle === undefined) this.#recordLatency()
+      if (this.#whenIdle === undefined) this.#endedAt = this.#recordLatency()
       this.#serverState.stats.commands++
     } else if (client.transaction.add(name, command, args)) client.sendReply(QUEUED)
     else this.#refuse(noMemory('transaction'), found)
+  }
+
+  /** Ends a run of commands, before the connection does other work. Their writes go to the core together. */
+  endRun(): void {
+    this.#view = undefined
+    this.#endedAt = undefined
+    this.client.writes.submitBatch()
   }
 
   /** Replies with an error to a command that does not begin. This also fails its transaction. */
@@ -205,9 +216,13 @@ export class Execution {
     }
   }
 
-  #recordLatency(): void {
-    if (this.#call !== undefined) this.#serverState.stats.byCommand.ended(this.#call, this.client)
+  /** Counts the latest command, unless its later reply will. Returns when it has ended. */
+  #recordLatency(): number | undefined {
+    if (this.#call === undefined) return undefined
+    const now = performance.now()
+    this.#serverState.stats.byCommand.ended(this.#call, this.client, now)
     this.#call = undefined
+    return now
   }
 
   /** Keeps the place of the current command's reply, and the memory of its arguments. Returns the function that sends the reply. */
@@ -222,7 +237,7 @@ export class Execution {
     return (reply) => {
       memory.release(footprint)
       this.#heldBytes -= footprint.heap
-      this.#serverState.stats.byCommand.ended(call, this.client)
+      this.#serverState.stats.byCommand.ended(call, this.client, performance.now())
       answer(reply)
     }
   }
@@ -247,12 +262,8 @@ export class Execution {
     this.#wake()
   }
 
-  /** A view of the map in this turn of the event loop, in which it does not change. The commands of a pipeline share it. */
   #readView(): CommittedReadView {
-    if (this.#view === undefined) {
-      this.#view = committedView(this.#serverState.driver.read(), Date.now())
-      queueMicrotask(() => (this.#view = undefined))
-    }
+    this.#view ??= committedView(this.#serverState.driver.read(), Date.now())
     return this.#view.forNextCommand()
   }
 

@@ -1,15 +1,17 @@
 /** Commands of a client that wait for a commit: writes, and reads that must see them. */
 import type { WriteTransaction } from '../../core/data-types/index.ts'
+import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import { keysOf } from '../commands/keys.ts'
 import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/command.ts'
 import { CreatedKeys } from '../pubsub/created-keys.ts'
 import type { PendingEvents } from '../pubsub/keyspace-events.ts'
-import { transactionView } from '../db/read-view.ts'
+import { committedView, transactionView } from '../db/read-view.ts'
 import { reserveReply } from '../resp/footprints.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { Lookups } from '../monitoring/stats.ts'
+import { failureOrThrow } from './failures.ts'
 import type { Pending } from './writes.ts'
 
 type Answer = (reply: Reply) => void
@@ -89,6 +91,16 @@ export class PendingRead implements Pending {
 
   readonly run = (txn: WriteTransaction): Reply =>
     reserveReply(txn, this.#lookups.read(this.#command, transactionView(txn), this.#args))
+
+  readCommitted(map: Replica): Reply {
+    this.reset()
+    const view = committedView(map, Date.now())
+    try {
+      return reserveReply(view, this.#lookups.read(this.#command, view, this.#args))
+    } catch (error) {
+      return failureOrThrow(error)
+    }
+  }
 
   reset(): void {
     this.#lookups = new Lookups()

@@ -11,7 +11,7 @@ const ASK_AGAIN_MS = 500
 export class ReplicaAcks {
   #dots: Dot[] = []
   #gone: Dot[] = []
-  /** Whether there were too many mutations to ask for each. Peers are asked for everything instead. */
+  /** Whether the mutations are too many to ask for each, or not known. Peers are asked for everything instead. */
   #isOverflowed = false
   /** Peers that are known to have all the client's writes. */
   readonly #peers = new Set<string>()
@@ -35,6 +35,12 @@ export class ReplicaAcks {
       this.#dots.push(...dots)
       this.#gone.push(...gone)
     }
+  }
+
+  /** Records that the client has made mutations whose dots are not known. */
+  addUnknown(): void {
+    this.#peers.clear()
+    this.#isOverflowed = true
   }
 
   /** Resolves when so many peers have the writes, or when the time is over. `isOver` ends it early. */

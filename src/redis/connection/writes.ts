@@ -7,9 +7,11 @@ import { NoRequestMemory, RefusedWrite, runStep, UNFINISHED } from '../../core/d
 import type { Command, WriteRequest, WriteTransaction } from '../../core/data-types/index.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
 import type { Dot } from '../../core/map/item.ts'
+import type { Replica } from '../../core/map/replica.ts'
 import { HearsayError } from '../../errors.ts'
 import { failureOf, failureOrThrow } from './failures.ts'
-import type { WritePort } from '../db/port.ts'
+import type { ReplicaAcks } from './replica-acks.ts'
+import type { MapPort } from '../db/port.ts'
 import type { Failure, Reply } from '../resp/reply.ts'
 
 /** A command that waits for a commit: a write, or a read that must see the writes before it. */
@@ -22,61 +24,78 @@ export interface Pending {
   reset(): void
   /** Gets the reply when the batch is on the disk, or has failed. */
   answer(reply: Reply): void
+  /** The reply of a read from the committed map, for when its batch is refused. A write has none. */
+  readCommitted?(map: Replica): Reply
 }
 
 const BATCH_COMMANDS_MAX = 128
 
 export class Writes {
-  readonly #port: WritePort
-  readonly #onCommitted: (dots: readonly Dot[], removed: readonly Dot[]) => void
+  readonly #port: MapPort
+  readonly #acks: ReplicaAcks
   #pending: Pending[] = []
+  /** How many requests were submitted, and the number of the latest one that has begun to run. */
+  #submitted = 0
+  #begun = 0
+  /** Resolves when all requests so far have ended. */
+  #ended: Promise<unknown> | undefined
 
-  constructor(
-    map: WritePort,
-    onCommitted: (dots: readonly Dot[], removed: readonly Dot[]) => void,
-  ) {
+  constructor(map: MapPort, acks: ReplicaAcks) {
     this.#port = map
-    this.#onCommitted = onCommitted
+    this.#acks = acks
   }
 
-  /** Adds a command to the batch, which is submitted when it is full, or when the input at hand is parsed. */
+  /** Adds a command to the batch, which is submitted when it is full, or by `submitBatch`. */
   add(command: Pending): void {
-    const count = this.#pending.push(command)
-    if (count === 1) queueMicrotask(() => this.#submitBatch())
-    else if (count === BATCH_COMMANDS_MAX) this.#submitBatch()
+    if (this.#pending.push(command) === BATCH_COMMANDS_MAX) this.submitBatch()
   }
 
   /** Runs EXEC or a script in one commit, after the commands so far. */
   async atomic(run: Command<Reply>, bytes: number, keys: () => string[]): Promise<Reply> {
-    this.#submitBatch()
+    this.submitBatch()
     let reply: Reply = null
     const refusal = await this.#submit((txn) => (reply = run(txn)), { bytes, isWhole: true, keys })
     return refusal ?? reply
   }
 
-  #submitBatch(): void {
+  submitBatch(): void {
     if (this.#pending.length === 0) return
     const batch = new WriteBatch(this.#pending)
     this.#pending = []
     const options = { bytes: batch.bytes, isWhole: false, keys: () => batch.keys() }
-    void this.#submit((txn) => batch.run(txn), options).then((refusal) => batch.answer(refusal))
+    const outcome = this.#submit((txn) => batch.run(txn), options)
+    const number = this.#submitted
+    void outcome.then((refusal) => {
+      if (refusal === undefined) return batch.answer()
+      const { map } = this.#port
+      if (batch.keepDurableReplies(map) > 0) this.#acks.addUnknown()
+      // A read must not see a later write of its client.
+      return batch.refuse(refusal, this.#begun > number ? undefined : map)
+    })
   }
 
-  /** Resolves when the write is on the disk, or with the error reply if the core has refused it. */
+  /** Resolves after the earlier requests: when the write is on the disk, or with the error reply if the core has refused it. */
   #submit(
     run: Command<unknown>,
     { bytes, isWhole, keys }: Omit<WriteRequest, 'run'>,
   ): Promise<Failure | undefined> {
-    return this.#port.command(run, { bytes, isWhole, keys, stream: this }).then(
-      ({ dots, removed }) => {
-        this.#onCommitted(dots, removed)
-        return undefined
-      },
-      (error: unknown) => {
-        if (error instanceof HearsayError) return failureOf(error)
-        throw error
+    const number = ++this.#submitted
+    const earlier = this.#ended
+    const begin: Command<unknown> = (txn) => {
+      this.#begun = number
+      return run(txn)
+    }
+    const outcome = this.#port.command(begin, { bytes, isWhole, keys, stream: this }).then(
+      ({ dots, removed }) => void this.#acks.add(dots, removed),
+      async (error: unknown) => {
+        if (!(error instanceof HearsayError)) throw error
+        // A full queue refuses at once, while earlier writes still wait in it.
+        await earlier
+        return failureOf(error)
       },
     )
+    this.#ended = outcome
+    return outcome
   }
 }
 
@@ -89,6 +108,10 @@ export class Writes {
 class WriteBatch {
   readonly #commands: readonly Pending[]
   readonly #replies: Reply[] = []
+  /** How many replies are known to be on the disk. */
+  #durable = 0
+  /** The latest step, if another one follows: its last dot, and the number of replies at its end. */
+  #unfinished: { dot: Dot; replies: number } | undefined
 
   constructor(commands: readonly Pending[]) {
     this.#commands = commands
@@ -105,8 +128,17 @@ class WriteBatch {
     return this.#commands.flatMap((command) => command.keys())
   }
 
-  /** Runs the commands that have no reply yet, as far as one commit allows. */
+  /** Runs the commands that have no reply yet, as far as one commit allows. The core calls it again when that is on the disk. */
   run(txn: WriteTransaction): typeof UNFINISHED | undefined {
+    this.#durable = this.#replies.length
+    this.#unfinished = undefined
+    if (this.#runStep(txn) === undefined) return undefined
+    const dot = { actor: txn.actor, counter: txn.nextCounter - 1 }
+    this.#unfinished = { dot, replies: this.#replies.length }
+    return UNFINISHED
+  }
+
+  #runStep(txn: WriteTransaction): typeof UNFINISHED | undefined {
     const first = this.#replies.length
     for (let at = first; at < this.#commands.length; at++) {
       const command = this.#commands[at]!
@@ -127,11 +159,25 @@ class WriteBatch {
     return undefined
   }
 
-  /** `refusal` concerns the whole batch, and takes the place of every reply. */
-  answer(refusal: Failure | undefined): void {
-    for (const [at, command] of this.#commands.entries()) {
-      command.answer(refusal ?? this.#replies[at]!)
+  answer(): void {
+    for (const [at, command] of this.#commands.entries()) command.answer(this.#replies[at]!)
+  }
+
+  /** After a refusal, drops the replies of the step that is not on the disk. Returns how many stay. */
+  keepDurableReplies({ context }: Replica): number {
+    const step = this.#unfinished
+    // Another commit may have failed between two steps.
+    const isCommitted = step !== undefined && context.covers(step.dot.actor, step.dot.counter)
+    return (this.#replies.length = isCommitted ? step.replies : this.#durable)
+  }
+
+  /** Answers with `refusal` the writes that have no reply. The reads among them read `map`, or are refused too without it. */
+  refuse(refusal: Failure, map: Replica | undefined): void {
+    for (const command of this.#commands.slice(this.#replies.length)) {
+      const reply = map && command.readCommitted?.(map)
+      this.#replies.push(reply === undefined ? refusal : reply)
     }
+    this.answer()
   }
 }
 

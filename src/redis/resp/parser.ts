@@ -4,7 +4,8 @@
  * Every length is checked before anything is kept, and everything that is kept is counted. An argument that is too large is
  * skipped, so its command gets an error and the connection continues.
  */
-import type { Reservation } from '../../core/map/request-memory.ts'
+import { SMALL_BYTES } from '../../core/map/request-memory.ts'
+import type { Footprint, Reservation } from '../../core/map/request-memory.ts'
 import { argumentFootprint } from './footprints.ts'
 import { splitInline } from './inline.ts'
 
@@ -73,6 +74,8 @@ export class RequestParser {
   #argumentsLeft = 0
   #bytes = 0
   #bulk: Bulk | undefined
+  /** What the current command takes beyond its reservation. A small command that arrives in one piece needs none. */
+  readonly #unreserved: Footprint = { heap: 0, external: 0 }
 
   /** `limits` is called for each command, because they change when a client gives the password. */
   constructor(limits: () => RequestLimits, budget: ByteBudget, memory?: Reservation) {
@@ -85,6 +88,7 @@ export class RequestParser {
   release(): void {
     this.#budget.taken -= this.#bytes
     this.#bytes = 0
+    this.#unreserved.heap = this.#unreserved.external = 0
     this.#memory?.release()
   }
 
@@ -118,7 +122,11 @@ export class RequestParser {
         if (!this.#readArrayHeader()) return undefined
         continue
       }
-      while (this.#argumentsLeft > 0) if (!this.#readArgument()) return undefined
+      while (this.#argumentsLeft > 0) {
+        if (this.#readArgument()) continue
+        this.#reserve()
+        return undefined
+      }
       const request = this.#request
       this.#request = undefined
       this.release()
@@ -175,16 +183,31 @@ export class RequestParser {
     const isTooMuch = this.#bytes + length > bytes || this.#budget.taken + length > this.#budget.max
     const isKept = length <= argumentBytes && !isTooMuch
     if (!isKept) request.tooLarge ??= length
-    else if (this.#memory?.grow(argumentFootprint(length)) === false) {
-      request.lacksMemory = true
-      request.args = request.args.slice(0, 1)
-      this.release()
-      return false
+    else {
+      const { heap, external } = argumentFootprint(length)
+      const unreserved = this.#unreserved
+      unreserved.heap += heap
+      unreserved.external += external
+      if (unreserved.heap + unreserved.external > SMALL_BYTES && !this.#reserve()) return false
     }
     const taken = ARGUMENT_BYTES + (isKept ? length : 0)
     this.#bytes += taken
     this.#budget.taken += taken
     return isKept
+  }
+
+  /** Reserves memory for the arguments so far. If there is none, it drops them and returns false. */
+  #reserve(): boolean {
+    const unreserved = this.#unreserved
+    const fits = this.#memory?.grow(unreserved) !== false
+    unreserved.heap = unreserved.external = 0
+    if (fits) return true
+    const request = this.#request!
+    request.lacksMemory = true
+    request.args = request.args.slice(0, 1)
+    if (this.#bulk !== undefined) this.#bulk.parts = undefined
+    this.release()
+    return false
   }
 
   #continueBulk(bulk: Bulk): boolean {
