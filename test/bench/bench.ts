@@ -65,6 +65,7 @@ import { w16 } from './workloads/w16-idle-traffic.ts'
 import { w17 } from './workloads/w17-expiry.ts'
 import { w18 } from './workloads/w18-load.ts'
 import { w19 } from './workloads/w19-start.ts'
+import { w21 } from './workloads/w21-redis.ts'
 
 const WORKLOADS: readonly Workload[] = [
   w1,
@@ -86,6 +87,7 @@ const WORKLOADS: readonly Workload[] = [
   w17,
   w18,
   w19,
+  w21,
 ]
 const REPETITIONS = 3
 
